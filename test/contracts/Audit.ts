@@ -10,7 +10,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import { leftOf, type MemberAudit } from "../../src/domain/audit/MemberAudit.ts"
 import type { SessionId } from "../../src/domain/log/Request.ts"
-import type { StateReader } from "../../src/domain/state/StateTransaction.ts"
+import type { StoredReader } from "../../src/domain/names/StoredRows.ts"
 import * as AuditLive from "../../src/layers/cleanup/AuditLive.ts"
 import type { Opening } from "../../src/services/admission/Opening.ts"
 import { Audit } from "../../src/services/cleanup/Audit.ts"
@@ -125,12 +125,15 @@ const totalsOf = ({ entries, results, values }: MemberAudit) => {
 const audited = Effect.flatMap(Audit, ({ read }) => read)
 
 /** Runs an audit through a faulty state reader. */
-const auditedOver = (wrong: (reader: StateReader) => StateReader) => {
+const auditedOver = (wrong: (reader: StoredReader) => StoredReader) => {
   const stores = Layer.effect(
     StateStore,
     Effect.map(StateStore, (store) => ({
       ...store,
-      snapshot: Effect.map(store.snapshot, ({ reader }) => ({ reader: wrong(reader) }))
+      snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
+        reader,
+        stored: wrong(stored)
+      }))
     }))
   )
   return Effect.provide(audited, Layer.fresh(Layer.provide(AuditLive.layer, stores)))
@@ -156,7 +159,7 @@ const auditedOfNew = (begunAt: { readonly log: number; readonly state: number })
 }
 
 /** Planted bugs: each reader skips a part of the state. */
-const planted: Readonly<Record<string, (reader: StateReader) => StateReader>> = {
+const planted: Readonly<Record<string, (reader: StoredReader) => StoredReader>> = {
   "skips results": ({ get, range }) => ({
     get,
     range: (table, options) => (table === "sessions" ? [] : range(table, options))

@@ -265,7 +265,10 @@ const applyBugs = {
   },
   /** A node that installs a snapshot does not learn that the log is sealed. */
   snapshotWithoutCutover: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader }) => ({ reader: withoutCutover(reader) }))
+    snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
+      stored,
+      reader: withoutCutover(reader)
+    }))
   })),
   /** A rewrite counts as finished as soon as it starts, so a key is retired while values still use it. */
   rewriteEndsAtOnce: patched<Method>(

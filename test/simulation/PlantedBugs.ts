@@ -250,7 +250,8 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   ),
   /** A node that installs a snapshot does not learn which writes of sessions were applied. */
   snapshotWithoutSessions: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader }) => ({
+    snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
+      stored,
       reader: {
         ...reader,
         range: (table, range) => (table === "sessions" ? [] : reader.range(table, range))

@@ -29,7 +29,8 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   ),
   /** A node that installs a snapshot has no history from before it. */
   snapshotWithoutHistory: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader }) => ({
+    snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
+      stored,
       reader: {
         ...reader,
         range: (table, range) => (table === "history" ? [] : reader.range(table, range))

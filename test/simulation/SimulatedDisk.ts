@@ -8,6 +8,7 @@ import type { Changes } from "../../src/domain/state/Changes.ts"
 import type { LogChanges } from "../../src/layers/storage/LogEnvironment.ts"
 import {
   copyOf,
+  copyOfSealed,
   MemoryDisk,
   type MemoryState,
   type Tables
@@ -134,6 +135,8 @@ export class SimulatedDisk extends MemoryDisk {
       const state = copy.stageState(generation)
       state.durableTables = copyOf(this.staged.get(generation)!.durableTables)
       state.tables = copyOf(state.durableTables)
+      state.durableSealedTables = copyOfSealed(this.staged.get(generation)!.durableSealedTables)
+      state.sealedTables = copyOfSealed(state.durableSealedTables)
     }
     copy.generation = this.generation
     return copy

@@ -7,12 +7,15 @@ import * as Ids from "../Ids.ts"
 import { ScrubHeldUp, ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../scrub/Errors.ts"
 
 const again = Schema.Boolean
+/** True if a scrub will seal the names of keys on this member. */
+const sealsNames = Schema.optionalKey(Schema.Boolean)
 
 export class ScrubApi extends RpcGroup.make(
   /** Reports whether the responding node needs a scrub, and whether it has enough disk space for one. */
   Rpc.make("ScrubReadiness", {
     success: Schema.Struct({
       isClean: Schema.Boolean,
+      sealsNames,
       neededBytes: Schema.Int,
       freeBytes: Schema.Int,
       savedAtMillis: Schema.optionalKey(Schema.Finite)
@@ -31,6 +34,7 @@ export class ScrubApi extends RpcGroup.make(
           id: Ids.MemberId,
           nodeName: Ids.NodeName,
           isClean: Schema.Boolean,
+          sealsNames,
           neededBytes: Schema.Int
         })
       )

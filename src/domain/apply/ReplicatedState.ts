@@ -183,11 +183,14 @@ export function cutoverOf(
   return Result.map(sidecar, ({ raftEnvelopeCutoverIndex }) => raftEnvelopeCutoverIndex)
 }
 
-/** Loads the state. Returns `undefined` if the state environment is empty. */
-export function load(
+/** The parts of the state that can be read without a data key, also from a sealed state file. */
+export type Head = Pick<ReplicatedState, "applied" | "registry" | "sidecar" | "sidecarChecksum">
+
+/** Loads the head of the state. Returns `undefined` if the state environment is empty. */
+export function loadHead(
   state: StateReader,
   groupId: GroupId
-): Result.Result<ReplicatedState | undefined, LoadFailure> {
+): Result.Result<Head | undefined, LoadFailure> {
   const appliedBytes = state.get("applied", singleton)
   const sidecarBytes = state.get("sidecar", singleton)
   if (appliedBytes === undefined && sidecarBytes === undefined) return Result.succeed(undefined)
@@ -200,6 +203,31 @@ export function load(
       return yield* Result.fail(new SidecarOfAnotherCommit({ appliedIndex: applied.index }))
     }
     const registry = yield* WriterRecord.decodeTable(groupId, state.range("writers", {}))
+    return { applied, registry, sidecar, sidecarChecksum }
+  })
+}
+
+/** Loads the state, which must be unlocked. Returns `undefined` if the state environment is empty. */
+export function load(
+  state: StateReader,
+  groupId: GroupId
+): Result.Result<ReplicatedState | undefined, LoadFailure> {
+  try {
+    return loadOrThrow(state, groupId)
+  } catch (error) {
+    // The reader of a sealed state file throws if a private record does not open.
+    if (error instanceof RecordCorrupted) return Result.fail(error)
+    throw error
+  }
+}
+
+function loadOrThrow(
+  state: StateReader,
+  groupId: GroupId
+): Result.Result<ReplicatedState | undefined, LoadFailure> {
+  return Result.gen(function* () {
+    const head = yield* loadHead(state, groupId)
+    if (head === undefined) return undefined
     const members = yield* MembersRecord.decodeTable(groupId, state.range("members", {}))
     const resealingBytes = state.get("sidecar", ResealingRecord.key)
     const resealing = resealingBytes && (yield* ResealingRecord.decode(groupId, resealingBytes))
@@ -209,10 +237,7 @@ export function load(
     const history = historyBytes && (yield* HistoryRecord.decode(groupId, historyBytes))
     const datesBytes = state.get("sidecar", KeyDates.key)
     const keyDates = datesBytes && (yield* KeyDates.decode(groupId, datesBytes))
-    return new ReplicatedState({
-      ...{ groupId, sidecar, registry, members, applied, resealing, history, seals, keyDates },
-      sidecarChecksum
-    })
+    return new ReplicatedState({ ...head, groupId, members, resealing, history, seals, keyDates })
   })
 }
 

@@ -94,8 +94,7 @@ export class SealedValueStore implements ValueStore {
 
   put(key: Uint8Array, value: Uint8Array, lease?: LeaseId): Revision {
     invariant(key.length >= 1 && key.length <= Limits.keyBytesMax, "a key is within its limits")
-    const stored = this.transaction.get("kv", key, Value.headerBytesMax)
-    const before = stored && headerOf(stored, this.reading.groupId)
+    const before = this.originOf(key)
     const revision = this.nextRevision()
     const place = { storeKey: key, revision, createRevision: before?.createRevision ?? revision }
     if (before?.lease !== lease) this.moveLease(key, before?.lease, lease)
@@ -122,6 +121,15 @@ export class SealedValueStore implements ValueStore {
     const isNew = (key: Uint8Array) => !LeaseTable.has(this.transaction, { leaseId, key })
     const room = Limits.leaseKeysMax - lease.keyCount
     return keys.length > room && keys.filter(isNew).length > room ? "full" : undefined
+  }
+
+  /** Returns what a put needs to know about the existing key, or `undefined` for a new key. */
+  private originOf(key: Uint8Array): Pick<Value.Value, "createRevision" | "lease"> | undefined {
+    const createRevision = this.transaction.createRevisionOf?.(key)
+    if (createRevision === "absent") return undefined
+    if (createRevision !== undefined) return { createRevision }
+    const stored = this.transaction.get("kv", key, Value.headerBytesMax)
+    return stored && headerOf(stored, this.reading.groupId)
   }
 
   private moveLease(key: Uint8Array, from: LeaseId | undefined, to: LeaseId | undefined): void {

@@ -20,7 +20,7 @@ export class EntrySealing {
   private readonly revision: Revision
   private sidecar: SidecarState.SidecarState
 
-  constructor(state: ReplicatedState.ReplicatedState | undefined) {
+  constructor(state: ReplicatedState.Head | undefined) {
     this.appliedIndex = state?.applied.index ?? (0 as LogIndex)
     this.revision = state?.applied.revision ?? (0 as Revision)
     // If the state is lost, use a placeholder cluster id. The id does not affect which entries are sealed.

@@ -40,16 +40,20 @@ export function whyStateMayKeep({
   clearCount,
   cleanSince,
   isSealedFromStart,
+  mayKeepNames = false,
   storageEnvelopeIndex,
   writtenAnew
 }: History & {
   readonly storageEnvelopeIndex: LogIndex
   readonly cleanSince: LogIndex | undefined
+  /** True if the cluster seals names, and this file has stored anything before it sealed them. */
+  readonly mayKeepNames?: boolean
 }): Reason | undefined {
   if (storageEnvelopeIndex === 0) return "notEncrypted"
   if (clearCount > 0) return "holdsClear"
-  if (isSealedFromStart) return undefined
+  if (isSealedFromStart && !mayKeepNames) return undefined
   if (writtenAnew === undefined) return "notWrittenAnew"
+  if (mayKeepNames) return "writtenAnewTooEarly"
   if (cleanSince === undefined) return "lastClearUnknown"
   return writtenAnew >= cleanSince ? undefined : "writtenAnewTooEarly"
 }

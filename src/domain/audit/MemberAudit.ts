@@ -44,6 +44,10 @@ export const MemberAudit = Schema.Struct({
   values: SealCount,
   /** The results recorded for sessions. */
   results: SealCount,
+  /** The names of keys. A member of an earlier release does not count them. */
+  names: Schema.optionalKey(SealCount),
+  /** True if the cluster's level can seal names. Only then is a plaintext name a finding. */
+  sealsNames: Schema.optionalKey(Schema.Boolean),
   /** Why the file's free pages might hold plaintext. The field is absent if the file is clean. */
   logMayKeep: MayKeep,
   stateMayKeep: MayKeep,
@@ -54,7 +58,7 @@ export type MemberAudit = typeof MemberAudit.Type
 
 /** An audit finding: data that is plaintext or might be plaintext. */
 export type Left =
-  | { readonly what: "entries" | "values" | "results"; readonly count: number }
+  | { readonly what: "entries" | "values" | "results" | "names"; readonly count: number }
   | { readonly what: "unreadable"; readonly count: number }
   | { readonly what: "logFile" | "stateFile"; readonly reason: FileHistory.Reason }
   | { readonly what: Remain["kind"]; readonly path: string }
@@ -62,13 +66,19 @@ export type Left =
 /** Lists the findings. The member is clean only if the list is empty. */
 export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
   const { entries, logMayKeep, remains, results, stateMayKeep, values } = audit
+  const names = audit.sealsNames === true ? audit.names : undefined
   const counts: ReadonlyArray<Left & { readonly count: number }> = [
     { what: "entries", count: entries.clearCount },
     { what: "values", count: values.clearCount },
     { what: "results", count: results.clearCount },
+    { what: "names", count: names?.clearCount ?? 0 },
     {
       what: "unreadable",
-      count: entries.unreadableCount + values.unreadableCount + results.unreadableCount
+      count:
+        entries.unreadableCount +
+        values.unreadableCount +
+        results.unreadableCount +
+        (names?.unreadableCount ?? 0)
     }
   ]
   return [

@@ -27,6 +27,8 @@ export class StateAudit {
   readonly results: SealCounter
   /** The number of rows that the audit has processed. */
   seenCount = 0
+  /** The number of those rows that are in `kv` or `history`. */
+  valueRowCount = 0
   private readonly state: StateTransaction.StateReader
   private readonly groupId: GroupId
   private table: (typeof tables)[number] | undefined = tables[0]
@@ -54,6 +56,7 @@ export class StateAudit {
     if (table === undefined) return
     const rows = this.state.range(table, { from: this.from, ...page })
     this.seenCount += rows.length
+    if (table !== "sessions") this.valueRowCount += rows.length
     for (const row of rows) {
       if (table !== "sessions") this.addValue(row)
       else if (SessionRecord.isResult(row.key)) this.addResult(row)

@@ -99,6 +99,11 @@ export class DataKey extends SecretKey implements DataKeyIdentity {
     this.#derived.set(use, key)
     return key
   }
+
+  /** Like {@link derived}, with a salt. The result is not cached. */
+  salted(salt: Uint8Array, use: string): DataKey {
+    return new DataKey(this, new Uint8Array(hkdfSync("sha256", this.material, salt, use, keyBytes)))
+  }
 }
 
 /** The key-encryption key. It wraps data keys and never seals data. */

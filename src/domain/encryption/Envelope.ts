@@ -40,7 +40,7 @@ const flag = 0x00
  * `moreBytes`. `clusterId` identifies the cluster that created the key.
  */
 export const beginAad = (
-  label: "F" | "N" | "R" | "S" | "Q",
+  label: "F" | "K" | "N" | "P" | "Q" | "R" | "S" | "T",
   { groupId, key }: { readonly key: DataKey; readonly groupId: GroupId },
   moreBytes: number
 ): ByteWriter =>

@@ -176,7 +176,10 @@ export const DekPlace = Schema.Struct({
     ...(["unanswered", "unconfirmed"] as const)
   ]),
   count: Schema.optionalKey(Schema.Int),
-  /** For reason `active`, the purpose of the key. Members of earlier releases do not send it. */
+  /**
+   * For reason `active`, the purpose of the key. Members of earlier releases do not send it. For reason
+   * `values`, `"names"` means that the names of keys need the key.
+   */
   detail: Schema.optionalKey(Schema.String),
   /** For reason `clients`, the clients whose access files still name this key's fingerprint. */
   clients: Schema.optionalKey(Schema.Array(Schema.String)),
@@ -193,8 +196,10 @@ const placeDescriptions: Readonly<Record<DekPlace["reason"], (place: DekPlace) =
   clients: (place) => describeClients(place),
   entries: ({ count, nodeName }) =>
     `${nodeName} has ${count} log entries sealed under this key, so run \`sealog encryption scrub --again\` first`,
-  values: ({ count, nodeName }) =>
-    `${nodeName} has ${count} values sealed under this key, so run \`sealog encryption rewrite\` first`,
+  values: ({ count, detail, nodeName }) =>
+    detail === "names"
+      ? `${nodeName} is still resealing the names of keys, which it does by itself, so try again shortly`
+      : `${nodeName} has ${count} values sealed under this key, so run \`sealog encryption rewrite\` first`,
   results: ({ count, nodeName }) =>
     `${nodeName} has ${count} recorded results sealed under this key, so run \`sealog encryption rewrite\` first`,
   unanswered: ({ detail, nodeName }) =>

@@ -17,7 +17,8 @@
  * 9. Changes can be watched, and keys can have leases.
  * 10. Members seal their own keys, grants record which cluster key their clients use, and a cluster stays
  *     closed after its last grant is removed.
- * 11. Still open: the state records the remaining time of leases and the creation dates of data keys.
+ * 11. The state records the remaining time of leases and the creation dates of data keys, and new state files
+ *     seal the names of keys.
  *
  * Shape of the command: `0x07 ‖ 0x01 ‖ level(1) ‖ count(2)`, then `memberId(8) ‖ pin(32)` each, ascending. It
  * lists every member, because all members get their pins at once.
@@ -34,7 +35,7 @@ export const first = 1
  * The newest level whose formats are final. New clusters start at this level, and `upgrade finish` raises
  * older clusters to it.
  */
-export const newest = 10
+export const newest = 11
 /**
  * The level that is in development, whose formats can still change. Only tests use this level (`LevelLimit`),
  * because later code might be unable to read its data. If no level is in development, `open` equals {@link
@@ -79,6 +80,9 @@ export const datedKeys = 11
 
 /** At this level or higher, a new leader knows the remaining time of each lease. */
 export const timedLeases = 11
+
+/** At this level or higher, the new state files of an encrypted cluster seal the names of keys. */
+export const sealedNames = 11
 
 /** Returns the levels from `level` to `last`, inclusive. */
 export const between = (level: number, last: number): ReadonlyArray<number> =>

@@ -37,6 +37,8 @@ const configurationKey = Buffer.from([0x00])
 const memberPrefix = 0x01
 const grantPrefix = 0x02
 
+export const isGrantKey = (key: Uint8Array): boolean => key[0] === grantPrefix
+
 const keyOfGrant = ({ name }: Access.Grant): Buffer =>
   ByteWriter.allocate(1 + name.length)
     .u8(grantPrefix)
@@ -99,6 +101,13 @@ function decodeGrant(body: Uint8Array): Decoded<Access.Grant> {
   return reader.end(isPlain ? grant : { ...grant, seen: AccessCommand.readSeen(reader) })
 }
 
+/** Decodes only the first row of the table, which a sealed state file stores in plaintext. */
+export const decodeHead = (
+  groupId: GroupId,
+  record: Uint8Array
+): Result.Result<Pick<Members.Members, "configuration" | "level">, RecordCorrupted> =>
+  Record.decodeAs(identityOf(groupId, configurationKey), record, decodeConfiguration)
+
 /** Decodes the whole table from rows in ascending order. An empty table is the state before the founding. */
 export function decodeTable(
   groupId: GroupId,
@@ -116,7 +125,7 @@ export function decodeTable(
     const byId = new Map<MemberId, Member.Member>()
     const access = new Map<string, Access.Grant>()
     for (const { key, value } of others) {
-      if (key[0] === grantPrefix) {
+      if (isGrantKey(key)) {
         const grant = yield* Record.decodeAs(identityOf(groupId, key), value, decodeGrant)
         if (!keyOfGrant(grant).equals(key)) yield* misplaced(groupId, key)
         access.set(grant.name, grant)

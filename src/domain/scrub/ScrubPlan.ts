@@ -13,6 +13,8 @@ import { ScrubHeldUp, ScrubSpaceLow, ScrubTooEarly } from "./Errors.ts"
 export interface Readiness {
   /** True if both files (log and state) were scrubbed after encryption began, or never held plaintext. */
   readonly isClean: boolean
+  /** True if a scrub will seal the names of keys, which the state file does not do yet. */
+  readonly sealsNames?: boolean
   /** An estimate of the space that the new files need beside the old files. */
   readonly neededBytes: number
   /** The free disk space, minus the space that the node must keep free. */
@@ -39,6 +41,7 @@ export interface Planned {
   readonly id: MemberId
   readonly nodeName: NodeName
   readonly isClean: boolean
+  readonly sealsNames?: boolean
   readonly neededBytes: number
 }
 
@@ -94,11 +97,11 @@ export function planOf(
   const plan: Array<Planned> = []
   for (const { answer, id, nodeName } of members.toSorted(leaderLast)) {
     if (!isAnswered(answer)) continue
-    const { freeBytes, isClean, neededBytes } = answer
+    const { freeBytes, isClean, neededBytes, sealsNames } = answer
     if ((again || !isClean) && freeBytes < neededBytes) {
       return Result.fail(new ScrubSpaceLow({ nodeName, neededBytes, freeBytes }))
     }
-    plan.push({ id, nodeName, isClean, neededBytes })
+    plan.push({ id, nodeName, isClean, neededBytes, ...(sealsNames && { sealsNames }) })
   }
   return Result.succeed(plan)
 }

@@ -150,6 +150,16 @@ export class Changes {
   }
 }
 
+/** Collects rows into changes. If a key occurs twice, its later row wins. */
+export function changesOf(rows: ReadonlyArray<Change & { readonly table: Table }>): Changes {
+  const changes = new Changes()
+  for (const { key, table, value } of rows) {
+    assertKey(key)
+    changes.set(table, keyText(key), { key, value })
+  }
+  return changes
+}
+
 const bytesOf = (change: Change | undefined): number =>
   change === undefined ? 0 : change.key.length + (change.length ?? change.value?.length ?? 0)
 
@@ -171,6 +181,13 @@ export const readerOver = (
       }
     }
     return base.get(table, key, bytesMax)
+  },
+  createRevisionOf: (key) => {
+    // A plaintext store has no shortcut, so ask it first, before the key is converted.
+    const answer = base.createRevisionOf?.(key)
+    if (answer === undefined) return undefined
+    const text = keyText(key)
+    return layers().some((changes) => changes.find("kv", text) !== undefined) ? undefined : answer
   },
   range: (table, range) => {
     if (isEmptyRange(range)) return []

@@ -18,11 +18,16 @@ export type EnvironmentName = "log" | "state"
 
 /** The format version of a newly created log or state. */
 export const first = 1
+/** The format version of a state file that seals its names. */
+export const sealedState = 2
 /** The newest format versions that this release can read. The log's version follows the cluster's `Level`. */
 export const newest: Readonly<Record<EnvironmentName, number>> = {
   log: Level.open,
-  state: 1
+  state: sealedState
 }
+
+/** The key of the record in the table `meta` of a state file. */
+export const key: Uint8Array = Buffer.from("formatVersion")
 
 const identity = (environment: EnvironmentName, groupId: GroupId): Record.Identity => ({
   label: `formatVersion/${environment}`,

@@ -3,6 +3,7 @@
  *
  * This is only the contract. The LMDB and memory stores implement it; the applier and the value store use it.
  */
+import type { Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
 /** The tables; keys are compared as unsigned bytes. */
@@ -36,6 +37,11 @@ export interface StateReader {
    * Collects all rows before returning, so that no read keeps LMDB pages in use. Set a limit on the range.
    */
   readonly range: (table: Table, range: KeyRange) => ReadonlyArray<Row>
+  /**
+   * A shortcut for a put, which saves reading the key's row in `kv`. Returns the revision that created a key
+   * without a lease, or `"absent"`. Returns `undefined` if the caller must read the row to find out.
+   */
+  readonly createRevisionOf?: (key: Uint8Array) => Revision | "absent" | undefined
 }
 
 /** A transaction's reads see its own writes. The store takes ownership of the bytes passed to it. */

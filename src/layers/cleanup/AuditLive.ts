@@ -5,6 +5,7 @@
  * The node keeps serving during the audit, and the audit's memory does not grow with the data.
  * Proof: `test/contracts/Audit.ts`, `test/e2e/Audit.test.ts`.
  */
+
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -15,9 +16,13 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as FileHistory from "../../domain/audit/FileHistory.ts"
 import { LogAudit } from "../../domain/audit/LogAudit.ts"
 import type { MemberAudit } from "../../domain/audit/MemberAudit.ts"
+import { NameAudit } from "../../domain/audit/NameAudit.ts"
 import type { SealCount } from "../../domain/audit/SealCount.ts"
 import * as StateAudit from "../../domain/audit/StateAudit.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
+import * as Level from "../../domain/level/Level.ts"
+import * as NameSealing from "../../domain/names/NameSealing.ts"
+import type * as NamesRecord from "../../domain/names/NamesRecord.ts"
 import { version } from "../../domain/Version.ts"
 import { Opening } from "../../services/admission/Opening.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
@@ -70,7 +75,9 @@ const make = Effect.gen(function* () {
   const read = Effect.gen(function* () {
     // Treat a storage failure as a defect, because such a failure stops the node anyway.
     yield* Effect.orDie(store.flush)
-    const { reader } = yield* store.snapshot
+    const { reader, stored } = yield* store.snapshot
+    // Read these now, because a scrub may replace the file while the audit reads the old state.
+    const stateFile = { names: store.names(), writtenAnew: store.writtenAnew() }
     const atMillis = yield* Clock.currentTimeMillis
     const state =
       (yield* Effect.orDie(Effect.fromResult(ReplicatedState.load(reader, groupId)))) ??
@@ -80,15 +87,19 @@ const make = Effect.gen(function* () {
     const entryCount = logAudit.last - logAudit.first + 1
     yield* Effect.acquireRelease(
       Effect.sync(() => {
-        const { rowCount } = store.sizeOf(...StateAudit.tables)
+        const { rowCount } = store.sizeOf(...StateAudit.tables, "leases")
         passes.audit = { seenCount: 0, rowCount: entryCount + rowCount }
       }),
       () => Effect.sync(() => delete passes.audit)
     )
     const { entries, first, last } = yield* runAudit(logAudit, 0)
-    const stateAudit = new StateAudit.StateAudit(reader, state)
-    const { results, values } = yield* runAudit(stateAudit, entryCount)
-    const counts = { entries: entries.count, values: values.count, results: results.count }
+    const stateAudit = new StateAudit.StateAudit(stored, state)
+    const { results, seenCount, valueRowCount, values } = yield* runAudit(stateAudit, entryCount)
+    const { count: names } = yield* runAudit(
+      new NameAudit(stored, valueRowCount),
+      entryCount + seenCount
+    )
+    const counts = { entries: entries.count, values: values.count, results: results.count, names }
     return {
       clusterId,
       memberId,
@@ -102,7 +113,8 @@ const make = Effect.gen(function* () {
       firstIndex: first,
       lastIndex: last,
       ...counts,
-      ...filesMayKeep(state, counts, { log: log.writtenAnew(), state: store.writtenAnew() }),
+      sealsNames: state.members.level >= Level.sealedNames,
+      ...filesMayKeep(state, counts, { logWrittenAnew: log.writtenAnew(), stateFile }),
       remains: yield* remains.read
     } satisfies MemberAudit
   })
@@ -110,24 +122,40 @@ const make = Effect.gen(function* () {
   return Audit.of({ read: turn.withPermit(Effect.scoped(read)), confirmed: yield* makeConfirmed })
 })
 
+/** The history of the node's files. */
+interface Files {
+  readonly logWrittenAnew: LogIndex | undefined
+  readonly stateFile: {
+    readonly names: NamesRecord.Head | undefined
+    readonly writtenAnew: LogIndex | undefined
+  }
+}
+
 /** Returns the reasons why the log and state files might hold plaintext that the audit cannot count. */
 function filesMayKeep(
   { members, resealing, sidecar }: ReplicatedState.ReplicatedState,
-  { entries, results, values }: Record<"entries" | "results" | "values", SealCount>,
-  writtenAnew: Record<"log" | "state", LogIndex | undefined>
+  {
+    entries,
+    names,
+    results,
+    values
+  }: Record<"entries" | "names" | "results" | "values", SealCount>,
+  { logWrittenAnew, stateFile }: Files
 ): Pick<MemberAudit, "logMayKeep" | "stateMayKeep"> {
   const { isSealedFromStart } = members
   const logMayKeep = FileHistory.whyLogMayKeep({
     isSealedFromStart,
     clearCount: unsealedCount(entries),
     cutoverIndex: sidecar.raftEnvelopeCutoverIndex,
-    writtenAnew: writtenAnew.log
+    writtenAnew: logWrittenAnew
   })
+  const nameCount = members.level >= Level.sealedNames ? unsealedCount(names) : 0
   const stateMayKeep = FileHistory.whyStateMayKeep({
     isSealedFromStart,
-    clearCount: unsealedCount(values) + unsealedCount(results),
+    mayKeepNames: NameSealing.mayKeepNames(members.level, stateFile.names),
+    clearCount: unsealedCount(values) + unsealedCount(results) + nameCount,
     storageEnvelopeIndex: sidecar.storageEnvelopeIndex,
-    writtenAnew: writtenAnew.state,
+    writtenAnew: stateFile.writtenAnew,
     cleanSince: resealing?.clearUntil || undefined
   })
   return {

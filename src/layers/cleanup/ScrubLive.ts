@@ -7,6 +7,7 @@
  * leader first transfers leadership if another member can take over.
  * Proof: `test/layers/cleanup/Scrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
+
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -16,6 +17,7 @@ import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as NameSealing from "../../domain/names/NameSealing.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { successorOf } from "../../domain/raft/Successor.ts"
 import { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
@@ -30,6 +32,7 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import type { StateSize } from "../../services/storage/StateStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as StateRenewal from "./StateRenewal.ts"
@@ -40,8 +43,12 @@ const spareBytes = 64 * Limits.mebibyte
 /** The maximum size of a log that a scrub copies. The limit exists because log writes wait for the copy. */
 const logBytesMax = 48 * Limits.mebibyte
 
-/** A new file may be a little larger, because the values may fill its pages less densely. */
-const neededBytesFor = (usedBytes: number): number => Math.ceil(1.25 * usedBytes) + spareBytes
+/** The space that a row needs in addition when its name moves into the name tree. */
+const sealedNameBytes = 64
+
+/** A new file may be larger, because the values may fill its pages less densely. */
+const neededBytesFor = ({ rowCount, usedBytes }: StateSize, sealsNames: boolean): number =>
+  spareBytes + Math.ceil(sealsNames ? 2 * usedBytes + sealedNameBytes * rowCount : 1.25 * usedBytes)
 
 const make = Effect.gen(function* () {
   const { freeBytesMin } = yield* NodeConfig
@@ -57,15 +64,18 @@ const make = Effect.gen(function* () {
 
   const cutoverIndex = () => sidecar.state().raftEnvelopeCutoverIndex
   const scrubIndices = () => ({ log: log.writtenAnew(), state: store.writtenAnew() })
+  const mayKeepNames = () => NameSealing.mayKeepNames(applied.members.level, store.names())
   const readiness = (): ScrubPlan.Readiness => ({
     isClean:
-      applied.members.isSealedFromStart ||
-      ScrubPlan.isClean(scrubIndices(), {
-        cutoverIndex: cutoverIndex(),
-        // `clearUntil` is the index at which the first rewrite ended. Without one, use the cutover index.
-        sealedSince: applied.resealing?.clearUntil || cutoverIndex()
-      }),
-    neededBytes: neededBytesFor(store.sizeOf().usedBytes),
+      !mayKeepNames() &&
+      (applied.members.isSealedFromStart ||
+        ScrubPlan.isClean(scrubIndices(), {
+          cutoverIndex: cutoverIndex(),
+          // `clearUntil` is the index at which the first rewrite ended. Without one, use the cutover index.
+          sealedSince: applied.resealing?.clearUntil || cutoverIndex()
+        })),
+    ...(mayKeepNames() ? { sealsNames: true } : {}),
+    neededBytes: neededBytesFor(store.sizeOf(), mayKeepNames()),
     freeBytes: Math.max(0, space.freeBytes() - freeBytesMin),
     ...(counters.snapshotSavedAtMillis === 0
       ? {}

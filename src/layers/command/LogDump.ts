@@ -52,7 +52,7 @@ export const entries = <E>(
   Effect.gen(function* () {
     const { reader } = yield* RaftLogStore
     const state = yield* Effect.fromResult(
-      ReplicatedState.load((yield* StateStore).reader, groupId)
+      ReplicatedState.loadHead((yield* StateStore).reader, groupId)
     )
     const sealing = new EntrySealing.EntrySealing(state)
     const end = Position.after(reader.lastIndex())

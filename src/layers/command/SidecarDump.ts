@@ -38,16 +38,12 @@ export interface DumpedSidecar {
 export const read = (options: { readonly directory: string }) =>
   Effect.gen(function* () {
     const { reader } = yield* StateStore
-    const state = yield* Effect.fromResult(ReplicatedState.load(reader, groupId))
+    const state = yield* Effect.fromResult(ReplicatedState.loadHead(reader, groupId))
     if (state === undefined) return yield* new EncryptionStateMissing(options)
     return toDumpedSidecar(state)
   }).pipe(Effect.provide(StoppedNode.stores(options)), Effect.scoped)
 
-function toDumpedSidecar({
-  applied,
-  registry,
-  sidecar
-}: ReplicatedState.ReplicatedState): DumpedSidecar {
+function toDumpedSidecar({ applied, registry, sidecar }: ReplicatedState.Head): DumpedSidecar {
   return {
     clusterId: sidecar.clusterId,
     groupId,

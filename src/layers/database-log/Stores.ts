@@ -5,6 +5,7 @@
  * restored from the newest snapshot. So a node never misses trimmed entries, and never builds on entries
  * that the database has lost. Proof: `test/layers/node/SharedNode.test.ts`.
  */
+
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -20,6 +21,7 @@ import { movedFormat } from "../../domain/state/Errors.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { SharedLog, type Snapshot } from "../../services/database-log/SharedLog.ts"
 import { PlantedBug, SharedSealing } from "../../services/database-log/SharedSealing.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -62,7 +64,8 @@ const restoreState = Effect.fnUntraced(function* <E>(
   const { clusterId } = admitted
   const { hasSealedSnapshot } = (yield* SharedSealing).stored
   const bytes = hasSealedSnapshot ? yield* SharedSnapshot.unseal(snapshot.bytes) : snapshot.bytes
-  const stagedState = yield* SnapshotInstall.receive({ groupId, clusterId }, bytes)
+  const keystore = yield* Keystore
+  const stagedState = yield* SnapshotInstall.receive({ groupId, clusterId, keystore }, bytes)
   yield* SnapshotInstall.install(stagedState)
 })
 

@@ -6,11 +6,14 @@
  * flag must be set if the state has passed the cutover, and unset otherwise.
  * Proof: `test/layers/admission/StartUpGuards.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Applier as DomainApplier } from "../../domain/apply/Applier.ts"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as SealedState from "../../domain/apply/SealedState.ts"
+import { SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
+import { invariant } from "../../domain/Invariant.ts"
 import * as CutoverDivergence from "../../domain/snapshot/CutoverDivergence.ts"
 import { AppliedIndexOutsideLog, DirectoryOfAnotherCluster } from "../../domain/state/Errors.ts"
 import { Opening } from "../../services/admission/Opening.ts"
@@ -18,6 +21,7 @@ import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { StateMachine } from "../../services/requests/StateMachine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -33,20 +37,24 @@ const make = Effect.gen(function* () {
   const { counters } = yield* Telemetry
   const wrapFlag = yield* WrapFlag
   const sidecar = yield* Sidecar
+  const { nameCacheBytesMax } = yield* NodeConfig
 
-  const state = yield* loadOrCreate
-  if (state.sidecar.clusterId !== clusterId) {
+  // The grants and the names may be sealed, so the keys are unwrapped before the rest is loaded.
+  const head = yield* loadOrCreateHead
+  if (head.sidecar.clusterId !== clusterId) {
     return yield* new DirectoryOfAnotherCluster({
       expected: clusterId,
-      found: state.sidecar.clusterId
+      found: head.sidecar.clusterId
     })
   }
-  yield* guardAppliedIndex(state)
-  yield* guardCutover(state)
-  const sealingProblem = SealedState.problemOf(state, store.reader)
-  if (sealingProblem !== undefined) return yield* sealingProblem
-  const { keys } = state.sidecar
+  yield* guardAppliedIndex(head)
+  yield* guardCutover(head)
+  yield* guardSealing(head)
+  const { keys } = head.sidecar
   if (keys.length > 0) yield* keystore.unwrap(keys)
+  yield* attempt(() => store.unlock(keystore.get, nameCacheBytesMax))
+  const state = yield* Effect.fromResult(ReplicatedState.load(store.reader, groupId))
+  invariant(state !== undefined, "a state with a head can be loaded")
 
   const applier = new DomainApplier(
     {
@@ -65,10 +73,10 @@ const make = Effect.gen(function* () {
 })
 
 /** Recreates a state that was lost before its first flush. The log is then replayed into it. */
-const loadOrCreate = Effect.gen(function* () {
+const loadOrCreateHead = Effect.gen(function* () {
   const { clusterId, groupId } = yield* Opening
   const store = yield* StateStore
-  const stored = yield* Effect.fromResult(ReplicatedState.load(store.reader, groupId))
+  const stored = yield* Effect.fromResult(ReplicatedState.loadHead(store.reader, groupId))
   if (stored !== undefined) return stored
   const initial = ReplicatedState.initial({ groupId, clusterId })
   yield* attempt(() => store.transact((transaction) => initial.save(transaction, undefined)))
@@ -76,7 +84,7 @@ const loadOrCreate = Effect.gen(function* () {
 })
 
 /** SPEC §17: the applied index must be within `[first log index − 1, last log index]`. */
-const guardAppliedIndex = Effect.fnUntraced(function* (state: ReplicatedState.ReplicatedState) {
+const guardAppliedIndex = Effect.fnUntraced(function* (state: ReplicatedState.Head) {
   const { reader } = yield* RaftLogStore
   const { index } = state.applied
   const firstIndex = reader.firstIndex()
@@ -87,11 +95,21 @@ const guardAppliedIndex = Effect.fnUntraced(function* (state: ReplicatedState.Re
 })
 
 /** SPEC §17: the log's snapshot pointer and the state must agree about the cutover. */
-const guardCutover = Effect.fnUntraced(function* (state: ReplicatedState.ReplicatedState) {
+const guardCutover = Effect.fnUntraced(function* (state: ReplicatedState.Head) {
   const snapshot = (yield* RaftLogStore).snapshotPointer()
   const cutover = state.sidecar.raftEnvelopeCutoverIndex
   const sidecar = { cutover, applied: state.applied.index }
   const problem = CutoverDivergence.problemOf({ snapshot, sidecar })
+  if (problem !== undefined) return yield* problem
+})
+
+/** SPEC §17: a state whose encryption is off must hold nothing that is sealed. */
+const guardSealing = Effect.fnUntraced(function* (state: ReplicatedState.Head) {
+  const store = yield* StateStore
+  const problem =
+    state.sidecar.storageEnvelopeIndex === 0 && store.names() !== undefined
+      ? new SealedStateNotEnabled({ found: "value", appliedIndex: state.applied.index })
+      : SealedState.problemOf(state, store.reader)
   if (problem !== undefined) return yield* problem
 })
 

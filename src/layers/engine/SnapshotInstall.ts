@@ -7,20 +7,29 @@
  * the snapshot.
  * Proof: `test/layers/engine/SnapshotTransfer.test.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
-import type { ClusterId, GroupId } from "../../domain/Ids.ts"
+import type { KekMismatch, KekUnavailable } from "../../domain/encryption/Errors.ts"
+import * as SidecarState from "../../domain/encryption/SidecarState.ts"
+import type { ClusterId, GroupId, LogIndex } from "../../domain/Ids.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
+import { headKey, NameSealing } from "../../domain/names/NameSealing.ts"
 import type { HardState } from "../../domain/raft/HardState.ts"
 import {
   SnapshotCorrupted,
-  type SnapshotInconsistent,
+  SnapshotInconsistent,
   type SnapshotVersionUnknown
 } from "../../domain/snapshot/Errors.ts"
 import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
-import { SnapshotDecoder, type SnapshotOf } from "../../domain/snapshot/SnapshotStream.ts"
+import {
+  SnapshotDecoder,
+  type SnapshotOf,
+  type TableRow
+} from "../../domain/snapshot/SnapshotStream.ts"
+import type { Keystore } from "../../services/encryption/Keystore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, type StagingFailure, StateStore } from "../../services/storage/StateStore.ts"
 
@@ -39,20 +48,36 @@ export type ReceiveFailure =
   | SnapshotInconsistent
   | ReplicatedState.LoadFailure
   | StagingFailure
+  | KekMismatch
+  | KekUnavailable
+
+export interface Receiver {
+  readonly groupId: GroupId
+  readonly clusterId: ClusterId
+  /** Unwraps the key for the snapshot's names. Without a keystore, the store must already hold that key. */
+  readonly keystore?: Keystore["Service"]
+}
 
 /** Stages a snapshot at the speed of the disk. Closing the scope deletes an uninstalled snapshot. */
 export const receive = <E>(
-  identity: { readonly groupId: GroupId; readonly clusterId: ClusterId },
+  { keystore, ...identity }: Receiver,
   bytes: Stream.Stream<Uint8Array, E>
 ): Effect.Effect<Received, E | ReceiveFailure, StateStore | Scope.Scope> =>
   Effect.gen(function* () {
     const staging = yield* Effect.flatMap(StateStore, (store) => store.stage)
+    if (keystore !== undefined) staging.unlock(keystore.get)
     const decoder = new SnapshotDecoder()
-    yield* Stream.runForEach(bytes, (piece) =>
-      Effect.flatMap(
-        Effect.suspend(() => Effect.fromResult(decoder.push(piece))),
-        (rows) => (rows.length === 0 ? Effect.void : staging.write(rows))
-      )
+    const sealing = new NameSealing(identity.groupId)
+    yield* Stream.runForEach(
+      bytes,
+      Effect.fnUntraced(function* (piece) {
+        const rows = yield* Effect.fromResult(decoder.push(piece))
+        if (rows.length === 0) return
+        if (keystore !== undefined && observeHeads(sealing, rows)) {
+          yield* unwrapNamesKey(keystore, sealing, { ...identity, ceiling: decoder.of!.ceiling })
+        }
+        yield* staging.write(rows)
+      })
     )
     const { isComplete, of } = decoder
     if (!isComplete || of === undefined)
@@ -62,6 +87,30 @@ export const receive = <E>(
     const state = yield* Effect.fromResult(SnapshotCheck.check(reader, { ...identity, of }))
     return { of, state, staging }
   })
+
+/** Returns whether the rows hold the encryption state or the configuration, which precede all names. */
+function observeHeads(sealing: NameSealing, rows: ReadonlyArray<TableRow>): boolean {
+  let hasHead = false
+  for (const { key, table, value } of rows) {
+    if ((table !== "sidecar" && table !== "members") || Buffer.compare(key, headKey) !== 0) continue
+    sealing.observe(table, value)
+    hasHead = true
+  }
+  return hasHead
+}
+
+/** Unwraps the key under which the staged file must seal its names. The other keys wait for the install. */
+const unwrapNamesKey = Effect.fnUntraced(function* (
+  keystore: Keystore["Service"],
+  { keyId, sidecar }: NameSealing,
+  { ceiling, clusterId }: { readonly ceiling: LogIndex; readonly clusterId: ClusterId }
+) {
+  if (keyId === undefined || sidecar === undefined) return
+  if (sidecar.clusterId !== clusterId)
+    return yield* new SnapshotInconsistent({ ceiling, reason: "cluster" })
+  if (keystore.get(keyId) === undefined)
+    yield* keystore.unwrap([SidecarState.keyOf(sidecar, keyId)!])
+})
 
 /**
  * Installs the snapshot in the log and then in the store. The install takes effect with one log commit, which

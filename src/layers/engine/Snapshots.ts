@@ -80,12 +80,13 @@ type Ask = <A, E>(
  */
 export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask) {
   const { clusterId, groupId } = yield* Opening
+  const keystore = yield* Keystore
   const store = yield* StateStore
   const { report } = yield* Telemetry
   const receive: NonNullable<Receiver["snapshot"]> = (message, bytes) =>
     Effect.gen(function* () {
       if (driver.holds(message.snapshot.index)) return
-      const received = yield* SnapshotInstall.receive({ groupId, clusterId }, bytes)
+      const received = yield* SnapshotInstall.receive({ groupId, clusterId, keystore }, bytes)
       const { ceiling: index, term } = received.of
       const membership = received.state.members.configuration
       const announcement = { ...message, snapshot: { index, term, membership } }

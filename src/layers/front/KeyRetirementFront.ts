@@ -32,10 +32,15 @@ export const placesOf = (
     if (audit === undefined) {
       return [{ nodeName, reason: "unanswered", detail: unanswered?.message ?? "no reason given" }]
     }
-    return (["entries", "values", "results"] as const).flatMap((reason) => {
+    const rows = (["entries", "values", "results"] as const).flatMap((reason) => {
       const count = countOf(audit[reason], keyId)
       return count === 0 ? [] : [{ nodeName, reason, count }]
     })
+    const names = audit.names?.sealed.find((key) => key.keyId === keyId)
+    // Names are reported as `values`, because a client of an earlier release cannot decode a new reason.
+    return names === undefined
+      ? rows
+      : [...rows, { nodeName, reason: "values", detail: "names", count: names.count }]
   })
   return isConfirmed ? places : [...places, { reason: "unconfirmed" }]
 }

@@ -119,7 +119,7 @@ const verdictOf = ({ audit, isClean }: EncryptEverything.Result): NonNullable<Ru
     : "The audit could not prove that everything is encrypted.",
   notes: [
     ...EncryptionAudit.reasonsOf(audit),
-    `Never encrypted: ${EncryptionAudit.notes.clearByDesign}.`,
-    `Not covered by the audit: ${EncryptionAudit.notes.outOfReach}.`
+    `Never encrypted: ${EncryptionAudit.notesOf(audit).clearByDesign}.`,
+    `Not covered by the audit: ${EncryptionAudit.notesOf(audit).outOfReach}.`
   ]
 })

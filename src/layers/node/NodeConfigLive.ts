@@ -41,6 +41,7 @@ export const defaults: NodeSettings = {
   freeBytesMin: 256 * Limits.mebibyte,
   freeBytesHalt: 32 * Limits.mebibyte,
   uncommittedBytesMax: 64 * Limits.mebibyte,
+  nameCacheBytesMax: 64 * Limits.mebibyte,
   sessionIdleMillis: 3_600_000,
   sessionScanMillis: 60_000,
   historyIdleMillis: 24 * 3_600_000,

@@ -27,7 +27,16 @@ export const isCleanMember = ({ audit }: AuditedMember): boolean =>
 
 /** An audit without members proves nothing, so it is not clean. */
 export const isClean = ({ isConfirmed, members }: ClusterAudit): boolean =>
-  isConfirmed && members.length > 0 && members.every(isCleanMember)
+  isConfirmed &&
+  members.length > 0 &&
+  members.every(isCleanMember) &&
+  laggingOf(members).length === 0
+
+/** Returns the members that ignored their plaintext names, because they have not applied the new level yet. */
+const laggingOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<AuditedMember> =>
+  sealsNames({ members })
+    ? members.filter(({ audit }) => audit !== undefined && audit.sealsNames !== true)
+    : []
 
 export const run = (client: Client) =>
   Effect.catchTag(client.clusterAudit, "RequestDied", (failure) =>
@@ -41,7 +50,11 @@ export const reasonsOf = ({ isConfirmed, members }: ClusterAudit): ReadonlyArray
     : [
         "no leader has confirmed that the list of members is complete; run the audit again once the cluster has a leader"
       ]
-  return [...memberReasonsOf(members), ...unconfirmed]
+  const lagging = laggingOf(members).map(
+    ({ nodeName }) =>
+      `${nodeName}: has not applied the cluster's level yet; run the audit again once it has caught up`
+  )
+  return [...memberReasonsOf(members), ...lagging, ...unconfirmed]
 }
 
 const whyFile: Record<FileHistory.Reason, string> = {
@@ -72,6 +85,10 @@ const whyOf = (finding: MemberAudit.Left, audit: MemberAudit.MemberAudit): strin
       return audit.storageEnvelopeIndex === 0
         ? "values and recorded results are plaintext, because `encryption enable-storage-envelope` has not been run"
         : `values and recorded results written up to index ${audit.storageEnvelopeIndex} are still plaintext; run \`encryption rewrite\` to seal them`
+    case "names":
+      return audit.storageEnvelopeIndex === 0
+        ? "the names of keys are plaintext, because `encryption enable` has not been run"
+        : "the names of keys are still plaintext; run `encryption scrub` to seal them"
     case "unreadable":
       return "some data cannot be checked, because it is damaged or needs a key that the cluster does not have"
     case "logFile":
@@ -100,10 +117,18 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
   return [...names].map(([sentence, of]) => `${[...of].join(", ")}: ${sentence}`)
 }
 
+/** Returns whether the cluster's level can seal the names of keys. Below that level, names are no finding. */
+const sealsNames = ({ members }: Pick<ClusterAudit, "members">): boolean =>
+  members.some(({ audit }) => audit?.sealsNames === true)
+
+const alwaysClear =
+  "the number and lengths of names and values, revisions, and the names and addresses of nodes and clients"
+
 /** Lists the data that is never encrypted, and the places that an audit cannot check. */
-export const notes = {
-  clearByDesign:
-    "key names, value lengths, revisions, and the names and addresses of nodes and clients",
+export const notesOf = (audit: ClusterAudit) => ({
+  clearByDesign: sealsNames(audit)
+    ? alwaysClear
+    : `key names (until \`upgrade finish\` and \`encryption scrub\`), ${alwaysClear}`,
   outOfReach:
     "backups, snapshots, exports, copies of a data directory, directories of removed members, and old blocks that a file system or an SSD retains"
-}
+})

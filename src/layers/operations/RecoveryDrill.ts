@@ -34,7 +34,7 @@ const openKeys = Effect.fnUntraced(function* (
 export const ofDirectory = (directory: string, kek: KeyEncryptionKey) =>
   Effect.gen(function* () {
     const { reader } = yield* StateStore
-    const state = yield* Effect.fromResult(ReplicatedState.load(reader, groupId))
+    const state = yield* Effect.fromResult(ReplicatedState.loadHead(reader, groupId))
     if (state === undefined) return yield* new EncryptionStateMissing({ directory })
     const { clusterId, keys } = state.sidecar
     return { clusterId, dataKeys: yield* openKeys(directory, keys, kek) }

@@ -36,8 +36,13 @@ export type Result = {
 }
 
 export type Event =
-  /** `savedAtMillis` is the last time that any member reports having saved a snapshot file. */
-  | { readonly _tag: "ScrubPlanned"; readonly savedAtMillis: number | undefined }
+  | {
+      readonly _tag: "ScrubPlanned"
+      /** The last time that any member reports having saved a snapshot file. */
+      readonly savedAtMillis: number | undefined
+      /** Present if the scrub will seal the names of keys on at least one member. */
+      readonly sealsNames?: true
+    }
   | {
       readonly _tag: "MemberScrubStarted"
       readonly nodeName: NodeName
@@ -54,7 +59,12 @@ export const run = Effect.fnUntraced(function* (
   report: Report<Event>
 ) {
   const plan = yield* fetchPlan(client, again)
-  yield* report({ _tag: "ScrubPlanned", savedAtMillis: plan.savedAtMillis })
+  const sealsNames = plan.members.some((member) => member.sealsNames === true)
+  yield* report({
+    _tag: "ScrubPlanned",
+    savedAtMillis: plan.savedAtMillis,
+    ...(sealsNames && { sealsNames })
+  })
   const members: Array<MemberResult> = []
   for (const { id: memberId, isClean, neededBytes, nodeName } of plan.members) {
     if (only?.has(memberId) === false) continue

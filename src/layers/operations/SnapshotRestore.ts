@@ -231,6 +231,12 @@ const writeState = Effect.fnUntraced(function* (
   invariant(old !== undefined, "a snapshot has a state")
   const keys = yield* generateKeys(life.clusterId, old.sidecar.keys, old.applied.index)
   const state = SnapshotState.begun(old, { ...life, keys })
+  if (keys !== undefined) {
+    // The restored state seals its names under the new storage key.
+    const keystore = yield* Keystore
+    yield* keystore.unwrap([keys.storage])
+    staging.unlock(keystore.get)
+  }
   const rows: ReadonlyArray<TableRow> = SnapshotState.rowsOf(state)
   yield* staging.write(rows)
   return state.members.level

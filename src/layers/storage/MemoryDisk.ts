@@ -11,8 +11,10 @@
  * (`crash`), and reopen the disk by building another node on it. Only the stores call the write methods.
  * Proof: `test/contracts/`, run by `test/layers/storage/MemoryStores.test.ts`.
  */
+
 import type { LogIndex, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import { type StoredChange, type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
 import { type Changes, keyText } from "../../domain/state/Changes.ts"
 import { SortedTexts } from "../../domain/state/SortedTexts.ts"
 import {
@@ -101,12 +103,26 @@ const emptyTables = (): Tables => ({
   history: new SortedTable()
 })
 
+/** The tables of a sealed state file, as LMDB would hold them. They are empty for a plaintext file. */
+export type SealedTables = Record<StoredTable, SortedTable>
+
+const emptySealedTables = (): SealedTables => ({
+  ...emptyTables(),
+  meta: new SortedTable(),
+  names: new SortedTable()
+})
+
 /** One generation of the state. */
 export class MemoryState {
   /** The tables as readers see them. */
   tables: Tables = emptyTables()
   /** The flushed tables, which survive any crash. */
   durableTables: Tables = emptyTables()
+  /** The sealed forms of `tables` and of `durableTables`. */
+  sealedTables: SealedTables = emptySealedTables()
+  durableSealedTables: SealedTables = emptySealedTables()
+  /** The rows that a commit writes to a sealed file. The store sets them before it commits. */
+  readonly sealedRows = new WeakMap<Changes, ReadonlyArray<StoredChange>>()
   unflushed: Array<Changes> = []
   /** The applied index at which this state was copied or installed. `undefined` for a node's first state. */
   writtenAnew: LogIndex | undefined = undefined
@@ -114,6 +130,7 @@ export class MemoryState {
   /** Makes changes visible immediately, whether or not they reach the disk. */
   show(changes: Changes): void {
     write(this.tables, changes)
+    writeSealed(this.sealedTables, this.sealedRows.get(changes))
   }
 
   /** Records changes that reached the disk. A crash may lose them until the next flush. */
@@ -123,7 +140,10 @@ export class MemoryState {
   }
 
   flush(): void {
-    for (const changes of this.unflushed) write(this.durableTables, changes)
+    for (const changes of this.unflushed) {
+      write(this.durableTables, changes)
+      writeSealed(this.durableSealedTables, this.sealedRows.get(changes))
+    }
     this.unflushed = []
   }
 
@@ -131,12 +151,19 @@ export class MemoryState {
     this.unflushed = this.unflushed.slice(0, keptCommits)
     this.flush()
     this.tables = copyOf(this.durableTables)
+    this.sealedTables = copyOfSealed(this.durableSealedTables)
   }
 }
 
 export const copyOf = (source: Tables): Tables => {
   const copy = emptyTables()
   for (const table of tables) copy[table] = source[table].copy()
+  return copy
+}
+
+export const copyOfSealed = (source: SealedTables): SealedTables => {
+  const copy = emptySealedTables()
+  for (const table of storedTables) copy[table] = source[table].copy()
   return copy
 }
 
@@ -169,7 +196,10 @@ export class MemoryDisk {
   /** Like `nextLogFault`, for commits of the state. */
   nextStateFault: Error | undefined = undefined
 
-  /** The state as readers see it. `kv` maps a key to `flags(1) ‖ revisions(16) ‖ value or envelope`. */
+  /**
+   * The state as readers see it. `kv` maps a key to `flags(1) ‖ revisions(16) ‖ value or envelope`. If the
+   * names are sealed, `state.sealedTables` has the rows that a real disk would hold instead.
+   */
   get tables(): Tables {
     return this.state.tables
   }
@@ -230,7 +260,7 @@ export class MemoryDisk {
   }
 
   /** The current state, which is created on first use. */
-  private get state(): MemoryState {
+  get state(): MemoryState {
     return this.states.get(this.generation) ?? this.stageState(this.generation)
   }
 
@@ -282,6 +312,12 @@ export class MemoryDisk {
   private record(record: JournalRecord): void {
     this.journal.push(record)
     if (this.journal.length > journalRecordsMax) this.journal.shift()
+  }
+}
+
+function writeSealed(target: SealedTables, rows: ReadonlyArray<StoredChange> = []): void {
+  for (const { key, table, value } of rows) {
+    target[table].set(keyText(key), value && Buffer.from(value))
   }
 }
 

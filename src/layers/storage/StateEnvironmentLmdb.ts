@@ -8,6 +8,8 @@
  * memory. The environment that the log points to is never removed.
  * Proof: `test/layers/storage/LmdbStores.test.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
  */
+
+import { randomBytes } from "node:crypto"
 import { existsSync, readdirSync } from "node:fs"
 import { rm } from "node:fs/promises"
 import { join } from "node:path"
@@ -16,21 +18,25 @@ import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
 import type { Transaction } from "lmdb"
-import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import * as Record from "../../domain/bytes/Record.ts"
 import type { GroupId, LogIndex, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as NamesRecord from "../../domain/names/NamesRecord.ts"
+import { StateFile } from "../../domain/names/StateFile.ts"
+import { type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
 import {
   DataDirectoryFailure,
   type FormatVersionUnknown,
   StateWriteFailure
 } from "../../domain/state/Errors.ts"
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
-import { type StateReader, type Table, tables } from "../../domain/state/StateTransaction.ts"
+import { type Table, tables } from "../../domain/state/StateTransaction.ts"
 import * as WrittenAnew from "../../domain/state/WrittenAnew.ts"
-import type { StateSize } from "../../services/storage/StateStore.ts"
+import type { StateSize, StateSnapshot } from "../../services/storage/StateStore.ts"
 import type { TableDatabase } from "./LmdbEnvironment.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
-import { type Databases, readerOfTables } from "./StateWriteBehind.ts"
+import { type Databases, readerOfTables } from "./StateRowsLmdb.ts"
 
 export interface Options {
   /** The data directory. */
@@ -39,9 +45,7 @@ export interface Options {
   readonly mapSizeBytes: number
 }
 
-/** `meta` is private to the store, and holds the format version and the `writtenAnew` record. */
-const tableNames = [...tables, "meta"] as const
-type Environment = LmdbEnvironment.LmdbEnvironment<Table | "meta">
+type Environment = LmdbEnvironment.LmdbEnvironment<StoredTable>
 
 const sum = (numbers: ReadonlyArray<number>): number => numbers.reduce((all, one) => all + one, 0)
 
@@ -54,6 +58,7 @@ interface Reading {
 export class StateEnvironment {
   readonly generation: StateGeneration
   readonly databases: Databases
+  readonly file: StateFile
   private readonly options: Options
   private readonly meta: TableDatabase
   private readonly root: Environment["root"]
@@ -63,15 +68,16 @@ export class StateEnvironment {
   private onLastReadEnd: (() => void) | undefined = undefined
 
   constructor(
-    fields: Pick<StateEnvironment, "generation"> & {
+    fields: Pick<StateEnvironment, "file" | "generation"> & {
       readonly options: Options
       readonly environment: Environment
       readonly scope: Scope.Closeable
     }
   ) {
-    const { environment, generation, options, scope } = fields
+    const { environment, file, generation, options, scope } = fields
     this.generation = generation
     this.databases = environment.tables
+    this.file = file
     this.meta = environment.tables.meta
     this.root = environment.root
     this.options = options
@@ -92,14 +98,15 @@ export class StateEnvironment {
   /** Returns the size of these tables, or of all if the list is empty. Free pages are not counted. */
   sizeOf(names: ReadonlyArray<Table>): StateSize {
     const databases = (names.length === 0 ? tables : names).map((table) => this.databases[table])
+    const treeBytes = names.length === 0 ? LmdbEnvironment.treeBytesOf(this.databases.names) : 0
     return {
       rowCount: sum(databases.map(LmdbEnvironment.rowCountOf)),
-      usedBytes: sum(databases.map(LmdbEnvironment.treeBytesOf))
+      usedBytes: treeBytes + sum(databases.map(LmdbEnvironment.treeBytesOf))
     }
   }
 
   /** Opens a consistent view of the durable state, which is valid for the scope. */
-  get reading(): Effect.Effect<StateReader, never, Scope.Scope> {
+  get reading(): Effect.Effect<StateSnapshot, never, Scope.Scope> {
     const begin = Effect.sync(() => {
       const reading = { transaction: this.root.useReadTransaction() }
       // lmdb-js shares one read transaction among all reads in a turn of the event loop, and keeps the
@@ -111,14 +118,21 @@ export class StateEnvironment {
     return Effect.map(
       Effect.acquireRelease(begin, (reading) => Effect.sync(() => this.end(reading))),
       (reading) => {
-        const reader = readerOfTables(this.databases, reading.transaction)
+        const stored = readerOfTables(this.databases, reading.transaction)
+        const reader = this.file.readerAt(stored)
         const whileOpen = <A>(read: () => A): A => {
           invariant(this.readings.has(reading), "a snapshot is read within its scope")
           return read()
         }
         return {
-          get: (table, key) => whileOpen(() => reader.get(table, key)),
-          range: (table, range) => whileOpen(() => reader.range(table, range))
+          reader: {
+            get: (table, key) => whileOpen(() => reader.get(table, key)),
+            range: (table, range) => whileOpen(() => reader.range(table, range))
+          },
+          stored: {
+            get: (table, key) => whileOpen(() => stored.get(table, key)),
+            range: (table, range) => whileOpen(() => stored.range(table, range))
+          }
         }
       }
     )
@@ -168,18 +182,18 @@ export const open = (
         environment: "state",
         generation,
         isMade: () => isMade,
-        tables: tableNames,
+        tables: storedTables,
         mapSizeBytes
       })
       yield* checkFormat(groupId, environment)
-      return new StateEnvironment({ options, environment, generation, scope })
+      const file = yield* openFile(groupId, environment)
+      return new StateEnvironment({ options, environment, file, generation, scope })
     })
     return yield* Scope.provide(opening, scope).pipe(
       Effect.onError(() => Scope.close(scope, Exit.void))
     )
   })
 
-const formatKey = Buffer.from("formatVersion")
 const writtenAnewKey = Buffer.from(WrittenAnew.key)
 
 const checkFormat = (
@@ -188,23 +202,50 @@ const checkFormat = (
 ): Effect.Effect<void, FormatVersionUnknown | RecordCorrupted | StateWriteFailure> =>
   Effect.suspend(
     (): Effect.Effect<void, FormatVersionUnknown | RecordCorrupted | StateWriteFailure> => {
-      const record = databases.meta.get(formatKey)
+      const record = databases.meta.get(FormatVersion.key)
       const isEmpty = tables.every(
         (table) => readerOfTables(databases).range(table, { limit: 1 }).length === 0
       )
       if (record !== undefined || !isEmpty) {
-        return Effect.asVoid(Effect.fromResult(FormatVersion.check("state", groupId, record)))
+        const isSealed = databases.meta.get(NamesRecord.key) !== undefined
+        return Effect.flatMap(
+          Effect.fromResult(FormatVersion.check("state", groupId, record)),
+          (version) =>
+            // Without this check, a sealed file that has lost its record would look like an empty store.
+            isSealed === (version === FormatVersion.sealedState)
+              ? Effect.void
+              : Effect.fromResult(
+                  Record.corrupted(
+                    NamesRecord.identityOf(groupId),
+                    isSealed ? "inconsistent" : "missing"
+                  )
+                )
+        )
       }
       return Effect.try({
         try: () => {
           root.transactionSync(() => {
-            databases.meta.put(formatKey, FormatVersion.encode("state", groupId))
+            databases.meta.put(FormatVersion.key, FormatVersion.encode("state", groupId))
           })
         },
         catch: (cause) => new StateWriteFailure({ operation: "create", cause })
       })
     }
   )
+
+const openFile = (
+  groupId: GroupId,
+  { tables: databases }: Environment
+): Effect.Effect<StateFile, RecordCorrupted> =>
+  Effect.suspend(() => {
+    try {
+      return Effect.succeed(
+        new StateFile({ groupId, stored: readerOfTables(databases), drawBytes: randomBytes })
+      )
+    } catch (error) {
+      return error instanceof RecordCorrupted ? Effect.fail(error) : Effect.die(error)
+    }
+  })
 
 /** Matches the directory name of a complete or unfinished generation. */
 const generationName = /^\d+(\.unfinished)?$/

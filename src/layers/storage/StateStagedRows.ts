@@ -7,6 +7,7 @@
  * `complete` succeeds only when all rows are durable.
  * Proof: `test/contracts/StateGenerations.ts`, `test/e2e/SnapshotMemory.test.ts`.
  */
+
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -14,15 +15,17 @@ import type { SpaceLow } from "../../domain/engine/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
+import type { StoredChange } from "../../domain/names/StoredRows.ts"
+import { Changes, changesOf } from "../../domain/state/Changes.ts"
 import { StateWriteFailure } from "../../domain/state/Errors.ts"
-import { assertKey } from "../../domain/state/StateTransaction.ts"
 import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { StagedRow } from "../../services/storage/StateStore.ts"
 import { causeOf, observeLater } from "./LmdbFailure.ts"
 import type { StateEnvironment } from "./StateEnvironmentLmdb.ts"
+import { writeRows } from "./StateRowsLmdb.ts"
 
 export interface Options {
-  readonly environment: Pick<StateEnvironment, "databases" | "noteWrittenAnew">
+  readonly environment: Pick<StateEnvironment, "databases" | "file" | "noteWrittenAnew">
   /** Fails when a commit fails. lmdb-js must not be used after that. */
   readonly broken: Deferred.Deferred<never, StateWriteFailure>
   readonly space: Pick<FreeSpace["Service"], "reserve" | "release">
@@ -33,8 +36,9 @@ export class StagedRows {
   /** The applied index at which the copy of the state began, or `undefined` if it has not been set. */
   begunAt: LogIndex | undefined = undefined
   private hasWrittenBegunAt = false
-  private batch: Array<StagedRow> = []
-  private batchBytes = 0
+  private batch = new Changes()
+  /** The rows that LMDB is writing. It reads them by pointer. */
+  private writingRows: ReadonlyArray<StoredChange> = []
   /** The batch that LMDB is writing. Resolves to its failure, if any, and never rejects. */
   private writing: Promise<StateWriteFailure | undefined> = Promise.resolve(undefined)
   private state: "open" | "complete" = "open"
@@ -50,14 +54,11 @@ export class StagedRows {
   write(rows: ReadonlyArray<StagedRow>): Effect.Effect<void, SpaceLow | StateWriteFailure> {
     return Effect.suspend(() => {
       invariant(this.state === "open", "nothing is added to a complete state")
-      for (const row of rows) {
-        assertKey(row.key)
-        this.batch.push(row)
-      }
-      this.batchBytes += bytesOf(rows)
-      const isFull =
-        this.batchBytes >= Limits.stagedBatchBytes ||
-        this.batch.length >= Limits.stateWaitingCountMax
+      const changes = changesOf(rows)
+      this.options.environment.file.observeCopied(changes)
+      this.batch.add(changes)
+      const { bytes, count } = this.batch
+      const isFull = bytes >= Limits.stagedBatchBytes || count >= Limits.stateWaitingCountMax
       return isFull ? this.writeBatch : Effect.void
     })
   }
@@ -89,14 +90,13 @@ export class StagedRows {
     return Effect.andThen(
       this.awaitWrite,
       Effect.suspend(() => {
-        const { batch, batchBytes } = this
+        const { batch } = this
+        const { bytes } = batch
         const { release, reserve } = this.options.space
-        const spaceLow = reserve(batchBytes)
+        const spaceLow = reserve(bytes)
         if (spaceLow !== undefined) return Effect.fail(spaceLow)
-        this.batch = []
-        this.batchBytes = 0
-        // LMDB reads the rows by pointer, so this closure keeps them alive until the write ends.
-        this.writing = this.put(batch).finally(() => release(bytesOf(batch)))
+        this.batch = new Changes()
+        this.writing = this.put(batch).finally(() => release(bytes))
         return Effect.void
       })
     )
@@ -105,22 +105,23 @@ export class StagedRows {
   /**
    * Writes the rows in one LMDB transaction. Resolves to `undefined` once they are durable, or to a failure.
    */
-  private put(rows: ReadonlyArray<StagedRow>): Promise<StateWriteFailure | undefined> {
+  private put(batch: Changes): Promise<StateWriteFailure | undefined> {
     const { environment } = this.options
-    const { databases } = environment
+    const { databases, file } = environment
     try {
-      const promises = new Set(
-        rows.map(({ key, table, value }) =>
-          value === undefined ? databases[table].remove(key) : databases[table].put(key, value)
-        )
-      )
+      this.writingRows = file.rowsFor(batch)
+      const promises = writeRows(databases, this.writingRows)
       if (this.begunAt !== undefined && !this.hasWrittenBegunAt) {
         promises.add(environment.noteWrittenAnew(this.begunAt))
       }
       this.hasWrittenBegunAt = this.begunAt !== undefined
       observeLater(databases.applied)
       return Promise.all(promises).then(
-        () => undefined,
+        () => {
+          file.written()
+          this.writingRows = []
+          return undefined
+        },
         async (error: unknown) => this.fail(await causeOf(error))
       )
     } catch (cause) {
@@ -134,6 +135,3 @@ export class StagedRows {
     return failure
   }
 }
-
-const bytesOf = (rows: ReadonlyArray<StagedRow>): number =>
-  rows.reduce((bytes, { key, value }) => bytes + key.length + (value?.length ?? 0), 0)

@@ -4,11 +4,13 @@
  * A read never sees two generations. A staged state outlives its scope if and only if it was installed.
  * Proof: `test/layers/storage/LmdbStores.test.ts`, and images of power losses in `test/e2e/`.
  */
+
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import type {
@@ -29,7 +31,7 @@ import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
 import type { StateEnvironment } from "./StateEnvironmentLmdb.ts"
 import * as StateEnvironmentLmdb from "./StateEnvironmentLmdb.ts"
 import { StagedRows } from "./StateStagedRows.ts"
-import { readerOfTables, WriteBehind } from "./StateWriteBehind.ts"
+import { WriteBehind } from "./StateWriteBehind.ts"
 
 export interface Options {
   /** The group that the state belongs to. The service runs group 0. */
@@ -72,9 +74,8 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const broken = Deferred.makeUnsafe<never, StateWriteFailure>()
   const storeScope = yield* Effect.scope
   const withWriteBehind = (environment: StateEnvironment): Current => {
-    const { shortage } = space
-    const behind = new WriteBehind(environment.databases, { broken, shortage, waitingBytesMax })
-    return { environment, behind }
+    const limits = { broken, shortage: space.shortage, waitingBytesMax }
+    return { environment, behind: new WriteBehind(environment, limits) }
   }
   // Only generation 0 may be created here. If a later generation is missing, its data is lost, and an empty
   // replacement would not match the log.
@@ -85,12 +86,19 @@ const make = Effect.fnUntraced(function* (options: Options) {
   yield* StateEnvironmentLmdb.removeOthers(directory, generation)
   let newest = generation
   const watchers = new Watchers()
+  let keys: KeyLookup = () => undefined
+  let cacheBytes: number | undefined
+  const unlockCurrent = () => {
+    current.environment.file.unlock(keys, cacheBytes)
+    current.behind.scheduleWrite()
+  }
   /** The staged states that may still be installed. */
   const staged = new Map<Staging, { readonly environment: StateEnvironment; rows: StagedRows }>()
 
   const stage = Effect.gen(function* () {
     newest = (newest + 1) as StateGeneration
     const environment = yield* StateEnvironmentLmdb.openStaged(place, newest)
+    environment.file.unlock((keyId) => keys(keyId))
     const rows = new StagedRows({ environment, broken, space })
     const staging = stagingOf(environment, rows, staged)
     staged.set(staging, { environment, rows })
@@ -111,6 +119,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       yield* Effect.onError(decide, () => Scope.addFinalizer(storeScope, environment.close))
       const previous = current
       current = withWriteBehind(environment)
+      unlockCurrent()
       const removal = Effect.andThen(previous.behind.end, previous.environment.remove)
       yield* Effect.forkIn(removal, storeScope, { startImmediately: true })
     }).pipe(Effect.uninterruptible)
@@ -118,32 +127,39 @@ const make = Effect.fnUntraced(function* (options: Options) {
   return StateStore.of({
     reader: readerOf(() => current.behind.reader),
     durable: readerOf(() => current.behind.durable),
+    unlock: (lookup, bytes) => {
+      keys = lookup
+      cacheBytes = bytes
+      unlockCurrent()
+    },
+    names: () => current.environment.file.head,
     sizeOf: (...tables) => current.environment.sizeOf(tables),
-    transact: makeTransact({
-      begin: () => {
-        current.behind.assertWhole()
-        return new OverlayTransaction(current.behind.durable, current.behind.pending())
-      },
-      commit: (changes) => {
-        watchers.tell(changes)
-        current.behind.commit(changes)
-      }
-    }),
+    transact: transactOn(() => current.behind, watchers),
     watch: watchers.watch,
     writtenAnew: () => current.environment.writtenAnew(),
     room: Effect.suspend(() => current.behind.room),
     flush: Effect.suspend(() => current.behind.flush),
-    snapshot: Effect.suspend(() =>
-      Effect.map(current.environment.reading, (reader) => ({ reader }))
-    ),
+    snapshot: Effect.suspend(() => current.environment.reading),
     stage,
     install,
     failed: Deferred.await(broken)
   })
 })
 
+const transactOn = (behind: () => WriteBehind, watchers: Watchers) =>
+  makeTransact({
+    begin: () => {
+      behind().assertWhole()
+      return new OverlayTransaction(behind().durable, behind().pending())
+    },
+    commit: (changes) => {
+      watchers.tell(changes)
+      behind().commit(changes)
+    }
+  })
+
 const stagingOf = (
-  { databases, generation }: StateEnvironment,
+  { file, generation }: StateEnvironment,
   rows: StagedRows,
   staged: ReadonlyMap<Staging, unknown>
 ): Staging => ({
@@ -152,8 +168,9 @@ const stagingOf = (
   begunAt: (index) => {
     rows.begunAt = index
   },
+  unlock: (keys) => file.unlock(keys),
   write: (more) => rows.write(more),
-  complete: Effect.as(rows.complete, readerOfTables(databases))
+  complete: Effect.as(rows.complete, file.reader)
 })
 
 /** Returns a reader that resolves the underlying reader on every call. */

@@ -9,27 +9,37 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
-import type { StateGeneration } from "../../domain/Ids.ts"
+import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
+import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import { Changes, keyText } from "../../domain/state/Changes.ts"
+import { Changes, changesOf } from "../../domain/state/Changes.ts"
 import { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
 import {
   makeTransact,
   OverlayTransaction,
   Watchers
 } from "../../domain/state/OverlayTransaction.ts"
-import { assertKey, type StateReader } from "../../domain/state/StateTransaction.ts"
+import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
-import { copyOf, type MemoryDisk, type Tables } from "./MemoryDisk.ts"
+import {
+  copyOf,
+  copyOfSealed,
+  type MemoryDisk,
+  type MemoryState,
+  type Tables
+} from "./MemoryDisk.ts"
+import { MemoryFile, readerOf } from "./StateFileMemory.ts"
 
 export const layer = (options: {
   readonly disk: MemoryDisk
+  /** The group that the state belongs to. The service runs group 0. */
+  readonly groupId?: GroupId
 }): Layer.Layer<StateStore, DataDirectoryFailure, RaftLogStore> =>
   Layer.effect(
     StateStore,
     Effect.gen(function* () {
-      const { disk } = options
+      const { disk, groupId = 0 as GroupId } = options
       const { generation } = (yield* RaftLogStore).snapshotPointer()
       if (!disk.openState(generation)) {
         const cause = new Error(`the state of generation ${generation} is missing`)
@@ -39,17 +49,52 @@ export const layer = (options: {
           cause
         })
       }
-      return make(disk)
+      return make(disk, {
+        groupId,
+        current: new MemoryFile(disk.state, groupId),
+        keys: () => undefined
+      })
     })
   )
 
-function make(disk: MemoryDisk): StateStore["Service"] {
-  const reader = readerOf(() => disk.tables)
+/** The current state file, and what the store needs to seal the names of other files. Mutable. */
+interface Files {
+  readonly groupId: GroupId
+  current: MemoryFile
+  keys: KeyLookup
+}
+
+function make(disk: MemoryDisk, files: Files): StateStore["Service"] {
+  const guarded = (tables: () => Tables): StateReader => {
+    const rows = readerOf(tables, () => disk.state.sealedTables)
+    return {
+      get: (table, key, bytesMax) => files.current.guarded(rows).get(table, key, bytesMax),
+      range: (table, range) => files.current.guarded(rows).range(table, range)
+    }
+  }
+  const reader = guarded(() => disk.tables)
   const writing = new Writing(disk)
   const watchers = new Watchers()
+  const write = (changes: Changes) => {
+    const fault = files.current.write(changes, () => disk.commit(changes))
+    if (fault !== undefined) writing.fail("commit", fault)
+  }
+  /** No timer runs here, so a flush finishes resealing the names after a rotation. */
+  const finishSweep = () => {
+    const { current } = files
+    while (current.file.hasWork) {
+      const changes = new Changes()
+      current.write(changes, () => keep(disk.state, changes))
+    }
+  }
   return {
     reader,
-    durable: readerOf(() => disk.durableTables),
+    durable: guarded(() => disk.durableTables),
+    unlock: (keys, cacheBytes) => {
+      files.keys = keys
+      files.current.unlock(keys, cacheBytes)
+    },
+    names: () => files.current.file.head,
     sizeOf: (...tables) => disk.sizeOf(tables),
     transact: makeTransact({
       begin: () => {
@@ -59,18 +104,53 @@ function make(disk: MemoryDisk): StateStore["Service"] {
       },
       commit: (changes) => {
         watchers.tell(changes)
-        const fault = disk.commit(changes)
-        if (fault !== undefined) writing.fail("commit", fault)
+        files.current.file.observe(changes)
+        write(changes)
       }
     }),
     room: writing.unlessRefused("commit", () => {}),
-    flush: writing.unlessRefused("flush", () => disk.flush()),
+    flush: writing.unlessRefused("flush", () => {
+      finishSweep()
+      disk.flush()
+    }),
     watch: watchers.watch,
     writtenAnew: () => disk.writtenAnew,
-    ...makeGenerations(disk, writing),
+    snapshot: snapshotOf(disk, files),
+    ...makeGenerations(disk, writing, files),
     failed: Deferred.await(writing.broken)
   }
 }
+
+function keep(state: MemoryState, changes: Changes): void {
+  state.show(changes)
+  state.keep(changes)
+}
+
+const snapshotOf = (disk: MemoryDisk, files: Files): StateStore["Service"]["snapshot"] =>
+  Effect.map(
+    Effect.acquireRelease(
+      Effect.sync(() => ({
+        tables: copyOf(disk.durableTables),
+        sealedTables: copyOfSealed(disk.state.durableSealedTables),
+        isOpen: true
+      })),
+      (moment) =>
+        Effect.sync(() => {
+          moment.isOpen = false
+        })
+    ),
+    (moment) => {
+      const openMoment = () => {
+        invariant(moment.isOpen, "a snapshot is read within its scope")
+        return moment
+      }
+      const stored = readerOf(
+        () => openMoment().tables,
+        () => openMoment().sealedTables
+      )
+      return { reader: files.current.guarded(stored), stored }
+    }
+  )
 
 /** Tracks whether the store can still write. It cannot after a write failure or a crash of the disk. */
 class Writing {
@@ -109,56 +189,28 @@ class Writing {
   }
 }
 
+/** A staged state collects this many rows before its first write, which decides whether it is sealed. */
+const firstBatchCount = 16
+
 const makeGenerations = (
   disk: MemoryDisk,
-  writing: Writing
-): Pick<StateStore["Service"], "snapshot" | "stage" | "install"> => {
+  writing: Writing,
+  files: Files
+): Pick<StateStore["Service"], "stage" | "install"> => {
   let newest: StateGeneration = disk.generation
   /** The staged states that may still be installed, and whether each is complete. */
-  const staged = new Map<Staging, { isComplete: boolean }>()
+  const staged = new Map<Staging, Progress>()
   return {
-    snapshot: Effect.map(
-      Effect.acquireRelease(
-        Effect.sync(() => ({ tables: copyOf(disk.durableTables), isOpen: true })),
-        (moment) =>
-          Effect.sync(() => {
-            moment.isOpen = false
-          })
-      ),
-      (moment) => ({
-        reader: readerOf(() => {
-          invariant(moment.isOpen, "a snapshot is read within its scope")
-          return moment.tables
-        })
-      })
-    ),
     stage: Effect.gen(function* () {
       newest = (newest + 1) as StateGeneration
       const generation = newest
       const state = yield* writing.unlessRefused("stage", () => disk.stageState(generation))
-      const progress = { isComplete: false }
+      const progress = { state, file: new MemoryFile(state, files.groupId), isComplete: false }
+      progress.file.unlock((keyId) => files.keys(keyId))
       const staging: Staging = {
         generation,
         isFirst: () => [...staged.keys()].every((other) => other.generation >= generation),
-        begunAt: (index) => {
-          state.writtenAnew = index
-        },
-        write: (rows) =>
-          writing.unlessRefused("stage", () => {
-            invariant(!progress.isComplete, "nothing is added to a complete state")
-            const changes = new Changes()
-            for (const { key, table, value } of rows) {
-              assertKey(key)
-              changes.set(table, keyText(key), { key, value })
-            }
-            state.show(changes)
-            state.keep(changes)
-          }),
-        complete: writing.unlessRefused("stage", () => {
-          state.flush()
-          progress.isComplete = true
-          return readerOf(() => state.durableTables)
-        })
+        ...writesOf(progress, writing)
       }
       staged.set(staging, progress)
       yield* Effect.addFinalizer(() =>
@@ -180,16 +232,51 @@ const makeGenerations = (
         // After this point the log might refer to this state, so the finalizer must not remove the state.
         staged.delete(staging)
         yield* decide
-        if (!writing.isOver) disk.openState(staging.generation)
+        if (writing.isOver) return
+        files.current = progress.file
+        disk.openState(staging.generation)
       }).pipe(Effect.uninterruptible)
   }
 }
 
-const readerOf = (tables: () => Tables): StateReader => ({
-  get: (table, key, bytesMax) => {
-    assertKey(key)
-    const value = tables()[table].get(keyText(key))
-    return value === undefined ? undefined : Buffer.from(value.subarray(0, bytesMax))
-  },
-  range: (table, range) => tables()[table].range(range)
-})
+interface Progress {
+  readonly state: MemoryState
+  readonly file: MemoryFile
+  isComplete: boolean
+}
+
+function writesOf(
+  progress: Progress,
+  writing: Writing
+): Pick<Staging, "begunAt" | "unlock" | "write" | "complete"> {
+  const { file, state } = progress
+  let batch = new Changes()
+  const writeBatch = () => {
+    const changes = batch
+    batch = new Changes()
+    file.write(changes, () => keep(state, changes))
+  }
+  return {
+    begunAt: (index) => {
+      state.writtenAnew = index
+    },
+    unlock: (keys) => file.unlock(keys),
+    write: (rows) =>
+      writing.unlessRefused("stage", () => {
+        invariant(!progress.isComplete, "nothing is added to a complete state")
+        const changes = changesOf(rows)
+        file.file.observeCopied(changes)
+        batch.add(changes)
+        if (batch.count >= firstBatchCount) writeBatch()
+      }),
+    complete: writing.unlessRefused("stage", () => {
+      writeBatch()
+      state.flush()
+      progress.isComplete = true
+      return readerOf(
+        () => state.durableTables,
+        () => state.durableSealedTables
+      )
+    })
+  }
+}

@@ -14,24 +14,21 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type { Transaction } from "lmdb"
 import * as Limits from "../../domain/Limits.ts"
+import type { StateFile } from "../../domain/names/StateFile.ts"
+import type { StoredChange } from "../../domain/names/StoredRows.ts"
 import { Changes, readerOver } from "../../domain/state/Changes.ts"
 import { StateWriteFailure } from "../../domain/state/Errors.ts"
-import {
-  assertKey,
-  isEmptyRange,
-  type KeyRange,
-  type Row,
-  type StateReader,
-  type Table,
-  taken
-} from "../../domain/state/StateTransaction.ts"
+import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
-import type { TableDatabase } from "./LmdbEnvironment.ts"
 import { causeOf, observeLater } from "./LmdbFailure.ts"
+import { type Databases, writeRows } from "./StateRowsLmdb.ts"
 
-export type Databases = Readonly<Record<Table, TableDatabase>>
+/** The environment that the buffer writes to. */
+export interface Target {
+  readonly databases: Databases
+  readonly file: StateFile
+}
 
 export interface Options {
   /** Fails with the first write failure. */
@@ -48,6 +45,8 @@ export interface Options {
  */
 const writeThreshold = { bytes: 4 * Limits.mebibyte, count: Limits.stateWaitingCountMax / 2 }
 const writeDelayMillis = 2_000
+/** The pause between two writes while the file reseals its names. It leaves the disk to the log. */
+const sweepDelayMillis = 20
 
 /** Holds the commits that are not durable yet, and the LMDB transaction in progress. */
 export class WriteBehind {
@@ -55,8 +54,10 @@ export class WriteBehind {
   readonly reader: StateReader
   /** The changes that LMDB is writing. LMDB reads their buffers directly until the write is durable. */
   private writing: Changes | undefined = undefined
+  private writingRows: ReadonlyArray<StoredChange> = []
   private waiting = new Changes()
   private readonly databases: Databases
+  private readonly file: StateFile
   private readonly waitingBytesMax: number
   private readonly shortage: FreeSpace["Service"]["shortage"]
   private readonly broken: Deferred.Deferred<never, StateWriteFailure>
@@ -64,15 +65,17 @@ export class WriteBehind {
   private timer: NodeJS.Timeout | undefined = undefined
   /** Whether the waiting changes must be written as soon as possible. */
   private isUrgent = false
+  private isEnding = false
   /** Called after every LMDB transaction, whether it succeeded or failed. */
   private listeners: Array<() => void> = []
 
-  constructor(databases: Databases, { broken, shortage, waitingBytesMax }: Options) {
+  constructor({ databases, file }: Target, { broken, shortage, waitingBytesMax }: Options) {
     this.databases = databases
+    this.file = file
     this.broken = broken
     this.waitingBytesMax = waitingBytesMax ?? Limits.stateWaitingBytesMax
     this.shortage = shortage ?? (() => undefined)
-    this.durable = readerOfTables(databases)
+    this.durable = file.reader
     this.reader = readerOver(this.durable, () => this.pending())
   }
 
@@ -87,6 +90,7 @@ export class WriteBehind {
 
   commit(changes: Changes): void {
     if (changes.isEmpty) return
+    this.file.observe(changes)
     // The caller no longer modifies `changes`, so a large commit need not be copied.
     if (this.waiting.isEmpty) this.waiting = changes
     else this.waiting.add(changes)
@@ -98,18 +102,24 @@ export class WriteBehind {
    * Starts or schedules a write. A small write is delayed, because no client waits for it. Syncing the state
    * at once would slow down the log's sync, and clients do wait for the log.
    */
-  private scheduleWrite(): void {
-    if (this.writing !== undefined || this.waiting.isEmpty) return
+  scheduleWrite(): void {
+    if (!this.canWrite) return
     const { bytes, count } = this.waiting
     if (this.isUrgent || bytes >= writeThreshold.bytes || count >= writeThreshold.count)
       return this.writeNow()
-    this.timer ??= setTimeout(() => this.writeNow(), writeDelayMillis).unref()
+    const delayMillis = this.file.hasWork ? sweepDelayMillis : writeDelayMillis
+    this.timer ??= setTimeout(() => this.writeNow(), delayMillis).unref()
+  }
+
+  private get canWrite(): boolean {
+    const hasWork = !this.waiting.isEmpty || (this.file.hasWork && !this.isEnding)
+    return this.writing === undefined && hasWork
   }
 
   private writeNow(): void {
     clearTimeout(this.timer)
     this.timer = undefined
-    if (this.writing === undefined && !this.waiting.isEmpty) this.write()
+    if (this.canWrite) this.write()
   }
 
   get room(): Effect.Effect<void, StateWriteFailure> {
@@ -129,13 +139,14 @@ export class WriteBehind {
 
   /** Flushes at shutdown. An earlier failure is not logged again, because `broken` has reported it. */
   get end(): Effect.Effect<void> {
-    return Effect.suspend(() =>
-      this.failure !== undefined
+    return Effect.suspend(() => {
+      this.isEnding = true
+      return this.failure !== undefined
         ? Effect.void
         : Effect.catch(this.flush, (cause) =>
             Effect.logError("the last commits of the state could not be written", cause)
           )
-    )
+    })
   }
 
   /** Waits until `holds` is true. Skips the write delay, because a caller is now waiting. */
@@ -159,12 +170,10 @@ export class WriteBehind {
     this.writing = changes
     const tooFull = this.shortage(changes.bytes)
     if (tooFull !== undefined) return this.fail(tooFull)
-    const promises = new Set<Promise<boolean>>()
+    let promises: Set<Promise<boolean>>
     try {
-      changes.forEach((table, _text, { key, value }) => {
-        const database = this.databases[table]
-        promises.add(value === undefined ? database.remove(key) : database.put(key, value))
-      })
+      this.writingRows = this.file.rowsFor(changes)
+      promises = writeRows(this.databases, this.writingRows)
     } catch (cause) {
       return this.fail(cause)
     }
@@ -176,7 +185,9 @@ export class WriteBehind {
   }
 
   private onWritten(): void {
+    this.file.written()
     this.writing = undefined
+    this.writingRows = []
     this.scheduleWrite()
     this.notifyListeners()
   }
@@ -204,39 +215,3 @@ export class WriteBehind {
  */
 const isReadAtStart = (changes: Changes): boolean =>
   changes.has("members") || changes.has("writers") || changes.find("sidecar", "\0") !== undefined
-
-/** Returns a reader of the durable state. It reads the latest commit, unless a `transaction` is passed. */
-export const readerOfTables = (
-  databases: Databases,
-  transaction?: Transaction | undefined
-): StateReader => {
-  const options = transaction === undefined ? undefined : { transaction }
-  return {
-    get: (table, key, bytesMax) => {
-      assertKey(key)
-      const database = databases[table]
-      if (bytesMax === undefined || transaction !== undefined) return database.get(key, options)
-      // The next read overwrites this buffer, so copy it. Its `length` is the length of the value.
-      const view = database.getBinaryFast(key)
-      return view && Uint8Array.prototype.slice.call(view, 0, Math.min(bytesMax, view.length))
-    },
-    range: (table, range) => rangeOf(databases[table], range, transaction)
-  }
-}
-
-/** Reads a range of rows. lmdb-js copies the keys and values out of its memory map. */
-function rangeOf(
-  database: TableDatabase,
-  range: KeyRange,
-  transaction: Transaction | undefined
-): ReadonlyArray<Row> {
-  if (isEmptyRange(range)) return []
-  const { from, until, limit } = range
-  const rows = database.getRange({
-    ...(from === undefined || from.length === 0 ? {} : { start: from }),
-    ...(until === undefined ? {} : { end: until }),
-    ...(limit === undefined ? {} : { limit }),
-    ...(transaction === undefined ? {} : { transaction })
-  })
-  return taken(rows, range)
-}

@@ -42,6 +42,8 @@ export interface NodeSettings {
   readonly batchBytesMax: number
   /** The maximum bytes of entries that a leader has appended but not yet applied. */
   readonly uncommittedBytesMax: number
+  /** The maximum memory for decrypted key names. A name outside this cache costs a decryption to read. */
+  readonly nameCacheBytesMax: number
   /** A user request fails with `SpaceLow` if it would leave fewer than this many bytes free on the disk. */
   readonly freeBytesMin: number
   /** The node halts if a commit would leave fewer than this many bytes free on the disk. */

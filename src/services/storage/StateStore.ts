@@ -8,11 +8,15 @@
  * The log must never be compacted beyond what `durable` holds. A state never mixes two generations.
  * Proof: `test/contracts/StateStore.ts`, `test/contracts/StateGenerations.ts`.
  */
+
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { SpaceLow } from "../../domain/engine/Errors.ts"
 import type { LogIndex, StateGeneration } from "../../domain/Ids.ts"
+import type * as NamesRecord from "../../domain/names/NamesRecord.ts"
+import type { StoredReader } from "../../domain/names/StoredRows.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
 import type { Changes } from "../../domain/state/Changes.ts"
 import type { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
@@ -22,6 +26,8 @@ import type { StateReader, StateTransaction, Table } from "../../domain/state/St
 export interface StateSnapshot {
   /** Valid while the scope is open. Reading after that is a bug. */
   readonly reader: StateReader
+  /** Reads the rows as the file holds them, for the audit. It needs no key. */
+  readonly stored: StoredReader
 }
 
 /** Why a snapshot cannot be staged. Only a `StateWriteFailure` is fatal to the node. */
@@ -49,9 +55,12 @@ export interface Staging {
    * (SPEC §8). Call this before `complete`, or the record is not written.
    */
   readonly begunAt: (index: LogIndex) => void
+  /** Gives this state its own data keys, for a store that is not unlocked yet. Call this before `write`. */
+  readonly unlock: (keys: KeyLookup) => void
   /**
    * Adds rows in snapshot order, and returns when there is room for more. The store takes ownership of the
-   * bytes. Fails with `SpaceLow` if the disk is too full for a user request.
+   * bytes. The first rows decide whether the file seals its names (SPEC §8). Fails with `SpaceLow` if the disk
+   * is too full for a user request.
    */
   readonly write: (rows: ReadonlyArray<StagedRow>) => Effect.Effect<void, StagingFailure>
   /** Waits until every row is durable, and returns a reader of them. No rows may be written afterwards. */
@@ -63,8 +72,19 @@ export class StateStore extends Context.Service<
   {
     /** Reads the last commit, synchronously. */
     readonly reader: StateReader
-    /** Reads the state that would survive a crash at this moment, or an older state. */
+    /**
+     * Reads the state that would survive a crash at this moment, or an older state. For the tables with names
+     * (`kv`, `history` and `leases`), use a `snapshot` instead.
+     */
     readonly durable: StateReader
+    /**
+     * Gives the store the data keys for the names in its files, including staged files. Until then, reading or
+     * writing a name of a sealed file throws. `cacheBytes` limits the memory for decrypted names. Throws
+     * `RecordCorrupted` if the keys do not open the current file.
+     */
+    readonly unlock: (keys: KeyLookup, cacheBytes?: number) => void
+    /** Describes how the current file seals its names. Returns `undefined` if the names are plaintext. */
+    readonly names: () => NamesRecord.Head | undefined
     /** Returns the size of these tables, or of all if none is named. Recent commits might not be counted. */
     readonly sizeOf: (...tables: ReadonlyArray<Table>) => StateSize
     /**

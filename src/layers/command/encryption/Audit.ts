@@ -47,7 +47,7 @@ export const answerOf = (audit: ClusterAudit) => {
       isClean,
       isConfirmed,
       members: members.map(jsonOf),
-      ...EncryptionAudit.notes
+      ...EncryptionAudit.notesOf(audit)
     },
     text: AuditTable.textOf(audit, isClean)
   }

@@ -25,6 +25,7 @@ const rows: ReadonlyArray<Row> = [
   ["plaintext log entries", ({ entries }) => plaintextCell(entries)],
   ["plaintext values", ({ values }) => plaintextCell(values)],
   ["plaintext recorded results", ({ results }) => plaintextCell(results)],
+  ["plaintext names", ({ names }) => (names === undefined ? "not counted" : plaintextCell(names))],
   ["free pages of the log file", ({ logMayKeep }) => proofCell(logMayKeep)],
   ["free pages of the state file", ({ stateMayKeep }) => proofCell(stateMayKeep)],
   ["leftover or unknown files", ({ remains }) => remains.length]
@@ -33,25 +34,27 @@ const rows: ReadonlyArray<Row> = [
 const kinds = [
   ["entries", "log entries"],
   ["values", "values"],
-  ["results", "recorded results"]
+  ["results", "recorded results"],
+  ["names", "names"]
 ] as const
 
 /** Returns one row per kind of data and key. Operators use these counts to see if a key can be retired. */
 const keyRows = (audits: ReadonlyArray<Audit>): ReadonlyArray<Row> =>
   kinds.flatMap(([kind, name]) =>
-    [...new Set(audits.flatMap((audit) => audit[kind].sealed.map(({ keyId }) => keyId)))]
+    [...new Set(audits.flatMap((audit) => audit[kind]?.sealed.map(({ keyId }) => keyId) ?? []))]
       .toSorted((a, b) => a - b)
       .map(
         (keyId): Row => [
           `${name} under key ${keyId}`,
-          (audit) => audit[kind].sealed.find((sealed) => sealed.keyId === keyId)?.count ?? 0
+          (audit) => audit[kind]?.sealed.find((sealed) => sealed.keyId === keyId)?.count ?? 0
         ]
       )
   )
 
 export const textOf = (clusterAudit: ClusterAudit, isClean: boolean): string => {
   const { members } = clusterAudit
-  const { notes, reasonsOf } = EncryptionAudit
+  const { reasonsOf } = EncryptionAudit
+  const notes = EncryptionAudit.notesOf(clusterAudit)
   const audits = members.flatMap(({ audit }) => (audit === undefined ? [] : [audit]))
   const table = Output.columns([
     ["", ...members.map(({ nodeName }) => nodeName)],

@@ -21,6 +21,11 @@ export const show = Effect.fnUntraced(function* (
 ) {
   switch (event._tag) {
     case "ScrubPlanned":
+      if (event.sealsNames) {
+        yield* Output.log(
+          "this scrub also seals the names of keys; earlier releases cannot open the data directories afterwards"
+        )
+      }
       return yield* Output.log(
         event.savedAtMillis === undefined
           ? "no member has saved a snapshot since it was started; consider running `sealog snapshot save` before a scrub"

@@ -1,0 +1,164 @@
+/**
+ * The keys of one sealed state file, and the envelopes of its nodes and private records (SPEC §5, §8).
+ *
+ * Each key is derived from a storage data key and the file's salt. After a rotation, the file carries its
+ * earlier keys, sealed under the active key, until no node needs them. So the file opens with the active data
+ * key alone, even if a member replays the retirement of a key faster than it can reseal its nodes.
+ *
+ * Shapes:
+ * - a node: `names(2) ‖ envelope`, where `names` counts the names of a leaf and is 0 for a branch. Its AAD is
+ *   `"T" ‖ … ‖ nodeId(6) ‖ names(2)`, where `…` is the common part of {@link Envelope}.
+ * - a private record: `0x80 ‖ envelope`, with the AAD `"P" ‖ … ‖ table(1) ‖ key`. Tables: 1 members, 2 sidecar.
+ * - the carried keys: `keyId(4) ‖ clusterId(16) ‖ key(32)` each, with the AAD `"K" ‖ … ‖` the record's head.
+ *
+ * Proof: `NameKeys.test.ts`.
+ */
+import * as Result from "effect/Result"
+import { RecordCorrupted } from "../bytes/Errors.ts"
+import { DataKey, keyBytes } from "../encryption/DataKey.ts"
+import * as Envelope from "../encryption/Envelope.ts"
+import type { ClusterId, GroupId, KeyId } from "../Ids.ts"
+import type { Table } from "../state/StateTransaction.ts"
+import * as NameNode from "./NameNode.ts"
+import * as NamesRecord from "./NamesRecord.ts"
+
+const use = "sealog/names"
+const countBytes = 2
+const privateMark = 0x80
+const carriedBytes = 4 + 16 + keyBytes
+
+/** Reads the parts of a sealed node that need no key. `keyId` is 0 if the row is too short. */
+export const headerOf = (row: Uint8Array): { readonly names: number; readonly keyId: KeyId } => ({
+  names: ((row[0] ?? 0) << 8) | (row[1] ?? 0),
+  keyId: Envelope.keyIdOf(row.subarray(countBytes))
+})
+
+/** A plaintext record starts with its version, which is never this mark. */
+export const isSealedRecord = (row: Uint8Array): boolean => row[0] === privateMark
+
+/** Immutable. */
+export class NameKeys {
+  readonly groupId: GroupId
+  readonly head: NamesRecord.Head
+  /** The key under which everything is sealed. */
+  readonly active: DataKey
+  /** The earlier keys that some nodes might still need. */
+  readonly carried: ReadonlyArray<DataKey>
+
+  constructor(fields: Pick<NameKeys, "groupId" | "head" | "active" | "carried">) {
+    this.groupId = fields.groupId
+    this.head = fields.head
+    this.active = fields.active
+    this.carried = fields.carried
+  }
+
+  /** Returns the keys after a rotation to this storage data key. */
+  rotated(dataKey: DataKey): NameKeys {
+    const active = dataKey.salted(this.head.salt, use)
+    const carried = [...this.carried, this.active].filter(({ id }) => id !== active.id)
+    return new NameKeys({ ...this, active, carried })
+  }
+
+  withoutCarried(): NameKeys {
+    return new NameKeys({ ...this, carried: [] })
+  }
+
+  /** Encodes the file's record `names`. */
+  record(): Buffer {
+    const plaintext = Buffer.alloc(carriedBytes * this.carried.length)
+    for (const [at, key] of this.carried.entries()) {
+      const material = key.material.export()
+      plaintext.writeUInt32BE(key.id, carriedBytes * at)
+      plaintext.set(key.clusterIdBytes, carriedBytes * at + 4)
+      plaintext.set(material, carriedBytes * at + 20)
+      material.fill(0)
+    }
+    const envelope = this.seal(0, plaintext, "K", NamesRecord.encodeHead(this.head))
+    plaintext.fill(0)
+    return NamesRecord.encode(this.groupId, { ...this.head, envelope })
+  }
+
+  sealNode(id: number, node: Buffer): Buffer {
+    const names = NameNode.levelOf(node) === 0 ? NameNode.countOf(node) : 0
+    const row = this.seal(countBytes, node, "T", nodePlaceOf(id, names))
+    row.writeUInt16BE(names)
+    return row
+  }
+
+  /** Throws `RecordCorrupted`. */
+  openNode(id: number, row: Uint8Array): Buffer {
+    const place = nodePlaceOf(id, headerOf(row).names)
+    return this.open(row.subarray(countBytes), "T", place) ?? this.refuse(`names/${id}`)
+  }
+
+  sealRecord(table: Table, key: Uint8Array, record: Uint8Array): Buffer {
+    const row = this.seal(1, record, "P", recordPlaceOf(table, key))
+    row[0] = privateMark
+    return row
+  }
+
+  /** Throws `RecordCorrupted`, also for a record that is not sealed. */
+  openRecord(table: Table, key: Uint8Array, row: Uint8Array): Buffer {
+    const record = isSealedRecord(row)
+      ? this.open(row.subarray(1), "P", recordPlaceOf(table, key))
+      : undefined
+    return record ?? this.refuse(`${table}/${Buffer.from(key).toString("hex")}`)
+  }
+
+  /** Returns the keys with those that the record carries. Throws `RecordCorrupted`. */
+  withCarriedOf(record: NamesRecord.NamesRecord): NameKeys {
+    const plaintext =
+      this.open(record.envelope, "K", NamesRecord.encodeHead(record)) ?? this.refuse("names")
+    const carried: Array<DataKey> = []
+    for (let at = 0; at < plaintext.length; at += carriedBytes) {
+      const id = plaintext.readUInt32BE(at) as KeyId
+      const clusterId = plaintext.toString("hex", at + 4, at + 20) as ClusterId
+      const bytes = Uint8Array.from(plaintext.subarray(at + 20, at + carriedBytes))
+      carried.push(new DataKey({ id, clusterId, purpose: "storage" }, bytes))
+    }
+    plaintext.fill(0)
+    return new NameKeys({ ...this, carried })
+  }
+
+  /** Returns `from` uninitialised bytes, followed by the envelope. */
+  private seal(from: number, plaintext: Uint8Array, label: Label, place: Uint8Array): Buffer {
+    const { active: key } = this
+    const row = Buffer.allocUnsafe(from + plaintext.length + Envelope.overheadBytes)
+    Envelope.sealInto(row, from, { key, aad: this.aadOf(key, label, place) }, plaintext)
+    return row
+  }
+
+  private open(envelope: Uint8Array, label: Label, place: Uint8Array): Buffer | undefined {
+    const { active, carried } = this
+    const keys = (keyId: KeyId) =>
+      keyId === active.id ? active : carried.find(({ id }) => id === keyId)
+    const aadOf = (key: DataKey) => this.aadOf(key, label, place)
+    return Result.getOrUndefined(Envelope.open({ purpose: "storage", keys, aadOf }, envelope))
+  }
+
+  private aadOf(key: DataKey, label: Label, place: Uint8Array): Buffer {
+    return Envelope.beginAad(label, { key, groupId: this.groupId }, place.length)
+      .bytes(place)
+      .done()
+  }
+
+  private refuse(record: string): never {
+    throw new RecordCorrupted({ record, groupId: this.groupId, reason: "checksumMismatch" })
+  }
+}
+
+type Label = "T" | "P" | "K"
+
+/** Derives the active key of a file from a storage data key. */
+export const make = (groupId: GroupId, head: NamesRecord.Head, dataKey: DataKey): NameKeys =>
+  new NameKeys({ groupId, head, active: dataKey.salted(head.salt, use), carried: [] })
+
+function nodePlaceOf(id: number, names: number): Buffer {
+  const place = Buffer.allocUnsafe(NameNode.idBytes + countBytes)
+  place.writeUIntBE(id, 0, NameNode.idBytes)
+  place.writeUInt16BE(names, NameNode.idBytes)
+  return place
+}
+
+const recordPlaceOf = (table: Table, key: Uint8Array): Buffer =>
+  Buffer.concat([Buffer.of(table === "members" ? 1 : 2), key])

@@ -1,0 +1,169 @@
+/**
+ * One decrypted node of the name tree (SPEC §8). A node is searched in its encoded form, without parsing.
+ *
+ * Shape: `level(1) ‖ count(2)`, then `end(2)` for each entry, then the data of each entry, then the names in
+ * ascending order. `end` is the offset at which the entry's name ends, counted from the first name. A leaf
+ * (level 0) has 13 bytes of data for each name. A branch has the `nodeId(6)` of the child that holds the names
+ * from this entry up to the next. The first name of a branch is ignored, and counts as the lowest name.
+ *
+ * Nodes are immutable. Their bytes are authenticated before this module reads them.
+ * Proof: `NameTree.test.ts`.
+ */
+
+/** The size of a node id, and of a row id. */
+export const idBytes = 6
+/** The size of the data that a leaf holds for each name. */
+export const leafDataBytes = 13
+
+const headBytes = 3
+const endBytes = 2
+
+/** A name with its data. */
+export interface Entry {
+  readonly name: Buffer
+  readonly data: Buffer
+}
+
+/** The entries `[from, until)` of an existing node. They are copied together, which is faster. */
+export interface Slice {
+  readonly node: Buffer
+  readonly from: number
+  readonly until: number
+}
+
+/** The entries of a node that is not encoded yet, in order. It may be too large or too small for one node. */
+export type Content = Array<Entry | Slice>
+
+export const levelOf = (node: Buffer): number => node[0]!
+export const countOf = (node: Buffer): number => (node[1]! << 8) | node[2]!
+
+const dataBytesOf = (level: number): number => (level === 0 ? leafDataBytes : idBytes)
+
+/** Returns where the name of this entry starts, counted from the first name. */
+const startOf = (node: Buffer, at: number): number =>
+  at === 0 ? 0 : (node[1 + endBytes * at]! << 8) | node[2 + endBytes * at]!
+
+/** Returns the offset of this entry's data. For `at = count`, it is the offset of the first name. */
+export const dataOffsetOf = (node: Buffer, at: number): number =>
+  headBytes + endBytes * countOf(node) + dataBytesOf(levelOf(node)) * at
+
+const namesOffsetOf = (node: Buffer): number => dataOffsetOf(node, countOf(node))
+
+export function nameAt(node: Buffer, at: number): Buffer {
+  const names = namesOffsetOf(node)
+  return node.subarray(names + startOf(node, at), names + startOf(node, at + 1))
+}
+
+export const dataAt = (node: Buffer, at: number): Buffer =>
+  node.subarray(dataOffsetOf(node, at), dataOffsetOf(node, at + 1))
+
+/** Returns the id of a branch's child. */
+export const childAt = (node: Buffer, at: number): number =>
+  node.readUIntBE(dataOffsetOf(node, at), idBytes)
+
+export function encodeId(id: number): Buffer {
+  const bytes = Buffer.allocUnsafe(idBytes)
+  bytes.writeUIntBE(id, 0, idBytes)
+  return bytes
+}
+
+/**
+ * Returns the position of `name` among the entries from `first` on. If the name is absent, returns the bitwise
+ * complement of the position at which it belongs, which is negative.
+ */
+export function search(node: Buffer, name: Uint8Array, first = 0): number {
+  const names = namesOffsetOf(node)
+  let low = first
+  let high = countOf(node)
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    const start = names + startOf(node, middle)
+    const length = names + startOf(node, middle + 1) - start
+    // A loop is faster than `Buffer.compare` here, because most names differ within a few bytes.
+    const sharedLength = Math.min(length, name.length)
+    let at = 0
+    while (at < sharedLength && node[start + at] === name[at]) at++
+    const order = at < sharedLength ? node[start + at]! - name[at]! : length - name.length
+    if (order === 0) return middle
+    if (order < 0) low = middle + 1
+    else high = middle
+  }
+  return ~low
+}
+
+/** Returns the position of the branch's child that covers `name`. */
+export function childFor(branch: Buffer, name: Uint8Array): number {
+  const at = search(branch, name, 1)
+  return at >= 0 ? at : ~at - 1
+}
+
+/** Adds the entries `[from, until)` of `node` to `content`. */
+export function addSlice(content: Content, node: Buffer, from: number, until: number): void {
+  if (from < until) content.push({ node, from, until })
+}
+
+export function contentOf(node: Buffer): Content {
+  const content: Content = []
+  addSlice(content, node, 0, countOf(node))
+  return content
+}
+
+export function entriesOf(content: Content): Array<Entry> {
+  const entries: Array<Entry> = []
+  for (const part of content) {
+    if ("name" in part) entries.push(part)
+    else {
+      for (let at = part.from; at < part.until; at++) {
+        entries.push({ name: nameAt(part.node, at), data: dataAt(part.node, at) })
+      }
+    }
+  }
+  return entries
+}
+
+/** Returns the bytes that a part takes in a node. */
+export function partBytesOf(part: Entry | Slice): number {
+  if ("name" in part) return endBytes + part.data.length + part.name.length
+  const { from, node, until } = part
+  const nameBytes = startOf(node, until) - startOf(node, from)
+  return (endBytes + dataBytesOf(levelOf(node))) * (until - from) + nameBytes
+}
+
+/** Returns the size of a node with this content. */
+export function bytesOf(content: Content): number {
+  let bytes = headBytes
+  for (const part of content) bytes += partBytesOf(part)
+  return bytes
+}
+
+/** Encodes a node into a buffer of its own, so that a cached node does not keep a shared pool alive. */
+export function encode(level: number, content: Content): Buffer {
+  let count = 0
+  for (const part of content) count += "name" in part ? 1 : part.until - part.from
+  const target = Buffer.allocUnsafeSlow(bytesOf(content))
+  target[0] = level
+  target.writeUInt16BE(count, 1)
+  const names = namesOffsetOf(target)
+  let at = 0
+  let end = 0
+  for (const part of content) {
+    if ("name" in part) {
+      target.set(part.data, dataOffsetOf(target, at))
+      target.set(part.name, names + end)
+      end += part.name.length
+      target.writeUInt16BE(end, headBytes + endBytes * at++)
+      continue
+    }
+    const { from, node, until } = part
+    const source = namesOffsetOf(node)
+    const shift = end - startOf(node, from)
+    node.copy(target, dataOffsetOf(target, at), dataOffsetOf(node, from), dataOffsetOf(node, until))
+    node.copy(target, names + end, source + startOf(node, from), source + startOf(node, until))
+    for (let next = from + 1; next <= until; next++, at++) {
+      end = startOf(node, next) + shift
+      target[headBytes + endBytes * at] = end >>> 8
+      target[headBytes + endBytes * at + 1] = end & 0xff
+    }
+  }
+  return target
+}

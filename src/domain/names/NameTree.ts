@@ -1,0 +1,211 @@
+/**
+ * The name tree: a B+tree of names, whose nodes are small enough to be sealed one by one (SPEC §8).
+ *
+ * One call makes all changes of a commit, so a node is encoded once however many of its names change. The
+ * tree knows nothing about encryption or LMDB. Proof: `NameTree.test.ts`, against a sorted list.
+ */
+import { invariant } from "../Invariant.ts"
+import * as NameNode from "./NameNode.ts"
+
+type Content = NameNode.Content
+
+/** The id of the root, which never changes. */
+export const rootId = 0
+
+/** The root of a tree without names. */
+export const emptyRoot: Buffer = NameNode.encode(0, [])
+
+export interface Nodes {
+  readonly get: (id: number) => Buffer
+}
+
+export interface WritableNodes extends Nodes {
+  /** The size limit of a node. A node exceeds it only if it would otherwise hold fewer than two names. */
+  readonly nodeBytesMax: number
+  readonly put: (id: number, node: Buffer) => void
+  readonly remove: (id: number) => void
+  /** Stores a node under an unused id, and returns the id. */
+  readonly add: (node: Buffer) => number
+}
+
+/** Sets the data of a name. If `data` is `undefined`, removes the name, which must exist. */
+export interface NameChange {
+  readonly name: Buffer
+  readonly data: Buffer | undefined
+}
+
+/** Returns the data of a name, as a view of its leaf. */
+export function find(nodes: Nodes, name: Uint8Array): Buffer | undefined {
+  let node = nodes.get(rootId)
+  while (NameNode.levelOf(node) > 0) {
+    node = nodes.get(NameNode.childAt(node, NameNode.childFor(node, name)))
+  }
+  const at = NameNode.search(node, name)
+  return at < 0 ? undefined : NameNode.dataAt(node, at)
+}
+
+/** Visits the names from `first` on, in ascending order, until `visit` returns false. */
+export function scan(
+  nodes: Nodes,
+  first: Uint8Array,
+  visit: (name: Buffer, data: Buffer) => boolean
+): void {
+  const scanNode = (node: Buffer, from: Uint8Array): boolean => {
+    const count = NameNode.countOf(node)
+    if (NameNode.levelOf(node) === 0) {
+      const position = NameNode.search(node, from)
+      for (let at = position < 0 ? ~position : position; at < count; at++) {
+        if (!visit(NameNode.nameAt(node, at), NameNode.dataAt(node, at))) return false
+      }
+      return true
+    }
+    const start = NameNode.childFor(node, from)
+    for (let at = start; at < count; at++) {
+      const child = nodes.get(NameNode.childAt(node, at))
+      if (!scanNode(child, at === start ? from : lowestName)) return false
+    }
+    return true
+  }
+  scanNode(nodes.get(rootId), first)
+}
+
+const lowestName = Buffer.alloc(0)
+
+/** Applies the changes, whose names must be ascending and distinct. */
+export function change(nodes: WritableNodes, changes: ReadonlyArray<NameChange>): void {
+  if (changes.length === 0) return
+  const root = nodes.get(rootId)
+  let content = contentAfter(nodes, root, changes)
+  if (content === undefined) return
+  let level = content.length === 0 ? 0 : NameNode.levelOf(root)
+  // The root keeps its id, so the tree grows by moving the root's content into new children.
+  for (let pieces = split(nodes, content); pieces.length > 1; pieces = split(nodes, content)) {
+    content = pieces.map((piece) => addChild(nodes, level, piece))
+    level += 1
+  }
+  let next = NameNode.encode(level, content)
+  while (NameNode.levelOf(next) > 0 && NameNode.countOf(next) === 1) {
+    const id = NameNode.childAt(next, 0)
+    next = nodes.get(id)
+    nodes.remove(id)
+  }
+  nodes.put(rootId, next)
+}
+
+/** Returns the content of a node after the changes, or `undefined` if only its descendants changed. */
+const contentAfter = (
+  nodes: WritableNodes,
+  node: Buffer,
+  changes: ReadonlyArray<NameChange>
+): Content | undefined =>
+  NameNode.levelOf(node) === 0
+    ? leafAfter(node, changes)
+    : branchAfter(nodes, node, changedChildren(nodes, node, changes))
+
+function leafAfter(leaf: Buffer, changes: ReadonlyArray<NameChange>): Content {
+  const content: Content = []
+  let next = 0
+  for (const { data, name } of changes) {
+    const at = NameNode.search(leaf, name, next)
+    invariant(at >= 0 || data !== undefined, "only an existing name is removed")
+    NameNode.addSlice(content, leaf, next, at < 0 ? ~at : at)
+    next = at < 0 ? ~at : at + 1
+    if (data !== undefined) content.push({ name, data })
+  }
+  NameNode.addSlice(content, leaf, next, NameNode.countOf(leaf))
+  return content
+}
+
+/** Returns the new content of each child that changes, by position, in ascending order. */
+function changedChildren(
+  nodes: WritableNodes,
+  branch: Buffer,
+  changes: ReadonlyArray<NameChange>
+): Map<number, Content> {
+  const contents = new Map<number, Content>()
+  let from = 0
+  let at = NameNode.childFor(branch, changes[0]!.name)
+  for (let until = 1; until <= changes.length; until++) {
+    const nextAt = until === changes.length ? -1 : NameNode.childFor(branch, changes[until]!.name)
+    if (nextAt === at) continue
+    const child = nodes.get(NameNode.childAt(branch, at))
+    const content = contentAfter(nodes, child, changes.slice(from, until))
+    if (content !== undefined) contents.set(at, content)
+    from = until
+    at = nextAt
+  }
+  return contents
+}
+
+/**
+ * Stores the changed children. A child that is too small absorbs its right neighbours, and a child that is too
+ * large is split. Returns `undefined` if the branch keeps the same children.
+ */
+function branchAfter(
+  nodes: WritableNodes,
+  branch: Buffer,
+  children: ReadonlyMap<number, Content>
+): Content | undefined {
+  const level = NameNode.levelOf(branch) - 1
+  const count = NameNode.countOf(branch)
+  const result: Content = []
+  /** The position of the first child that `result` does not cover yet. */
+  let next = 0
+  for (const [at, ownContent] of children) {
+    if (at < next) continue
+    let content = ownContent
+    let until = at + 1
+    for (; until < count && NameNode.bytesOf(content) < nodes.nodeBytesMax / 4; until++) {
+      const neighbourId = NameNode.childAt(branch, until)
+      const neighbour = children.get(until) ?? NameNode.contentOf(nodes.get(neighbourId))
+      const separator = NameNode.nameAt(branch, until)
+      content = content.concat(level === 0 ? neighbour : withFirstName(neighbour, separator))
+      nodes.remove(neighbourId)
+    }
+    const id = NameNode.childAt(branch, at)
+    const [first, ...others] = split(nodes, content)
+    if (first === undefined) nodes.remove(id)
+    else nodes.put(id, NameNode.encode(level, first))
+    if (first !== undefined && others.length === 0 && until === at + 1) continue
+    NameNode.addSlice(result, branch, next, first === undefined ? at : at + 1)
+    for (const piece of others) result.push(addChild(nodes, level, piece))
+    next = until
+  }
+  if (next === 0) return undefined
+  NameNode.addSlice(result, branch, next, count)
+  return result
+}
+
+/** A branch ignores its first name. When that entry stops being the first, it needs its true lower bound. */
+function withFirstName(content: Content, name: Buffer): Content {
+  const entries = NameNode.entriesOf(content)
+  if (entries.length > 0) entries[0] = { name, data: entries[0]!.data }
+  return entries
+}
+
+/** Stores a piece from {@link split} as a new node, and returns its entry for the parent. */
+function addChild(nodes: WritableNodes, level: number, piece: Content): NameNode.Entry {
+  const node = NameNode.encode(level, piece)
+  return { name: NameNode.nameAt(node, 0), data: NameNode.encodeId(nodes.add(node)) }
+}
+
+/** Divides the content into nodes of about equal size, which have room for a few more names. */
+function split({ nodeBytesMax }: WritableNodes, content: Content): Array<Content> {
+  const totalBytes = NameNode.bytesOf(content)
+  if (totalBytes <= nodeBytesMax) return content.length === 0 ? [] : [content]
+  const targetBytes = totalBytes / Math.ceil(totalBytes / (0.875 * nodeBytesMax))
+  const pieces: Array<Content> = [[]]
+  let bytes = emptyRoot.length
+  for (const entry of NameNode.entriesOf(content)) {
+    const entryBytes = NameNode.partBytesOf(entry)
+    const isFull = bytes >= targetBytes || bytes + entryBytes > nodeBytesMax
+    // Two entries at least, so that each level of the tree has fewer nodes than the level below it.
+    if (isFull && pieces.at(-1)!.length >= 2) {
+      pieces.push([])
+      bytes = emptyRoot.length
+    }
+    pieces.at(-1)!.push(entry)
+    bytes += entryBytes
+  }
+  return pieces
+}

@@ -1,0 +1,58 @@
+/**
+ * The record `names` in the table `meta`. A state file is sealed if and only if it has this record (SPEC §8).
+ *
+ * Body: `version 0x01 ‖ salt(16) ‖ plaintextUntil(8) ‖ envelope`, in a checksummed {@link Record}. `NameKeys`
+ * defines the content of the envelope. Proof: `NamesRecord.test.ts`.
+ */
+import type * as Result from "effect/Result"
+import { ByteReader } from "../bytes/ByteReader.ts"
+import { ByteWriter } from "../bytes/ByteWriter.ts"
+import type { RecordCorrupted } from "../bytes/Errors.ts"
+import * as Record from "../bytes/Record.ts"
+import type { GroupId, LogIndex } from "../Ids.ts"
+
+export const key: Uint8Array = Buffer.from("names")
+export const saltBytes = 16
+
+const version = 0x01
+
+/** The fields that never change during the life of a file. */
+export interface Head {
+  /** Random bytes that give each file its own keys. */
+  readonly salt: Uint8Array
+  /**
+   * The last applied index that the file stored before it was sealed. It is 0 if the file had stored only the
+   * founding of its cluster, or nothing. Otherwise its free pages might hold the prefix of a grant.
+   */
+  readonly plaintextUntil: LogIndex
+}
+
+export interface NamesRecord extends Head {
+  /** The file's earlier keys, sealed under its active key. Opening the envelope proves the active key. */
+  readonly envelope: Uint8Array
+}
+
+export const identityOf = (groupId: GroupId): Record.Identity => ({ label: "names", groupId })
+
+/** The envelope authenticates these bytes. */
+export const encodeHead = ({ plaintextUntil, salt }: Head): Buffer =>
+  ByteWriter.allocate(1 + saltBytes + 8)
+    .u8(version)
+    .bytes(salt)
+    .u64(plaintextUntil)
+    .done()
+
+export const encode = (groupId: GroupId, record: NamesRecord): Buffer =>
+  Record.encode(identityOf(groupId), Buffer.concat([encodeHead(record), record.envelope]))
+
+export const decode = (
+  groupId: GroupId,
+  record: Uint8Array
+): Result.Result<NamesRecord, RecordCorrupted> =>
+  Record.decodeAs(identityOf(groupId), record, (body) => {
+    const reader = new ByteReader("names record", body)
+    reader.version(version)
+    const salt = reader.bytes(saltBytes)
+    const plaintextUntil = reader.u64() as LogIndex
+    return reader.end({ salt, plaintextUntil, envelope: reader.rest() })
+  })

@@ -1,0 +1,75 @@
+/**
+ * Draws the random ids of the nodes and rows of a sealed state file (SPEC §8).
+ *
+ * An id is never given to two nodes or to two rows. Row ids come in runs of 64, so that the new rows of one
+ * write share a few pages. Proof: `StateFile.test.ts`, with a source that repeats its numbers.
+ */
+import { encodeId } from "./NameNode.ts"
+import type { StoredReader, StoredTable } from "./StoredRows.ts"
+
+/** Returns `count` random bytes. */
+export type DrawBytes = (count: number) => Uint8Array
+
+const runLength = 64
+const poolBytes = 4 * 1024
+
+/** Mutable. */
+export class RandomIds {
+  private readonly stored: StoredReader
+  private readonly drawBytes: DrawBytes
+  private pool = new DataView(new ArrayBuffer(0))
+  private usedBytes = 0
+  /** The next id of each table's current run. */
+  private readonly nextIds = new Map<StoredTable, number>()
+
+  constructor(stored: StoredReader, drawBytes: DrawBytes) {
+    this.stored = stored
+    this.drawBytes = drawBytes
+  }
+
+  /** Returns an id that is neither on disk nor in `pending`. A `Map` finds ids of 30 bits fastest. */
+  nodeId(pending: ReadonlyMap<number, unknown>): number {
+    for (;;) {
+      const id = this.u32() >>> 2
+      if (!pending.has(id) && this.stored.get("names", encodeId(id), 1) === undefined) return id
+    }
+  }
+
+  /** Returns an unused row id. `unwritten` must hold the ids that were drawn for the write in progress. */
+  rowId(table: StoredTable, unwritten: ReadonlySet<number>): number {
+    const id = this.nextIds.get(table) ?? this.freeRun(table, unwritten)
+    if ((id + 1) % runLength === 0) this.nextIds.delete(table)
+    else this.nextIds.set(table, id + 1)
+    return id
+  }
+
+  /** Puts the items into a random order. */
+  shuffle<A>(items: Array<A>): void {
+    for (let last = items.length - 1; last > 0; last--) {
+      const other = this.u32() % (last + 1)
+      const item = items[last]!
+      items[last] = items[other]!
+      items[other] = item
+    }
+  }
+
+  /** Returns the first id of an unused run. Ids stay below 2^47, so the end of a run fits into an id too. */
+  private freeRun(table: StoredTable, unwritten: ReadonlySet<number>): number {
+    for (;;) {
+      const first = (this.u32() * 2 ** 9 + (this.u32() % 2 ** 9)) * runLength
+      const range = { from: encodeId(first), until: encodeId(first + runLength), limit: 1 }
+      let isFree = this.stored.range(table, range).length === 0
+      for (let id = first; isFree && id < first + runLength; id++) isFree = !unwritten.has(id)
+      if (isFree) return first
+    }
+  }
+
+  private u32(): number {
+    if (this.usedBytes === this.pool.byteLength) {
+      this.pool = new DataView(Uint8Array.from(this.drawBytes(poolBytes)).buffer)
+      this.usedBytes = 0
+    }
+    this.usedBytes += 4
+    return this.pool.getUint32(this.usedBytes - 4)
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * Reads a sealed state file as if it were a plaintext file: from a name, through the tree, to the row
+ * (SPEC §8).
+ *
+ * The data of a name is `rowId(6) ‖ created(7)`. In the table `kv`, `created` is the revision that created the
+ * key. It is 0 if the value has a lease or a damaged header, and in the other tables.
+ * A damaged node, or a name without its row, throws `RecordCorrupted`. Neither ever looks like a missing key.
+ * Proof: `StateFile.test.ts`.
+ */
+import { RecordCorrupted } from "../bytes/Errors.ts"
+import type { Revision } from "../Ids.ts"
+import {
+  assertKey,
+  isEmptyRange,
+  type KeyRange,
+  type Row,
+  type StateReader,
+  type Table,
+  taken
+} from "../state/StateTransaction.ts"
+import { isSealedRecord, type NameKeys } from "./NameKeys.ts"
+import { encodeId, idBytes, leafDataBytes } from "./NameNode.ts"
+import * as NameTree from "./NameTree.ts"
+import { NodeCache } from "./NodeCache.ts"
+import { isPrivate, nameOf, prefixOf, privateTables, type StoredReader } from "./StoredRows.ts"
+
+export const rowIdIn = (data: Buffer): Buffer => data.subarray(0, idBytes)
+
+/** A revision has 48 bits, so the first byte of `created` is always 0. */
+export const createdIn = (data: Buffer): number => data.readUIntBE(idBytes + 1, 6)
+
+export function leafDataOf(rowId: Uint8Array, created: number): Buffer {
+  const data = Buffer.allocUnsafe(leafDataBytes)
+  data.set(rowId)
+  data[idBytes] = 0
+  data.writeUIntBE(created, idBytes + 1, 6)
+  return data
+}
+
+/** Each reader has its own cache, because a node with the same id has other content at another time. */
+export class SealedReader implements StateReader {
+  readonly cache: NodeCache
+  keys: NameKeys
+  /**
+   * The nodes that the write in progress changes; `undefined` marks a removed node. They must stay here until
+   * the write is durable, because the disk still returns their previous content.
+   */
+  readonly pending = new Map<number, Buffer | undefined>()
+  /** The ids of the rows that the write in progress adds. The tree names them before the disk has them. */
+  readonly unwritten = new Set<number>()
+  /** True during the write that seals the file, when the disk can still return plaintext records. */
+  isConverting = false
+  private readonly stored: StoredReader
+
+  constructor(stored: StoredReader, keys: NameKeys, cacheBytes: number) {
+    this.stored = stored
+    this.keys = keys
+    this.cache = new NodeCache(cacheBytes)
+  }
+
+  readonly nodes: NameTree.Nodes = {
+    get: (id) => {
+      const cached = this.pending.get(id) ?? this.cache.get(id)
+      if (cached !== undefined) return cached
+      const row = this.stored.get("names", encodeId(id)) ?? this.refuseMissing(`names/${id}`)
+      const node = this.keys.openNode(id, row)
+      this.cache.set(id, node)
+      return node
+    }
+  }
+
+  get(table: Table, key: Uint8Array, bytesMax?: number): Uint8Array | undefined {
+    assertKey(key)
+    const prefix = prefixOf(table)
+    if (prefix !== 0) {
+      const data = NameTree.find(this.nodes, nameOf(prefix, key))
+      return data && this.rowOf(table, data, bytesMax)
+    }
+    if (!isPrivate(table, key)) return this.stored.get(table, key, bytesMax)
+    const value = this.stored.get(table, key)
+    return value && this.opened(table, { key, value }).value
+  }
+
+  createRevisionOf(key: Uint8Array): Revision | "absent" | undefined {
+    const data = NameTree.find(this.nodes, nameOf(prefixOf("kv"), key))
+    if (data === undefined) return "absent"
+    const created = createdIn(data)
+    return created === 0 ? undefined : (created as Revision)
+  }
+
+  range(table: Table, range: KeyRange): ReadonlyArray<Row> {
+    const prefix = prefixOf(table)
+    if (prefix !== 0) return isEmptyRange(range) ? [] : this.namedRange(table, prefix, range)
+    if (!privateTables.includes(table)) return this.stored.range(table, range)
+    // These tables are small. Apply the limits after opening, because an opened record is shorter.
+    const rows = this.stored.range(table, { from: range.from, until: range.until })
+    const open = (row: Row) => (isPrivate(table, row.key) ? this.opened(table, row) : row)
+    return taken(rows.map(open), range)
+  }
+
+  private namedRange(table: Table, prefix: number, range: KeyRange): ReadonlyArray<Row> {
+    const { bytesMax = Number.POSITIVE_INFINITY, from = noKey, limit, until } = range
+    const end = until === undefined ? undefined : nameOf(prefix, until)
+    const rows: Array<Row> = []
+    let bytes = 0
+    NameTree.scan(this.nodes, nameOf(prefix, from), (name, data) => {
+      if (name[0] !== prefix || (end !== undefined && name.compare(end) >= 0)) return false
+      const value = this.rowOf(table, data)
+      if (value === undefined) return true
+      rows.push({ key: Buffer.from(name.subarray(1)), value })
+      bytes += name.length - 1 + value.length
+      return rows.length !== limit && bytes < bytesMax
+    })
+    return rows
+  }
+
+  /** Returns `undefined` for a row that is still being written. The store's overlay holds that row. */
+  private rowOf(table: Table, data: Buffer, bytesMax?: number): Uint8Array | undefined {
+    const rowId = rowIdIn(data)
+    const value = this.stored.get(table, rowId, bytesMax)
+    if (value !== undefined || this.unwritten.has(rowId.readUIntBE(0, idBytes))) return value
+    return this.refuseMissing(`${table}/${rowId.toString("hex")}`)
+  }
+
+  private opened(table: Table, row: Row): Row {
+    if (this.isConverting && !isSealedRecord(row.value)) return row
+    return { key: row.key, value: this.keys.openRecord(table, row.key, row.value) }
+  }
+
+  private refuseMissing(record: string): never {
+    throw new RecordCorrupted({ record, groupId: this.keys.groupId, reason: "missing" })
+  }
+}
+
+const noKey = new Uint8Array(0)

@@ -1,0 +1,211 @@
+/**
+ * Turns the changes of one write into the rows of a sealed state file (SPEC §8).
+ *
+ * The rows, the nodes and the record `names` come as one list, which must be written in one transaction. Only
+ * one write is in progress at a time. After a rotation, each write also reseals some nodes (the sweep), until
+ * no node needs an earlier key. Proof: `StateFile.test.ts`.
+ */
+import * as Result from "effect/Result"
+import type { DataKey } from "../encryption/DataKey.ts"
+import * as Value from "../kv/Value.ts"
+import { behind, type Table } from "../state/StateTransaction.ts"
+import { headerOf } from "./NameKeys.ts"
+import { encodeId, idBytes } from "./NameNode.ts"
+import * as NamesRecord from "./NamesRecord.ts"
+import * as NameTree from "./NameTree.ts"
+import { type DrawBytes, RandomIds } from "./RandomIds.ts"
+import { createdIn, leafDataOf, rowIdIn, type SealedReader } from "./SealedReader.ts"
+import * as StoredRows from "./StoredRows.ts"
+
+type StoredChange = StoredRows.StoredChange
+
+/** A change as the applier makes it. An `undefined` value removes the key. */
+export interface RowChange extends StoredChange {
+  readonly table: Table
+}
+
+export interface Options {
+  readonly stored: StoredRows.StoredReader
+  readonly drawBytes: DrawBytes
+  /** By default a sealed node fits into half of an LMDB page. Tests use tiny nodes to get deep trees. */
+  readonly nodeBytesMax?: number | undefined
+  /** The number of nodes that one write inspects for the sweep. */
+  readonly sweepCount?: number | undefined
+}
+
+/** Mutable. */
+export class SealedWriter {
+  readonly reader: SealedReader
+  private readonly stored: StoredRows.StoredReader
+  private readonly ids: RandomIds
+  private readonly nodes: NameTree.WritableNodes
+  private readonly sweepCount: number
+  /** The id at which the sweep continues. A restart or another rotation starts the sweep over. */
+  private sweepFrom: Uint8Array | undefined = undefined
+  /** True if the write in progress ends the sweep. */
+  private endsSweep = false
+
+  constructor(reader: SealedReader, options: Options) {
+    const { nodeBytesMax = 4_000, drawBytes, stored, sweepCount = 256 } = options
+    const { pending } = reader
+    this.reader = reader
+    this.stored = stored
+    this.sweepCount = sweepCount
+    this.ids = new RandomIds(stored, drawBytes)
+    this.nodes = {
+      nodeBytesMax,
+      get: reader.nodes.get,
+      put: (id, node) => void pending.set(id, node),
+      remove: (id) => void pending.set(id, undefined),
+      add: (node) => {
+        const id = this.ids.nodeId(pending)
+        pending.set(id, node)
+        return id
+      }
+    }
+  }
+
+  /** True while nodes might be sealed under an earlier key. */
+  get isSweeping(): boolean {
+    return this.reader.keys.carried.length > 0
+  }
+
+  /** Starts the write that seals the file. The root always exists, so a missing root is damage. */
+  beginConversion(): void {
+    this.reader.isConverting = true
+    this.nodes.put(NameTree.rootId, NameTree.emptyRoot)
+  }
+
+  /**
+   * Returns the rows to write. Each key may occur once in `changes`. `rotateTo` is the new active storage data
+   * key, if the changes rotate it.
+   */
+  rowsFor(changes: ReadonlyArray<RowChange>, rotateTo: DataKey | undefined): Array<StoredChange> {
+    try {
+      return this.translate(changes, rotateTo)
+    } catch (error) {
+      // Readers must not see half of a change to the tree. They return to the tree on disk.
+      this.reader.pending.clear()
+      throw error
+    }
+  }
+
+  private translate(
+    changes: ReadonlyArray<RowChange>,
+    rotateTo: DataKey | undefined
+  ): Array<StoredChange> {
+    const { reader } = this
+    const rows: Array<StoredChange> = []
+    if (rotateTo !== undefined) {
+      reader.keys = reader.keys.rotated(rotateTo)
+      this.sweepFrom = undefined
+    }
+    const hasNewKey = rotateTo !== undefined || reader.isConverting
+    // These rows come first, so that a change of the same record replaces them.
+    if (hasNewKey) this.resealRecords(rows)
+    this.addChanges(changes, rows)
+    if (this.isSweeping) this.sweep()
+    for (const [id, node] of reader.pending) {
+      rows.push({
+        table: "names",
+        key: encodeId(id),
+        value: node && reader.keys.sealNode(id, node)
+      })
+    }
+    if (hasNewKey || this.endsSweep) {
+      const keys = this.endsSweep ? reader.keys.withoutCarried() : reader.keys
+      rows.push({ table: "meta", key: NamesRecord.key, value: keys.record() })
+    }
+    return rows
+  }
+
+  /** Ends the write. Call this only when reads of the disk return its rows. */
+  written(): void {
+    const { reader } = this
+    for (const [id, node] of reader.pending) {
+      if (node === undefined) reader.cache.delete(id)
+      else reader.cache.set(id, node)
+    }
+    reader.pending.clear()
+    reader.unwritten.clear()
+    reader.isConverting = false
+    if (this.endsSweep) reader.keys = reader.keys.withoutCarried()
+    this.endsSweep = false
+  }
+
+  private addChanges(changes: ReadonlyArray<RowChange>, rows: Array<StoredChange>): void {
+    const nameChanges: Array<NameTree.NameChange> = []
+    const newRows: Array<RowChange & { readonly name: Buffer }> = []
+    for (const change of changes) {
+      const { key, table, value } = change
+      const prefix = StoredRows.prefixOf(table)
+      if (prefix === 0) {
+        const isPrivate = value !== undefined && StoredRows.isPrivate(table, key)
+        rows.push(isPrivate ? this.sealedRecord(table, key, value) : change)
+        continue
+      }
+      const name = StoredRows.nameOf(prefix, key)
+      const data = NameTree.find(this.nodes, name)
+      if (data === undefined) {
+        if (value !== undefined) newRows.push({ table, key, value, name })
+        continue
+      }
+      const rowId = rowIdIn(data)
+      rows.push({ table, key: rowId, value })
+      if (value === undefined) nameChanges.push({ name, data: undefined })
+      else {
+        const created = createdOf(table, value)
+        if (created !== createdIn(data))
+          nameChanges.push({ name, data: leafDataOf(rowId, created) })
+      }
+    }
+    // A copy or an import adds names in their order. Ids in that order would reveal it.
+    this.ids.shuffle(newRows)
+    for (const { name, table, value } of newRows) {
+      const id = this.ids.rowId(table, this.reader.unwritten)
+      const data = leafDataOf(encodeId(id), createdOf(table, value!))
+      this.reader.unwritten.add(id)
+      rows.push({ table, key: rowIdIn(data), value })
+      nameChanges.push({ name, data })
+    }
+    NameTree.change(this.nodes, nameChanges.sort(byName))
+  }
+
+  private sealedRecord(table: Table, key: Uint8Array, record: Uint8Array): StoredChange {
+    return { table, key, value: this.reader.keys.sealRecord(table, key, record) }
+  }
+
+  private resealRecords(rows: Array<StoredChange>): void {
+    for (const table of StoredRows.privateTables) {
+      for (const { key, value } of this.reader.range(table, {})) {
+        if (StoredRows.isPrivate(table, key)) rows.push(this.sealedRecord(table, key, value))
+      }
+    }
+  }
+
+  /** Adds the next nodes that are under an earlier key to the write, which seals them under the active key. */
+  private sweep(): void {
+    const { keys, pending } = this.reader
+    const page = this.stored.range("names", { from: this.sweepFrom, limit: this.sweepCount })
+    for (const { key, value } of page) {
+      const id = Buffer.from(key).readUIntBE(0, idBytes)
+      const isCurrent = pending.has(id) || headerOf(value).keyId === keys.active.id
+      if (!isCurrent) pending.set(id, keys.openNode(id, value))
+    }
+    this.endsSweep = page.length < this.sweepCount
+    this.sweepFrom = this.endsSweep ? undefined : behind(page.at(-1)!.key)
+  }
+}
+
+/** Returns what the leaf says about a value, so that a put need not read the value (see `SealedReader`). */
+function createdOf(table: Table, value: Uint8Array): number {
+  const header = table === "kv" ? Result.getOrUndefined(Value.decode(value)) : undefined
+  return header === undefined || header.lease !== undefined ? 0 : header.createRevision
+}
+
+/** A loop is faster than `Buffer.compare` here, because most names differ within a few bytes. */
+function byName({ name: a }: NameTree.NameChange, { name: b }: NameTree.NameChange): number {
+  const length = Math.min(a.length, b.length)
+  for (let at = 0; at < length; at++) if (a[at] !== b[at]) return a[at]! - b[at]!
+  return a.length - b.length
+}

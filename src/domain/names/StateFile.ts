@@ -1,0 +1,229 @@
+/**
+ * One state file, between the store's tables and the rows on disk. The file is either plaintext or sealed as a
+ * whole, and its readers and writers cannot tell which (SPEC §8).
+ *
+ * **Invariants**
+ * 1. A row and its name are in the same list of rows, and so in the same transaction.
+ * 2. A file that needs a key and has none throws. It never writes a name in plaintext instead.
+ * 3. The names are sealed under the storage key that the same transaction's encryption state calls active.
+ * 4. A sealed file never becomes a plaintext file again.
+ *
+ * Proof: `StateFile.test.ts`, `test/contracts/SealedNames.ts`.
+ */
+import * as Result from "effect/Result"
+import { RecordCorrupted } from "../bytes/Errors.ts"
+import type { DataKey } from "../encryption/DataKey.ts"
+import * as Envelope from "../encryption/Envelope.ts"
+import type { GroupId, KeyId } from "../Ids.ts"
+import { invariant } from "../Invariant.ts"
+import * as Limits from "../Limits.ts"
+import { type Changes, keyText } from "../state/Changes.ts"
+import * as FormatVersion from "../state/FormatVersion.ts"
+import type { StateReader, Table } from "../state/StateTransaction.ts"
+import * as NameKeys from "./NameKeys.ts"
+import * as NameSealing from "./NameSealing.ts"
+import * as NamesRecord from "./NamesRecord.ts"
+import { SealedReader } from "./SealedReader.ts"
+import { type RowChange, SealedWriter, type Options as WriterOptions } from "./SealedWriter.ts"
+import * as StoredRows from "./StoredRows.ts"
+
+export interface Options extends WriterOptions {
+  readonly groupId: GroupId
+}
+
+/** The cache of a staged file and of a point-in-time reader. Both visit the names mostly in order. */
+const smallCacheBytes = Limits.mebibyte
+
+const headText = keyText(NameSealing.headKey)
+const headTables = ["sidecar", "members"] as const
+
+/** Mutable. Only one write is in progress at a time: `observe`…, `rowsFor`, then `written`. */
+export class StateFile {
+  /** Reads the disk. For a sealed file, the caller must overlay the changes of the write in progress. */
+  readonly reader: StateReader
+  /** `undefined` for a plaintext file. */
+  head: NamesRecord.Head | undefined
+  private readonly options: Options
+  private readonly sealing: NameSealing.NameSealing
+  private current: StateReader
+  private writer: SealedWriter | undefined = undefined
+  private keys: Envelope.KeyLookup = () => undefined
+  private cacheBytes = smallCacheBytes
+  /** The key that the next write must switch to. It is kept here, because the keystore may close first. */
+  private nextKey: DataKey | undefined = undefined
+  /** Whether a plaintext file may still be sealed without a copy. */
+  private isConvertible: boolean
+
+  /** Reads a few records, and no node. Throws `RecordCorrupted`. */
+  constructor(options: Options) {
+    const { groupId, stored } = options
+    this.options = options
+    this.head = recordIn(stored, groupId)
+    this.current = this.head === undefined ? stored : lockedReader(stored)
+    this.isConvertible = this.head === undefined && !NameSealing.hasHeldKey(stored, groupId)
+    this.sealing = new NameSealing.NameSealing(groupId)
+    const { headKey } = NameSealing
+    for (const table of headTables) this.sealing.observe(table, stored.get(table, headKey))
+    this.reader = {
+      get: (table, key, bytesMax) => this.current.get(table, key, bytesMax),
+      range: (table, range) => this.current.range(table, range),
+      createRevisionOf: (key) => this.writer?.reader.createRevisionOf(key)
+    }
+  }
+
+  /** True if the file needs a write even without changes. */
+  get hasWork(): boolean {
+    return this.nextKey !== undefined || this.writer?.isSweeping === true
+  }
+
+  /** Gives the file its keys. Throws `RecordCorrupted` if they do not open a sealed file. */
+  unlock(keys: Envelope.KeyLookup, cacheBytes = smallCacheBytes): void {
+    const { groupId, stored } = this.options
+    this.keys = keys
+    this.cacheBytes = cacheBytes
+    if (this.writer !== undefined) this.writer.reader.cache.bytesMax = cacheBytes
+    else if (this.head !== undefined) {
+      const record = recordIn(stored, groupId)!
+      const dataKey = keys(Envelope.keyIdOf(record.envelope))
+      if (dataKey === undefined) {
+        throw new RecordCorrupted({ record: "names", groupId, reason: "inconsistent" })
+      }
+      this.useKeys(NameKeys.make(groupId, record, dataKey).withCarriedOf(record))
+    }
+  }
+
+  /** Call this with each commit, before its changes are written. */
+  observe(changes: Changes): void {
+    const { sealing } = this
+    const hasHead = this.observeHeads(changes)
+    // A member may apply an unencrypted write and the start of encryption in one commit. Other members have
+    // stored that write in plaintext, so this member keeps a plaintext file too.
+    if (sealing.sidecar !== undefined && sealing.sidecar.storageEnvelopeRevision > 0) {
+      this.isConvertible = false
+    }
+    if (hasHead) this.chooseKey()
+    if (hasKeys(changes) && this.nextKey === undefined) this.isConvertible = false
+  }
+
+  /** Like `observe`, for a copy. Its first write must have the encryption state and the configuration. */
+  observeCopied(changes: Changes): void {
+    if (this.observeHeads(changes)) this.chooseKey()
+  }
+
+  /**
+   * Starts a write, and returns its rows. If the write seals the file, the file's leases are added to
+   * `changes`, because they move to other rows. Throws `RecordCorrupted`.
+   */
+  rowsFor(changes: Changes): ReadonlyArray<StoredRows.StoredChange> {
+    const { groupId, stored } = this.options
+    const { nextKey } = this
+    this.nextKey = undefined
+    if (this.writer !== undefined) return this.writer.rowsFor(listOf(changes), nextKey)
+    if (nextKey === undefined) {
+      const rows = listOf(changes)
+      const isSafe = this.head === undefined || !rows.some(({ key, table }) => hasName(table, key))
+      invariant(isSafe, "a sealed file is unlocked before a name is written")
+      this.isConvertible &&= !hasKeys(changes)
+      return rows
+    }
+    const removals = stored.range("leases", {}).map(({ key, value }): StoredRows.StoredChange => {
+      const text = keyText(key)
+      if (changes.find("leases", text) === undefined) changes.set("leases", text, { key, value })
+      return { table: "leases", key, value: undefined }
+    })
+    const salt = Uint8Array.from(this.options.drawBytes(NamesRecord.saltBytes))
+    this.head = { salt, plaintextUntil: NameSealing.plaintextUntilOf(stored, groupId) }
+    const writer = this.useKeys(NameKeys.make(groupId, this.head, nextKey))
+    writer.beginConversion()
+    const value = FormatVersion.encode("state", groupId, FormatVersion.sealedState)
+    const format = { table: "meta", key: FormatVersion.key, value } as const
+    return [...removals, format, ...writer.rowsFor(listOf(changes), undefined)]
+  }
+
+  /** Ends the write. Call this only when reads of the disk return its rows. */
+  written(): void {
+    this.writer?.written()
+  }
+
+  /** Returns a reader for a point-in-time view of the disk that was opened just now. */
+  readerAt(moment: StoredRows.StoredReader): StateReader {
+    if (moment.get("meta", NamesRecord.key) === undefined) return moment
+    // These keys open the file both before and after the write in progress.
+    const keys = this.writer?.reader.keys
+    return keys === undefined
+      ? lockedReader(moment)
+      : new SealedReader(moment, keys, smallCacheBytes)
+  }
+
+  /** Returns whether the changes hold the encryption state or the configuration. */
+  private observeHeads(changes: Changes): boolean {
+    let hasHead = false
+    for (const table of headTables) {
+      const change = changes.find(table, headText)
+      if (change !== undefined) this.sealing.observe(table, change.value)
+      hasHead ||= change !== undefined
+    }
+    return hasHead
+  }
+
+  private chooseKey(): void {
+    const { keyId } = this.sealing
+    const isSealed = this.head !== undefined
+    if (keyId === undefined || !(isSealed || this.isConvertible || this.nextKey)) return
+    if (keyId === this.nextKey?.id) return
+    this.nextKey = keyId === this.writer?.reader.keys.active.id ? undefined : this.dataKeyOf(keyId)
+  }
+
+  private dataKeyOf(keyId: KeyId): DataKey {
+    const dataKey = this.keys(keyId)
+    invariant(dataKey !== undefined, "a store is unlocked before it must seal names")
+    return dataKey
+  }
+
+  private useKeys(keys: NameKeys.NameKeys): SealedWriter {
+    const reader = new SealedReader(this.options.stored, keys, this.cacheBytes)
+    this.current = reader
+    this.writer = new SealedWriter(reader, this.options)
+    return this.writer
+  }
+}
+
+/** Returns the record of a sealed file, or `undefined` for a plaintext file. Throws `RecordCorrupted`. */
+function recordIn(
+  stored: StoredRows.StoredReader,
+  groupId: GroupId
+): NamesRecord.NamesRecord | undefined {
+  const record = stored.get("meta", NamesRecord.key)
+  return record && Result.getOrThrow(NamesRecord.decode(groupId, record))
+}
+
+const hasKeys = (changes: Changes): boolean => changes.has("kv") || changes.has("history")
+
+const hasName = (table: Table, key: Uint8Array): boolean =>
+  StoredRows.prefixOf(table) !== 0 || StoredRows.isPrivate(table, key)
+
+function listOf(changes: Changes): Array<RowChange> {
+  const rows: Array<RowChange> = []
+  changes.forEach((table, _text, { key, value }) => {
+    rows.push({ table, key, value })
+  })
+  return rows
+}
+
+/** Reads the rows of a sealed file that need no key. Reading any other row is a bug. */
+export function lockedReader(stored: StateReader): StateReader {
+  const assertPublic = (isPublic: boolean) =>
+    invariant(isPublic, "a sealed file is unlocked before a name is read")
+  return {
+    get: (table, key, bytesMax) => {
+      assertPublic(!hasName(table, key))
+      return stored.get(table, key, bytesMax)
+    },
+    range: (table, range) => {
+      assertPublic(StoredRows.prefixOf(table) === 0)
+      const rows = stored.range(table, range)
+      assertPublic(!rows.some(({ key }) => hasName(table, key)))
+      return rows
+    }
+  }
+}

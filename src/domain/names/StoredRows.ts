@@ -1,0 +1,53 @@
+/**
+ * The rows of a state file as the disk holds them, and the rules for which rows contain key names (SPEC §8).
+ *
+ * In a plaintext file these are the rows that `StateReader` returns. In a sealed file, the rows of the named
+ * tables are stored under random ids. Proof: `StateFile.test.ts`.
+ */
+import * as ResealingRecord from "../apply/ResealingRecord.ts"
+import * as MembersRecord from "../members/MembersRecord.ts"
+import { type KeyRange, type Row, type Table, tables } from "../state/StateTransaction.ts"
+
+/** `names` holds the nodes of the name tree. `meta` holds records about the file itself. */
+export const storedTables = [...tables, "meta", "names"] as const
+export type StoredTable = (typeof storedTables)[number]
+
+/** Like `StateReader`, for the rows on disk. */
+export interface StoredReader {
+  readonly get: (table: StoredTable, key: Uint8Array, bytesMax?: number) => Uint8Array | undefined
+  readonly range: (table: StoredTable, range: KeyRange) => ReadonlyArray<Row>
+}
+
+/** A row to write. An `undefined` value removes the row. */
+export interface StoredChange {
+  readonly table: StoredTable
+  readonly key: Uint8Array
+  readonly value: Uint8Array | undefined
+}
+
+/** The tables whose keys contain the names of users' keys. */
+export const namedTables = ["kv", "history", "leases"] as const
+
+/** Returns the first byte of this table's names in the tree, or 0 for a table that has no names. */
+export const prefixOf = (table: Table): number =>
+  table === "kv" ? 1 : table === "history" ? 2 : table === "leases" ? 3 : 0
+
+/** Returns a row's name in the tree: `prefix(1) ‖ key`. */
+export function nameOf(prefix: number, key: Uint8Array): Buffer {
+  const name = Buffer.allocUnsafe(1 + key.length)
+  name[0] = prefix
+  name.set(key, 1)
+  return name
+}
+
+/** The tables that hold private records. */
+export const privateTables: ReadonlyArray<Table> = ["members", "sidecar"]
+
+/**
+ * Returns whether the row's value can contain a name: a grant has a key prefix, and the progress of a rewrite
+ * has the next key. Such a private record is sealed as a whole, including its checksum.
+ */
+export const isPrivate = (table: Table, key: Uint8Array): boolean =>
+  table === "members"
+    ? MembersRecord.isGrantKey(key)
+    : table === "sidecar" && Buffer.compare(key, ResealingRecord.key) === 0

@@ -1,0 +1,83 @@
+/**
+ * Seals the names of one state on a {@link MemoryDisk}, with the same code as the store on LMDB (SPEC §8).
+ *
+ * The disk keeps both forms of a sealed state. The store reads `tables`, so that a test can find and damage a
+ * row by its key. Every commit also updates `sealedTables`, which hold what a real disk would hold.
+ * Proof: `test/contracts/SealedNames.ts`.
+ */
+import { createHash } from "node:crypto"
+import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
+import type { GroupId } from "../../domain/Ids.ts"
+import { lockedReader, StateFile } from "../../domain/names/StateFile.ts"
+import { prefixOf, type StoredChange, type StoredReader } from "../../domain/names/StoredRows.ts"
+import { type Changes, keyText } from "../../domain/state/Changes.ts"
+import { assertKey, type StateReader, tables } from "../../domain/state/StateTransaction.ts"
+import type { MemoryState, SealedTables, Tables } from "./MemoryDisk.ts"
+
+/** Reads `source`. The tables that only a sealed file has come from `sealed`. */
+export const readerOf = (source: () => Tables, sealed: () => SealedTables): StoredReader => {
+  const tableOf = (table: keyof SealedTables) =>
+    table === "meta" || table === "names" ? sealed()[table] : source()[table]
+  return {
+    get: (table, key, bytesMax) => {
+      assertKey(key)
+      const value = tableOf(table).get(keyText(key))
+      return value === undefined ? undefined : Buffer.from(value.subarray(0, bytesMax))
+    },
+    range: (table, range) => tableOf(table).range(range)
+  }
+}
+
+/** Mutable. */
+export class MemoryFile {
+  readonly file: StateFile
+  private readonly state: MemoryState
+  private isUnlocked = false
+
+  /** Throws `RecordCorrupted`. */
+  constructor(state: MemoryState, groupId: GroupId) {
+    const sealed = () => state.sealedTables
+    const source = () => (this.isSealed ? sealed() : state.tables)
+    this.state = state
+    let drawCount = 0
+    // The disk has no randomness of its own, so that a simulation can be repeated.
+    const drawBytes = (outputLength: number) =>
+      createHash("shake128", { outputLength }).update(String(drawCount++)).digest()
+    this.file = new StateFile({ groupId, stored: readerOf(source, sealed), drawBytes })
+  }
+
+  private get isSealed(): boolean {
+    return this.state.sealedTables.meta.size > 0
+  }
+
+  unlock(keys: KeyLookup, cacheBytes?: number): void {
+    this.file.unlock(keys, cacheBytes)
+    this.isUnlocked = true
+  }
+
+  /** Returns `reader`, or a reader that refuses names while a sealed file is locked. */
+  guarded(reader: StateReader): StateReader {
+    return this.isUnlocked || !this.isSealed ? reader : lockedReader(reader)
+  }
+
+  /** Gives the disk the sealed rows of these changes, then calls `commit` to write both forms. */
+  write<A>(changes: Changes, commit: () => A): A {
+    const rows = this.file.rowsFor(changes)
+    if (this.file.head !== undefined) {
+      this.state.sealedRows.set(
+        changes,
+        this.isSealed ? rows : [...this.rowsWithoutNames(), ...rows]
+      )
+    }
+    const result = commit()
+    this.file.written()
+    return result
+  }
+
+  /** Returns the rows that a real file keeps in place when it is sealed. */
+  private rowsWithoutNames(): ReadonlyArray<StoredChange> {
+    return tables
+      .filter((table) => prefixOf(table) === 0)
+      .flatMap((table) => this.state.tables[table].range({}).map((row) => ({ table, ...row })))
+  }
+}
