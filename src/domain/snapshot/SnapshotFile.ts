@@ -2,7 +2,7 @@
  * The format of a snapshot file, which is stored outside the cluster (SPEC §16). It is the snapshot stream,
  * encrypted under a key that is generated for the file.
  *
- * The state stores key names as plaintext, but a copy that leaves the cluster must hide them. Frames are
+ * The stream has key names in plaintext, and a copy that leaves the cluster must hide them. Frames are
  * numbered and the last frame is marked, so no frame can be dropped, moved or taken from another file. A file
  * without its last frame is never accepted as complete, and no bytes are used before their tag has verified.
  * Proof: `SnapshotFile.test.ts`.

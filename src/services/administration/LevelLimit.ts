@@ -1,9 +1,8 @@
 /**
- * The target level for founding, restoring or upgrading a cluster. The default is `Level.newest`, the newest
- * level whose formats are final.
+ * The level that a cluster gets when it is founded, restored or upgraded. The default is `Level.newest`.
  *
- * Tests set `SEALOG_TEST_LEVEL` to an earlier level or to `Level.open`. Do not set the variable outside
- * tests, because later versions might be unable to read data written at `Level.open`.
+ * Tests choose another level, up to `Level.open`, with `SEALOG_TEST_LEVEL`. Do not set the variable outside
+ * tests: a level above `Level.newest` can still change, so a later release might not read its data.
  * Proof: `test/e2e/OpenLevel.test.ts`.
  */
 import * as Context from "effect/Context"
