@@ -8,6 +8,7 @@ import * as FileDecoders from "./decoders/FileDecoders.ts"
 import * as KekDecoders from "./decoders/KekDecoders.ts"
 import * as KvDecoders from "./decoders/KvDecoders.ts"
 import * as LogDecoders from "./decoders/LogDecoders.ts"
+import * as NameDecoders from "./decoders/NameDecoders.ts"
 import * as PeerDecoders from "./decoders/PeerDecoders.ts"
 import * as ResealDecoders from "./decoders/ResealDecoders.ts"
 import * as StateDecoders from "./decoders/StateDecoders.ts"
@@ -20,6 +21,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   ...CapabilityDecoders.decoders,
   ...StateDecoders.decoders,
   ...ResealDecoders.decoders,
+  ...NameDecoders.decoders,
   ...KekDecoders.decoders,
   ...KvDecoders.decoders,
   ...FileDecoders.decoders,
@@ -31,5 +33,6 @@ export const decoders: ReadonlyArray<Decoder> = [
 export const others: Readonly<Record<string, string>> = {
   "domain/bytes/ByteReader.ts": "the cursor of all decoders, run by each of them",
   "domain/access/CallerHeader.ts": "takes any text: what it cannot read is nobody in particular",
-  "domain/kv/KvMachine.ts": "hands a query to `kv/Command` and decodes nothing itself"
+  "domain/kv/KvMachine.ts": "hands a query to `kv/Command` and decodes nothing itself",
+  "domain/names/StateFile.ts": "its `lockedReader` passes rows on and decodes nothing itself"
 }

@@ -1,0 +1,179 @@
+/** SPEC §5, §8: the envelopes of a sealed state file, against a computation that shares no code with them. */
+import { createCipheriv, createHmac, hkdfSync } from "node:crypto"
+import { inspect } from "node:util"
+import * as Result from "effect/Result"
+import { describe, expect, it } from "vitest"
+import * as ResealingRecord from "../../../src/domain/apply/ResealingRecord.ts"
+import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
+import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
+import type { ClusterId, GroupId, KeyId, LogIndex } from "../../../src/domain/Ids.ts"
+import * as NameKeys from "../../../src/domain/names/NameKeys.ts"
+import * as NamesRecord from "../../../src/domain/names/NamesRecord.ts"
+import { clusterId, dataKeyOf, grantRow } from "../../support/SealingRows.ts"
+
+const hex = (text: string) => Buffer.from(text, "hex")
+const groupId = 3 as GroupId
+const head = { salt: Buffer.alloc(16, 0x5a), plaintextUntil: 9 as LogIndex }
+const headHex = `01${"5a".repeat(16)}0000000000000009`
+const keys = NameKeys.make(groupId, head, dataKeyOf(7))
+
+const leaf = hex(`0000010001${"11".repeat(13)}61`)
+const branch = hex("010001000100000000010261")
+const grantKey = hex("02617070")
+const grant = Buffer.from("a grant")
+
+const fileKeyOf = (keyId: number) =>
+  Buffer.from(hkdfSync("sha256", Buffer.alloc(32, keyId), head.salt, "sealog/names", 32))
+
+/** Seals as SPEC §5 and §6 describe, and returns the envelope in hex. */
+function envelopeOf(keyId: number, label: string, place: string, plaintext: Buffer): string {
+  const key = fileKeyOf(keyId)
+  const header = `0100${keyId.toString(16).padStart(8, "0")}`
+  const aad = Buffer.concat([Buffer.from(label), hex(`${header}${clusterId}0003${place}`)])
+  const nonce = createHmac("sha256", Buffer.from(hkdfSync("sha256", key, "", "sealog/nonce", 32)))
+    .update(Buffer.concat([Buffer.of(0, 0, 0, aad.length), aad, plaintext]))
+    .digest()
+    .subarray(0, 12)
+  const cipher = createCipheriv("aes-256-gcm", key, nonce).setAAD(aad)
+  const parts = [nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]
+  return header + Buffer.concat(parts).toString("hex")
+}
+
+const recordOf = (source: NameKeys.NameKeys) =>
+  Result.getOrThrow(NamesRecord.decode(groupId, source.record()))
+
+/** Returns the row with each bit flipped, with each shorter length, and with one more byte. */
+function* damaged(row: Uint8Array): Generator<Buffer> {
+  for (let bit = 0; bit < 8 * row.length; bit++) {
+    const copy = Buffer.from(row)
+    copy[bit >>> 3]! ^= 1 << (bit & 7)
+    yield copy
+  }
+  for (let length = 0; length < row.length; length++) yield Buffer.from(row.subarray(0, length))
+  yield Buffer.concat([row, Buffer.of(0)])
+}
+
+const likeKey = (cluster: string, fill: number) =>
+  new DataKey(
+    { id: 7 as KeyId, purpose: "storage", clusterId: cluster as ClusterId },
+    new Uint8Array(32).fill(fill)
+  )
+
+const strangers = Object.entries({
+  salt: NameKeys.make(groupId, { ...head, salt: Buffer.alloc(16, 0x5b) }, dataKeyOf(7)),
+  group: NameKeys.make(4 as GroupId, head, dataKeyOf(7)),
+  "key id": NameKeys.make(groupId, head, dataKeyOf(8)),
+  "key with the same id": NameKeys.make(groupId, head, likeKey(clusterId, 8)),
+  cluster: NameKeys.make(groupId, head, likeKey("cd".repeat(16), 7))
+})
+
+describe("the envelopes of a sealed file", () => {
+  const node = keys.sealNode(258, leaf)
+  const record = keys.sealRecord("members", grantKey, grant)
+
+  it("a leaf has the golden bytes, and shows its count and key", () => {
+    expect(node.toString("hex")).toBe(`0001${envelopeOf(7, "T", "0000000001020001", leaf)}`)
+    expect(NameKeys.headerOf(node)).toEqual({ names: 1, keyId: 7 })
+    expect(keys.openNode(258, node)).toEqual(leaf)
+  })
+
+  it("a branch has the golden bytes, and counts no names", () => {
+    const row = keys.sealNode(0, branch)
+    expect(row.toString("hex")).toBe(`0000${envelopeOf(7, "T", "0000000000000000", branch)}`)
+    expect(keys.openNode(0, row)).toEqual(branch)
+  })
+
+  it("a private record has the golden bytes", () => {
+    expect(record.toString("hex")).toBe(`80${envelopeOf(7, "P", "0102617070", grant)}`)
+    const progress = keys.sealRecord("sidecar", hex("01"), grant)
+    expect(progress.toString("hex")).toBe(`80${envelopeOf(7, "P", "0201", grant)}`)
+    expect(keys.openRecord("members", grantKey, record)).toEqual(grant)
+  })
+
+  it("every flipped bit and every other length is refused", () => {
+    for (const row of damaged(node)) expect(() => keys.openNode(258, row)).toThrow(RecordCorrupted)
+    for (const row of damaged(record)) {
+      expect(() => keys.openRecord("members", grantKey, row)).toThrow(RecordCorrupted)
+    }
+  })
+
+  it("a row is refused at another id, table or key, and with another count", () => {
+    const recounted = Buffer.concat([hex("0002"), node.subarray(2)])
+    const asRecord = Buffer.concat([hex("80"), node.subarray(2)])
+    const attempts = [
+      () => keys.openNode(259, node),
+      () => keys.openNode(258 + 2 ** 40, node),
+      () => keys.openNode(258, recounted),
+      () => keys.openRecord("sidecar", grantKey, record),
+      () => keys.openRecord("members", hex("02617071"), record),
+      () => keys.openRecord("members", hex("0000000001020001"), asRecord)
+    ]
+    for (const attempt of attempts) expect(attempt).toThrow(RecordCorrupted)
+  })
+
+  it.each(strangers)("nothing opens with another %s", (_, other) => {
+    expect(() => other.openNode(258, node)).toThrow(RecordCorrupted)
+    expect(() => other.openRecord("members", grantKey, record)).toThrow(RecordCorrupted)
+    expect(() => other.withCarriedOf(recordOf(keys))).toThrow(RecordCorrupted)
+  })
+
+  it("a plaintext private record is never taken for a sealed one", () => {
+    const index = 1 as LogIndex
+    const progress = ResealingRecord.encode(groupId, {
+      ...{ keyId: 0x80808080 as KeyId, begunIndex: index, endedIndex: index, clearUntil: index },
+      seenCount: 0,
+      next: { table: "kv", from: Buffer.of(0x80) }
+    })
+    for (const row of [grantRow("a".repeat(20), Buffer.alloc(128, 0x80)).value, progress]) {
+      expect(NameKeys.isSealedRecord(row)).toBe(false)
+      expect(() => keys.openRecord("members", grantKey, row)).toThrow(RecordCorrupted)
+    }
+  })
+})
+
+describe("the carried keys", () => {
+  const second = keys.rotated(dataKeyOf(8))
+  const third = second.rotated(dataKeyOf(9))
+  const newest = NameKeys.make(groupId, head, dataKeyOf(9))
+
+  it("have the golden bytes", () => {
+    const carried = [7, 8].map((id) => `0000000${id}${clusterId}${fileKeyOf(id).toString("hex")}`)
+    const bodyOf = (source: NameKeys.NameKeys) => source.record().subarray(0, -4).toString("hex")
+    expect(bodyOf(third)).toBe(headHex + envelopeOf(9, "K", headHex, hex(carried.join(""))))
+    expect(bodyOf(keys)).toBe(headHex + envelopeOf(7, "K", headHex, hex("")))
+  })
+
+  it("open the nodes of every earlier key, given only the active data key", () => {
+    const reopened = newest.withCarriedOf(recordOf(third))
+    for (const source of [keys, second, third]) {
+      expect(reopened.openNode(1, source.sealNode(1, leaf))).toEqual(leaf)
+    }
+    expect(NameKeys.headerOf(reopened.sealNode(1, leaf)).keyId).toBe(9)
+  })
+
+  it("keep the cluster of a key that an earlier cluster created", () => {
+    const earlier = NameKeys.make(groupId, head, likeKey("cd".repeat(16), 7))
+    const reopened = newest.withCarriedOf(recordOf(earlier.rotated(dataKeyOf(9))))
+    expect(reopened.openNode(1, earlier.sealNode(1, leaf))).toEqual(leaf)
+  })
+
+  it("are gone from the record after the sweep", () => {
+    const reopened = newest.withCarriedOf(recordOf(third.withoutCarried()))
+    expect(() => reopened.openNode(1, keys.sealNode(1, leaf))).toThrow(RecordCorrupted)
+  })
+
+  it("are refused if the envelope or the head of the record has changed", () => {
+    const record = recordOf(third)
+    const changed = [
+      ...Array.from(damaged(record.envelope), (envelope) => ({ ...record, envelope })),
+      { ...record, plaintextUntil: 0 as LogIndex },
+      { ...record, salt: Buffer.alloc(16) }
+    ]
+    for (const each of changed) expect(() => newest.withCarriedOf(each)).toThrow(RecordCorrupted)
+  })
+
+  it("are not printed", () => {
+    const { active, carried } = third
+    expect(inspect([active, ...carried])).toBe("[ <redacted>, <redacted>, <redacted> ]")
+  })
+})

@@ -1,0 +1,54 @@
+/** SPEC §8: the bytes of the record `names`. `NameKeys.test.ts` tests the envelope in it. */
+import { crc32 } from "node:zlib"
+import * as Result from "effect/Result"
+import { describe, expect, it } from "vitest"
+import type { GroupId, LogIndex } from "../../../src/domain/Ids.ts"
+import * as NamesRecord from "../../../src/domain/names/NamesRecord.ts"
+
+const groupId = 3 as GroupId
+const salt = "000102030405060708090a0b0c0d0e0f"
+const record = {
+  salt: Buffer.from(salt, "hex"),
+  plaintextUntil: 258 as LogIndex,
+  envelope: Buffer.from("e1e2e3", "hex")
+}
+const body = `01${salt}0000000000000102e1e2e3`
+
+/** Adds the checksum of SPEC §8, without the product's code. */
+function checksummed(hex: string): Buffer {
+  const checksum = crc32(Buffer.concat([Buffer.from("names\0\0\x03"), Buffer.from(hex, "hex")]))
+  return Buffer.from(hex + checksum.toString(16).padStart(8, "0"), "hex")
+}
+
+const golden = checksummed(body)
+
+const reasonOf = (bytes: Uint8Array, group = groupId) =>
+  Result.match(NamesRecord.decode(group, bytes), {
+    onSuccess: () => "accepted",
+    onFailure: ({ reason }) => reason
+  })
+
+describe("NamesRecord", () => {
+  it("has the golden bytes", () => {
+    expect(Buffer.from(NamesRecord.key).toString()).toBe("names")
+    expect(NamesRecord.encode(groupId, record)).toEqual(golden)
+    expect(Result.getOrThrow(NamesRecord.decode(groupId, golden))).toEqual(record)
+  })
+
+  it("refuses every flipped bit, every truncation and another group", () => {
+    for (let bit = 0; bit < 8 * golden.length; bit++) {
+      const damaged = Buffer.from(golden)
+      damaged[bit >>> 3]! ^= 1 << (bit & 7)
+      expect(reasonOf(damaged)).toBe("checksumMismatch")
+    }
+    for (let length = 0; length < golden.length; length++) {
+      expect(reasonOf(golden.subarray(0, length))).not.toBe("accepted")
+    }
+    expect(reasonOf(golden, 4 as GroupId)).toBe("checksumMismatch")
+  })
+
+  it("refuses another version and a short body, although the checksum is valid", () => {
+    expect(reasonOf(checksummed(`02${body.slice(2)}`))).toBe("malformed")
+    expect(reasonOf(checksummed(body.slice(0, 2 * 24)))).toBe("malformed")
+  })
+})

@@ -1,0 +1,73 @@
+/** The record, the nodes and the private records of a sealed state file (SPEC §8). */
+import * as Result from "effect/Result"
+import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
+import type { LogIndex } from "../../../src/domain/Ids.ts"
+import * as NameKeys from "../../../src/domain/names/NameKeys.ts"
+import * as NameNode from "../../../src/domain/names/NameNode.ts"
+import * as NamesRecord from "../../../src/domain/names/NamesRecord.ts"
+import { leafDataOf, SealedReader } from "../../../src/domain/names/SealedReader.ts"
+import { dataKeyOf } from "../../support/SealingRows.ts"
+import type { Decoder } from "../Decoder.ts"
+import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
+
+const refusals = ["RecordCorrupted"]
+const head = { salt: Buffer.alloc(NamesRecord.saltBytes, 5), plaintextUntil: 9 as LogIndex }
+const keys = NameKeys.make(groupId, head, dataKeyOf(1))
+const rotated = keys.rotated(dataKeyOf(2))
+const leaf = NameNode.encode(0, [
+  { name: Buffer.from("\x01a key"), data: leafDataOf(NameNode.encodeId(64), 3) }
+])
+const grantKey = Buffer.from("\x02app")
+
+/** Returns a `RecordCorrupted` as a failure. Any other error counts as a crash. */
+function caught<A>(read: () => A): Result.Result<A, RecordCorrupted> {
+  try {
+    return Result.succeed(read())
+  } catch (error) {
+    if (error instanceof RecordCorrupted) return Result.fail(error)
+    throw error
+  }
+}
+
+/** Returns a reader of a file in which every row has these bytes. */
+const readerOf = (row: Uint8Array) => new SealedReader({ get: () => row, range: () => [] }, keys, 0)
+
+export const decoders: ReadonlyArray<Decoder> = [
+  codec({
+    name: "names-record",
+    modules: ["domain/names/NamesRecord.ts"],
+    seeds: [keys, rotated].map((each) => bodyOf(each.record())),
+    seal: sealedAs("names"),
+    refusals,
+    decode: (record) => NamesRecord.decode(groupId, record),
+    encode: (record) => NamesRecord.encode(groupId, record)
+  }),
+  codec({
+    name: "carried-keys",
+    modules: ["domain/names/NamesRecord.ts"],
+    seeds: [rotated, rotated.withoutCarried()].map((each) => bodyOf(each.record())),
+    seal: sealedAs("names"),
+    refusals,
+    decode: (bytes) =>
+      Result.flatMap(NamesRecord.decode(groupId, bytes), (record) =>
+        caught(() => rotated.withCarriedOf(record))
+      ),
+    encode: (opened) => opened.record()
+  }),
+  codec({
+    name: "name-node",
+    modules: ["domain/names/SealedReader.ts"],
+    seeds: [keys.sealNode(0, leaf)],
+    refusals,
+    decode: (row) => caught(() => readerOf(row).nodes.get(0)),
+    encode: (node) => keys.sealNode(0, node)
+  }),
+  codec({
+    name: "private-record",
+    modules: ["domain/names/SealedReader.ts"],
+    seeds: [keys.sealRecord("members", grantKey, Buffer.from("a grant"))],
+    refusals,
+    decode: (row) => caught(() => readerOf(row).get("members", grantKey)!),
+    encode: (record) => keys.sealRecord("members", grantKey, record)
+  })
+]
