@@ -13,6 +13,7 @@ import { hangMillis } from "../processes/HangGuard.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as Diagnosis from "./Diagnosis.ts"
 import * as Journal from "./Journal.ts"
 import type { Settings } from "./RunnerProgram.ts"
 
@@ -34,6 +35,12 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     for (const event of more) events.push(event)
     return events
   })
+  const processes: Array<Diagnosis.Process> = []
+  const diagnose = (what: string) =>
+    Effect.flatMap(readEvents, (all) =>
+      Effect.provideContext(Diagnosis.of(what, all, processes), client)
+    )
+  const waitFor = makeWaitFor(diagnose)
   const eventOf = <Tag extends Journal.Event["_tag"]>(
     tag: Tag,
     what: string,
@@ -51,6 +58,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
 
   return {
     eventOf,
+    waitFor,
     append: journal.append,
     /** Bundles the runner program with the Sealog sources in the folder `sources`. */
     build: (sources = join(import.meta.dirname, "../../src")) =>
@@ -66,6 +74,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
         journalPath
       }
       const child = yield* NodeProcess.start([JSON.stringify(settings)], { program })
+      processes.push({ ...child, name, port })
       const { listedPorts } = yield* Effect.raceFirst(
         eventOf("Ready", `a shard of ${name}`, ({ runner }) => runner === name),
         Effect.flatMap(child.end, ({ stderr, stdout }) =>
@@ -100,25 +109,30 @@ export const awaitAnswers = Effect.fnUntraced(function* (
   }
 })
 
-export const awaitForgotten = ({ recordOf }: Application, { name, port }: Runner) =>
+export const awaitForgotten = ({ recordOf, waitFor }: Application, { name, port }: Runner) =>
   waitFor(
     `the removal of ${name}`,
     Effect.map(recordOf(port), (record) => (record ? undefined : true))
   )
 
-const waitFor = <A, E>(what: string, poll: Effect.Effect<A | undefined, E>) =>
-  Effect.gen(function* () {
-    for (;;) {
-      const value = yield* poll
-      if (value !== undefined) return value
-      yield* Effect.sleep(Journal.pollMillis)
-    }
-  }).pipe(
-    Effect.timeoutOrElse({
-      duration: hangMillis,
-      orElse: () => Effect.fail(new RunFailure({ message: `timed out waiting for ${what}` }))
-    })
-  )
+const makeWaitFor =
+  (diagnose: (what: string) => Effect.Effect<string>) =>
+  <A, E>(what: string, poll: Effect.Effect<A | undefined, E>) =>
+    Effect.gen(function* () {
+      for (;;) {
+        const value = yield* poll
+        if (value !== undefined) return value
+        yield* Effect.sleep(Journal.pollMillis)
+      }
+    }).pipe(
+      Effect.timeoutOrElse({
+        duration: hangMillis,
+        orElse: () =>
+          Effect.flatMap(diagnose(what), (text) =>
+            Effect.fail(new RunFailure({ message: `timed out waiting for ${what}\n${text}` }))
+          )
+      })
+    )
 
 /** Records each result that reaches the store. Returns the effect that ends the watch. */
 const watchResults = Effect.fnUntraced(function* (journal: Journal.Journal) {
