@@ -24,6 +24,8 @@ it.live(
         concurrency: 3
       })
 
+      const ordersAtStop: Array<string> = []
+
       /** Returns which of the runners have a lease afterwards. */
       const replace = Effect.fnUntraced(function* (
         at: number,
@@ -32,6 +34,7 @@ it.live(
       ) {
         const leaving = runners[at]!
         const orders = yield* application.order(6)
+        ordersAtStop.push(...orders)
         const step = `${orders[0]}/packing`
         yield* application.eventOf("Began", step, (event) => event.step === step)
         leaving.kill("SIGTERM")
@@ -56,7 +59,7 @@ it.live(
       expect(yield* replace(0, before, "same")).toEqual([false, true, false])
       expect(yield* replace(2, now, "new")).toEqual([false, true, true])
       expect(yield* replace(0, now, "same")).toEqual([true, true, true])
-      const verdict = Verdict.of(yield* application.finish)
+      const verdict = Verdict.of(yield* application.finish, ordersAtStop)
       expect(Verdict.violationsOf(verdict)).toEqual([])
       expect(verdict.storedCount).toBe(240)
     })

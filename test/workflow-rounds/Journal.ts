@@ -17,6 +17,8 @@ export type Event =
   | { readonly _tag: "Stored"; readonly result: string }
   /** The workflow continues with the result. */
   | { readonly _tag: "Received"; readonly runner: string; readonly result: string }
+  /** A call of the workflow ended with an interruption, although its own runner was not stopping. */
+  | { readonly _tag: "Interrupted"; readonly runner: string; readonly order: string }
   | {
       readonly _tag: "Answered"
       readonly runner: string

@@ -21,6 +21,7 @@ import * as Workflow from "effect/workflow/Workflow"
 import type * as Client from "../../src/client.ts"
 import type * as Cluster from "../../src/cluster.ts"
 import * as Journal from "./Journal.ts"
+import * as Reattaching from "./Reattaching.ts"
 
 /** The only argument of the process, as JSON. */
 export interface Settings {
@@ -102,8 +103,12 @@ const takeOrders = Effect.fnUntraced(function* ({ runner }: Settings, journal: J
   yield* journal.read
   yield* journal.append({ _tag: "Ready", runner, listedPorts })
   const execute = (order: string) =>
-    Order.execute({ order }).pipe(
-      Effect.catchDefect((defect) => Effect.succeed([String(defect)])),
+    Reattaching.call(
+      Order.execute({ order }),
+      journal.append({ _tag: "Interrupted", runner, order })
+    ).pipe(
+      // A failed call must reach the verdict. Otherwise it would look like a hang.
+      Effect.catchCause((cause) => Effect.succeed([String(cause)])),
       Effect.flatMap((results) => journal.append({ _tag: "Answered", runner, order, results }))
     )
   for (;;) {

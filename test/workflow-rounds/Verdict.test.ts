@@ -37,3 +37,10 @@ it("notices a result that is replaced, or used without being stored", () => {
     "wrong: o1 at r1"
   ])
 })
+
+it("accepts an interrupted call only if a runner stopped during the order", () => {
+  const interrupted: Event = { _tag: "Interrupted", runner: "r1", order: "o1" }
+  const events = [...stored, interrupted, answered]
+  expect(judge(...events)).toEqual(["interrupted: o1 at r1"])
+  expect(Verdict.violationsOf(Verdict.of([ordered, ...events], ["o1"]))).toEqual([])
+})

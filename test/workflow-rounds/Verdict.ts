@@ -16,9 +16,15 @@ export interface Verdict {
   readonly lost: ReadonlyArray<string>
   /** Results that differ from the first one stored for their step. */
   readonly wrong: ReadonlyArray<string>
+  /** Interrupted calls that no stopping runner explains. The repeat of such a call could hide a fault. */
+  readonly interrupted: ReadonlyArray<string>
 }
 
-export function of(events: ReadonlyArray<Event>): Verdict {
+/** `ordersAtStop` are the orders that were running while a runner stopped gracefully. */
+export function of(
+  events: ReadonlyArray<Event>,
+  ordersAtStop: ReadonlyArray<string> = []
+): Verdict {
   const stored = new Map<string, string>()
   const answered = new Set<string>()
   for (const event of events.toReversed()) {
@@ -35,12 +41,17 @@ export function of(events: ReadonlyArray<Event>): Verdict {
     const expected = stepsOf(event.order).map((step) => stored.get(step))
     return expected.join() === event.results.join() ? [] : [`${event.order} at ${event.runner}`]
   })
-  return { storedCount: stored.size, ...executionsOf(events), lost, wrong }
+  const interrupted = events.flatMap((event) =>
+    event._tag === "Interrupted" && !ordersAtStop.includes(event.order)
+      ? [`${event.order} at ${event.runner}`]
+      : []
+  )
+  return { storedCount: stored.size, ...executionsOf(events), lost, wrong, interrupted }
 }
 
 /** One line for each violation. */
 export const violationsOf = (verdict: Verdict): ReadonlyArray<string> =>
-  (["repeated", "lost", "wrong"] as const).flatMap((kind) =>
+  (["repeated", "lost", "wrong", "interrupted"] as const).flatMap((kind) =>
     verdict[kind].map((name) => `${kind}: ${name}`)
   )
 
