@@ -1,8 +1,8 @@
 /**
  * Counts the names in a state file, one page at a time (SPEC §8, §18).
  *
- * In a plaintext file, every row of `kv`, `history` and `leases` counts as a plaintext name. In a sealed file,
- * the audit reads the header of each node and decrypts nothing. Proof: `test/contracts/SealedNames.ts`.
+ * In a plaintext file, every row of `kv`, `history` and `leases` counts as a plaintext name. In a sealed
+ * file, the audit reads the header of each node and decrypts nothing. Proof: `test/contracts/SealedNames.ts`.
  */
 import type { KeyId } from "../Ids.ts"
 import { headerOf } from "../names/NameKeys.ts"

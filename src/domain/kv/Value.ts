@@ -67,6 +67,22 @@ export function decode(stored: Uint8Array): Decoded<Value> {
   return reader.end({ isSealed, revision, createRevision, lease, bytes: reader.rest() })
 }
 
+/**
+ * Returns `createRevision` without decoding, or 0 if the value has a lease or {@link decode} would refuse it.
+ */
+export function createRevisionIn(stored: Uint8Array): number {
+  if (stored.length < headerBytes || stored[0]! > flags.sealed) return 0
+  const revision = u64At(stored, 1)
+  const createRevision = u64At(stored, 9)
+  return revision <= Limits.revisionMax && createRevision <= revision ? createRevision : 0
+}
+
+function u64At(bytes: Uint8Array, from: number): number {
+  let value = 0
+  for (let at = from; at < from + 8; at++) value = value * 256 + bytes[at]!
+  return value
+}
+
 function writeHeader(
   writer: ByteWriter,
   { createRevision, isSealed, lease, revision }: Omit<Value, "bytes">

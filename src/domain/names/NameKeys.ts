@@ -8,7 +8,8 @@
  * Shapes:
  * - a node: `names(2) ‖ envelope`, where `names` counts the names of a leaf and is 0 for a branch. Its AAD is
  *   `"T" ‖ … ‖ nodeId(6) ‖ names(2)`, where `…` is the common part of {@link Envelope}.
- * - a private record: `0x80 ‖ envelope`, with the AAD `"P" ‖ … ‖ table(1) ‖ key`. Tables: 1 members, 2 sidecar.
+ * - a private record: `0x80 ‖ envelope`, with the AAD `"P" ‖ … ‖ table(1) ‖ key`. Tables: 1 members, 2
+ *   sidecar.
  * - the carried keys: `keyId(4) ‖ clusterId(16) ‖ key(32)` each, with the AAD `"K" ‖ … ‖` the record's head.
  *
  * Proof: `NameKeys.test.ts`.

@@ -3,8 +3,8 @@
  *
  * Shape: `level(1) ‖ count(2)`, then `end(2)` for each entry, then the data of each entry, then the names in
  * ascending order. `end` is the offset at which the entry's name ends, counted from the first name. A leaf
- * (level 0) has 13 bytes of data for each name. A branch has the `nodeId(6)` of the child that holds the names
- * from this entry up to the next. The first name of a branch is ignored, and counts as the lowest name.
+ * (level 0) has 13 bytes of data for each name. A branch has the `nodeId(6)` of the child that holds the
+ * names from this entry up to the next. The first name of a branch is ignored, and counts as the lowest name.
  *
  * Nodes are immutable. Their bytes are authenticated before this module reads them.
  * Proof: `NameTree.test.ts`.
@@ -68,25 +68,33 @@ export function encodeId(id: number): Buffer {
 }
 
 /**
- * Returns the position of `name` among the entries from `first` on. If the name is absent, returns the bitwise
- * complement of the position at which it belongs, which is negative.
+ * Returns the position of `name` among the entries from `first` on. If the name is absent, returns the
+ * bitwise complement of the position at which it belongs, which is negative.
  */
 export function search(node: Buffer, name: Uint8Array, first = 0): number {
   const names = namesOffsetOf(node)
   let low = first
   let high = countOf(node)
+  // `name` shares this many leading bytes with the entry before `low`, and with the entry at `high`. It
+  // shares the smaller number with every entry between them, so those bytes need no comparison.
+  let lowShared = 0
+  let highShared = 0
   while (low < high) {
     const middle = (low + high) >>> 1
     const start = names + startOf(node, middle)
     const length = names + startOf(node, middle + 1) - start
-    // A loop is faster than `Buffer.compare` here, because most names differ within a few bytes.
-    const sharedLength = Math.min(length, name.length)
-    let at = 0
-    while (at < sharedLength && node[start + at] === name[at]) at++
-    const order = at < sharedLength ? node[start + at]! - name[at]! : length - name.length
+    const end = Math.min(length, name.length)
+    let at = Math.min(lowShared, highShared)
+    while (at < end && node[start + at] === name[at]) at++
+    const order = at < end ? node[start + at]! - name[at]! : length - name.length
     if (order === 0) return middle
-    if (order < 0) low = middle + 1
-    else high = middle
+    if (order < 0) {
+      low = middle + 1
+      lowShared = at
+    } else {
+      high = middle
+      highShared = at
+    }
   }
   return ~low
 }

@@ -28,8 +28,8 @@ const isRequired = (
 ): boolean => level >= Level.sealedNames && storageEnvelopeIndex !== 0
 
 /**
- * Returns whether a file needs a scrub because of its names: the cluster's level can seal them, and the file is
- * plaintext, or might hold a name in a free page. `head` is `undefined` for a plaintext file.
+ * Returns whether a file needs a scrub because of its names: the cluster's level can seal them, and the file
+ * is plaintext, or might hold a name in a free page. `head` is `undefined` for a plaintext file.
  */
 export const mayKeepNames = (level: number, head: NamesRecord.Head | undefined): boolean =>
   level >= Level.sealedNames && head?.plaintextUntil !== 0

@@ -138,8 +138,8 @@ function changedChildren(
 }
 
 /**
- * Stores the changed children. A child that is too small absorbs its right neighbours, and a child that is too
- * large is split. Returns `undefined` if the branch keeps the same children.
+ * Stores the changed children. A child that is too small absorbs its right neighbours, and a child that is
+ * too large is split. Returns `undefined` if the branch keeps the same children.
  */
 function branchAfter(
   nodes: WritableNodes,

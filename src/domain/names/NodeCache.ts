@@ -1,48 +1,59 @@
 /**
  * A cache of decrypted nodes, with a limit on its memory (SPEC §8).
  *
- * The cache has two halves. A node that is used moves to the young half. When the young half is full, it
- * replaces the old half. Proof: `NodeCache.test.ts`.
+ * The oldest nodes are evicted first, but a node that was read since the last eviction gets a second chance.
+ * Proof: `NodeCache.test.ts`.
  */
 
 /** The approximate memory that a cached node takes besides its bytes. */
 const overheadBytes = 256
 
+interface Slot {
+  readonly node: Buffer
+  isUsed: boolean
+}
+
 /** Mutable. */
 export class NodeCache {
   bytesMax: number
-  private young = new Map<number, Buffer>()
-  private old = new Map<number, Buffer>()
-  private youngBytes = 0
+  /** Oldest first. */
+  private readonly slots = new Map<number, Slot>()
+  private bytes = 0
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
   }
 
   get(id: number): Buffer | undefined {
-    const youngNode = this.young.get(id)
-    if (youngNode !== undefined) return youngNode
-    const oldNode = this.old.get(id)
-    if (oldNode !== undefined) this.set(id, oldNode)
-    return oldNode
+    const slot = this.slots.get(id)
+    if (slot === undefined) return undefined
+    slot.isUsed = true
+    return slot.node
   }
 
   set(id: number, node: Buffer): void {
     this.delete(id)
     const bytes = node.length + overheadBytes
-    if (this.youngBytes + bytes > this.bytesMax / 2) {
-      this.old = this.young
-      this.young = new Map()
-      this.youngBytes = 0
-    }
-    this.young.set(id, node)
-    this.youngBytes += bytes
+    // Evict many nodes at once, because a `Map` is slow to find its first entry after deletions.
+    if (this.bytes + bytes > this.bytesMax) this.evictTo((31 / 32) * this.bytesMax - bytes)
+    this.slots.set(id, { node, isUsed: false })
+    this.bytes += bytes
   }
 
   delete(id: number): void {
-    const node = this.young.get(id)
-    if (node !== undefined) this.youngBytes -= node.length + overheadBytes
-    this.young.delete(id)
-    this.old.delete(id)
+    const slot = this.slots.get(id)
+    if (slot === undefined) return
+    this.bytes -= slot.node.length + overheadBytes
+    this.slots.delete(id)
+  }
+
+  private evictTo(bytes: number): void {
+    for (const [id, slot] of this.slots) {
+      if (this.bytes <= bytes) return
+      this.slots.delete(id)
+      if (slot.isUsed) this.slots.set(id, slot)
+      else this.bytes -= slot.node.length + overheadBytes
+      slot.isUsed = false
+    }
   }
 }

@@ -2,9 +2,9 @@
  * Reads a sealed state file as if it were a plaintext file: from a name, through the tree, to the row
  * (SPEC §8).
  *
- * The data of a name is `rowId(6) ‖ created(7)`. In the table `kv`, `created` is the revision that created the
- * key. It is 0 if the value has a lease or a damaged header, and in the other tables.
- * A damaged node, or a name without its row, throws `RecordCorrupted`. Neither ever looks like a missing key.
+ * The data of a name is `rowId(6) ‖ created(7)`. In the table `kv`, `created` is the revision that created
+ * the key. It is 0 if the value has a lease or a damaged header, and in the other tables. A damaged node, or
+ * a name without its row, throws `RecordCorrupted`. Neither ever looks like a missing key.
  * Proof: `StateFile.test.ts`.
  */
 import { RecordCorrupted } from "../bytes/Errors.ts"
@@ -81,7 +81,7 @@ export class SealedReader implements StateReader {
     return value && this.opened(table, { key, value }).value
   }
 
-  createRevisionOf(key: Uint8Array): Revision | "absent" | undefined {
+  readonly createRevisionOf = (key: Uint8Array): Revision | "absent" | undefined => {
     const data = NameTree.find(this.nodes, nameOf(prefixOf("kv"), key))
     if (data === undefined) return "absent"
     const created = createdIn(data)

@@ -5,7 +5,6 @@
  * one write is in progress at a time. After a rotation, each write also reseals some nodes (the sweep), until
  * no node needs an earlier key. Proof: `StateFile.test.ts`.
  */
-import * as Result from "effect/Result"
 import type { DataKey } from "../encryption/DataKey.ts"
 import * as Value from "../kv/Value.ts"
 import { behind, type Table } from "../state/StateTransaction.ts"
@@ -77,8 +76,8 @@ export class SealedWriter {
   }
 
   /**
-   * Returns the rows to write. Each key may occur once in `changes`. `rotateTo` is the new active storage data
-   * key, if the changes rotate it.
+   * Returns the rows to write. Each key may occur once in `changes`. `rotateTo` is the new active storage
+   * data key, if the changes rotate it.
    */
   rowsFor(changes: ReadonlyArray<RowChange>, rotateTo: DataKey | undefined): Array<StoredChange> {
     try {
@@ -183,7 +182,9 @@ export class SealedWriter {
     }
   }
 
-  /** Adds the next nodes that are under an earlier key to the write, which seals them under the active key. */
+  /**
+   * Adds the next nodes that are under an earlier key to the write, which seals them under the active key.
+   */
   private sweep(): void {
     const { keys, pending } = this.reader
     const page = this.stored.range("names", { from: this.sweepFrom, limit: this.sweepCount })
@@ -198,10 +199,8 @@ export class SealedWriter {
 }
 
 /** Returns what the leaf says about a value, so that a put need not read the value (see `SealedReader`). */
-function createdOf(table: Table, value: Uint8Array): number {
-  const header = table === "kv" ? Result.getOrUndefined(Value.decode(value)) : undefined
-  return header === undefined || header.lease !== undefined ? 0 : header.createRevision
-}
+const createdOf = (table: Table, value: Uint8Array): number =>
+  table === "kv" ? Value.createRevisionIn(value) : 0
 
 /** A loop is faster than `Buffer.compare` here, because most names differ within a few bytes. */
 function byName({ name: a }: NameTree.NameChange, { name: b }: NameTree.NameChange): number {

@@ -1,6 +1,6 @@
 /**
- * One state file, between the store's tables and the rows on disk. The file is either plaintext or sealed as a
- * whole, and its readers and writers cannot tell which (SPEC §8).
+ * One state file, between the store's tables and the rows on disk. The file is either plaintext or sealed as
+ * a whole, and its readers and writers cannot tell which (SPEC §8).
  *
  * **Invariants**
  * 1. A row and its name are in the same list of rows, and so in the same transaction.
@@ -64,10 +64,13 @@ export class StateFile {
     this.sealing = new NameSealing.NameSealing(groupId)
     const { headKey } = NameSealing
     for (const table of headTables) this.sealing.observe(table, stored.get(table, headKey))
+    const current = () => this.current
     this.reader = {
-      get: (table, key, bytesMax) => this.current.get(table, key, bytesMax),
-      range: (table, range) => this.current.range(table, range),
-      createRevisionOf: (key) => this.writer?.reader.createRevisionOf(key)
+      get: (table, key, bytesMax) => current().get(table, key, bytesMax),
+      range: (table, range) => current().range(table, range),
+      get createRevisionOf() {
+        return current().createRevisionOf
+      }
     }
   }
 

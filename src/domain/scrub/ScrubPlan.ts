@@ -13,7 +13,7 @@ import { ScrubHeldUp, ScrubSpaceLow, ScrubTooEarly } from "./Errors.ts"
 export interface Readiness {
   /** True if both files (log and state) were scrubbed after encryption began, or never held plaintext. */
   readonly isClean: boolean
-  /** True if a scrub will seal the names of keys, which the state file does not do yet. */
+  /** True if the state file might hold plaintext names, which a scrub will seal. */
   readonly sealsNames?: boolean
   /** An estimate of the space that the new files need beside the old files. */
   readonly neededBytes: number

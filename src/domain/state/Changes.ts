@@ -183,11 +183,11 @@ export const readerOver = (
     return base.get(table, key, bytesMax)
   },
   createRevisionOf: (key) => {
-    // A plaintext store has no shortcut, so ask it first, before the key is converted.
-    const answer = base.createRevisionOf?.(key)
-    if (answer === undefined) return undefined
+    const { createRevisionOf } = base
+    if (createRevisionOf === undefined) return undefined
     const text = keyText(key)
-    return layers().some((changes) => changes.find("kv", text) !== undefined) ? undefined : answer
+    for (const changes of layers()) if (changes.find("kv", text) !== undefined) return undefined
+    return createRevisionOf(key)
   },
   range: (table, range) => {
     if (isEmptyRange(range)) return []

@@ -5,7 +5,6 @@
  * A write after the body has ended is a bug, because it would never be committed.
  * Proof: `test/contracts/StateStore.ts`.
  */
-import type { Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import { type Change, Changes, keyText, LateChange, readerOver } from "./Changes.ts"
 import {
@@ -36,8 +35,8 @@ export class OverlayTransaction implements StateTransaction {
     return this.reader.range(table, range)
   }
 
-  createRevisionOf(key: Uint8Array): Revision | "absent" | undefined {
-    return this.reader.createRevisionOf?.(key)
+  get createRevisionOf(): StateReader["createRevisionOf"] {
+    return this.reader.createRevisionOf
   }
 
   /** Writes a row. The key is copied, because it is usually a view that keeps a whole entry in memory. */

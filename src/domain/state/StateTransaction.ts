@@ -41,7 +41,7 @@ export interface StateReader {
    * A shortcut for a put, which saves reading the key's row in `kv`. Returns the revision that created a key
    * without a lease, or `"absent"`. Returns `undefined` if the caller must read the row to find out.
    */
-  readonly createRevisionOf?: (key: Uint8Array) => Revision | "absent" | undefined
+  readonly createRevisionOf?: ((key: Uint8Array) => Revision | "absent" | undefined) | undefined
 }
 
 /** A transaction's reads see its own writes. The store takes ownership of the bytes passed to it. */

@@ -32,7 +32,9 @@ export const isClean = ({ isConfirmed, members }: ClusterAudit): boolean =>
   members.every(isCleanMember) &&
   laggingOf(members).length === 0
 
-/** Returns the members that ignored their plaintext names, because they have not applied the new level yet. */
+/**
+ * Returns the members that ignored their plaintext names, because they have not applied the new level yet.
+ */
 const laggingOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<AuditedMember> =>
   sealsNames({ members })
     ? members.filter(({ audit }) => audit !== undefined && audit.sealsNames !== true)

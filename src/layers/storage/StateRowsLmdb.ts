@@ -13,8 +13,8 @@ import type { TableDatabase } from "./LmdbEnvironment.ts"
 export type Databases = Readonly<Record<StoredTable, TableDatabase>>
 
 /**
- * Issues the writes in one turn of the event loop, so that they form one LMDB transaction. LMDB reads the rows
- * by pointer, so the caller must keep them until the promises have settled.
+ * Issues the writes in one turn of the event loop, so that they form one LMDB transaction. LMDB reads the
+ * rows by pointer, so the caller must keep them until the promises have settled.
  */
 export function writeRows(
   databases: Databases,

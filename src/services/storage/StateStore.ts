@@ -59,8 +59,8 @@ export interface Staging {
   readonly unlock: (keys: KeyLookup) => void
   /**
    * Adds rows in snapshot order, and returns when there is room for more. The store takes ownership of the
-   * bytes. The first rows decide whether the file seals its names (SPEC §8). Fails with `SpaceLow` if the disk
-   * is too full for a user request.
+   * bytes. The first rows decide whether the file seals its names (SPEC §8). Fails with `SpaceLow` if the
+   * disk is too full for a user request.
    */
   readonly write: (rows: ReadonlyArray<StagedRow>) => Effect.Effect<void, StagingFailure>
   /** Waits until every row is durable, and returns a reader of them. No rows may be written afterwards. */
@@ -78,8 +78,8 @@ export class StateStore extends Context.Service<
      */
     readonly durable: StateReader
     /**
-     * Gives the store the data keys for the names in its files, including staged files. Until then, reading or
-     * writing a name of a sealed file throws. `cacheBytes` limits the memory for decrypted names. Throws
+     * Gives the store the data keys for the names in its files, including staged files. Until then, reading
+     * or writing a name of a sealed file throws. `cacheBytes` limits the memory for decrypted names. Throws
      * `RecordCorrupted` if the keys do not open the current file.
      */
     readonly unlock: (keys: KeyLookup, cacheBytes?: number) => void
