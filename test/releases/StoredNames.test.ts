@@ -1,0 +1,260 @@
+/**
+ * SPEC §8, §15: the names in the data of earlier releases stay in plaintext until `upgrade finish`. After it, a
+ * scrub or a snapshot seals them, and earlier releases refuse the directory.
+ */
+import { join } from "node:path"
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Level from "../../src/domain/level/Level.ts"
+import * as NodeProcess from "../processes/NodeProcess.ts"
+import * as ReleasedPrograms from "../processes/ReleasedPrograms.ts"
+import { randomWord, Scanner } from "../processes/Scanner.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { json, sealog, stop, succeed } from "../support/ProcessSealog.ts"
+import { exported, releases, unpacked } from "./StoredDirectories.ts"
+
+type Place = ProcessCluster.Place
+type Pairs = ReadonlyMap<string, string>
+const { serveAt, socketOf } = ProcessCluster
+
+const commit = "cb64c79"
+const program = await ReleasedPrograms.commandOf(commit)
+const missing = `no history here, reason: ${commit} is not in it`
+const warning = /seals the names of keys; earlier releases cannot open the data directories/
+
+/** Unpacks the release's node in phase 2. */
+const storedNode = Effect.fnUntraced(function* (release: (typeof releases)[number]) {
+  const stored = yield* unpacked(release)
+  const [free] = (yield* ProcessCluster.places(1)) as [Place]
+  const place: Place = { ...free, nodeName: "lone-2", directory: join(stored, "lone", "phase2") }
+  const pairs = new Map(exported(stored, "lone-phase2"))
+  return { place, pairs, stored, kek: ["--kek-file", join(stored, "kek")] }
+})
+
+const expectReadable = Effect.fnUntraced(function* (place: Place, pairs: Pairs) {
+  const { entries } = json(yield* sealog("kv", "range", "--json", ...socketOf(place))) as {
+    readonly entries: ReadonlyArray<{ readonly keyBase64: string; readonly valueBase64: string }>
+  }
+  expect(new Map(entries.map((entry) => [entry.keyBase64, entry.valueBase64]))).toEqual(pairs)
+})
+
+/** Writes a key with a random name, and adds it to `pairs`. */
+const putNew = Effect.fnUntraced(function* (place: Place, pairs: Map<string, string>) {
+  const name = randomWord()
+  yield* succeed("kv", "put", name, "new", ...socketOf(place))
+  pairs.set(btoa(name), btoa("new"))
+})
+
+/** Returns whether any file of the node has a part of a name. The scanner cannot search for short names. */
+const showsNames = ({ directory }: Place, pairs: Pairs): boolean => {
+  const names = [...pairs.keys()].map(atob).filter((name) => /^[ -~]{8,}$/.test(name))
+  expect(names).not.toEqual([])
+  return new Scanner(names).searchDirectory(directory).length > 0
+}
+
+interface Audited {
+  readonly nodeName: string
+  readonly firstIndex: number
+  readonly lastIndex: number
+  readonly names: { readonly clearCount: number }
+  readonly left: ReadonlyArray<{ readonly what: string }>
+}
+
+const audit = Effect.fnUntraced(function* (place: Place, code: number) {
+  const ended = yield* sealog("encryption", "audit", "--json", ...socketOf(place))
+  expect(ended.code, ended.stdout).toBe(code)
+  return (json(ended, code) as { readonly members: ReadonlyArray<Audited> }).members
+})
+
+/** Returns the members whose plaintext names make the audit fail. */
+const blamedForNames = (place: Place) =>
+  Effect.map(audit(place, 1), (members) =>
+    members
+      .filter(({ left }) => left.some(({ what }) => what === "names"))
+      .map(({ nodeName }) => nodeName)
+      .toSorted()
+  )
+
+const finishUpgrade = Effect.fnUntraced(function* (place: Place) {
+  const finished = json(yield* sealog("upgrade", "finish", "--json", ...socketOf(place)))
+  expect(finished).toMatchObject({ level: Level.newest })
+})
+
+const scrub = Effect.fnUntraced(function* (place: Place, ...flags: ReadonlyArray<string>) {
+  const ended = yield* sealog("encryption", "scrub", "--json", ...flags, ...socketOf(place))
+  const { members } = json(ended) as { readonly members: ReadonlyArray<{ wasClean: boolean }> }
+  return { stderr: ended.stderr, wereClean: members.map(({ wasClean }) => wasClean) }
+})
+
+/** Starts a node that has plaintext names, and seals them as an operator would. */
+const sealNames = Effect.fnUntraced(function* (
+  place: Place,
+  kek: ReadonlyArray<string>,
+  pairs: Map<string, string>
+) {
+  const node = yield* serveAt(place, kek)
+  yield* putNew(place, pairs)
+  yield* finishUpgrade(place)
+  expect(yield* blamedForNames(place)).toEqual([place.nodeName])
+  expect(showsNames(place, pairs)).toBe(true)
+  yield* succeed("encryption", "enable", "--yes", ...socketOf(place))
+  yield* expectReadable(place, pairs)
+  yield* stop(node, "SIGTERM")
+  expect(showsNames(place, pairs)).toBe(false)
+})
+
+describe("`upgrade finish` and `encryption enable` seal the names", () => {
+  for (const release of releases.filter((release) => release !== commit)) {
+    it.live(`of a node that ${release} has stored`, () =>
+      Effect.flatMap(storedNode(release), ({ kek, pairs, place }) => sealNames(place, kek, pairs))
+    )
+  }
+})
+
+describe("a snapshot file that e7b9fa7 has saved", () => {
+  it.live("is restored with sealed names", () =>
+    Effect.gen(function* () {
+      const { kek, pairs, place, stored } = yield* storedNode("50f7301")
+      const restored = { ...place, directory: join(stored, "restored") }
+      const file = join(import.meta.dirname, "e7b9fa7.snapshot")
+      const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
+      yield* succeed("snapshot", "restore", file, ...into, ...kek)
+      expect(showsNames(restored, pairs)).toBe(false)
+      yield* serveAt(restored, kek)
+      yield* expectReadable(restored, pairs)
+      // The file has values from phase 0, which stay in plaintext until a rewrite.
+      expect(yield* blamedForNames(restored)).toEqual([])
+      yield* succeed("encryption", "enable", "--yes", ...socketOf(restored))
+      expect(showsNames(restored, pairs)).toBe(false)
+    })
+  )
+})
+
+describe(`a node that ${commit} has stored`, () => {
+  it.live("opens with that release after a scrub, until its upgrade is finished", (context) =>
+    Effect.gen(function* () {
+      if (program === undefined) return context.skip(missing)
+      const { kek, pairs, place } = yield* storedNode(commit)
+      const first = yield* serveAt(place, kek)
+      yield* putNew(place, pairs)
+      expect((yield* scrub(place, "--again")).stderr).not.toMatch(warning)
+      yield* stop(first, "SIGTERM")
+
+      // The earlier release goes to its own newest level, and leaves the node clean by its own audit.
+      const earlier = yield* serveAt(place, kek, { program })
+      yield* expectReadable(place, pairs)
+      for (const line of ["upgrade finish", "encryption enable --yes"]) {
+        const ended = yield* NodeProcess.runReleased(
+          program,
+          ...line.split(" "),
+          ...socketOf(place)
+        )
+        expect(ended.code, ended.stderr).toBe(0)
+      }
+      yield* stop(earlier, "SIGTERM")
+
+      const node = yield* serveAt(place, kek)
+      const [before] = yield* audit(place, 0)
+      expect(before).toMatchObject({ names: { clearCount: pairs.size }, left: [] })
+      const needless = yield* scrub(place)
+      expect(needless.wereClean).toEqual([true])
+      expect(needless.stderr).not.toMatch(warning)
+      expect(showsNames(place, pairs)).toBe(true)
+
+      yield* finishUpgrade(place)
+      expect(yield* blamedForNames(place)).toEqual([place.nodeName])
+      const { stderr, wereClean } = yield* scrub(place)
+      expect(wereClean).toEqual([false])
+      expect(stderr).toMatch(new RegExp(`${warning.source}.*needs up to \\d+ MiB.*done in`, "s"))
+      expect(yield* audit(place, 0)).toMatchObject([{ names: { clearCount: 0 } }])
+      expect((yield* scrub(place)).wereClean).toEqual([true])
+      yield* stop(node, "SIGKILL")
+      expect(showsNames(place, pairs)).toBe(false)
+
+      const refused = yield* (yield* ProcessCluster.startAt(place, kek, { program })).end
+      expect(refused).toMatchObject({ code: 1, stdout: "" })
+      expect(refused.stderr).toMatch(/FormatVersionUnknown/)
+      yield* serveAt(place, kek)
+      yield* expectReadable(place, pairs)
+    })
+  )
+})
+
+const compactionEntries = 8
+const compacting = [
+  "--compaction-entries",
+  `${compactionEntries}`,
+  "--compaction-tail-entries",
+  "2"
+]
+
+/** Makes the member the leader, and writes until its log has lost every entry that it had before. */
+const leadAndCompact = Effect.fnUntraced(function* (leader: Place, pairs: Map<string, string>) {
+  yield* succeed("leader", "transfer", leader.nodeName, ...socketOf(leader))
+  const log = Effect.map(sealog("encryption", "audit", "--json", ...socketOf(leader)), (ended) => {
+    const { members } = JSON.parse(ended.stdout) as { readonly members: ReadonlyArray<Audited> }
+    return members.find(({ nodeName }) => nodeName === leader.nodeName)!
+  })
+  const { lastIndex } = yield* log
+  const { firstIndex } = yield* Effect.repeat(Effect.andThen(putNew(leader, pairs), log), {
+    until: ({ firstIndex }) => firstIndex > lastIndex + 2,
+    times: 200
+  })
+  expect(firstIndex).toBeGreaterThan(lastIndex + 2)
+})
+
+describe("a snapshot to a member", () => {
+  it.live("has plaintext names between two releases, and sealed names at level 11", (context) =>
+    Effect.gen(function* () {
+      if (program === undefined) return context.skip(missing)
+      const { all, kek } = yield* ProcessCluster.setUp(3)
+      const [n1, n2, n3] = all as [Place, Place, Place]
+      const flags = [...kek, ...compacting]
+      const pairs = new Map<string, string>()
+      const joinBySnapshot = Effect.fnUntraced(function* (
+        [leader, newcomer]: readonly [Place, Place],
+        launch: NodeProcess.Launch
+      ) {
+        yield* leadAndCompact(leader, pairs)
+        const joinFlags = ProcessCluster.joinFlags(newcomer, leader)
+        const node = yield* ProcessCluster.startAt(newcomer, [...flags, ...joinFlags], launch)
+        yield* ProcessCluster.addMember(leader, newcomer)
+        yield* Effect.all([node.said(/event=SnapshotInstalled/), node.firstLine])
+        yield* expectReadable(newcomer, pairs)
+        expect(showsNames(newcomer, pairs)).toBe(true)
+        return node
+      })
+      const returnBySnapshot = Effect.fnUntraced(function* (leader: Place, place: Place) {
+        yield* leadAndCompact(leader, pairs)
+        yield* (yield* serveAt(place, flags)).said(/event=SnapshotInstalled/)
+        yield* expectReadable(place, pairs)
+      })
+
+      const founder = yield* serveAt(n1, [...flags, "--peer-listen", n1.peer], { program })
+      for (const step of ["enable-storage-envelope", "enable-raft-envelope"]) {
+        yield* succeed("encryption", step, ...socketOf(n1))
+      }
+      yield* joinBySnapshot([n1, n2], {})
+      const third = yield* joinBySnapshot([n2, n3], { program })
+
+      yield* stop(founder, "SIGTERM")
+      const first = yield* serveAt(n1, flags)
+      yield* stop(third, "SIGTERM")
+      const last = yield* serveAt(n3, flags)
+      yield* expectReadable(n3, pairs)
+      yield* finishUpgrade(n2)
+      for (const place of all) yield* expectReadable(place, pairs)
+      expect(yield* blamedForNames(n2)).toEqual(["n1", "n2", "n3"])
+
+      // A member with a plaintext file sends the snapshot, and the receiver seals the names.
+      yield* stop(last, "SIGTERM")
+      yield* returnBySnapshot(n2, n3)
+      expect(yield* blamedForNames(n2)).toEqual(["n1", "n2"])
+      // A member with a sealed file sends the snapshot, which replaces a plaintext file.
+      yield* stop(first, "SIGKILL")
+      yield* returnBySnapshot(n3, n1)
+      expect(yield* blamedForNames(n2)).toEqual(["n2"])
+      expect(all.map((place) => showsNames(place, pairs))).toEqual([false, true, false])
+    })
+  )
+})
