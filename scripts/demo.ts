@@ -2,7 +2,8 @@
  * `npm run demo`: three nodes switch their log from plaintext to ciphertext while clients write through all
  * of them. The demo kills the leader right after the marker, starts a node with the wrong key, and wipes
  * another node, which rejoins from a snapshot. It then reads back every acknowledged write on every node.
- * Finally, `sealog encryption enable` finishes the job and removes the old plaintext from the disks.
+ * Finally, `sealog encryption enable` finishes the job and removes the old plaintext from the disks. The
+ * report ends with a search of the raw files for the name of a key, before and after that step.
  *
  * The report is based only on outside observation: real processes, real sockets and the raw files on disk.
  * With `--json`, the report is one line on stdout and progress goes to stderr. The exit code is 0 only if

@@ -36,8 +36,14 @@ describe("npm run demo -- --json", () => {
       for (const { after, before } of report.inClear) {
         assert.isAbove(before.values, 0)
         assert.isTrue(before.hasControl)
-        assert.deepStrictEqual(after, { entries: 0, values: 0, results: 0, hasControl: false })
+        assert.deepStrictEqual(after, {
+          ...{ entries: 0, values: 0, results: 0, names: 0 },
+          ...{ hasControl: false, hasName: false }
+        })
+        assert.strictEqual(before.hasName, before.names > 0, "the audit agrees with the search")
       }
+      assert.include(stderr, `any 8 characters of the name ${report.searchedName}:`)
+      assert.match(stderr, /\n {2}before {3}found on n\d.*\n {2}after {4}found on no node\n$/)
       assert.isAbove(report.cutoverIndex, 0)
       assert.isAtLeast(report.acknowledged, 2_000)
       assert.isAtLeast(report.acknowledgedBeforeCutover, 500)

@@ -56,7 +56,7 @@ const openStage = Effect.fnUntraced(function* (say: Say, { cluster: options, isA
   yield* say(`${names.join(", ")} are one cluster, ${leader} leads; ${clientCount} clients begin`)
   const ledger = new Writers.Ledger()
   const stage: Scenes.Stage = {
-    ...{ cluster, ledger, operator, say, wrongKekFile },
+    ...{ cluster, ledger, operator, say, kekFile, wrongKekFile },
     isApart: isApart === true
   }
   return stage

@@ -5,14 +5,17 @@ import { keptPorts } from "../processes/KeptPort.ts"
 import * as Report from "./Report.ts"
 import * as Writers from "./Writers.ts"
 
-const nothing: Report.InClear = { entries: 0, values: 0, results: 0, hasControl: false }
+const nothing: Report.InClear = {
+  ...{ entries: 0, values: 0, results: 0, names: 0 },
+  ...{ hasControl: false, hasName: false }
+}
 const inClear = (
   before: Partial<Report.InClear>,
   after: Partial<Report.InClear> = {}
 ): ReadonlyArray<Report.NodeInClear> => [
   {
     nodeName: "n1",
-    before: { ...nothing, values: 9, hasControl: true, ...before },
+    before: { ...nothing, values: 9, names: 9, hasControl: true, hasName: true, ...before },
     after: { ...nothing, ...after }
   }
 ]
@@ -56,6 +59,10 @@ const deviations: ReadonlyArray<Partial<Report.Report>> = [
   { isControlReadable: false },
   { inClear: inClear({ values: 0 }) },
   { inClear: inClear({ hasControl: false }) },
+  { inClear: inClear({ names: 0 }) },
+  { inClear: inClear({ hasName: false }) },
+  { inClear: inClear({}, { names: 1 }) },
+  { inClear: inClear({}, { hasName: true }) },
   { inClear: inClear({}, { values: 1 }) },
   { inClear: inClear({}, { values: Number.NaN }) },
   { inClear: inClear({}, { results: 1 }) },

@@ -1,11 +1,19 @@
 /** The demo's observations, their text and JSON forms, and the checks that they must pass. */
 
-/** The plaintext on one node: the audit's counts, and whether any raw file has the phase 0 control value. */
-export interface InClear {
+/** The plaintext that the audit counts on one node. */
+export interface Counts {
   readonly entries: number
   readonly values: number
   readonly results: number
+  readonly names: number
+}
+
+/** The plaintext on one node: the audit's counts, and what a search of the raw files finds. */
+export interface InClear extends Counts {
+  /** Whether any file has the value of the control key from phase 0. */
   readonly hasControl: boolean
+  /** Whether any file has 8 consecutive characters of that key's name. */
+  readonly hasName: boolean
 }
 
 export interface NodeInClear {
@@ -58,6 +66,8 @@ export interface Report {
   readonly misplacedEntries: number
   /** One element per node. Absent on separate hosts, where the demo ends before this step. */
   readonly inClear?: ReadonlyArray<NodeInClear>
+  /** The name of the control key. */
+  readonly searchedName?: string
   /** Whether a client can still read the value that was written in phase 0. */
   readonly isControlReadable?: boolean
   readonly elapsedMillis: number
@@ -67,17 +77,20 @@ export const acknowledgedMin = 2_000
 export const acknowledgedPerSideMin = 500
 export const nodeCount = 3
 
-const isNothing = ({ entries, hasControl, results, values }: InClear) =>
-  entries === 0 && values === 0 && results === 0 && !hasControl
+const isNothing = ({ entries, hasControl, hasName, names, results, values }: InClear) =>
+  entries === 0 && values === 0 && results === 0 && names === 0 && !hasControl && !hasName
 
 /** On each node, the plaintext must be found before `sealog encryption enable` and be gone afterwards. */
 const shortcomingsInClear = ({ inClear, isControlReadable }: Report): ReadonlyArray<string> => {
   if (inClear === undefined) return []
   const isFound = inClear.every(({ before }) => before.values > 0 && before.hasControl)
+  // A node that has installed a snapshot has sealed its names already.
+  const isNameFound = inClear.some(({ before }) => before.names > 0 && before.hasName)
   const isGone = inClear.every(({ after }) => isNothing(after))
   return [
-    ...(isFound ? [] : ["what was written in phase 0 was not found in clear on each node"]),
-    ...(isGone ? [] : ["something is in clear still after `sealog encryption enable`"]),
+    ...(isFound ? [] : ["what was written in phase 0 was not found in plaintext on each node"]),
+    ...(isNameFound ? [] : ["the name was not found on any node, so the search proves nothing"]),
+    ...(isGone ? [] : ["plaintext is left after `sealog encryption enable`"]),
     ...(isControlReadable ? [] : ["the control value cannot be read any more"])
   ]
 }
@@ -92,8 +105,8 @@ export const shortcomings = (report: Report): ReadonlyArray<string> => {
     [report.twice === 0, `${report.twice} writes were applied twice`],
     [report.clientErrors === 0, `clients got ${report.clientErrors} errors`],
     [report.controlFound, "the control value was not found: the scan proves nothing"],
-    [!report.canaryInLog, "what was written after the marker is in clear in a log"],
-    [!report.canaryInState, "what was written after the marker is in clear in a state"],
+    [!report.canaryInLog, "what was written after the marker is plaintext in a log"],
+    [!report.canaryInState, "what was written after the marker is plaintext in a state"],
     [report.misplacedEntries === 0, `${report.misplacedEntries} entries are on the wrong side`],
     [report.wasAlreadyActiveOnRetry, "the second cutover did not say that it was already active"],
     [report.leaderChanges > 0, "no leader has changed, although one was killed"],
@@ -124,7 +137,7 @@ const yesNo = (value: boolean) => (value ? "yes" : "no")
 /** Tabulates what the audit and the search of the raw files found, before and after. */
 const tableOf = (inClear: ReadonlyArray<NodeInClear>): ReadonlyArray<string> => {
   const row = (name: string, cells: ReadonlyArray<string>) =>
-    `  ${name.padEnd(26)}${cells.map((cell) => cell.padEnd(12)).join("")}`.trimEnd()
+    `  ${name.padEnd(28)}${cells.map((cell) => cell.padEnd(13)).join("")}`.trimEnd()
   const change = (name: string, of: (counts: InClear) => string | number) =>
     row(
       name,
@@ -132,13 +145,30 @@ const tableOf = (inClear: ReadonlyArray<NodeInClear>): ReadonlyArray<string> => 
     )
   return [
     row(
-      "in clear, before → after",
+      "plaintext, before → after",
       inClear.map(({ nodeName }) => nodeName)
     ),
     change("values", ({ values }) => values),
+    change("names", ({ names }) => names),
     change("recorded results", ({ results }) => results),
     change("log entries", ({ entries }) => entries),
-    change("control in the raw files", ({ hasControl }) => yesNo(hasControl))
+    change("control value in raw files", ({ hasControl }) => yesNo(hasControl))
+  ]
+}
+
+/** Lists the nodes whose raw files show the name, before and after. */
+const searchOf = (name: string, inClear: ReadonlyArray<NodeInClear>): ReadonlyArray<string> => {
+  const nodes = (matches: (node: NodeInClear) => boolean) =>
+    inClear
+      .filter(matches)
+      .map(({ nodeName }) => nodeName)
+      .join(", ")
+  const sealedEarly = nodes(({ before }) => before.names === 0)
+  const remark = sealedEarly && ` (a snapshot had already sealed the names on ${sealedEarly})`
+  return [
+    `a search of the raw files for any 8 characters of the name ${name}:`,
+    `  before   found on ${nodes(({ before }) => before.hasName) || "no node"}${remark}`,
+    `  after    found on ${nodes(({ after }) => after.hasName) || "no node"}`
   ]
 }
 
@@ -147,10 +177,10 @@ export const text = (report: Report): string =>
     "",
     `phase ${report.phase}, cut over at log index ${report.cutoverIndex}, on each of ${report.nodes} nodes`,
     `  acknowledged writes      ${report.acknowledged}`,
-    `    before the cutover     ${report.acknowledgedBeforeCutover}   (answered before it was asked for)`,
+    `    before the cutover     ${report.acknowledgedBeforeCutover}   (answered before it was requested)`,
     `    while it ran           ${report.acknowledgedDuringCutover}`,
     `    after the cutover      ${report.acknowledgedAfterCutover}   (sent after it was answered)`,
-    `  errors of clients        ${report.clientErrors}   (refused ${report.refused}, of open outcome ${report.unanswered})`,
+    `  errors of clients        ${report.clientErrors}   (refused ${report.refused}, outcome unknown ${report.unanswered})`,
     `  lost on any node         ${report.lost}`,
     `  wrong on any node        ${report.wrong}`,
     `  applied twice            ${report.twice}`,
@@ -161,14 +191,18 @@ export const text = (report: Report): string =>
     `  second cutover           ${report.wasAlreadyActiveOnRetry ? "already active, same index" : "NOT as expected"}`,
     `  wrong KEK                ${report.wrongKekRefused ? "refused" : "NOT refused"}`,
     `  wiped node               ${report.learnerCaughtUp ? "caught up by snapshot" : "NOT caught up"}`,
+    `  duration of the demo     ${(report.elapsedMillis / 1000).toFixed(1)} s`,
     "in the raw files on disk:",
-    `  control of phase 0, where it must be     ${yesNo(report.controlFound)} (must be: the scan works)`,
+    `  the control value of phase 0             ${yesNo(report.controlFound)} (so the search works)`,
     `  written after the marker, in a log       ${yesNo(report.canaryInLog)}`,
     `  written after the marker, in a state     ${yesNo(report.canaryInState)}`,
     `  entries on the wrong side of the marker  ${report.misplacedEntries}`,
     ...(report.inClear === undefined
       ? []
-      : ["the whole way, with `sealog encryption enable`:", ...tableOf(report.inClear)]),
-    `took ${(report.elapsedMillis / 1000).toFixed(1)} s`,
+      : [
+          "the remaining steps, with `sealog encryption enable`:",
+          ...tableOf(report.inClear),
+          ...searchOf(report.searchedName ?? "", report.inClear)
+        ]),
     ""
   ].join("\n")

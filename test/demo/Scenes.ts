@@ -14,6 +14,7 @@ import { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Cluster from "../processes/Cluster.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
+import { randomWord } from "../processes/Scanner.ts"
 import type * as Writers from "./Writers.ts"
 
 /** A step or a check of the demo failed. */
@@ -27,6 +28,7 @@ export interface Stage {
   /** A client that sends to any node that answers. */
   readonly operator: RpcClientSocket.Client
   readonly say: (text: string) => Effect.Effect<void>
+  readonly kekFile: string
   readonly wrongKekFile: string
   /** Whether nodes join by invitation instead of being added by the operator. */
   readonly isApart: boolean
@@ -86,9 +88,9 @@ const retryTemporary = <A, E extends { readonly _tag: string; readonly message: 
 /** Enters phase 1. Returns the control key and value, which the demo later searches for on disk. */
 export const enterPhaseOne = Effect.fnUntraced(function* (stage: Stage) {
   const { ledger, operator, say } = stage
-  const control = searchableWrite("control")
+  const control = { key: `users/${randomWord()}@example.org`, value: secret("control-value") }
   yield* operator.put(control.key, control.value)
-  yield* say("phase 0: all is in clear, also a control value; the clients write on")
+  yield* say(`phase 0: everything is plaintext, also the control key ${control.key}`)
   yield* ledger.more(writesPerPart)
   const { index } = yield* retryTemporary(stage, operator.enableStorageEnvelope)
   yield* say(`phase 1: storage envelope enabled at index ${index}; the writes go on`)

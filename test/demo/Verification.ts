@@ -72,7 +72,7 @@ export const verify = Effect.fnUntraced(function* (
     }
   }
   const states = yield* Effect.forEach(nodeNames, (nodeName) =>
-    StoppedDisk.readState(cluster.directoryOf(nodeName))
+    StoppedDisk.readState(cluster.directoryOf(nodeName), stage.kekFile)
   )
   for (const nodeName of nodeNames) {
     yield* outcome.disks.inspect(cluster.directoryOf(nodeName), { hasWholeLog: false })

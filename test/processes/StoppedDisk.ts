@@ -4,12 +4,17 @@
  */
 import { createHash } from "node:crypto"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../../src/domain/apply/ReplicatedState.ts"
 import { tablesInOrder } from "../../src/domain/snapshot/SnapshotStream.ts"
 import { behind, type StateReader } from "../../src/domain/state/StateTransaction.ts"
+import * as KekProviderFile from "../../src/layers/encryption/KekProviderFile.ts"
+import * as KeystoreLive from "../../src/layers/encryption/KeystoreLive.ts"
+import * as CsprngNode from "../../src/layers/node/CsprngNode.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
 import * as StoppedNode from "../../src/layers/node/StoppedNode.ts"
+import { Keystore } from "../../src/services/encryption/Keystore.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import * as DiskScan from "./DiskScan.ts"
 
@@ -24,9 +29,10 @@ export interface Needles {
 
 export interface Searched {
   readonly controlInLog: boolean
+  /** Considers only the value, because a node that has installed a snapshot seals its names. */
   readonly controlInState: boolean
   readonly canaryInLog: boolean
-  /** Considers only values, because the state stores keys in plaintext. */
+  /** Considers only values, because a state file from phase 0 stores names in plaintext. */
   readonly canaryInState: boolean
 }
 
@@ -38,19 +44,34 @@ export const search = (directory: string, { canary, control, sealedMark }: Needl
     ),
     ([controlKey, controlValue, canaryKey, canaryValue, mark]): Searched => ({
       controlInLog: controlKey!.inLog && controlValue!.inLog,
-      controlInState: controlKey!.inState && controlValue!.inState,
+      controlInState: controlValue!.inState,
       canaryInLog: canaryKey!.inLog || canaryValue!.inLog || mark!.inLog,
       canaryInState: canaryValue!.inState || mark!.inState
     })
   )
 
-/** Returns the applied index, and a digest of every row of the state. */
-export const readState = (directory: string) =>
+/** Gives the state its data keys, so that it can open sealed names. */
+const unlock = (kekFile: string) =>
   Effect.gen(function* () {
+    const store = yield* StateStore
+    const keystore = yield* Keystore
+    const head = Result.getOrThrow(ReplicatedState.loadHead(store.reader, groupId))
+    const keys = head?.sidecar.keys ?? []
+    if (keys.length > 0) yield* keystore.unwrap(keys)
+    store.unlock(keystore.get)
+  }).pipe(Layer.effectDiscard, Layer.provide(keystoreOf(kekFile)), Layer.build)
+
+const keystoreOf = (path: string) =>
+  Layer.provide(KeystoreLive.layer, [KekProviderFile.layer({ path }), CsprngNode.layer])
+
+/** Returns the applied index, and a digest of every row of the state. Sealed names need `kekFile`. */
+export const readState = (directory: string, kekFile?: string) =>
+  Effect.gen(function* () {
+    if (kekFile !== undefined) yield* unlock(kekFile)
     const { reader } = yield* StateStore
     const state = Result.getOrThrow(ReplicatedState.load(reader, groupId))
     return { appliedIndex: state?.applied.index ?? 0, ...digestOf(reader) }
-  }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
+  }).pipe(Effect.scoped, Effect.provide(StoppedNode.stores({ directory })))
 
 const pageRows = 1_000
 
