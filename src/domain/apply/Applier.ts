@@ -26,7 +26,7 @@ import type { Position } from "../raft/Position.ts"
 import type * as SessionRecord from "../session/SessionRecord.ts"
 import * as SessionTable from "../session/SessionTable.ts"
 import { SessionWrites } from "../session/SessionWrites.ts"
-import type { StateTransaction } from "../state/StateTransaction.ts"
+import type { StateReader, StateTransaction } from "../state/StateTransaction.ts"
 import { ChangeFeed } from "../watch/ChangeFeed.ts"
 import * as ChangeReading from "../watch/ChangeReading.ts"
 import * as History from "../watch/History.ts"
@@ -115,7 +115,7 @@ export class Applier {
   /** Returns the next page of changes for the queried keys. Throws `ValueCorrupted`. */
   readChanges(query: ChangeReading.ChangeQuery): ChangeReading.ChangePage {
     const reading = this.reading()
-    const { reader } = this.parts.store
+    const reader = this.valueRows
     const open = (stored: Uint8Array, key: Uint8Array) =>
       SealedValueStore.open(stored, key, reading)
     return ChangeReading.read({ feed: this.feed, reader, newest: this.revision, open }, query)
@@ -123,8 +123,7 @@ export class Applier {
 
   /** Runs a query against the applied state. Throws `ValueCorrupted`. */
   read(query: Uint8Array): Uint8Array {
-    const { machine, store } = this.parts
-    return machine.read(query, SealedValueStore.reader(store.reader, this.reading()))
+    return this.parts.machine.read(query, SealedValueStore.reader(this.valueRows, this.reading()))
   }
 
   /** Reads the current rows of a range without decrypting them yet. Throws `ValueCorrupted`. */
@@ -133,7 +132,11 @@ export class Applier {
     // Hold on to the data keys, because a key may be retired before all rows are decrypted.
     const dataKeys = new Map(reading.sidecar.keys.map(({ id }) => [id, reading.keys(id)]))
     const keys = dataKeys.get.bind(dataKeys)
-    return SealedValueStore.storedPage(this.parts.store.reader, { ...reading, keys }, query)
+    return SealedValueStore.storedPage(this.valueRows, { ...reading, keys }, query)
+  }
+
+  private get valueRows(): StateReader {
+    return SealedValueStore.forQueries(this.parts.store.reader)
   }
 
   private reading(): SealedValueStore.Reading {

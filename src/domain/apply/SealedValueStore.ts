@@ -7,6 +7,7 @@
  * Proof: `SealedValueStore.test.ts`.
  */
 import * as Result from "effect/Result"
+import { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Envelope from "../encryption/Envelope.ts"
 import * as Sidecar from "../encryption/SidecarState.ts"
 import * as StorageEnvelope from "../encryption/StorageEnvelope.ts"
@@ -49,6 +50,24 @@ export const reader = (state: StateReader, reading: Reading): ValueReader => ({
   revisionsOf: (key) => revisionsIn(state.get("kv", key), reading),
   range: (query) => rangeOf(state, reading, query)
 })
+
+/** Returns `state` for queries. A damaged name fails the query with `ValueCorrupted`, as a value does. */
+export const forQueries = (state: StateReader): StateReader => ({
+  get: (table, key, bytesMax) => orValueCorrupted(() => state.get(table, key, bytesMax)),
+  range: (table, range) => orValueCorrupted(() => state.range(table, range))
+})
+
+function orValueCorrupted<A>(read: () => A): A {
+  try {
+    return read()
+  } catch (error) {
+    // Clients of earlier releases cannot decode a new reason.
+    const reason = "tagMismatch"
+    throw error instanceof RecordCorrupted
+      ? new ValueCorrupted({ groupId: error.groupId, revision: 0, reason })
+      : error
+  }
+}
 
 /** The key, revisions and lease of a value that is being written. */
 interface Place {
