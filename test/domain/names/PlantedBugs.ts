@@ -24,7 +24,7 @@ function patch<A extends Record<K, Method>, K extends keyof A>(
   replace: (real: A[K]) => (this: A, ...parameters: Parameters<A[K]>) => ReturnType<A[K]>
 ): void {
   const real = prototype[key]
-  prototype[key] = replace(real) as A[K]
+  prototype[key] = replace(real) as Method as A[K]
   onTestFinished(() => {
     prototype[key] = real
   })
