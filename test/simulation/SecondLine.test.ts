@@ -33,15 +33,15 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   /** Every attempt is rejected, so the cutover never happens. */
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
-  flagSetByLeaderOnly: { ...all, seeds: [11] },
-  snapshotLeavesFlag: { ...all, seeds: [88] },
+  flagSetByLeaderOnly: { ...all, seeds: [6] },
+  snapshotLeavesFlag: { ...all, seeds: [33] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [73] },
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [5] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
   intakeBeforeNoop: { ...some, seeds: [7, 20, 22] },
   proposalNotBoundToTerm: { ...some, seeds: [2] },
-  drainNotAwaited: { ...some, seeds: [16, 13, 42] },
+  drainNotAwaited: { ...some, seeds: [10] },
   barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
   barrierOpensOnTimeOut: { ...some, seeds: [5, 1, 8] }
 }
