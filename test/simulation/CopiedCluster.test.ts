@@ -32,7 +32,7 @@ const newTable = () => {
   const findings = new AllFindings(() => {})
   const nonces = new NoncesOnce(findings)
   const cluster = { clusterId, keks }
-  return { findings, nonces, watch: new SealedInAnyLife(nonces, cluster) }
+  return { findings, nonces, watch: new SealedInAnyLife(findings, nonces, cluster) }
 }
 
 /** Runs a cluster on these disks. `label` distinguishes its values from those of other copies. */

@@ -3,8 +3,9 @@
  * of different copies are mixed into one cluster. Everything that they seal goes into the original cluster's
  * nonce table (SPEC §6, §19: I9).
  *
- * Nothing else is checked, because the histories of the copies diverge. The members of a copy do not remember
- * each other's openings, so they accept mixtures that real members would refuse.
+ * Each disk must also keep the invariant `names`. Nothing else is checked, because the histories of the
+ * copies diverge. The members of a copy do not remember each other's openings, so they accept mixtures that
+ * real members would refuse.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -38,7 +39,7 @@ export class Copies {
     this.world = world
     // A separate simulation, so that the original cluster runs as if there were no copies.
     this.sim = new Sim(world.program.seed ^ 0xc09135)
-    this.watch = new SealedInAnyLife(world.watch.nonces, { clusterId, keks })
+    this.watch = new SealedInAnyLife(world.findings, world.watch.nonces, { clusterId, keks })
   }
 
   /** Copies all disks now, whatever the nodes are doing. */
@@ -64,6 +65,7 @@ export class Copies {
       for (const [at, disks] of this.copies.entries()) {
         if (yield* this.runCluster(disks, lives[at]!)) this.world.findings.reach("copyLivedOn")
       }
+      if (this.watch.files.reached.has("sealedFile")) this.world.findings.reach("sealedCopy")
       yield* this.restoreFromSurvivor
       const mixture = this.mixtureOf([original, ...this.copies])
       if (yield* this.runCluster(mixture, "mixture")) this.world.findings.reach("copiesMixed")
@@ -82,6 +84,7 @@ export class Copies {
       const exit = yield* Effect.exit(Effect.catchTag(restoring, "NeverAMember", () => Effect.void))
       if (Exit.isFailure(exit)) return findings.violated("restore", Cause.pretty(exit.cause))
       if (exit.value !== undefined) return findings.violated("restore", exit.value)
+      disk.inspect("the run")
       findings.reach("restored")
     })
   }
@@ -101,6 +104,7 @@ export class Copies {
         isAccepted &&= yield* life.putOnce(once, { key: "last", read: key, value })
       }
       yield* life.stop
+      for (const disk of disks) disk.inspect("the run")
       return isAccepted
     })
   }

@@ -17,6 +17,7 @@ export type Invariant =
   | "linearizable"
   | "liveness"
   | "lock"
+  | "names"
   | "once"
   | "watch"
 
@@ -101,5 +102,10 @@ export const breaks: Readonly<Record<string, Broken>> = {
   keepAliveForgotten: ["lease", "lock"],
   readsLineStale: ["lock"],
   rewriteEndsAtOnce: ["I13"],
-  kekPlacedTooEarly: ["halt", "liveness"]
+  kekPlacedTooEarly: ["halt", "liveness"],
+  nameFollowsRow: ["names"],
+  stagesInPlaintext: ["names"],
+  nodesInPlaintext: ["names"],
+  progressInPlaintext: ["names"],
+  sweepEndsAtOnce: ["names"]
 }

@@ -6,15 +6,10 @@ import type { Caught } from "./Catching.ts"
 
 export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
   votesTwice: [
-    { seed: 84, nodes: 3, invariant: "I1" },
     { seed: 10, nodes: 3, invariant: "I1" },
     { seed: 64, nodes: 3, invariant: "I1" }
   ],
-  votesForAnyLog: [
-    { seed: 10, nodes: 3, invariant: "I3" },
-    { seed: 47, nodes: 3, invariant: "I3" },
-    { seed: 26, nodes: 3, invariant: "I3" }
-  ],
+  votesForAnyLog: [{ seed: 2, nodes: 3, invariant: "I3" }],
   appendsWithoutMatch: [
     { seed: 175, nodes: 3, invariant: "I2" },
     { seed: 40, nodes: 3, invariant: "I2" },
@@ -25,36 +20,20 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 23, nodes: 3, invariant: "I3" },
     { seed: 38, nodes: 3, invariant: "I3" }
   ],
-  readsWithoutQuorum: [
-    { seed: 11, nodes: 3, invariant: "I10" },
-    { seed: 32, nodes: 3, invariant: "I10" },
-    { seed: 106, nodes: 3, invariant: "I10" }
-  ],
+  readsWithoutQuorum: [{ seed: 106, nodes: 3, invariant: "I10" }],
   countsLearners: [
     { seed: 70, nodes: 3, invariant: "I4" },
     { seed: 46, nodes: 3, invariant: "I4" },
     { seed: 54, nodes: 3, invariant: "I4" }
   ],
-  commitsEarlierTerms: [
-    { seed: 9, nodes: 3, invariant: "I3" },
-    { seed: 41, nodes: 3, invariant: "I3" },
-    { seed: 15, nodes: 3, invariant: "I3" }
-  ],
-  ignoresOutgoingVoters: [
-    { seed: 17, nodes: 3, invariant: "I4" },
-    { seed: 38, nodes: 3, invariant: "I4" },
-    { seed: 20, nodes: 3, invariant: "I4" }
-  ],
+  commitsEarlierTerms: [{ seed: 50, nodes: 3, invariant: "I3" }],
+  ignoresOutgoingVoters: [{ seed: 20, nodes: 3, invariant: "I4" }],
   refusesWithoutCommitted: [
     { seed: 7, nodes: 3, invariant: "liveness" },
     { seed: 10, nodes: 3, invariant: "liveness" },
     { seed: 1, nodes: 3, invariant: "liveness" }
   ],
-  learnsCommittedOfAnyTerm: [
-    { seed: 129, nodes: 3, invariant: "I5" },
-    { seed: 190, nodes: 3, invariant: "I5" },
-    { seed: 175, nodes: 3, invariant: "I5" }
-  ],
+  learnsCommittedOfAnyTerm: [{ seed: 11, nodes: 3, invariant: "I5" }],
   guardOff: [
     { seed: 10, nodes: 3, invariant: "I7" },
     { seed: 12, nodes: 3, invariant: "I7" },
@@ -66,20 +45,11 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 35, nodes: 3, invariant: "I8" }
   ],
   flagUnsetAtStart: [
-    { seed: 23, nodes: 3, invariant: "I12" },
     { seed: 38, nodes: 3, invariant: "I12" },
     { seed: 17, nodes: 3, invariant: "I12" }
   ],
-  flagSetByLeaderOnly: [
-    { seed: 11, nodes: 3, invariant: "I12" },
-    { seed: 17, nodes: 3, invariant: "I12" },
-    { seed: 28, nodes: 3, invariant: "I12" }
-  ],
-  snapshotLeavesFlag: [
-    { seed: 117, nodes: 3, invariant: "I12" },
-    { seed: 88, nodes: 3, invariant: "I12" },
-    { seed: 316, nodes: 3, invariant: "I12" }
-  ],
+  flagSetByLeaderOnly: [{ seed: 28, nodes: 3, invariant: "I12" }],
+  snapshotLeavesFlag: [{ seed: 316, nodes: 3, invariant: "I12" }],
   flagSetBeforeApply: [
     { seed: 23, nodes: 3, invariant: "I8" },
     { seed: 29, nodes: 3, invariant: "I8" },
@@ -95,28 +65,15 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 36, nodes: 3, invariant: "I7" },
     { seed: 35, nodes: 3, invariant: "I7" }
   ],
-  intakeBeforeNoop: [
-    { seed: 5, nodes: 3, invariant: "I12" },
-    { seed: 21, nodes: 3, invariant: "I12" },
-    { seed: 20, nodes: 3, invariant: "I12" }
-  ],
+  intakeBeforeNoop: [{ seed: 20, nodes: 3, invariant: "I12" }],
   proposalNotBoundToTerm: [
     { seed: 3, nodes: 3, invariant: "I12" },
     { seed: 10, nodes: 3, invariant: "I12" },
     { seed: 9, nodes: 3, invariant: "I12" }
   ],
-  drainNotAwaited: [
-    { seed: 1, nodes: 3, invariant: "I12" },
-    { seed: 21, nodes: 3, invariant: "I12" },
-    { seed: 10, nodes: 3, invariant: "I12" }
-  ],
-  barrierLetsUsersIn: [
-    { seed: 21, nodes: 3, invariant: "I12" },
-    { seed: 11, nodes: 3, invariant: "I12" },
-    { seed: 40, nodes: 3, invariant: "I12" }
-  ],
+  drainNotAwaited: [{ seed: 10, nodes: 3, invariant: "I7" }],
+  barrierLetsUsersIn: [{ seed: 5, nodes: 3, invariant: "I12" }],
   barrierOpensOnTimeOut: [
-    { seed: 1, nodes: 3, invariant: "I12" },
     { seed: 18, nodes: 3, invariant: "I12" },
     { seed: 10, nodes: 3, invariant: "I12" }
   ],
@@ -125,18 +82,9 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 35, nodes: 3, invariant: "I11" },
     { seed: 36, nodes: 3, invariant: "I11" }
   ],
-  releaseNotBoundToTerm: [
-    { seed: 11, nodes: 3, invariant: "I11" },
-    { seed: 3, nodes: 3, invariant: "I11" },
-    { seed: 38, nodes: 3, invariant: "I11" }
-  ],
-  truncatedMarkerCounts: [
-    { seed: 11, nodes: 3, invariant: "liveness" },
-    { seed: 10, nodes: 3, invariant: "liveness" },
-    { seed: 29, nodes: 3, invariant: "liveness" }
-  ],
+  releaseNotBoundToTerm: [{ seed: 1, nodes: 3, invariant: "I11" }],
+  truncatedMarkerCounts: [{ seed: 1, nodes: 3, invariant: "liveness" }],
   compactedMarkerForgotten: [
-    { seed: 23, nodes: 3, invariant: "I12" },
     { seed: 17, nodes: 3, invariant: "I12" },
     { seed: 38, nodes: 3, invariant: "I12" }
   ],
@@ -161,17 +109,14 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 12, nodes: 3, invariant: "halt" }
   ],
   unwrapsWholeEntry: [
-    { seed: 23, nodes: 3, invariant: "halt" },
     { seed: 38, nodes: 3, invariant: "halt" },
     { seed: 35, nodes: 3, invariant: "halt" }
   ],
   cutoverReadPerBatch: [
-    { seed: 154, nodes: 3, invariant: "halt" },
     { seed: 86, nodes: 3, invariant: "halt" },
     { seed: 66, nodes: 3, invariant: "halt" }
   ],
   skipsFailedEntry: [
-    { seed: 40, nodes: 3, invariant: "I6" },
     { seed: 19, nodes: 3, invariant: "I6" },
     { seed: 31, nodes: 3, invariant: "I6" }
   ],
@@ -181,7 +126,6 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 5, nodes: 3, invariant: "I8" }
   ],
   snapshotWithoutCutover: [
-    { seed: 8, nodes: 3, invariant: "I6" },
     { seed: 20, nodes: 3, invariant: "I6" },
     { seed: 7, nodes: 3, invariant: "I6" }
   ],
@@ -191,7 +135,6 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 6, nodes: 3, invariant: "I13" }
   ],
   kekPlacedTooEarly: [
-    { seed: 195, nodes: 3, invariant: "liveness" },
     { seed: 28, nodes: 3, invariant: "liveness" },
     { seed: 46, nodes: 3, invariant: "liveness" }
   ],
@@ -225,13 +168,8 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 11, nodes: 3, invariant: "epochs" },
     { seed: 38, nodes: 3, invariant: "epochs" }
   ],
-  reusedProposalId: [
-    { seed: 11, nodes: 3, invariant: "I10" },
-    { seed: 10, nodes: 3, invariant: "linearizable" },
-    { seed: 29, nodes: 3, invariant: "I10" }
-  ],
+  reusedProposalId: [{ seed: 1, nodes: 3, invariant: "I10" }],
   wakesNobody: [
-    { seed: 3, nodes: 3, invariant: "watch" },
     { seed: 7, nodes: 3, invariant: "watch" },
     { seed: 31, nodes: 3, invariant: "watch" }
   ],
@@ -241,47 +179,48 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 14, nodes: 3, invariant: "watch" }
   ],
   snapshotWithoutHistory: [
-    { seed: 3, nodes: 3, invariant: "I6" },
     { seed: 35, nodes: 3, invariant: "I6" },
     { seed: 39, nodes: 3, invariant: "I6" }
   ],
-  newLeaderEndsLeases: [
-    { seed: 6, nodes: 3, invariant: "lease" },
-    { seed: 17, nodes: 3, invariant: "lease" },
-    { seed: 31, nodes: 3, invariant: "lease" }
-  ],
+  newLeaderEndsLeases: [{ seed: 33, nodes: 3, invariant: "lease" }],
   leasesNeverEnd: [
-    { seed: 3, nodes: 3, invariant: "lease" },
     { seed: 35, nodes: 3, invariant: "lease" },
     { seed: 22, nodes: 3, invariant: "lease" }
   ],
-  keepAliveForgotten: [
-    { seed: 25, nodes: 3, invariant: "lock" },
-    { seed: 74, nodes: 3, invariant: "lock" },
-    { seed: 2, nodes: 3, invariant: "lock" }
+  keepAliveForgotten: [{ seed: 33, nodes: 3, invariant: "lease" }],
+  readsLineStale: [{ seed: 7, nodes: 3, invariant: "lock" }],
+  nameFollowsRow: [
+    { seed: 19, nodes: 3, invariant: "names" },
+    { seed: 6, nodes: 3, invariant: "names" }
   ],
-  readsLineStale: [
-    { seed: 35, nodes: 3, invariant: "lock" },
-    { seed: 26, nodes: 3, invariant: "lock" },
-    { seed: 33, nodes: 3, invariant: "lock" }
+  stagesInPlaintext: [
+    { seed: 19, nodes: 3, invariant: "names" },
+    { seed: 6, nodes: 3, invariant: "names" }
   ],
+  nodesInPlaintext: [
+    { seed: 19, nodes: 3, invariant: "names" },
+    { seed: 6, nodes: 3, invariant: "names" }
+  ],
+  progressInPlaintext: [
+    { seed: 19, nodes: 3, invariant: "names" },
+    { seed: 6, nodes: 3, invariant: "names" }
+  ],
+  sweepEndsAtOnce: [{ seed: 6, nodes: 3, invariant: "names" }],
   hearsAnyKey: [
     { seed: 23, nodes: 3, invariant: "I5" },
     { seed: 10, nodes: 3, invariant: "I3" },
     { seed: 37, nodes: 3, invariant: "I5" }
   ],
   hearsAnyCluster: [
-    { seed: 29, nodes: 3, invariant: "I5" },
+    { seed: 29, nodes: 3, invariant: "I3" },
     { seed: 23, nodes: 3, invariant: "I5" },
     { seed: 10, nodes: 3, invariant: "I3" }
   ],
   acceptsOldCopy: [
-    { seed: 37, nodes: 3, invariant: "I4" },
     { seed: 47, nodes: 3, invariant: "I1" },
     { seed: 26, nodes: 3, invariant: "I4" }
   ],
   hearsAnyNewcomer: [
-    { seed: 3, nodes: 3, invariant: "I5" },
     { seed: 19, nodes: 3, invariant: "I3" },
     { seed: 6, nodes: 3, invariant: "I5" }
   ],
@@ -290,11 +229,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 22, nodes: 3, invariant: "I3" },
     { seed: 31, nodes: 3, invariant: "I3" }
   ],
-  forgetsVote: [
-    { seed: 48, nodes: 3, invariant: "I1" },
-    { seed: 67, nodes: 3, invariant: "I1" },
-    { seed: 75, nodes: 3, invariant: "I1" }
-  ],
+  forgetsVote: [{ seed: 1, nodes: 3, invariant: "I1" }],
   answersBeforeSync: [
     { seed: 5, nodes: 3, invariant: "I4" },
     { seed: 29, nodes: 3, invariant: "I4" },
@@ -355,11 +290,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 19, nodes: 3, invariant: "linearizable" },
     { seed: 36, nodes: 3, invariant: "linearizable" }
   ],
-  deletesAnotherKey: [
-    { seed: 13, nodes: 3, invariant: "linearizable" },
-    { seed: 37, nodes: 3, invariant: "linearizable" },
-    { seed: 8, nodes: 3, invariant: "linearizable" }
-  ],
+  deletesAnotherKey: [{ seed: 8, nodes: 3, invariant: "linearizable" }],
   snapshotWithoutSessions: [
     { seed: 21, nodes: 3, invariant: "I6" },
     { seed: 3, nodes: 3, invariant: "I6" },

@@ -23,6 +23,7 @@ import * as Planted from "./Planted.ts"
 import * as PlantedApplyBugs from "./PlantedApplyBugs.ts"
 import * as PlantedCutoverBugs from "./PlantedCutoverBugs.ts"
 import * as PlantedGateBugs from "./PlantedGateBugs.ts"
+import * as PlantedNameBugs from "./PlantedNameBugs.ts"
 import * as PlantedNonceBugs from "./PlantedNonceBugs.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"
 import { type Method, patched } from "./PlantedServices.ts"
@@ -148,6 +149,7 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   ...PlantedNonceBugs.all,
   ...PlantedWriterBugs.all,
   ...PlantedWatchBugs.all,
+  ...PlantedNameBugs.all,
   /** A member accepts any caller that claims to be a member, whatever key it presents. */
   hearsAnyKey: patched<Deliver & Method>(
     MemoryNetwork,

@@ -22,7 +22,27 @@ export interface Written {
   readonly checksum: number
 }
 
+/** One write to a state: a commit, a step of the sweep, or a batch of a snapshot. */
+export interface Write {
+  /** The name of the disk. */
+  readonly name: string
+  readonly state: MemoryState
+  readonly isStaged: boolean
+  readonly changes: Changes
+}
+
+export type Occasion = "a crash" | "an install" | "a copy" | "the run"
+
+/** Observes the state files of a disk, including their physical rows. */
+export interface FileWatch {
+  readonly willWrite: (write: Write) => void
+  readonly written: (write: Write) => void
+  /** Called when a node could next start from the durable rows of this state. */
+  readonly inspect: (name: string, state: MemoryState, occasion: Occasion) => void
+}
+
 export interface DiskWatch {
+  readonly files?: FileWatch
   /** Called before the write, whether or not it will succeed. */
   readonly logGiven: (disk: SimulatedDisk, changes: LogChanges) => void
   /** `replaced` holds the previous entries at the indexes that were overwritten or removed. */
@@ -113,12 +133,26 @@ export class SimulatedDisk extends MemoryDisk {
     this.nextTear = undefined
     this.refused = () => {}
     this.watch.stateReplaced(this)
+    this.inspect("a crash")
   }
 
   override stageState(generation: StateGeneration): MemoryState {
     const state = super.stageState(generation)
     this.staged.set(generation, state)
+    const show = state.show.bind(state)
+    state.show = (changes) => {
+      const write = { name: this.name, state, isStaged: generation !== this.generation, changes }
+      this.watch.files?.willWrite(write)
+      show(changes)
+      this.watch.files?.written(write)
+    }
     return state
+  }
+
+  /** Has the durable rows of the current state checked. */
+  inspect(occasion: Occasion): void {
+    const state = this.staged.get(this.generation)
+    if (state !== undefined) this.watch.files?.inspect(this.name, state, occasion)
   }
 
   /** Copies the disk now, even if it is in use: the whole log, and the flushed part of the state. */
@@ -139,13 +173,17 @@ export class SimulatedDisk extends MemoryDisk {
       state.sealedTables = copyOfSealed(state.durableSealedTables)
     }
     copy.generation = this.generation
+    copy.inspect("a copy")
     return copy
   }
 
   override openState(generation: StateGeneration): boolean {
     const isOther = generation !== this.generation
     const exists = super.openState(generation)
-    if (isOther && exists) this.watch.stateReplaced(this)
+    if (isOther && exists) {
+      this.watch.stateReplaced(this)
+      this.inspect("an install")
+    }
     return exists
   }
 

@@ -86,6 +86,8 @@ describe("a simulated cluster", () => {
       ["cutOver", 0.6],
       ["rotated", 0.01],
       ["snapshotInstalled", 0.1],
+      ["sealedFile", 0.15],
+      ["sealedSnapshot", 0.1],
       ["transfer", 0.05],
       ["strangerSpoke", 0.9],
       ["removedUnseen", 0.15],

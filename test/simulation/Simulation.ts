@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
+import * as SmallNameNodes from "../support/SmallNameNodes.ts"
 import { Clients } from "./Clients.ts"
 import { CopiedDirectories } from "./CopiedDirectories.ts"
 import { Copies } from "./Copies.ts"
@@ -78,7 +79,13 @@ export const states = [
   "snapshotAtMarker",
   "copyLivedOn",
   "copiesMixed",
-  "restored"
+  "restored",
+  "sealedFile",
+  "sealedSnapshot",
+  "sealedRotation",
+  "sealedSweep",
+  "sealedCrash",
+  "sealedCopy"
 ] as const
 
 /** A combination of a cutover step and a fault that starts at that step. */
@@ -109,7 +116,8 @@ export function simulate(program: Program, planted: Planted.Planted = Planted.no
   const world = new World(program, planted)
   const { findings, sim, watch } = world
   const copies = new Copies(world)
-  planted.during(() => {
+  const restoreSizes = SmallNameNodes.use({ nodeBytesMax: 256, sweepCount: 2 })
+  const runAll = () => {
     sim.stepsMax = stepsMax
     const exit = attempt(world, copies, planted)
     if (sim.steps >= stepsMax && findings.violation === undefined) {
@@ -119,8 +127,14 @@ export function simulate(program: Program, planted: Planted.Planted = Planted.no
       findings.violated("run", Cause.pretty(exit.cause))
     }
     if (program.isCopied && findings.violation === undefined) copies.live()
-  })
+  }
+  try {
+    planted.during(runAll)
+  } finally {
+    restoreSizes()
+  }
   if (watch.sealing.sealedCount > 0) findings.reach("entrySealed")
+  for (const situation of watch.files.reached) findings.reach(situation)
   if (watch.leaders.count > 1) findings.reach("leaderChanged")
   sim.note(findings.violation ?? "")
   return {
@@ -303,6 +317,7 @@ function checkDisks(world: World, cutOverAt: number, names: ReadonlyArray<string
   const { cluster } = world
   const disks = names.map((name) => cluster.disk(name))
   checkEqualStates(disks)
+  for (const name of world.names) world.disk(name).inspect("the run")
   checkEqualLogs(
     names.map((name) => ({
       disk: cluster.disk(name),

@@ -28,6 +28,7 @@ import { LogsMatch } from "./invariants/LogsMatch.ts"
 import { NoncesOnce } from "./invariants/NoncesOnce.ts"
 import { OneLeaderPerTerm } from "./invariants/OneLeaderPerTerm.ts"
 import { SealedAboveMarker } from "./invariants/SealedAboveMarker.ts"
+import { SealedNames } from "./invariants/SealedNames.ts"
 import type { Cluster } from "./PrefixEncryption.ts"
 import type { Sim } from "./Sim.ts"
 import {
@@ -65,6 +66,12 @@ export class Watch implements DiskWatch {
   readonly steps: CutoverSteps
   readonly nonces: NoncesOnce
   readonly sealing: SealedAboveMarker
+  readonly files: SealedNames
+  /**
+   * Observes the disk of a node that runs from a copy of a member's directory. Everything that the node
+   * considers committed or has applied must match the members.
+   */
+  readonly ofCopies: DiskWatch
   private readonly findings: Findings
   private readonly logs: LogsMatch
   private readonly committed: CommittedStays
@@ -87,6 +94,8 @@ export class Watch implements DiskWatch {
     this.barriers = new BarrierOpens(findings, () => sim.currentTimeMillisUnsafe())
     this.nonces = new NoncesOnce(findings)
     this.sealing = new SealedAboveMarker(findings, this.nonces, cluster)
+    this.files = new SealedNames(findings, this.nonces, cluster)
+    this.ofCopies = this.watchOfCopies()
     this.leaders = new OneLeaderPerTerm(findings)
     this.steps = new CutoverSteps((term) => this.leaders.of(term))
     this.sealing.onMarker = (position) => this.steps.marker(position)
@@ -101,22 +110,21 @@ export class Watch implements DiskWatch {
     this.epochs = new EpochsOnce(findings)
   }
 
-  /**
-   * Observes the disk of a node that runs from a copy of a member's directory. Everything that the node
-   * considers committed or has applied must match the members.
-   */
-  readonly ofCopies: DiskWatch = {
-    logGiven: () => {},
-    logChanged: (disk, { records }) => this.recordClaims(disk, records),
-    stateChanges: (disk, changes) => {
-      this.states.commits(disk, changes)
-      changes.forEach((table, _, { value }) => {
-        if (table !== "applied" || value === undefined) return
-        const { index } = Result.getOrThrow(AppliedRecord.decode(groupId, value))
-        this.states.compare(disk.name, index)
-      })
-    },
-    stateReplaced: (disk) => this.states.replaced(disk)
+  private watchOfCopies(): DiskWatch {
+    return {
+      files: this.files,
+      logGiven: () => {},
+      logChanged: (disk, { records }) => this.recordClaims(disk, records),
+      stateChanges: (disk, changes) => {
+        this.states.commits(disk, changes)
+        changes.forEach((table, _, { value }) => {
+          if (table !== "applied" || value === undefined) return
+          const { index } = Result.getOrThrow(AppliedRecord.decode(groupId, value))
+          this.states.compare(disk.name, index)
+        })
+      },
+      stateReplaced: (disk) => this.states.replaced(disk)
+    }
   }
 
   readonly nameOf = (member: number): string | undefined => this.diskOf(member)?.name

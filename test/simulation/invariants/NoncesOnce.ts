@@ -1,7 +1,7 @@
 /**
  * I9 of SPEC §19: under one key, a nonce encrypts only one thing, across all nodes, openings, disks and
  * copies. One table records every use: log entries, the wrapped DEKs and sealed values inside them, stored
- * values, and recorded results.
+ * values, recorded results, and the nodes and private records of sealed state files.
  *
  * Each replica seals values and results itself, so a nonce may repeat for the same bytes at the same
  * position. Checked on every log write and every state commit.
@@ -19,8 +19,8 @@ import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
 import type { Findings } from "../Findings.ts"
 import { groupId } from "../SimulatedDisk.ts"
 
-/** Each use has its own keys. The key for results derives from a storage DEK, and DEKs use the KEK. */
-export type Use = "raft" | "value" | "result" | "dek"
+/** Each use has its own keys. The keys for results and names derive from a storage DEK. DEKs use the KEK. */
+export type Use = "raft" | "value" | "result" | "names" | "dek"
 
 /** The length of the revision that precedes the key in a history row. */
 const revisionBytes = 8
@@ -45,6 +45,13 @@ export class NoncesOnce {
   sealed(use: Use, envelope: Uint8Array, place: () => string): void {
     const bytes = Buffer.from(envelope.buffer, envelope.byteOffset, envelope.length)
     this.note(use, { keyAndNonce: bytes.subarray(2, 18), sealed: bytes.subarray(18), place })
+  }
+
+  /** Records an envelope of the sealed state file with this salt. The tag stands for the large content. */
+  sealedInFile(salt: Uint8Array, envelope: Uint8Array, place: string): void {
+    const keyAndNonce = Buffer.concat([salt, envelope.subarray(2, 18)])
+    const sealed = Buffer.from(envelope.subarray(-Envelope.tagBytes))
+    this.note("names", { keyAndNonce, sealed, place: () => place })
   }
 
   /** Called before a state commits these changes. */

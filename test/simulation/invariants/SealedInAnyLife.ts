@@ -14,18 +14,22 @@ import * as Payload from "../../../src/domain/log/Payload.ts"
 import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
 import type { Changes } from "../../../src/domain/state/Changes.ts"
 import type { LogChanges } from "../../../src/layers/storage/LogEnvironment.ts"
+import type { Findings } from "../Findings.ts"
 import { type Cluster, unwrapped } from "../PrefixEncryption.ts"
 import { type DiskWatch, groupId, type SimulatedDisk } from "../SimulatedDisk.ts"
 import type { NoncesOnce } from "./NoncesOnce.ts"
+import { SealedNames } from "./SealedNames.ts"
 
 export class SealedInAnyLife implements DiskWatch {
   /** The number of sealed entries seen. */
   sealedCount = 0
+  readonly files: SealedNames
   private readonly nonces: NoncesOnce
   private readonly cluster: Cluster
   private readonly raftKeys = new Map<number, DataKey>()
 
-  constructor(nonces: NoncesOnce, cluster: Cluster) {
+  constructor(findings: Findings, nonces: NoncesOnce, cluster: Cluster) {
+    this.files = new SealedNames(findings, nonces, cluster)
     this.nonces = nonces
     this.cluster = cluster
   }

@@ -1,0 +1,100 @@
+/**
+ * The checker of the invariant `names` accepts the sealed file of a real node, and reports each kind of
+ * damage to its physical rows. `PlantedNameBugs.ts` covers the checks that run on every write.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { describe, expect, it } from "vitest"
+import { keyText } from "../../../src/domain/state/Changes.ts"
+import type { SealedTables } from "../../../src/layers/storage/MemoryDisk.ts"
+import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { clusterId } from "../../support/MemoryCluster.ts"
+import { memoryNode } from "../../support/MemoryNode.ts"
+import { enableStorage, put, ready } from "../../support/NodeCalls.ts"
+import { keks } from "../KekChange.ts"
+import { Sim } from "../Sim.ts"
+import { SimulatedDisk } from "../SimulatedDisk.ts"
+import { NameWindows } from "./NameWindows.ts"
+import { NoncesOnce } from "./NoncesOnce.ts"
+import { SealedInAnyLife } from "./SealedInAnyLife.ts"
+import { none, shows } from "./Shown.ts"
+
+/** Runs a node whose state file is sealed in place, and then gets two keys. */
+function sealedDisk() {
+  const findings = none()
+  const watch = new SealedInAnyLife(findings, new NoncesOnce(findings), { clusterId, keks })
+  const disk = new SimulatedDisk("n1", watch)
+  const life = Effect.gen(function* () {
+    yield* ready
+    yield* (yield* ClusterAdmin).raiseLevel
+    yield* enableStorage
+    for (const key of ["customer/ada", "customer/bob"]) yield* put(key, "value 1")
+    yield* (yield* StateStore).flush
+  })
+  expect(new Sim(1).run(Effect.provide(life, memoryNode({ disk })))).toEqual(Exit.void)
+  expect([...watch.files.reached]).toEqual(["sealedFile"])
+  return { disk, findings }
+}
+
+type Damage = (tables: SealedTables, ids: ReadonlyArray<string>) => void
+
+const damages: ReadonlyArray<readonly [what: string, damage: Damage, finding: RegExp]> = [
+  ["a name without its row", ({ kv }, [id]) => kv.set(id!, undefined), /kv\/.*\(missing\)/],
+  ["a row without a name", ({ kv }, [id]) => kv.set("orphan", kv.get(id!)), /every row of kv/],
+  [
+    "a node outside the tree",
+    ({ names }) => names.set("orphan", names.get("\0".repeat(6))),
+    /every row of names/
+  ],
+  [
+    "a name with the row of another key",
+    ({ kv }, [first, second]) => kv.set(first!, kv.get(second!)),
+    /disagree about the revision/
+  ],
+  [
+    "a row that differs from the logical table",
+    ({ kv }, [id]) => kv.set(id!, Buffer.concat([kv.get(id!)!, Buffer.of(0)])),
+    /other rows of kv/
+  ]
+]
+
+describe("names", () => {
+  it.for(damages)("reports %s", ([, damage, finding]) => {
+    const { disk, findings } = sealedDisk()
+    const tables = disk.state.durableSealedTables
+    const ids = tables.kv.range({}).map(({ key }) => keyText(key))
+    shows("names", {
+      findings,
+      right: () => disk.inspect("the run"),
+      wrong: () => {
+        damage(tables, ids)
+        disk.inspect("the run")
+      }
+    })
+    expect(findings.violation).toMatch(finding)
+  })
+
+  it("finds any 8 consecutive bytes of a name, and no fewer", () => {
+    const windows = new NameWindows()
+    windows.add("customer/ada")
+    const isIn = (text: string) => windows.isIn(Buffer.from(text))
+    expect(["customer", "..stomer/a..", "..omer/ada"].map(isIn)).toEqual([true, true, true])
+    expect(["custome", "..mer/ada.."].map(isIn)).toEqual([false, false])
+  })
+})
+
+it("I9: a nonce of a sealed file seals one thing, and files with other salts have other keys", () => {
+  const findings = none()
+  const nonces = new NoncesOnce(findings)
+  const envelopeOf = (tag: number) => Buffer.concat([Buffer.alloc(18, 1), Buffer.alloc(16, tag)])
+  shows("I9", {
+    findings,
+    right: () => {
+      nonces.sealedInFile(Buffer.of(1), envelopeOf(1), "the root")
+      nonces.sealedInFile(Buffer.of(1), envelopeOf(1), "the root")
+      nonces.sealedInFile(Buffer.of(2), envelopeOf(2), "the root")
+    },
+    wrong: () => nonces.sealedInFile(Buffer.of(1), envelopeOf(2), "the root")
+  })
+})
