@@ -27,6 +27,10 @@ export interface Report {
   differing: number
   /** Images whose state was behind their log. */
   replayed: number
+  /** Images whose state file is sealed. */
+  sealed: number
+  /** Sealed images that still carry an earlier key. */
+  sweeping: number
   readonly kinds: Record<CrashMoment.Kind, number>
 }
 
@@ -52,6 +56,8 @@ const emptyReport = (): Report => ({
   aborted: 0,
   differing: 0,
   replayed: 0,
+  sealed: 0,
+  sweeping: 0,
   kinds: Object.fromEntries(CrashMoment.kinds.map((kind) => [kind, 0])) as Report["kinds"]
 })
 
@@ -65,6 +71,8 @@ export const details = (report: Report): string =>
   [
     `${report.differing} differ from a clean copy`,
     `${report.replayed} had log to replay`,
+    `${report.sealed} had sealed names`,
+    `${report.sweeping} carried an earlier key`,
     ...Object.entries(report.kinds).map(([kind, count]) => `${count} ${kind}`)
   ].join(", ")
 
@@ -173,9 +181,11 @@ const checkImage = Effect.fnUntraced(function* (job: ImageJob, report: Report) {
 
 /** Adds one verdict to the report, and returns its findings. */
 function count(verdict: Verdict, report: Report): ReadonlyArray<string> {
-  const { acknowledgedLost, appliedIndex, lastIndex, mismatches, refused } = verdict
+  const { acknowledgedLost, appliedIndex, lastIndex, mismatches, names, refused } = verdict
   const findings = [...new Set(mismatches)]
   if (appliedIndex < lastIndex) report.replayed += 1
+  if (names === "sealed" || names === "sweeping") report.sealed += 1
+  if (names === "sweeping") report.sweeping += 1
   if (mismatches.length > 0) report.stateMismatches += 1
   if (acknowledgedLost > 0) {
     report.acknowledgedLost += 1

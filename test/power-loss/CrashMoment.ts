@@ -14,7 +14,15 @@ export const kinds = [
   "inSync",
   "afterSync",
   /** Just after an acknowledgement. */
-  "acknowledgement"
+  "acknowledgement",
+  /** Around the write that seals a file in place. Only half of the runs have it. */
+  "sealing",
+  /** While clients add names to a sealed file, and remove names from it. */
+  "sealedWrites",
+  /** While a file reseals its nodes after a rotation. */
+  "sweep",
+  /** From the staging of a new state file until the switch to it. */
+  "scrub"
 ] as const
 
 export type Kind = (typeof kinds)[number]
@@ -24,9 +32,10 @@ export interface CrashMoment {
   readonly moment: number
 }
 
-/** Picks a kind uniformly at random, and then a moment of that kind. */
+/** Picks one of the recording's kinds uniformly at random, and then a moment of that kind. */
 export function draw(history: DiskHistory, numbers: SeededNumbers): CrashMoment {
-  const kind = kinds[numbers.below(kinds.length)]!
+  const possible = kinds.filter((kind) => kind !== "sealing" || momentsOf(kind, history).length > 0)
+  const kind = possible[numbers.below(possible.length)]!
   const moments = momentsOf(kind, history)
   return { kind, moment: moments[numbers.below(moments.length)]! }
 }
@@ -63,5 +72,15 @@ function momentsOf(kind: Kind, history: DiskHistory): ReadonlyArray<number> {
       return syncs.map(({ returnedAt }) => next(returnedAt))
     case "acknowledgement":
       return acknowledgements.map(({ beganAt }) => next(beganAt))
+    default: {
+      const timesOf = (tag: "Began" | "Ended") =>
+        timedMarks.flatMap(({ beganAt, mark }) =>
+          mark._tag === tag && mark.step === kind ? [beganAt] : []
+        )
+      const ends = timesOf("Ended")
+      return timesOf("Began").flatMap((from, at) =>
+        moments.filter((moment) => moment > from && moment < ends[at]!)
+      )
+    }
   }
 }

@@ -25,6 +25,7 @@ import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { hangMillis } from "../processes/HangGuard.ts"
 import { ready, text } from "../support/NodeCalls.ts"
 import type * as Mark from "./Mark.ts"
+import * as NameCheck from "./NameCheck.ts"
 import * as PowerLossNode from "./Node.ts"
 import { type Expected, entriesOf, keysOf, type RunHistory } from "./RunHistory.ts"
 
@@ -38,6 +39,8 @@ export interface Verdict {
   /** The log's last index and the state's applied index, before any replay. */
   readonly lastIndex: number
   readonly appliedIndex: number
+  /** How the state file holds its names, before any replay. `damaged` is also listed as a mismatch. */
+  readonly names: NameCheck.Form | "damaged"
 }
 
 export interface Question {
@@ -65,6 +68,7 @@ class Findings implements Verdict {
   refused: string | undefined = undefined
   lastIndex = 0
   appliedIndex = 0
+  names: Verdict["names"] = "plaintext"
 
   expect(holds: boolean, otherwise: string): void {
     if (!holds) this.mismatches.push(otherwise)
@@ -93,7 +97,7 @@ class ImageCheck {
       }
       this.countLost()
       const expected = this.history.at(this.findings.lastIndex)
-      if (expected === undefined) return
+      if (expected === undefined || this.findings.names === "damaged") return
       for (const start of ["first", "second"] as const) {
         yield* this.checkStartedNode(start, expected).pipe(
           Effect.timeout(hangMillis),
@@ -112,8 +116,8 @@ class ImageCheck {
       findings.lastIndex = entries.length
       const isPrefix = entries.every((entry, at) => isSameEntry(entry, history.entries[at]))
       findings.expect(isPrefix, "the log is not a prefix of the run's")
-      const { reader } = yield* StateStore
-      const state = yield* Effect.fromResult(ReplicatedState.load(reader, groupId))
+      const { reader, unlock } = yield* StateStore
+      const state = yield* Effect.fromResult(ReplicatedState.loadHead(reader, groupId))
       const applied = state?.applied.index ?? 0
       findings.appliedIndex = applied
       findings.expect(
@@ -126,11 +130,18 @@ class ImageCheck {
         return findings.expect(reader.range("kv", {}).length === 0, "values without a state")
       }
       this.compareState(state, expected)
+      const { sidecar } = state
+      const names = yield* NameCheck.check({ ...this.question, sidecar, expected })
+      findings.names = Result.getOrElse(names, () => "damaged" as const)
+      if (Result.isFailure(names)) return findings.expect(false, names.failure)
+      unlock(keysOf(sidecar))
+      const whole = yield* Effect.fromResult(ReplicatedState.load(reader, groupId))
+      findings.expect(whole?.members.level === expected.level, `another level at ${applied}`)
       this.compareValues(reader, state, expected)
     })
   }
 
-  private compareState({ applied, sidecar }: ReplicatedState.ReplicatedState, expected: Expected) {
+  private compareState({ applied, sidecar }: ReplicatedState.Head, expected: Expected) {
     const { findings } = this
     const { raftEnvelopeCutoverIndex: cutover, storageEnvelopeIndex: storage } = sidecar
     const at = `at applied index ${expected.index}`
@@ -142,7 +153,7 @@ class ImageCheck {
 
   private compareValues(
     reader: StateStore["Service"]["reader"],
-    { sidecar }: ReplicatedState.ReplicatedState,
+    { sidecar }: ReplicatedState.Head,
     { index, values }: Expected
   ) {
     const { findings } = this

@@ -3,6 +3,9 @@
  * it orders the marks among the other writes and syncs. A mark is written after the response it describes.
  */
 
+/** The steps of a run at which power losses are aimed. */
+export type Step = "sealing" | "sealedWrites" | "sweep" | "scrub"
+
 export type Mark =
   /** A node starts to open the directory. */
   | { readonly _tag: "Opening" }
@@ -28,6 +31,8 @@ export type Mark =
     }
   | { readonly _tag: "StorageEnvelope"; readonly index: number }
   | { readonly _tag: "CutOver"; readonly index: number }
+  | { readonly _tag: "Rotated"; readonly keyId: number }
+  | { readonly _tag: "Began" | "Ended"; readonly step: Step }
 
 export const encode = (mark: Mark): string => `${JSON.stringify(mark)}\n`
 
@@ -35,4 +40,4 @@ export const decode = (line: string): Mark => JSON.parse(line) as Mark
 
 /** Returns whether the mark records an acknowledged operation, which must survive a power loss. */
 export const isAcknowledgement = ({ _tag }: Mark): boolean =>
-  _tag !== "Opening" && _tag !== "Opened"
+  !["Opening", "Opened", "Began", "Ended"].includes(_tag)

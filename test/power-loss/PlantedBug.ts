@@ -22,6 +22,11 @@ const replacements: Readonly<Record<string, Replacement>> = {
     of: /\/StateStoreLmdb\.ts$/,
     importedBy: "node/Node.ts",
     by: "PlantedStateStore.ts"
+  },
+  namesSplit: {
+    of: /\/StateRowsLmdb\.ts$/,
+    importedBy: "storage/StateWriteBehind.ts",
+    by: "PlantedRows.ts"
   }
 }
 
@@ -40,7 +45,9 @@ export const environments: Readonly<Record<string, Readonly<Record<string, strin
   /** No name in the data directory is flushed. */
   namesNotSynced: replacementEnvironment("namesNotSynced"),
   /** The values of a batch of entries are committed separately from the applied index. */
-  stateSplit: replacementEnvironment("stateSplit")
+  stateSplit: replacementEnvironment("stateSplit"),
+  /** The rows of a sealed file are committed separately from the nodes that hold their names. */
+  namesSplit: replacementEnvironment("namesSplit")
 }
 
 const planted = replacements[process.env[variable] ?? ""]

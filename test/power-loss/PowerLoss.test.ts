@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { temporaryDirectory } from "../support/ProcessSealog.ts"
 import { itTraced } from "../support/StraceProcess.ts"
 import * as Campaign from "./Campaign.ts"
+import * as CrashMoment from "./CrashMoment.ts"
 import * as PlantedBug from "./PlantedBug.ts"
 
 describe("a power loss (SPEC §8, §17)", () => {
@@ -22,6 +23,9 @@ describe("a power loss (SPEC §8, §17)", () => {
       expect(findings).toEqual([])
       expect(Campaign.shortcomings(report)).toEqual([])
       expect(report.images).toBe(60)
+      expect(CrashMoment.kinds.filter((kind) => report.kinds[kind] === 0)).toEqual([])
+      expect(report.sealed).toBeGreaterThan(report.sweeping)
+      expect(report.sweeping).toBeGreaterThan(0)
     })
   )
 })
@@ -32,7 +36,8 @@ describe("a campaign of power losses", () => {
   > = [
     ["logNotSynced", "acknowledgedLost"],
     ["namesNotSynced", "acknowledgedLost"],
-    ["stateSplit", "stateMismatches"]
+    ["stateSplit", "stateMismatches"],
+    ["namesSplit", "stateMismatches"]
   ]
 
   for (const [bug, kind] of plantedBugs) {
@@ -50,6 +55,7 @@ describe("a campaign of power losses", () => {
         expect(report[kind]).toBeGreaterThan(0)
         expect(Campaign.shortcomings(report)).not.toEqual([])
         expect(findings.join()).toMatch(/--recording .* --seed \d+ --image \d+/)
+        if (bug === "namesSplit") expect(findings.join()).toMatch(/name tree|\(missing\)/)
       })
     )
   }

@@ -15,6 +15,7 @@ import type { SidecarState } from "../../src/domain/encryption/SidecarState.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
 import type { KeyId, LogIndex } from "../../src/domain/Ids.ts"
 import * as Command from "../../src/domain/kv/Command.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as Payload from "../../src/domain/log/Payload.ts"
 import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
@@ -40,6 +41,9 @@ export interface Expected {
   readonly values: ReadonlyMap<string, ExpectedValue>
   /** How many keys the sidecar holds. */
   readonly keyCount: number
+  /** The id of the storage key that the last rotation made active; 0 before any rotation. */
+  readonly rotatedKeyId: number
+  readonly level: number
   readonly storageEnvelopeIndex: number
   readonly cutoverIndex: number
 }
@@ -57,6 +61,8 @@ const empty: Expected = {
   revision: 0,
   values: new Map(),
   keyCount: 0,
+  rotatedKeyId: 0,
+  level: Level.first,
   storageEnvelopeIndex: 0,
   cutoverIndex: 0
 }
@@ -81,7 +87,7 @@ export function keysOf(sidecar: SidecarState): KeyLookup {
 export const read = (directory: string) =>
   Effect.gen(function* () {
     const state = yield* Effect.fromResult(
-      ReplicatedState.load((yield* StateStore).reader, groupId)
+      ReplicatedState.loadHead((yield* StateStore).reader, groupId)
     )
     const keys: KeyLookup = state === undefined ? () => undefined : keysOf(state.sidecar)
     return new RunHistory(entriesOf(yield* RaftLogStore), keys)
@@ -118,12 +124,16 @@ export class RunHistory {
     return this.states.at(-1)!
   }
 
-  /** Returns the index of the entry that created the mark's revision or phase, or 0 if there is none. */
+  /** Returns the index of the entry that created the mark's revision, phase or key, or 0 if there is none. */
   indexOf(mark: Mark): number {
     switch (mark._tag) {
       case "Opening":
       case "Opened":
+      case "Began":
+      case "Ended":
         return 0
+      case "Rotated":
+        return this.states.findIndex(({ rotatedKeyId }) => rotatedKeyId === mark.keyId)
       case "Put":
       case "Deleted":
         return mark.revision === 0 ? 0 : this.changeOf(mark.revision).index
@@ -142,7 +152,11 @@ export class RunHistory {
     switch (mark._tag) {
       case "Opening":
       case "Opened":
+      case "Began":
+      case "Ended":
         return true
+      case "Rotated":
+        return this.indexOf(mark) > 0
       case "Put": {
         const { digest, key } = this.changeOf(mark.revision)
         return key === mark.key && digest === mark.digest
@@ -185,6 +199,12 @@ export class RunHistory {
         return { ...before, storageEnvelopeIndex: entry.index }
       case "EnableRaftEnvelope":
         return { ...before, cutoverIndex: entry.index }
+      case "Rotate":
+        return { ...before, keyCount: before.keyCount + 1, rotatedKeyId: payload.keyId }
+      case "RaiseLevel":
+        return { ...before, level: payload.level }
+      case "DateKeys":
+        return before
       default:
         throw new Error(`the run is not known to propose ${payload._tag}`)
     }

@@ -3,13 +3,14 @@
  * the marks file, so that the trace orders it among the writes and syncs.
  *
  * The parts, in order:
- * 0. Phases 0 and 1, in a directory that does not exist yet.
+ * 0. Phases 0 and 1, in a directory that does not exist yet. With an even seed, the level is raised and phase
+ *    1 begins before the first write, so the state file is sealed in place.
  * 1. The cutover, and then a kill while clients write.
  * 2. Phase 2 on what the kill left, and another kill.
- * 3. Phase 2, and a clean shutdown.
+ * 3. Phase 2, a rotation of the storage key, and a clean shutdown.
  *
  * So one restart finds a flushed state, and two replay the log. The last two parts also scrub both files
- * while clients write (SPEC §18).
+ * while clients write (SPEC §18). With an odd seed, the first scrub seals the names.
  *
  * `node RunProcess.ts <directory> <marks file> <seed> <writes per client> <part>`
  */
@@ -18,16 +19,20 @@ import { openSync, writeSync } from "node:fs"
 import { crc32 } from "node:zlib"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
+import { headerOf } from "../../src/domain/names/NameKeys.ts"
 import * as StateRenewal from "../../src/layers/cleanup/StateRenewal.ts"
 import * as Patience from "../../src/layers/front/Patience.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
+import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
 import { Opening } from "../../src/services/admission/Opening.ts"
+import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { cutOver, enableStorage, ready } from "../support/NodeCalls.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
+import * as SmallNameNodes from "../support/SmallNameNodes.ts"
 import * as Mark from "./Mark.ts"
 import * as PowerLossNode from "./Node.ts"
 
@@ -44,6 +49,9 @@ const flushedShare = 0.3
 /** Some runs send this many large puts at once: more than fit in one entry, batch or commit of the state. */
 const burstCount = 96
 const hasBurst = Number(seed) % 4 === 0
+const isSealedInPlace = Number(seed) % 2 === 0
+
+SmallNameNodes.use({ nodeBytesMax: 128, sweepCount: 2 })
 
 type Services = Layer.Success<ReturnType<typeof PowerLossNode.layer>>
 
@@ -60,7 +68,7 @@ const valueOf = (size: number): Buffer => {
   return bytes
 }
 
-const keyOf = (number: number) => `key-${number}`
+const keyOf = (number: number) => `${PowerLossNode.keyPrefix}${number}`
 
 const put = Effect.fnUntraced(function* (key: string, size: number) {
   const store = yield* KvStore
@@ -70,13 +78,10 @@ const put = Effect.fnUntraced(function* (key: string, size: number) {
   yield* mark({ _tag: "Put", key, digest: crc32(value), revision })
 })
 
+const flush = Effect.flatMap(StateStore, (store) => store.flush)
+
 const write = Effect.suspend(() =>
-  numbers.next() < flushedShare
-    ? Effect.andThen(
-        change,
-        Effect.flatMap(StateStore, ({ flush }) => flush)
-      )
-    : change
+  numbers.next() < flushedShare ? Effect.andThen(change, flush) : change
 )
 
 const change = Effect.gen(function* () {
@@ -113,6 +118,35 @@ const runCutover = Effect.flatMap(cutOver, ({ cutoverIndex: index }) =>
   mark({ _tag: "CutOver", index })
 )
 
+const during = <A, E, R>(step: Mark.Step, effect: Effect.Effect<A, E, R>) =>
+  Effect.all([mark({ _tag: "Began", step }), effect, mark({ _tag: "Ended", step })])
+
+const raiseLevel = Effect.flatMap(ClusterAdmin, (admin) => admin.raiseLevel)
+
+/** The first flush gives the plaintext file its rows, so that a later write must seal it. */
+const sealInPlace = Effect.all([
+  raiseLevel,
+  flush,
+  during("sealing", Effect.andThen(enable, flush))
+])
+
+const hasNodesBesides = (keyId: number) =>
+  Effect.flatMap(StateStore, ({ snapshot }) => snapshot).pipe(
+    Effect.map(({ stored }) =>
+      stored.range("names", {}).some(({ value }) => headerOf(value).keyId !== keyId)
+    ),
+    Effect.scoped
+  )
+
+/** Rotates the storage key, and writes until the sweep has resealed every node. */
+const rotate = Effect.gen(function* () {
+  const { keyId } = yield* (yield* EncryptionAdmin).rotateDek({ purpose: "storage" })
+  yield* mark({ _tag: "Rotated", keyId })
+  yield* mark({ _tag: "Began", step: "sweep" })
+  while (yield* hasNodesBesides(keyId)) yield* Effect.andThen(change, flush)
+  yield* mark({ _tag: "Ended", step: "sweep" })
+})
+
 const markOpened = Effect.gen(function* () {
   yield* ready
   const { bootCount, clusterId } = yield* Opening
@@ -128,7 +162,7 @@ const burst = Effect.forEach(
 
 /** Scrubs both files. The log keeps its entries, because the images are compared with them. */
 const scrub = Effect.andThen(
-  StateRenewal.renew(groupId),
+  during("scrub", StateRenewal.renew(groupId)),
   Effect.flatMap(RaftLogStore, ({ writeAnew }) => writeAnew)
 )
 
@@ -152,10 +186,13 @@ const kill = Effect.callback<never>(() => {
 })
 
 const parts = [
-  () => Effect.all([client, whileClientsWrite(enable), clients]),
+  () =>
+    isSealedInPlace
+      ? Effect.all([sealInPlace, client, during("sealedWrites", clients)])
+      : Effect.all([client, whileClientsWrite(enable), clients]),
   () => Effect.all([client, whileClientsWrite(runCutover), whileClientsWrite(kill)]),
-  () => Effect.all([clients, burst, whileClientsWrite(scrub), whileClientsWrite(kill)]),
-  () => whileClientsWrite(scrub)
+  () => Effect.all([clients, burst, raiseLevel, whileClientsWrite(scrub), whileClientsWrite(kill)]),
+  () => Effect.all([during("sealedWrites", clients), rotate, whileClientsWrite(scrub)])
 ]
 
 const life: Effect.Effect<unknown, unknown, Services> = parts[Number(part)]!()
