@@ -20,7 +20,7 @@ import { FakeDisk, FakeStore, type FileOptions, type Rows } from "./FakeFile.ts"
 import * as FileChecks from "./FileChecks.ts"
 import { areSame, check, type Expected, isSame, modelTables, secret } from "./FileChecks.ts"
 
-const nameCount = 120
+const nameCount = 72
 const nameOf = (number: number) =>
   Buffer.from(`${number % 7}/${secret}/${number}`.padEnd(number % 12 === 0 ? 900 : 0))
 

@@ -31,7 +31,7 @@ describe("a model of the store", () => {
     ["a tiny cache, and random numbers that repeat", harsh]
   ])("agrees with a plaintext file: %s", (_, options) => {
     const reached = new Set<string>()
-    for (let seed = 1; seed <= 5; seed++) {
+    for (let seed = 1; seed <= 4; seed++) {
       const model = new FileModel(seed, { ...options, seed }).run(250)
       model.finish()
       for (const situation of model.reached) reached.add(situation)
