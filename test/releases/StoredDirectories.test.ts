@@ -11,13 +11,16 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
+import { NameAudit } from "../../src/domain/audit/NameAudit.ts"
 import type * as Endpoint from "../../src/domain/Endpoint.ts"
 import { NodeName } from "../../src/domain/Ids.ts"
 import * as Span from "../../src/domain/kv/Span.ts"
+import * as LeaseTable from "../../src/domain/lease/LeaseTable.ts"
 import * as AdmissionAlone from "../../src/layers/admission/AdmissionAlone.ts"
 import * as AdmissionJoin from "../../src/layers/admission/AdmissionJoin.ts"
 import * as KekProviderFile from "../../src/layers/encryption/KekProviderFile.ts"
 import * as Node from "../../src/layers/node/Node.ts"
+import * as StoppedNode from "../../src/layers/node/StoppedNode.ts"
 import * as SnapshotReading from "../../src/layers/operations/SnapshotReading.ts"
 import * as SnapshotRestore from "../../src/layers/operations/SnapshotRestore.ts"
 import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
@@ -27,8 +30,11 @@ import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { Leases } from "../../src/services/requests/Leases.ts"
 import { Watch } from "../../src/services/requests/Watch.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { until } from "../contracts/Transport.ts"
+import * as Cluster from "../processes/Cluster.ts"
 import { keptPorts, storedClusterPorts } from "../processes/KeptPort.ts"
+import { Scanner } from "../processes/Scanner.ts"
 import { cutOver, enableStorage, put, ready, status } from "../support/NodeCalls.ts"
 import { exported, releases, unpacked } from "./StoredDirectories.ts"
 
@@ -138,9 +144,9 @@ for (const release of releases) {
         expect(yield* Effect.provideContext(everything, fourth)).toEqual(expected)
         const { access, byId, clusterKeyId } = Context.get(fourth, Applier).members
         expect(byId.size).toBe(4)
-        const hasClient = ["21ae330", "50f7301", "bd3df9e"].includes(release)
+        const hasClient = ["21ae330", "50f7301", "bd3df9e", "fd1b96c"].includes(release)
         expect([...access.keys()]).toEqual(hasClient ? ["app"] : [])
-        expect(access.get("app")?.seen !== undefined).toBe(release === "bd3df9e")
+        expect(access.get("app")?.seen !== undefined).toBe(["bd3df9e", "fd1b96c"].includes(release))
         expect(clusterKeyId !== 0).toBe(release === "50f7301")
       }).pipe(Effect.provide(silence))
     )
@@ -170,6 +176,50 @@ it.live("changes and leases that e19fb37 has stored are there", () =>
       const remaining = yield* everything
       expect(remaining.size).toBe(exported(stored, "lone-phase2").size - 2)
       expect(remaining.has(btoa("leased/1"))).toBe(false)
+    }).pipe(Effect.provide(Layer.provide(node, kek)))
+  }).pipe(Effect.provide(silence))
+)
+
+/** Counts the data keys that the sealed names on disk need. */
+const nameKeyCount = Effect.gen(function* () {
+  const { stored } = yield* (yield* StateStore).snapshot
+  const audit = new NameAudit(stored, 0)
+  while (!audit.isComplete) audit.next()
+  return audit.count.sealed.length
+}).pipe(Effect.scoped)
+
+it.live("the formats of level 11 that fd1b96c has stored are read, and its sweep ends", () =>
+  Effect.gen(function* () {
+    const stored = yield* unpacked("fd1b96c")
+    const directory = join(stored, "lone", "phase2")
+    const scanner = new Scanner(["before/1", "leased/1", "granted/"])
+    expect(scanner.searchDirectory(join(stored, "lone", "phase0"))).not.toEqual([])
+    expect(scanner.searchDirectory(directory)).toEqual([])
+    expect(yield* Effect.provide(nameKeyCount, StoppedNode.stores({ directory }))).toBe(2)
+
+    const kek = KekProviderFile.layer({ path: join(stored, "kek") })
+    const node = Node.layer({ directory, nodeName: NodeName.make("lone-2") })
+    yield* Effect.gen(function* () {
+      const { reader } = yield* StateStore
+      const [lease] = LeaseTable.list(reader, Node.groupId, { after: undefined, limit: 1 })
+      expect(lease).toMatchObject({ ttlMillis: 2_592_000_000, keyCount: 2 })
+      expect(lease!.remainingMillis).toBeLessThan(lease!.ttlMillis)
+      yield* ready
+      const { history, members, revision } = yield* Applier
+      expect(Buffer.from(members.access.get("app")!.prefix).toString()).toBe("granted/")
+      const dated = (yield* status).keys.filter(({ createdMillis }) => createdMillis !== undefined)
+      expect(dated).toHaveLength(4)
+      const sets = yield* (yield* Watch).changes({ span: Span.all, from: history!.since }).pipe(
+        Stream.takeUntil((set) => set.revision === revision),
+        Stream.runCollect
+      )
+      const names = sets.flatMap((set) => set.changes.map(({ key }) => Buffer.from(key).toString()))
+      expect(names).toEqual(expect.arrayContaining(["leased/1", "before/3", "last"]))
+      yield* Cluster.until(
+        "end of the sweep",
+        Effect.map(nameKeyCount, (count) => (count === 1 ? true : undefined))
+      )
+      expect(yield* everything).toEqual(new Map(exported(stored, "lone-phase2")))
     }).pipe(Effect.provide(Layer.provide(node, kek)))
   }).pipe(Effect.provide(silence))
 )

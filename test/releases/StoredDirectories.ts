@@ -19,6 +19,9 @@
  *     cb64c79             the defaults of that release, at level 1
  *     bd3df9e             level 10: node keys are sealed, `lone/phase2` and the cluster were encrypted from
  *                         their first entry, and the cluster has recorded which of its keys `app` uses
+ *     fd1b96c             level 11: names are sealed from phase 1 on, data keys have dates, and `app` has a
+ *                         prefix. `lone/phase2` has a lease with a recorded time, and carries an earlier key:
+ *                         its last run had a smaller and slower sweep, and stopped in the middle of it
  *
  * `e7b9fa7.snapshot` is a snapshot that release `e7b9fa7` saved of `lone/phase2` from `50f7301`.
  */
@@ -40,8 +43,12 @@ export const releases = [
   "b194a20",
   "e19fb37",
   "cb64c79",
-  "bd3df9e"
+  "bd3df9e",
+  "fd1b96c"
 ] as const
+
+/** The releases whose encrypted directories have sealed names. */
+export const sealingNames: ReadonlyArray<(typeof releases)[number]> = ["fd1b96c"]
 
 /** Removed when the scope closes. */
 export const unpacked = (release: (typeof releases)[number]) =>

@@ -11,7 +11,7 @@ import * as ReleasedPrograms from "../processes/ReleasedPrograms.ts"
 import { randomWord, Scanner } from "../processes/Scanner.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { json, sealog, stop, succeed } from "../support/ProcessSealog.ts"
-import { exported, releases, unpacked } from "./StoredDirectories.ts"
+import { exported, releases, sealingNames, unpacked } from "./StoredDirectories.ts"
 
 type Place = ProcessCluster.Place
 type Pairs = ReadonlyMap<string, string>
@@ -104,7 +104,9 @@ const sealNames = Effect.fnUntraced(function* (
 })
 
 describe("`upgrade finish` and `encryption enable` seal the names", () => {
-  for (const release of releases.filter((release) => release !== commit)) {
+  for (const release of releases.filter(
+    (name) => name !== commit && !sealingNames.includes(name)
+  )) {
     it.live(`of a node that ${release} has stored`, () =>
       Effect.flatMap(storedNode(release), ({ kek, pairs, place }) => sealNames(place, kek, pairs))
     )
