@@ -1,6 +1,6 @@
 /**
- * SPEC §8, §15: the names in the data of earlier releases stay in plaintext until `upgrade finish`. After it, a
- * scrub or a snapshot seals them, and earlier releases refuse the directory.
+ * SPEC §8, §15: the names in the data of earlier releases stay in plaintext until `upgrade finish`. After it,
+ * a scrub or a snapshot seals them, and earlier releases refuse the directory.
  */
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
