@@ -6,8 +6,10 @@
  * then gives the lease its full time, so a lease never expires before the time promised to its holder.
  * Proof: `test/layers/requests/Leases.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LeaseId, LogIndex, Term } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -171,13 +173,23 @@ const makeTimes = Effect.gen(function* () {
     if (batch.length > 0) yield* end(batch, term)
     yield* records.silent
   })
-  // After a refusal, the next scan tries again.
-  const scanOrLog = Effect.catch(scan, (cause) =>
-    Effect.logDebug("cannot expire leases now", cause)
-  )
-  yield* Effect.forkScoped(keepScanning(scanOrLog, times, () => readIndex))
+  yield* Effect.forkScoped(keepScanning(loggingFailures(scan), times, () => readIndex))
   return { all, end, find, keep, leading, times }
 })
+
+/** Logs a failed scan, so that the next scan can try again. The same damage is logged only once. */
+function loggingFailures<E>(scan: Effect.Effect<void, E>): Effect.Effect<void> {
+  let lastRecord: string | undefined
+  return scan.pipe(
+    Effect.catch((cause) => Effect.logDebug("cannot expire leases now", cause)),
+    Effect.catchDefect((defect) => {
+      if (!(defect instanceof RecordCorrupted)) return Effect.die(defect)
+      if (defect.record === lastRecord) return Effect.void
+      lastRecord = defect.record
+      return Effect.logError(`leases do not expire while this node leads: ${defect.message}`)
+    })
+  )
+}
 
 /** Scans repeatedly. Sleeps while no lease is due and no entry has been applied since the last full read. */
 const keepScanning = Effect.fnUntraced(function* (
