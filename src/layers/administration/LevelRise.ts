@@ -4,14 +4,16 @@
  * The operation holds the `AdministrationTurn` lock, so no member can join between check and proposal. Proof:
  * `test/layers/administration/LevelRise.test.ts`, `test/e2e/Upgrade.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
+import { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 
-/** The maximum number of attempts that can fail because a member was removed concurrently. */
+/** The maximum number of attempts that can fail because the members changed concurrently. */
 const staleTimesMax = 8
 
 export const make = Effect.gen(function* () {
@@ -33,6 +35,7 @@ export const make = Effect.gen(function* () {
     for (let staleCount = 0; staleCount < staleTimesMax && applied.members.level < targetLevel; ) {
       if ((yield* raiseOnce)._tag === "Stale") staleCount += 1
     }
+    if (applied.members.level < targetLevel) return yield* new MembershipChangeInProgress()
     return { level: applied.members.level, wasAlreadyActive: initialLevel >= targetLevel }
   })
   return (targetLevel: number) =>

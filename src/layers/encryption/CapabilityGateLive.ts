@@ -140,7 +140,10 @@ const makePins = Effect.gen(function* () {
       { concurrency: concurrencyMax }
     )
     yield* CapabilityRefusal.unlessAble(reports.map(toSurveyed))
-    return new Map(reports.map(({ id, pin }) => [id, pin!]))
+    // A member reports its new key before its row has that key. Only a membership change may replace a pin.
+    const { byId, level: currentLevel } = applied.members
+    const mayDiffer = currentLevel >= Level.sealedKeys
+    return new Map(reports.map(({ id, pin }) => [id, (mayDiffer && byId.get(id)?.pin) || pin!]))
   })
   const pinOf = Effect.fnUntraced(function* (node: Candidate) {
     const { answer, reason } = yield* pinReport(node, applied.members.level)

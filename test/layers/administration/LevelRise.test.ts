@@ -77,6 +77,15 @@ it.effect("is raised level by level, and again if the members have changed meanw
   })
 )
 
+it.effect("fails instead of reporting a lower level, if the members keep changing", () =>
+  Effect.gen(function* () {
+    const leader = new Leader()
+    leader.meanwhile = () => void leader.outcomes.push("Stale")
+    expect((yield* Effect.flip(leader.raised))._tag).toBe("MembershipChangeInProgress")
+    expect(leader.proposed).toHaveLength(8)
+  })
+)
+
 it.effect("no level above the wanted one is proposed, whatever is applied meanwhile", () =>
   Effect.gen(function* () {
     const leader = new Leader()

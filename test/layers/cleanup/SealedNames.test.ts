@@ -1,8 +1,10 @@
 /** SPEC §8, §18: sealed names on a node on LMDB, with changes of keys, a new level, and damage. */
+
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { inspect } from "node:util"
 import { describe, expect, it, onTestFinished, vi } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
@@ -29,6 +31,7 @@ import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import * as TemporaryDirectory from "../../processes/TemporaryDirectory.ts"
 import { kek, kekValue } from "../../support/MemoryNode.ts"
@@ -44,15 +47,21 @@ const names = Array.from({ length: 12 }, (_, at) =>
 const nodeName = "n1" as NodeName
 
 /** The node's own key stays in memory, so that no change of that key runs in the background. */
-const nodeAt = (directory: string, { kekByte = kekValue, level = Level.sealedNames } = {}) =>
+const nodeAt = (
+  directory: string,
+  {
+    identity = NodeIdentityMemory.layer({ nodeName }),
+    kekByte = kekValue,
+    level = Level.sealedNames,
+    logger = Logger.make(() => {})
+  } = {}
+) =>
   NodeFront.layer.pipe(
     Layer.provideMerge(Node.replicaKv({ nodeName })),
     Layer.provideMerge(Layer.merge(TransportNone.layer, AdmissionAlone.layer({ isPinned: true }))),
-    Layer.provideMerge(
-      Layer.merge(Node.stores({ directory }), NodeIdentityMemory.layer({ nodeName }))
-    ),
+    Layer.provideMerge(Layer.merge(Node.stores({ directory }), identity)),
     Layer.provideMerge(Layer.merge(CsprngNode.layer, NodeConfigLive.layer())),
-    Layer.provide([kek(kekByte), Logger.layer([]), Layer.succeed(LevelLimit, level)]),
+    Layer.provide([kek(kekByte), Logger.layer([logger]), Layer.succeed(LevelLimit, level)]),
     Node.isolatedAs({ nodeName, beginSealed: true })
   )
 
@@ -188,6 +197,28 @@ describe("a cluster that began sealed below the level", () => {
   )
 })
 
+it.live("the level rises while a member's new key is not recorded yet", () =>
+  Effect.gen(function* () {
+    const directory = yield* temporary
+    yield* during(nodeAt(directory, { level: Level.sealedKeys }), putAll)
+    const sealing = {
+      isSealedFor: () => true,
+      newestPin: () => "ef".repeat(32) as Pin,
+      knownBy: () => {},
+      seal: () => Effect.void
+    }
+    const identity = Layer.effect(
+      NodeIdentity,
+      Effect.map(NodeIdentity, (own) => ({ ...own, sealing }))
+    ).pipe(Layer.provide(NodeIdentityMemory.layer({ nodeName })))
+    const raise = Effect.flatMap(ClusterAdmin, ({ raiseLevel }) => raiseLevel)
+    expect(yield* during(nodeAt(directory, { identity }), raise)).toEqual({
+      level: Level.sealedNames,
+      wasAlreadyActive: false
+    })
+  }).pipe(Effect.scoped)
+)
+
 describe("a damaged node of the name tree", () => {
   /** Returns a directory in which one leaf has a flipped bit, and the number of names in that leaf. */
   const damaged = Effect.gen(function* () {
@@ -230,6 +261,24 @@ describe("a damaged node of the name tree", () => {
         expect(yield* get(intact)).toBe("a later value")
       })
       yield* during(nodeAt(directory), reads)
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("is logged as an error if it keeps leases from expiring", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporary
+      yield* during(nodeAt(directory), putAll)
+      yield* rewriteTables({ directory, environment: "state", tables: ["names"] }, (tables) => {
+        for (const { key, value } of Array.from(tables.names.getRange({}))) {
+          tables.names.put(key, value.subarray(0, -1))
+        }
+      })
+      const logged = yield* Deferred.make<string>()
+      const logger = Logger.make(({ logLevel, message }) => {
+        if (logLevel === "Error") Deferred.doneUnsafe(logged, Effect.succeed(String(message)))
+      })
+      const line = yield* during(nodeAt(directory, { logger }), Deferred.await(logged))
+      expect(line).toMatch(/^leases do not expire .* is damaged .* restore this node/)
     }).pipe(Effect.scoped)
   )
 
