@@ -330,7 +330,8 @@ export function drawn(seed: number, founders: number): Program {
     mode,
     pace,
     faults: [...faults, ...aimed, ...removed].toSorted((a, b) => a.atMillis - b.atMillis),
-    isCopied: seed % 4 === 0
+    // Runs without an upgrade have no sealed files, so some runs with an upgrade are copied too.
+    isCopied: seed % 4 === 0 || seed % 8 === 2
   }
 }
 
