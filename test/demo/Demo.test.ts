@@ -42,8 +42,11 @@ describe("npm run demo -- --json", () => {
         })
         assert.strictEqual(before.hasName, before.names > 0, "the audit agrees with the search")
       }
-      assert.include(stderr, `any 8 characters of the name ${report.searchedName}:`)
-      assert.match(stderr, /\n {2}before {3}found on n\d.*\n {2}after {4}found on no node\n$/)
+      assert.include(stderr, `the raw files for the name ${report.searchedName}:`)
+      assert.match(
+        stderr,
+        /\n {2}before {3}found on n\d.*\n {2}after {4}found on no node, not even .*\n$/
+      )
       assert.isAbove(report.cutoverIndex, 0)
       assert.isAtLeast(report.acknowledged, 2_000)
       assert.isAtLeast(report.acknowledgedBeforeCutover, 500)

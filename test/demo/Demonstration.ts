@@ -65,7 +65,7 @@ const openStage = Effect.fnUntraced(function* (say: Say, { cluster: options, isA
 /** Runs all the scenes that happen while the clients write. */
 const play = Effect.fnUntraced(function* (stage: Scenes.Stage, { beforeTheEnd }: Setting) {
   const { cluster, ledger, say } = stage
-  const control = yield* Scenes.enterPhaseOne(stage)
+  const { control, nameFoundOn } = yield* Scenes.enterPhaseOne(stage, names)
   const isRehearsed = yield* Scenes.rehearse(stage)
   const cutover = yield* Scenes.cutOver(stage)
   const { again, canary, restart } = yield* Scenes.survive(stage, cutover.leader)
@@ -87,7 +87,7 @@ const play = Effect.fnUntraced(function* (stage: Scenes.Stage, { beforeTheEnd }:
   ledger.isOver = true
   const isWrongKekRefused = wrongKek.isRefused
   const checks = { isRehearsed, isWrongKekRefused, hasCaughtUp }
-  return { again, control, cutover, disks, markedWrites: 2, ...checks }
+  return { again, control, cutover, disks, markedWrites: 2, nameFoundOn, ...checks }
 })
 
 /** Runs the demo, printing its progress with `say`. Fails if the demo cannot run to its end. */
@@ -142,6 +142,7 @@ export const run = Effect.fnUntraced(
       learnerCaughtUp: outcome.hasCaughtUp,
       twice: verdict.twice,
       statesEqual: verdict.statesEqual,
+      nameFoundOn: outcome.nameFoundOn,
       ...wholeWay,
       elapsedMillis: performance.now() - startedAt
     }

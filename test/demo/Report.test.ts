@@ -33,7 +33,7 @@ const validReport: Report.Report = {
   },
   ...{ controlFound: true, canaryInLog: false, canaryInState: false },
   ...{ wasAlreadyActiveOnRetry: true, wrongKekRefused: true, learnerCaughtUp: true },
-  ...{ dryRunAccepted: true, inClear: inClear({}), isControlReadable: true }
+  ...{ dryRunAccepted: true, inClear: inClear({}), isControlReadable: true, nameFoundOn: ["n1"] }
 }
 
 const deviations: ReadonlyArray<Partial<Report.Report>> = [
@@ -59,8 +59,7 @@ const deviations: ReadonlyArray<Partial<Report.Report>> = [
   { isControlReadable: false },
   { inClear: inClear({ values: 0 }) },
   { inClear: inClear({ hasControl: false }) },
-  { inClear: inClear({ names: 0 }) },
-  { inClear: inClear({ hasName: false }) },
+  { nameFoundOn: [] },
   { inClear: inClear({}, { names: 1 }) },
   { inClear: inClear({}, { hasName: true }) },
   { inClear: inClear({}, { values: 1 }) },

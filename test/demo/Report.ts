@@ -66,6 +66,8 @@ export interface Report {
   readonly misplacedEntries: number
   /** One element per node. Absent on separate hosts, where the demo ends before this step. */
   readonly inClear?: ReadonlyArray<NodeInClear>
+  /** The nodes whose raw files showed the name of the control key in phase 0. */
+  readonly nameFoundOn: ReadonlyArray<string>
   /** The name of the control key. */
   readonly searchedName?: string
   /** Whether a client can still read the value that was written in phase 0. */
@@ -81,11 +83,14 @@ const isNothing = ({ entries, hasControl, hasName, names, results, values }: InC
   entries === 0 && values === 0 && results === 0 && names === 0 && !hasControl && !hasName
 
 /** On each node, the plaintext must be found before `sealog encryption enable` and be gone afterwards. */
-const shortcomingsInClear = ({ inClear, isControlReadable }: Report): ReadonlyArray<string> => {
+const shortcomingsInClear = ({
+  inClear,
+  isControlReadable,
+  nameFoundOn
+}: Report): ReadonlyArray<string> => {
   if (inClear === undefined) return []
   const isFound = inClear.every(({ before }) => before.values > 0 && before.hasControl)
-  // A node that has installed a snapshot has sealed its names already.
-  const isNameFound = inClear.some(({ before }) => before.names > 0 && before.hasName)
+  const isNameFound = nameFoundOn.length > 0
   const isGone = inClear.every(({ after }) => isNothing(after))
   return [
     ...(isFound ? [] : ["what was written in phase 0 was not found in plaintext on each node"]),
@@ -157,18 +162,15 @@ const tableOf = (inClear: ReadonlyArray<NodeInClear>): ReadonlyArray<string> => 
 }
 
 /** Lists the nodes whose raw files show the name, before and after. */
-const searchOf = (name: string, inClear: ReadonlyArray<NodeInClear>): ReadonlyArray<string> => {
-  const nodes = (matches: (node: NodeInClear) => boolean) =>
-    inClear
-      .filter(matches)
-      .map(({ nodeName }) => nodeName)
-      .join(", ")
-  const sealedEarly = nodes(({ before }) => before.names === 0)
-  const remark = sealedEarly && ` (a snapshot had already sealed the names on ${sealedEarly})`
+const searchOf = (
+  { nameFoundOn, searchedName }: Report,
+  inClear: ReadonlyArray<NodeInClear>
+): ReadonlyArray<string> => {
+  const foundAfter = inClear.filter(({ after }) => after.hasName).map(({ nodeName }) => nodeName)
   return [
-    `a search of the raw files for any 8 characters of the name ${name}:`,
-    `  before   found on ${nodes(({ before }) => before.hasName) || "no node"}${remark}`,
-    `  after    found on ${nodes(({ after }) => after.hasName) || "no node"}`
+    `a search of the raw files for the name ${searchedName}:`,
+    `  before   found on ${nameFoundOn.join(", ") || "no node"}`,
+    `  after    found on ${foundAfter.join(", ") || "no node, not even 8 characters of it"}`
   ]
 }
 
@@ -202,7 +204,7 @@ export const text = (report: Report): string =>
       : [
           "the remaining steps, with `sealog encryption enable`:",
           ...tableOf(report.inClear),
-          ...searchOf(report.searchedName ?? "", report.inClear)
+          ...searchOf(report, report.inClear)
         ]),
     ""
   ].join("\n")

@@ -4,6 +4,7 @@
  * The scenes act as an operator would: they start, kill and wipe processes, and send requests to nodes.
  * Each scene waits for responses from nodes and clients, never just for a fixed time.
  */
+
 import { randomBytes } from "node:crypto"
 import { rm } from "node:fs/promises"
 import { performance } from "node:perf_hooks"
@@ -13,6 +14,7 @@ import * as Endpoint from "../../src/domain/Endpoint.ts"
 import { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Cluster from "../processes/Cluster.ts"
+import * as DiskScan from "../processes/DiskScan.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import { randomWord } from "../processes/Scanner.ts"
 import type * as Writers from "./Writers.ts"
@@ -85,17 +87,29 @@ const retryTemporary = <A, E extends { readonly _tag: string; readonly message: 
     Effect.retry({ while: isTemporary, times: commandsMax })
   )
 
-/** Enters phase 1. Returns the control key and value, which the demo later searches for on disk. */
-export const enterPhaseOne = Effect.fnUntraced(function* (stage: Stage) {
-  const { ledger, operator, say } = stage
+/**
+ * Enters phase 1. Returns the control key and value, which the demo later searches for on disk, and the nodes
+ * whose files show the name now. Later a node may install a snapshot, which seals its names.
+ */
+export const enterPhaseOne = Effect.fnUntraced(function* (
+  stage: Stage,
+  nodeNames: ReadonlyArray<string>
+) {
+  const { cluster, ledger, operator, say } = stage
   const control = { key: `users/${randomWord()}@example.org`, value: secret("control-value") }
   yield* operator.put(control.key, control.value)
   yield* say(`phase 0: everything is plaintext, also the control key ${control.key}`)
   yield* ledger.more(writesPerPart)
+  const nameFoundOn = yield* Effect.filter(nodeNames, (name) =>
+    Effect.map(
+      Effect.promise(() => DiskScan.scan(cluster.directoryOf(name), [control.key])),
+      ([match]) => match!.inLog || match!.inState
+    )
+  )
   const { index } = yield* retryTemporary(stage, operator.enableStorageEnvelope)
   yield* say(`phase 1: storage envelope enabled at index ${index}; the writes go on`)
   yield* ledger.more(writesPerPart)
-  return control
+  return { control, nameFoundOn }
 })
 
 /** Runs a dry run of the cutover from the command line. Returns whether all accept it and nothing changed. */

@@ -156,6 +156,7 @@ const viewOf = (members: ReadonlyMap<string, Member>) => {
     isKilled: (nodeName: string) => members.get(nodeName)?.process === undefined,
     /** Returns 0 if the node has no process. */
     pidOf: (nodeName: string) => members.get(nodeName)?.process?.pid ?? 0,
+    kekFile,
     directoryOf: (nodeName: string) => memberOf(nodeName).place.directory,
     endpointOf: (nodeName: string) => memberOf(nodeName).place.client,
     peerOf: (nodeName: string) => memberOf(nodeName).place.peer,

@@ -44,7 +44,7 @@ export const stop = Effect.fnUntraced(function* (nodes: Nodes, operator: Operato
     yield* nodes.stop(leader)
   ]
   const states = yield* Effect.forEach(names, (nodeName) =>
-    Effect.map(StoppedDisk.readState(nodes.directoryOf(nodeName)), (state) => ({
+    Effect.map(StoppedDisk.readState(nodes.directoryOf(nodeName), nodes.kekFile), (state) => ({
       nodeName,
       ...state
     }))
