@@ -139,14 +139,15 @@ export const make = Effect.fnUntraced(function* (options: Options) {
         kill(nodeName),
         Effect.sync(() => void members.delete(nodeName))
       ),
-    ...viewOf(members)
+    ...viewOf(members, kekFile)
   }
 })
 
 /** Queries about the nodes that need no request to them. */
-const viewOf = (members: ReadonlyMap<string, Member>) => {
+const viewOf = (members: ReadonlyMap<string, Member>, kekFile: string) => {
   const memberOf = (nodeName: string): Member => members.get(nodeName)!
   return {
+    kekFile,
     /** The names of all nodes of the episode, running or not. */
     names: () => [...members.keys()],
     isRunning: (nodeName: string) => {
@@ -156,7 +157,6 @@ const viewOf = (members: ReadonlyMap<string, Member>) => {
     isKilled: (nodeName: string) => members.get(nodeName)?.process === undefined,
     /** Returns 0 if the node has no process. */
     pidOf: (nodeName: string) => members.get(nodeName)?.process?.pid ?? 0,
-    kekFile,
     directoryOf: (nodeName: string) => memberOf(nodeName).place.directory,
     endpointOf: (nodeName: string) => memberOf(nodeName).place.client,
     peerOf: (nodeName: string) => memberOf(nodeName).place.peer,
