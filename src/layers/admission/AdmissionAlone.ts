@@ -3,19 +3,24 @@
  *
  * Proof: `test/layers/admission/Opening.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import type { ClusterId, MemberId } from "../../domain/Ids.ts"
 import { Admission } from "../../services/admission/Admission.ts"
+import { BeginsSealed } from "../../services/admission/BeginsSealed.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 export interface Options {
   /** The address at which future peers will reach the node. */
   readonly address?: Endpoint.Endpoint | undefined
-  /** Whether to record the node's key fingerprint (pin) at once. Cluster levels above the first need pins. */
+  /**
+   * Whether to record the node's key fingerprint (pin) at once. Cluster levels above the first need pins. A
+   * cluster that begins sealed always records the pin, because it needs the level that seals names.
+   */
   readonly isPinned?: boolean
 }
 
@@ -25,16 +30,22 @@ export const layer = ({ address, isPinned = false }: Options = {}) =>
     Effect.gen(function* () {
       const csprng = yield* Csprng
       const memberId = 1 as MemberId
-      const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
-      const pin = isPinned ? identity?.pin : undefined
+      const ownIdentity = yield* Effect.serviceOption(NodeIdentity)
       return Admission.of({
-        admit: (node) =>
-          Effect.sync(() => ({
+        admit: Effect.fnUntraced(function* (node) {
+          // An embedded node provides its identity beside this layer, so look for it again.
+          const identity = Option.isSome(ownIdentity)
+            ? ownIdentity
+            : yield* Effect.serviceOption(NodeIdentity)
+          const needsPin = isPinned || (yield* BeginsSealed)
+          const pin = needsPin ? Option.getOrUndefined(identity)?.pin : undefined
+          return {
             clusterId: csprng.bytes(16).toString("hex") as ClusterId,
             memberId,
             founding: [{ id: memberId, ...node, address, pin }],
             pins: pin && new Map([[memberId, pin]])
-          }))
+          }
+        })
       })
     })
   )

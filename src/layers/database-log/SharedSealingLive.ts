@@ -4,10 +4,14 @@
  * With the option set, a program never gets a node that writes plaintext to the database.
  * Proof: `test/layers/node/SharedSealing.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import { SharedLogNotSealed } from "../../domain/database-log/SharedLogNotSealed.ts"
+import type { LogIndex } from "../../domain/Ids.ts"
+import * as Level from "../../domain/level/Level.ts"
+import type { Members } from "../../domain/members/Members.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { type Mode, PlantedBug, SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
@@ -18,10 +22,12 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 
 /**
- * A log that is sealed from the start begins with four entries that hold no user data. They add the voter,
- * create the keys, enable the storage envelope and mark the cutover.
+ * Returns whether the entries up to the cutover leave no room for user data. A log that is sealed from the
+ * start adds the voter, raises the level step by step, creates the keys, enables the storage envelope and
+ * marks the cutover. Only a log that had its level at the cutover has `isSealedFromStart`.
  */
-const foundingEntryCount = 4
+const isOnlyFounding = (cutover: LogIndex, { isSealedFromStart, level }: Members): boolean =>
+  cutover <= 4 + (isSealedFromStart ? level - Level.first : 0)
 
 const make = Effect.fnUntraced(function* (mode: Mode | undefined) {
   if (mode !== undefined && mode !== "required" && mode !== "convert") {
@@ -61,7 +67,8 @@ export const guard = Layer.effectDiscard(
     if (cutover === 0 && bug !== "acceptsPlaintextLog") {
       return yield* new SharedLogNotSealed({ reason: "notCutOver" })
     }
-    const hasPlaintext = stored.firstIndex <= cutover && cutover > foundingEntryCount
+    const { members } = yield* AppliedState
+    const hasPlaintext = stored.firstIndex <= cutover && !isOnlyFounding(cutover, members)
     if (mode === "required" && hasPlaintext && bug !== "acceptsPlaintextEntries") {
       return yield* new SharedLogNotSealed({ reason: "plaintextEntries" })
     }

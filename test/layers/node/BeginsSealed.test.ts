@@ -1,8 +1,11 @@
 /** `beginSealed` works in every assembly that a program can choose. */
+
+import { readdirSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
+import * as Level from "../../../src/domain/level/Level.ts"
 import {
   type KekProvider,
   KvStore,
@@ -20,6 +23,7 @@ import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as NodeParts from "../../../src/layers/node/NodeParts.ts"
 import * as NodeWithParts from "../../../src/layers/node/NodeWithParts.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
+import { Scanner } from "../../processes/Scanner.ts"
 import * as TemporaryDirectory from "../../processes/TemporaryDirectory.ts"
 import { kek } from "../../support/MemoryNode.ts"
 
@@ -90,5 +94,22 @@ describe.each(assemblies)("a new cluster of %s", (_, assembly) => {
       assert.strictEqual(yield* phaseOf(assembly, {}), 0)
       assert.strictEqual(yield* phaseOf(assembly, { beginSealed: true }), 2)
     })
+  )
+
+  it.live("seals the names of its keys if it begins sealed", () =>
+    Effect.gen(function* () {
+      const directory = yield* TemporaryDirectory.make("begins-sealed")
+      const name = "qzjxkvwp-ytrmnbhg"
+      const written = Effect.gen(function* () {
+        yield* (yield* KvStore).put(Buffer.from(name), Buffer.from("b"))
+        return (yield* NodeStatus).read().level
+      })
+      const node = Layer.provide(assembly({ beginSealed: true }, directory), [kek(), quiet])
+      const level = yield* Effect.provide(written, node)
+      // The assemblies in memory leave the directory empty.
+      const hasFiles = readdirSync(directory).length > 0
+      if (hasFiles) assert.deepStrictEqual(new Scanner([name]).searchDirectory(directory), [])
+      assert.isAtLeast(level ?? 0, Level.sealedNames)
+    }).pipe(Effect.scoped)
   )
 })
