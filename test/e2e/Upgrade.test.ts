@@ -98,12 +98,10 @@ describe("an encrypted cluster of the second release", () => {
         const atFirst = ["--endpoint", join(cluster.placeOf(first).directory, "SOCKET"), "--json"]
         const finish = finishUpgrade(...atFirst)
         yield* runs(first, now, "the beginning")
-        // The leader decides, so transfer leadership to the node that may support a newer level.
+        // The upgraded member refuses, both when it forwards to an earlier leader and when it leads.
+        Process.assertRefused(yield* finish, /CapabilityCheckFailed/)
         Process.json(yield* Process.sealog("leader", "transfer", first, ...atFirst))
-        const tooEarly = yield* finish
-        if (tooEarly.code !== 0 && Level.newest > level)
-          Process.assertRefused(tooEarly, /CapabilityCheckFailed/)
-        else assert.deepStrictEqual(Process.json(tooEarly), { level, wasAlreadyActive: true })
+        Process.assertRefused(yield* finish, /CapabilityCheckFailed/)
         yield* runs(first, secondBefore, "one of three upgraded")
         yield* runs(first, now, "a step back")
         for (const name of others) yield* runs(name, now, "the upgrade of another one")

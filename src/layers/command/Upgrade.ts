@@ -2,8 +2,10 @@
  * `sealog upgrade finish`: the last step of a rolling upgrade. Afterwards, the cluster cannot return to an
  * earlier release (SPEC §15). Proof: `test/e2e/Upgrade.test.ts`.
  */
+
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
+import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import * as RpcIdempotent from "../client/Idempotent.ts"
 import * as Client from "./Client.ts"
 import * as Output from "./Output.ts"
@@ -15,6 +17,12 @@ const finish = Command.make(
   Effect.fnUntraced(function* (options) {
     const client = yield* Client.connect(options)
     const result = yield* Progress.untilAnswered(RpcIdempotent.ask(client.finishUpgrade))
+    const ownLevel = yield* LevelLimit
+    if (result.level < ownLevel) {
+      yield* Output.log(
+        `this release supports level ${ownLevel}, but the node that answered does not; upgrade every member, then run this command again`
+      )
+    }
     const verb = result.wasAlreadyActive ? "was already" : "is now"
     yield* Output.answer({
       json: result,

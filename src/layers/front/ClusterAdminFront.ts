@@ -3,11 +3,16 @@
  * until there is a leader (SPEC §9, §13). The list of members comes from this node. Proof:
  * `test/layers/front/Forwarding.test.ts`, `test/layers/administration/ClusterAdmin.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { PayloadOf } from "../../domain/api/Operations.ts"
+import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
+import * as Formats from "../../domain/capability/Formats.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
+import type { NodeName } from "../../domain/Ids.ts"
 import { type AddRequest, ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -17,13 +22,23 @@ import * as Routes from "./Routes.ts"
 const make = Effect.gen(function* () {
   const admin = yield* ClusterAdmin
   const { leader } = yield* Routes.make
+  const ownLevel = yield* LevelLimit
+  /** A leader of an earlier release reports its own newest level as a success. */
+  const requireOwnLevel = ({ level }: { readonly level: number }) => {
+    if (level >= ownLevel) return Effect.void
+    const { name: format, version: needed } = Formats.ofLevel(ownLevel)[0]!
+    const nodeName =
+      admin.members().find(({ isLeader }) => isLeader)?.nodeName ?? ("leader" as NodeName)
+    const reason = { _tag: "FormatTooOld", format, needed, understood: level } as const
+    return Effect.fail(new CapabilityCheckFailed({ nodes: [{ nodeName, reason }] }))
+  }
   return ClusterAdmin.of({
     members: admin.members,
     readMembers: admin.readMembers,
     add: (request) => leader("MemberAdd", payloadOf(request), admin.add(request)),
     promote: (nodeName) => leader("MemberPromote", { nodeName }, admin.promote(nodeName)),
     remove: (nodeName) => leader("MemberRemove", { nodeName }, admin.remove(nodeName)),
-    raiseLevel: leader("UpgradeFinish", undefined, admin.raiseLevel),
+    raiseLevel: Effect.tap(leader("UpgradeFinish", undefined, admin.raiseLevel), requireOwnLevel),
     transferLeadership: (nodeName) =>
       leader("LeaderTransfer", { nodeName }, admin.transferLeadership(nodeName))
   })
