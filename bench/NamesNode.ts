@@ -3,6 +3,7 @@
  *
  * Arguments: the data directory, the cluster's level, the number of keys, and the size of a value.
  */
+
 import { randomBytes, randomInt } from "node:crypto"
 import { createInterface } from "node:readline"
 import * as Effect from "effect/Effect"
@@ -10,8 +11,15 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import type { NodeName } from "../src/domain/Ids.ts"
+import { invariant } from "../src/domain/Invariant.ts"
+import * as Level from "../src/domain/level/Level.ts"
+import * as AdmissionAlone from "../src/layers/admission/AdmissionAlone.ts"
 import * as KekProviderMemory from "../src/layers/encryption/KekProviderMemory.ts"
+import * as CsprngNode from "../src/layers/node/CsprngNode.ts"
 import * as Node from "../src/layers/node/Node.ts"
+import * as NodeConfigLive from "../src/layers/node/NodeConfigLive.ts"
+import * as TransportNone from "../src/layers/peer/TransportNone.ts"
+import * as NodeIdentityMemory from "../src/layers/storage/NodeIdentityMemory.ts"
 import { LevelLimit } from "../src/services/administration/LevelLimit.ts"
 import { RaftEngine } from "../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../src/services/requests/KvStore.ts"
@@ -66,12 +74,15 @@ const microsOf = ({ system, user }: NodeJS.CpuUsage): number => system + user
 
 const serve = Effect.fnUntraced(function* (cpuAtStart: NodeJS.CpuUsage) {
   const workloads = workloadsOf(yield* KvStore)
-  const { flush, sizeOf } = yield* StateStore
+  const { flush, names, sizeOf } = yield* StateStore
   const engine = yield* RaftEngine
   yield* engine.replayed
   yield* engine.sealingReady
   yield* workloads.get()
   const startMillis = microsOf(process.cpuUsage(cpuAtStart)) / 1000
+  yield* flush
+  const sealsNames = Number(level) >= Level.sealedNames
+  invariant((names() !== undefined) === sealsNames, "the node stores names as its level says")
   const run = async (workload: Workload, count: number): Promise<Answer> => {
     let next = 0
     const caller = Effect.gen(function* () {
@@ -85,8 +96,8 @@ const serve = Effect.fnUntraced(function* (cpuAtStart: NodeJS.CpuUsage) {
     const threadMicros = microsOf(process.threadCpuUsage(threadCpu)) / count
     // Buffers are freed in the background, so a second collection is needed before they are counted.
     for (let pass = 0; pass < 2; pass++) globalThis.gc?.()
-    const { arrayBuffers, heapUsed } = process.memoryUsage()
-    const sizes = { memoryBytes: heapUsed + arrayBuffers, stateBytes: sizeOf().usedBytes }
+    const { external, heapUsed } = process.memoryUsage()
+    const sizes = { memoryBytes: heapUsed + external, stateBytes: sizeOf().usedBytes }
     return { cpuMicros, threadMicros, longestTurnCpuMillis, startMillis, ...sizes }
   }
   const lines = Stream.fromAsyncIterable(createInterface(process.stdin), (error) => error)
@@ -98,9 +109,20 @@ const serve = Effect.fnUntraced(function* (cpuAtStart: NodeJS.CpuUsage) {
   )
 })
 
-const node = Node.layer({ directory, nodeName: "bench" as NodeName, beginSealed: true }).pipe(
+const nodeName = "bench" as NodeName
+const node = Node.replicaKv({ nodeName }).pipe(
+  Layer.provideMerge(
+    Layer.mergeAll(
+      TransportNone.layer,
+      AdmissionAlone.layer(),
+      NodeIdentityMemory.layer({ nodeName })
+    )
+  ),
+  Layer.provideMerge(Node.stores({ directory })),
+  Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer())),
   Layer.provide(KekProviderMemory.layer({ bytes: Buffer.alloc(32, 7) })),
   Layer.provide(Layer.succeed(LevelLimit, Number(level))),
+  Node.isolatedAs({ nodeName, beginSealed: true }),
   Layer.provideMerge(Logger.layer([]))
 )
 
