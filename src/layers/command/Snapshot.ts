@@ -186,11 +186,16 @@ export const keepsAccess: Flag.Flag<boolean> = Flag.Boolean("keep-access").pipe(
   Flag.withDefault(false)
 )
 
-/** Returns a warning that every local user can access the restored cluster, or "" if it keeps its grants. */
-export const accessNote = (keepsAccess: boolean): string =>
-  keepsAccess
-    ? ""
+/** Says how clients get access to the restored cluster, or returns "" if it keeps its grants. */
+export const accessNote = (
+  keepsAccess: boolean,
+  { isClosed }: { readonly isClosed?: boolean }
+): string => {
+  if (keepsAccess) return ""
+  return isClosed === true
+    ? "\nthe new cluster has no access files and refuses every client, because the old cluster was closed; once it runs, use `sealog access add` or `sealog access open` with --endpoint DIRECTORY/SOCKET"
     : "\nthe new cluster has no access files; until you create one, every local user of a node's machine has full access"
+}
 
 const restore = Command.make(
   "restore",
@@ -216,7 +221,7 @@ const restore = Command.make(
     const kek = head.slot === undefined ? "" : " and the KEK"
     yield* Output.answer({
       json: { directory, keyCount, clusterId, authenticated, from: jsonOf(head) },
-      text: `${directory} has ${keyCount} keys, ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${accessNote(keepsAccess)}`
+      text: `${directory} has ${keyCount} keys, ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${accessNote(keepsAccess, result)}`
     })
   })
 ).pipe(Command.withDescription("Create the data directory of a new cluster from a snapshot"))

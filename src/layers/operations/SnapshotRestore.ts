@@ -62,6 +62,8 @@ export type Restored = {
   readonly isAuthenticated: boolean
   readonly keyCount: number
   readonly clusterId: ClusterId
+  /** True if the new cluster refuses local users without an access file, as the old cluster did. */
+  readonly isClosed?: boolean
 }
 
 export class DirectoryInUse extends Data.TaggedError("DirectoryInUse")<{
@@ -210,7 +212,7 @@ export const restoreHere = Effect.fnUntraced(function* (
         yield* staging.write(storeRows)
       })
   })
-  const level = yield* begin
+  const { isClosed, level } = yield* begin
   staging.begunAt(of.ceiling)
   yield* report({ _tag: "Step", step: "check" })
   const reader = yield* staging.complete
@@ -218,10 +220,10 @@ export const restoreHere = Effect.fnUntraced(function* (
   yield* report({ _tag: "Step", step: "install" })
   yield* install(staging, { of, level, record: { nodeName, incarnation, clusterId } })
   invariant(origin !== undefined, "a snapshot that was read had a head")
-  return { ...origin, keyCount, clusterId } satisfies Restored
+  return { ...origin, keyCount, clusterId, isClosed } satisfies Restored
 })
 
-/** Writes the cluster's metadata, which precedes the key-value rows. Returns the new cluster's level. */
+/** Writes the cluster's metadata, which precedes the key-value rows. Returns the new cluster's members. */
 const writeState = Effect.fnUntraced(function* (
   staging: Staging,
   snapshot: SnapshotState.SnapshotState,
@@ -239,7 +241,7 @@ const writeState = Effect.fnUntraced(function* (
   }
   const rows: ReadonlyArray<TableRow> = SnapshotState.rowsOf(state)
   yield* staging.write(rows)
-  return state.members.level
+  return state.members
 })
 
 /**
