@@ -120,7 +120,7 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
 }
 
 /** Returns whether the cluster's level can seal the names of keys. Below that level, names are no finding. */
-const sealsNames = ({ members }: Pick<ClusterAudit, "members">): boolean =>
+export const sealsNames = ({ members }: Pick<ClusterAudit, "members">): boolean =>
   members.some(({ audit }) => audit?.sealsNames === true)
 
 const alwaysClear =

@@ -38,8 +38,23 @@ describe("an audit for people", () => {
     expect(lines).toContain("plaintext log entries | 0 | 0")
     expect(lines).toContain("free pages of the log file | clean | clean")
     expect(lines).toContain("log entries under key 7 | 3 | 3")
-    expect(lines).toContain("no plaintext is left on any member")
+    expect(lines).toContain("no plaintext is left on any member, apart from the names of keys")
     expect(told(cluster)).toMatch(/never encrypted: key names.*\nnot covered by the audit: backups/)
+  })
+
+  it("counts plaintext names as a finding only at the level that seals them", () => {
+    const names = { ...none, clearCount: 5 }
+    expect(isClean(clusterOf(member("n1", { names, sealsNames: false })))).toBe(true)
+    const raised = clusterOf(member("n1", { names, sealsNames: true }))
+    expect(isClean(raised)).toBe(false)
+    expect(told(raised)).toContain(
+      "n1: the names of keys are still plaintext; run `encryption scrub`"
+    )
+    const sealed = member("n1", { names: none, sealsNames: true })
+    expect(linesOf(clusterOf(sealed)).at(-1)).toBe("no plaintext is left on any member")
+    const lagging = clusterOf(sealed, member("n2", { names, sealsNames: false }))
+    expect(isClean(lagging)).toBe(false)
+    expect(told(lagging)).toContain("n2: has not applied the cluster's level yet")
   })
 
   it("tells each reason once, with the members that it is about", () => {
