@@ -8,7 +8,7 @@
 import type { DataKey } from "../encryption/DataKey.ts"
 import * as Value from "../kv/Value.ts"
 import { behind, type Table } from "../state/StateTransaction.ts"
-import { headerOf } from "./NameKeys.ts"
+import { headerOf, type NameKeys } from "./NameKeys.ts"
 import { encodeId, idBytes } from "./NameNode.ts"
 import * as NamesRecord from "./NamesRecord.ts"
 import * as NameTree from "./NameTree.ts"
@@ -104,13 +104,7 @@ export class SealedWriter {
     if (hasNewKey) this.resealRecords(rows)
     this.addChanges(changes, rows)
     if (this.isSweeping) this.sweep()
-    for (const [id, node] of reader.pending) {
-      rows.push({
-        table: "names",
-        key: encodeId(id),
-        value: node && reader.keys.sealNode(id, node)
-      })
-    }
+    for (const [id, node] of reader.pending) rows.push(nodeRowOf(reader.keys, id, node))
     if (hasNewKey || this.endsSweep) {
       const keys = this.endsSweep ? reader.keys.withoutCarried() : reader.keys
       rows.push({ table: "meta", key: NamesRecord.key, value: keys.record() })
@@ -195,6 +189,19 @@ export class SealedWriter {
     }
     this.endsSweep = page.length < this.sweepCount
     this.sweepFrom = this.endsSweep ? undefined : behind(page.at(-1)!.key)
+  }
+}
+
+/** The node is sealed when `value` is first read, so that a store can spread that work over several turns. */
+function nodeRowOf(keys: NameKeys, id: number, node: Buffer | undefined): StoredChange {
+  let row: Buffer | undefined
+  return {
+    table: "names",
+    key: encodeId(id),
+    get value() {
+      row ??= node && keys.sealNode(id, node)
+      return row
+    }
   }
 }
 

@@ -47,6 +47,8 @@ const writeThreshold = { bytes: 4 * Limits.mebibyte, count: Limits.stateWaitingC
 const writeDelayMillis = 2_000
 /** The pause between two writes while the file reseals its names. It leaves the disk to the log. */
 const sweepDelayMillis = 20
+/** The number of nodes that one turn of the event loop seals. */
+const sealedAtOnce = 256
 
 /** Holds the commits that are not durable yet, and the LMDB transaction in progress. */
 export class WriteBehind {
@@ -162,7 +164,7 @@ export class WriteBehind {
     })
   }
 
-  /** Issues all waiting changes in one turn of the event loop, so that they form one LMDB transaction. */
+  /** Starts to write all waiting changes. */
   private write(): void {
     const changes = this.waiting
     this.isUrgent = false
@@ -170,10 +172,28 @@ export class WriteBehind {
     this.writing = changes
     const tooFull = this.shortage(changes.bytes)
     if (tooFull !== undefined) return this.fail(tooFull)
-    let promises: Set<Promise<boolean>>
     try {
       this.writingRows = this.file.rowsFor(changes)
-      promises = writeRows(this.databases, this.writingRows)
+    } catch (cause) {
+      return this.fail(cause)
+    }
+    this.sealFrom(0)
+  }
+
+  /**
+   * Seals the nodes among the rows, a portion in each turn of the event loop, and then issues the rows. New
+   * names can change thousands of nodes, and sealing them all at once would delay heartbeats.
+   */
+  private sealFrom(first: number): void {
+    const rows = this.writingRows
+    let promises: Set<Promise<boolean>>
+    try {
+      for (let at = first, sealedCount = 0; at < rows.length; at++) {
+        if (sealedCount === sealedAtOnce) return void setImmediate(() => this.sealFrom(at))
+        // Reading the value of a node seals it.
+        if (rows[at]!.table === "names" && rows[at]!.value !== undefined) sealedCount += 1
+      }
+      promises = writeRows(this.databases, rows)
     } catch (cause) {
       return this.fail(cause)
     }
