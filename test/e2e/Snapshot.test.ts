@@ -73,7 +73,8 @@ describe("a snapshot of an encrypted cluster", () => {
       ]
       const at = ["--data-dir", place.directory, "--name", place.nodeName, ...kek]
       assertRefused(yield* sealog("snapshot", "restore", damaged, ...at), /truncated/)
-      yield* succeed("snapshot", "restore", out, ...at)
+      // The old cluster had a grant, so it was closed to local users.
+      expect(yield* succeed("snapshot", "restore", out, ...at)).toContain("refuses every client")
       assertRefused(yield* sealog("snapshot", "restore", out, ...at), /is not empty/)
       yield* ProcessCluster.serveAt(place, [...kek, "--peer-listen", place.peer])
       const get = (key: string) => succeed("kv", "get", key, ...socketOf(place))
