@@ -1,4 +1,5 @@
 /** Copies, reads and tampers with the data directory of a stopped node. */
+
 import { readFileSync } from "node:fs"
 import { rm } from "node:fs/promises"
 import { join } from "node:path"
@@ -11,8 +12,11 @@ import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
 import type { LocalEpoch, LogIndex, StateGeneration } from "../../src/domain/Ids.ts"
 import * as SnapshotPointer from "../../src/domain/log/SnapshotPointer.ts"
 import * as SnapshotPointerRecord from "../../src/domain/log/SnapshotPointerRecord.ts"
+import { isPrivate } from "../../src/domain/names/StoredRows.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import * as Position from "../../src/domain/raft/Position.ts"
+import { OverlayTransaction } from "../../src/domain/state/OverlayTransaction.ts"
+import { type StateReader, tables as stateTables } from "../../src/domain/state/StateTransaction.ts"
 import * as LogDump from "../../src/layers/command/LogDump.ts"
 import { groupId, mapSizeBytes } from "../../src/layers/node/Node.ts"
 import * as StoppedNode from "../../src/layers/node/StoppedNode.ts"
@@ -43,27 +47,37 @@ export const rewriteLastEntries = <E>(
     yield* store.persist({ entries: yield* edit(last), hardState: undefined })
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
-/** Loads the replicated state. */
+/** Hides the progress of a rewrite, which a sealed state file opens only with its keys. */
+const withoutProgress = (reader: StateReader): StateReader => ({
+  get: (table, key) => (isPrivate(table, key) ? undefined : reader.get(table, key)),
+  range: reader.range
+})
+
+/** Loads the replicated state of a cluster without grants. */
 export const replicatedState = (directory: string) =>
   Effect.gen(function* () {
     const { reader } = yield* StateStore
-    const state = Result.getOrThrow(ReplicatedState.load(reader, groupId))
+    const state = Result.getOrThrow(ReplicatedState.load(withoutProgress(reader), groupId))
     if (state === undefined) return yield* Effect.die(new Error(`nothing in ${directory}`))
     return state
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
-/** Edits the replicated state and saves it in one well-formed commit. */
-export const rewriteReplicatedState = (
+/** Edits the replicated state and saves it in one well-formed commit, without resealing any names. */
+export const rewriteReplicatedState = Effect.fnUntraced(function* (
   directory: string,
   edit: (state: ReplicatedState.ReplicatedState) => void
-) =>
-  Effect.gen(function* () {
-    const store = yield* StateStore
-    const state = Result.getOrThrow(ReplicatedState.load(store.reader, groupId))!
-    edit(state)
-    store.transact((transaction) => state.save(transaction, undefined))
-    yield* store.flush
-  }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
+) {
+  const state = yield* replicatedState(directory)
+  edit(state)
+  const transaction = new OverlayTransaction({ get: () => undefined, range: () => [] }, [])
+  state.save(transaction, undefined)
+  yield* rewriteTables({ directory, environment: "state", tables: stateTables }, (tables) =>
+    transaction.changes.forEach((table, _text, { key, value }) => {
+      if (value === undefined) tables[table].remove(key)
+      else tables[table].put(key, value)
+    })
+  )
+})
 
 /** Edits tables in one transaction, bypassing all of Sealog's checks. */
 export const rewriteTables = <Name extends string>(
