@@ -14,12 +14,14 @@ import type { GroupId, KeyId, LogIndex } from "../Ids.ts"
 import * as Level from "../level/Level.ts"
 import * as Founding from "../members/Founding.ts"
 import * as MembersRecord from "../members/MembersRecord.ts"
+import { type Changes, keyText } from "../state/Changes.ts"
 import type { Table } from "../state/StateTransaction.ts"
 import type * as NamesRecord from "./NamesRecord.ts"
 import type { StoredReader } from "./StoredRows.ts"
 
 /** The key of the encryption state in `sidecar`, and of the configuration in `members`. */
-export const headKey: Uint8Array = Buffer.of(0)
+const headKey: Uint8Array = Buffer.of(0)
+const headText = keyText(headKey)
 
 /** Returns whether a cluster in this state seals the names in its new state files. */
 const isRequired = (
@@ -44,16 +46,25 @@ export class NameSealing {
     this.groupId = groupId
   }
 
-  /** Takes the row with {@link headKey}. A damaged record is ignored here. Loading the state reports it. */
-  observe(table: "sidecar" | "members", value: Uint8Array | undefined): void {
-    if (value === undefined) return
-    if (table === "sidecar") {
-      const sidecar = SidecarRecord.decodeRecord(this.groupId, value)
-      if (Result.isSuccess(sidecar)) this.sidecar = sidecar.success
-    } else {
-      const head = MembersRecord.decodeHead(this.groupId, value)
-      if (Result.isSuccess(head)) this.level = head.success.level
-    }
+  /** Starts from the rows that a file already holds. */
+  observeStored(stored: StoredReader): void {
+    this.take(stored.get("sidecar", headKey), stored.get("members", headKey))
+  }
+
+  /** Returns whether the changes hold the encryption state or the configuration. */
+  observe(changes: Changes): boolean {
+    const sidecar = changes.find("sidecar", headText)
+    const members = changes.find("members", headText)
+    this.take(sidecar?.value, members?.value)
+    return sidecar !== undefined || members !== undefined
+  }
+
+  /** A damaged record is ignored here. Loading the state reports it. */
+  private take(sidecarRow: Uint8Array | undefined, membersRow: Uint8Array | undefined): void {
+    const sidecar = sidecarRow && SidecarRecord.decodeRecord(this.groupId, sidecarRow)
+    if (sidecar !== undefined && Result.isSuccess(sidecar)) this.sidecar = sidecar.success
+    const head = membersRow && MembersRecord.decodeHead(this.groupId, membersRow)
+    if (head !== undefined && Result.isSuccess(head)) this.level = head.success.level
   }
 
   /** The active storage data key if names must be sealed, and otherwise `undefined`. */

@@ -34,9 +34,6 @@ export interface Options extends WriterOptions {
 /** The cache of a staged file and of a point-in-time reader. Both visit the names mostly in order. */
 const smallCacheBytes = Limits.mebibyte
 
-const headText = keyText(NameSealing.headKey)
-const headTables = ["sidecar", "members"] as const
-
 /** Mutable. Only one write is in progress at a time: `observe`…, `rowsFor`, then `written`. */
 export class StateFile {
   /** Reads the disk. For a sealed file, the caller must overlay the changes of the write in progress. */
@@ -62,8 +59,7 @@ export class StateFile {
     this.current = this.head === undefined ? stored : lockedReader(stored)
     this.isConvertible = this.head === undefined && !NameSealing.hasHeldKey(stored, groupId)
     this.sealing = new NameSealing.NameSealing(groupId)
-    const { headKey } = NameSealing
-    for (const table of headTables) this.sealing.observe(table, stored.get(table, headKey))
+    this.sealing.observeStored(stored)
     const current = () => this.current
     this.reader = {
       get: (table, key, bytesMax) => current().get(table, key, bytesMax),
@@ -98,7 +94,7 @@ export class StateFile {
   /** Call this with each commit, before its changes are written. */
   observe(changes: Changes): void {
     const { sealing } = this
-    const hasHead = this.observeHeads(changes)
+    const hasHead = sealing.observe(changes)
     // A member may apply an unencrypted write and the start of encryption in one commit. Other members have
     // stored that write in plaintext, so this member keeps a plaintext file too.
     if (sealing.sidecar !== undefined && sealing.sidecar.storageEnvelopeRevision > 0) {
@@ -110,7 +106,7 @@ export class StateFile {
 
   /** Like `observe`, for a copy. Its first write must have the encryption state and the configuration. */
   observeCopied(changes: Changes): void {
-    if (this.observeHeads(changes)) this.chooseKey()
+    if (this.sealing.observe(changes)) this.chooseKey()
   }
 
   /**
@@ -156,17 +152,6 @@ export class StateFile {
     return keys === undefined
       ? lockedReader(moment)
       : new SealedReader(moment, keys, smallCacheBytes)
-  }
-
-  /** Returns whether the changes hold the encryption state or the configuration. */
-  private observeHeads(changes: Changes): boolean {
-    let hasHead = false
-    for (const table of headTables) {
-      const change = changes.find(table, headText)
-      if (change !== undefined) this.sealing.observe(table, change.value)
-      hasHead ||= change !== undefined
-    }
-    return hasHead
   }
 
   private chooseKey(): void {

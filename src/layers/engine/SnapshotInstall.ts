@@ -16,7 +16,7 @@ import type { KekMismatch, KekUnavailable } from "../../domain/encryption/Errors
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { ClusterId, GroupId, LogIndex } from "../../domain/Ids.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
-import { headKey, NameSealing } from "../../domain/names/NameSealing.ts"
+import { NameSealing } from "../../domain/names/NameSealing.ts"
 import type { HardState } from "../../domain/raft/HardState.ts"
 import {
   SnapshotCorrupted,
@@ -24,11 +24,8 @@ import {
   type SnapshotVersionUnknown
 } from "../../domain/snapshot/Errors.ts"
 import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
-import {
-  SnapshotDecoder,
-  type SnapshotOf,
-  type TableRow
-} from "../../domain/snapshot/SnapshotStream.ts"
+import { SnapshotDecoder, type SnapshotOf } from "../../domain/snapshot/SnapshotStream.ts"
+import { changesOf } from "../../domain/state/Changes.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, type StagingFailure, StateStore } from "../../services/storage/StateStore.ts"
@@ -73,7 +70,8 @@ export const receive = <E>(
       Effect.fnUntraced(function* (piece) {
         const rows = yield* Effect.fromResult(decoder.push(piece))
         if (rows.length === 0) return
-        if (keystore !== undefined && observeHeads(sealing, rows)) {
+        const heads = rows.filter(({ table }) => table === "sidecar" || table === "members")
+        if (keystore !== undefined && sealing.observe(changesOf(heads))) {
           yield* unwrapNamesKey(keystore, sealing, { ...identity, ceiling: decoder.of!.ceiling })
         }
         yield* staging.write(rows)
@@ -87,17 +85,6 @@ export const receive = <E>(
     const state = yield* Effect.fromResult(SnapshotCheck.check(reader, { ...identity, of }))
     return { of, state, staging }
   })
-
-/** Returns whether the rows hold the encryption state or the configuration, which precede all names. */
-function observeHeads(sealing: NameSealing, rows: ReadonlyArray<TableRow>): boolean {
-  let hasHead = false
-  for (const { key, table, value } of rows) {
-    if ((table !== "sidecar" && table !== "members") || Buffer.compare(key, headKey) !== 0) continue
-    sealing.observe(table, value)
-    hasHead = true
-  }
-  return hasHead
-}
 
 /** Unwraps the key under which the staged file must seal its names. The other keys wait for the install. */
 const unwrapNamesKey = Effect.fnUntraced(function* (
