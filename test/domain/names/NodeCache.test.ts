@@ -7,7 +7,9 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 function heldBytes(cache: NodeCache): number {
   const maps = Object.values(cache).filter((field) => field instanceof Map)
   expect(maps).not.toEqual([])
-  return maps.flatMap((map) => [...map.values()]).reduce((sum, node) => sum + node.length + 256, 0)
+  return maps
+    .flatMap((map) => [...map.values()])
+    .reduce((sum, { node }) => sum + node.length + 256, 0)
 }
 
 describe("NodeCache", () => {
