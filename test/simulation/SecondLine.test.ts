@@ -34,13 +34,13 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
   flagSetByLeaderOnly: { ...all, seeds: [6] },
-  snapshotLeavesFlag: { ...all, seeds: [33] },
+  snapshotLeavesFlag: { ...all, seeds: [61] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [5] },
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [117, 242] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
   intakeBeforeNoop: { ...some, seeds: [7, 20, 22] },
-  proposalNotBoundToTerm: { ...some, seeds: [2] },
+  proposalNotBoundToTerm: { ...some, seeds: [1] },
   drainNotAwaited: { ...some, seeds: [10] },
   barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
   barrierOpensOnTimeOut: { ...some, seeds: [5, 1, 8] }
