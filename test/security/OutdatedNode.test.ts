@@ -37,6 +37,11 @@ it.live("a node that lags serves a new client, and one that was removed serves n
     writeFileSync(large, Buffer.alloc(1024 * 1024 - 1, "v"))
     const app = ["--access", fileOf("app"), "--endpoint", at]
     yield* runOk("kv", "put", "k", "--file", large, ...app)
+    // The leader may answer the put before this node has applied it, and a stale read does not wait.
+    yield* Effect.repeat(sealog("kv", "get", "k", "--stale", ...app), {
+      while: ({ stderr }) => stderr.includes("not found"),
+      times: 100
+    })
     assert.lengthOf(
       yield* runOk("kv", "get", "k", "--stale", ...app),
       readFileSync(large).length + 1
