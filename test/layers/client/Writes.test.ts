@@ -19,10 +19,10 @@ const options = { deadlineMillis: 2_000, isPatient: true }
 const writeCount = 150
 
 /** Runs the effect while advancing the test clock in steps. */
-const withTimePassing = <A, E>(effect: Effect.Effect<A, E>) =>
+const withTimePassing = <A, E>(effect: Effect.Effect<A, E>, stepMillis = 25) =>
   Effect.gen(function* () {
     const fiber = yield* Effect.forkChild(effect)
-    while (fiber.pollUnsafe() === undefined) yield* TestClock.adjust(25)
+    while (fiber.pollUnsafe() === undefined) yield* TestClock.adjust(stepMillis)
     return yield* Fiber.join(fiber)
   })
 
@@ -79,7 +79,7 @@ describe("the writes of a client", () => {
     })
   )
 
-  it.live("of one turn are one frame, as large as their sessions allow", () =>
+  it.effect("of one turn are one frame, as large as their sessions allow", () =>
     Effect.gen(function* () {
       const node = new LossyNode(seededNumbers(1), { percent: 0, expiryPercent: 0 })
       const scope = yield* Scope.make()
@@ -87,9 +87,12 @@ describe("the writes of a client", () => {
       const put = (at: number) =>
         write({ _tag: "Put", key: Buffer.from(`k${at}`), value: Buffer.alloc(1) })
       const all = (count: number) =>
-        Effect.all(
-          Array.from({ length: count }, (_, at) => put(at)),
-          { concurrency: count }
+        withTimePassing(
+          Effect.all(
+            Array.from({ length: count }, (_, at) => put(at)),
+            { concurrency: count }
+          ),
+          1
         )
       yield* all(10)
       expect(node.frameSizes).toEqual([10])
@@ -98,7 +101,7 @@ describe("the writes of a client", () => {
       expect(node.frameSizes[1]).toBe(openMax)
       expect(node.sessionCount).toBeGreaterThan(1)
       expect(node.frameSizes.length).toBeLessThan(10)
-      yield* Scope.close(scope, Exit.void)
+      yield* withTimePassing(Scope.close(scope, Exit.void))
       expect(node.sessionCount).toBe(0)
     })
   )
