@@ -100,6 +100,7 @@ export {
   MemberIsThere,
   type Result as ReplaceMemberResult
 } from "./layers/operations/ReplaceMember.ts"
+export { RewriteNotSeen } from "./layers/operations/RewriteWait.ts"
 
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 

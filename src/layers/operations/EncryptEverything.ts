@@ -16,6 +16,7 @@ import type { MemberId } from "../../domain/Ids.ts"
 import * as EncryptionAudit from "./EncryptionAudit.ts"
 import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as RewriteWait from "./RewriteWait.ts"
 import * as RollingScrub from "./RollingScrub.ts"
 
 /** The steps in their order. */
@@ -45,10 +46,8 @@ export type StepDone = {
   }
 }[StepName]
 
-export type RewriteProgress = { readonly _tag: "RewriteProgress"; readonly status: RewriteStatus }
-
 /** The steps `scrub` and `audit` run a second time if a member was scrubbed before the rewrite. */
-export type Event = Procedure.Step<StepName> | StepDone | RewriteProgress | RollingScrub.Event
+export type Event = Procedure.Step<StepName> | StepDone | RewriteWait.Progress | RollingScrub.Event
 
 export type Failure = Effect.Error<ReturnType<typeof encrypt>>
 
@@ -121,29 +120,12 @@ const hasEnded = (rewrite: RewriteStatus | undefined): rewrite is RewriteStatus 
  */
 const rewriteOnce = Effect.fnUntraced(function* (
   client: Client,
-  report: Procedure.Report<RewriteProgress>
+  report: Procedure.Report<RewriteWait.Progress>
 ) {
   const { rewrite } = yield* client.encryptionStatus
   if (hasEnded(rewrite)) return { ...rewrite, index: rewrite.begunIndex, wasAlreadyBegun: true }
   const start = yield* untilKnown(client, client.rewrite)
-  return { ...start, ...(yield* awaitRewrite(client, report)) }
-})
-
-const pollMillis = 1_000
-
-/** Reports the progress of the cluster's rewrite until it ends, and returns its last status. */
-export const awaitRewrite = Effect.fnUntraced(function* (
-  client: Client,
-  report: Procedure.Report<RewriteProgress>
-) {
-  for (;;) {
-    const { rewrite: status } = yield* client.encryptionStatus
-    // The connected node might not have applied the start of the rewrite yet.
-    if (status === undefined) continue
-    if (status.endedIndex !== 0) return status
-    yield* report({ _tag: "RewriteProgress", status })
-    yield* Effect.sleep(pollMillis)
-  }
+  return { ...start, ...(yield* RewriteWait.run(client, start.index, report)) }
 })
 
 /** Returns the members that were skipped as already scrubbed, but whose files might still hold plaintext. */

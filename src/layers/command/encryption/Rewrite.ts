@@ -10,7 +10,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import type { RewriteStatus } from "../../../domain/api/AdminApi.ts"
 import * as RpcIdempotent from "../../client/Idempotent.ts"
-import * as EncryptEverything from "../../operations/EncryptEverything.ts"
+import * as RewriteWait from "../../operations/RewriteWait.ts"
 import * as Client from "../Client.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
@@ -25,7 +25,7 @@ const lineOf = (rewrite: RewriteStatus): string => {
   return `${seenCount} of about ${rowCount} values and results${pace}`
 }
 
-export const show = ({ status }: EncryptEverything.RewriteProgress) => Output.log(lineOf(status))
+export const show = ({ status }: RewriteWait.Progress) => Output.log(lineOf(status))
 
 /** Takes the key id from the final status, because the key might have been rotated during the rewrite. */
 const textOf = ({ endedIndex, keyId }: RewriteStatus): string =>
@@ -49,7 +49,7 @@ export const command = Command.make(
         text: `rewrite started: everything will be sealed with key ${start.keyId}; \`encryption status\` shows the progress`
       })
     }
-    const status = yield* EncryptEverything.awaitRewrite(client, show)
+    const status = yield* RewriteWait.run(client, start.index, show)
     yield* Output.answer({ json: { ...start, ...status }, text: textOf(status) })
   }, Effect.scoped)
 ).pipe(

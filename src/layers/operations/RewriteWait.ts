@@ -1,0 +1,50 @@
+/**
+ * Waits for the end of a rewrite, and reports its progress (SPEC §18).
+ *
+ * The status comes from the connected node, which may lag behind the leader. The status of an earlier rewrite
+ * is never taken for the awaited rewrite. Proof: `test/layers/operations/RewriteWait.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
+import type { LogIndex } from "../../domain/Ids.ts"
+import * as Pauses from "../client/Pauses.ts"
+import type * as Procedure from "./Procedure.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+
+export type Progress = { readonly _tag: "RewriteProgress"; readonly status: RewriteStatus }
+
+/** The connected node did not apply the start of the rewrite before the client's deadline. */
+export class RewriteNotSeen extends Data.TaggedError("RewriteNotSeen")<{
+  readonly begunIndex: LogIndex
+}> {
+  override get message() {
+    return `the rewrite began at index ${this.begunIndex} and continues, but the connected node lags behind and cannot report its progress; run the command again on another node`
+  }
+}
+
+const pollMillis = 1_000
+
+/** Returns the last status of the rewrite that began at `begunIndex`, or of a rewrite that replaced it. */
+export const run = Effect.fnUntraced(function* (
+  client: Client,
+  begunIndex: LogIndex,
+  report: Procedure.Report<Progress>
+) {
+  for (;;) {
+    const status = yield* statusSince(client, begunIndex)
+    if (status.endedIndex !== 0) return status
+    yield* report({ _tag: "RewriteProgress", status })
+    yield* Effect.sleep(pollMillis)
+  }
+})
+
+const statusSince = Effect.fnUntraced(function* (client: Client, begunIndex: LogIndex) {
+  const schedule = yield* Pauses.until(client.deadlineMillis ?? 60_000)
+  const read = Effect.flatMap(untilKnown(client, client.encryptionStatus), ({ rewrite }) =>
+    rewrite !== undefined && rewrite.begunIndex >= begunIndex
+      ? Effect.succeed(rewrite)
+      : Effect.fail(new RewriteNotSeen({ begunIndex }))
+  )
+  return yield* Effect.retry(read, { schedule, while: ({ _tag }) => _tag === "RewriteNotSeen" })
+})
