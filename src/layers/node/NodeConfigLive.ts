@@ -30,7 +30,7 @@ export const defaults: NodeSettings = {
   drainTimeoutMillis: 5_000,
   cutoverTimeoutMillis: 10_000,
   registrationTimeoutMillis: 5_000,
-  capabilityTimeoutMillis: 1_000,
+  capabilityTimeoutMillis: 3_000,
   surveyTimeoutMillis: 2_000,
   inboxCountMax: 16_384,
   receivedBytesMax: 64 * Limits.mebibyte,

@@ -25,7 +25,7 @@ export interface NodeSettings {
    * cutover fails.
    */
   readonly registrationTimeoutMillis: number
-  /** How long the capability check waits for a member's answer. The default is one election time-out. */
+  /** How long the capability check waits for a member, including the new connection to that member. */
   readonly capabilityTimeoutMillis: number
   /** How long a member may take to answer a request for its status. */
   readonly surveyTimeoutMillis: number
