@@ -26,7 +26,7 @@ export interface RowChange extends StoredChange {
 export interface Options {
   readonly stored: StoredRows.StoredReader
   readonly drawBytes: DrawBytes
-  /** By default a sealed node fits into half of an LMDB page. Tests use tiny nodes to get deep trees. */
+  /** By default four sealed nodes fit into an LMDB page. Tests use tiny nodes to get deep trees. */
   readonly nodeBytesMax?: number | undefined
   /** The number of nodes that one write inspects for the sweep. */
   readonly sweepCount?: number | undefined
@@ -45,7 +45,7 @@ export class SealedWriter {
   private endsSweep = false
 
   constructor(reader: SealedReader, options: Options) {
-    const { nodeBytesMax = 4_000, drawBytes, stored, sweepCount = 256 } = options
+    const { nodeBytesMax = 1_980, drawBytes, stored, sweepCount = 256 } = options
     const { pending } = reader
     this.reader = reader
     this.stored = stored
