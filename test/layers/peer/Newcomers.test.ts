@@ -86,7 +86,8 @@ run(
         yield* soon
       }
       expect(peers.count).toBe(2)
-      yield* TestClock.adjust(5_000)
+      const { capabilityTimeoutMillis, peerConnectTimeoutMillis } = NodeConfigLive.defaults
+      yield* TestClock.adjust(2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis))
       expect(unanswered()).toEqual([newcomerOf(4)])
       peers.answers = [Effect.succeed("member")]
       expect(decide(newcomerOf(4), known)).toBe("unanswered")
