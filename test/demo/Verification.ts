@@ -79,7 +79,7 @@ export const verify = Effect.fnUntraced(function* (
   }
   const [message] = outcome.disks.unread()
   if (message !== undefined) return yield* new Scenes.NotAsItMustBe({ message })
-  const distinct = new Set(states.map((state) => JSON.stringify(state)))
+  const distinct = new Set(states.map(({ appliedIndex, digest }) => `${appliedIndex} ${digest}`))
   const isWhole = states.every(({ rowCount }) => rowCount > ledger.acknowledged.length)
   const maxOf = (of: (node: (typeof readBacks)[number]) => number) => Math.max(...readBacks.map(of))
   const writeCountMax = ledger.acknowledged.length + ledger.unanswered + outcome.markedWrites

@@ -135,7 +135,7 @@ const scenario = Effect.fnUntraced(function* (
   say(
     `${recorder.calls.length} calls, revision ${lastRevision}, ${errors.length} client errors; ${JSON.stringify(Object.fromEntries(recorder.failures))}`
   )
-  const observations = { cutoverIndex: cutover.cutoverIndex, views, searches }
+  const observations = { cutoverIndex: cutover.cutoverIndex, views, searches, ...stopped }
   return {
     ...{ lastRevision, flowMillis: cutover.flowMillis, isToBeKept: errors.length > 0 },
     complaints: [

@@ -46,7 +46,8 @@ const search: Search = {
 const good = {
   cutoverIndex: 70,
   views: [view],
-  searches: [search]
+  searches: [search],
+  states: [{ nodeName: "n1", sealsNames: false }]
 }
 
 describe("a cutover", () => {
@@ -237,6 +238,15 @@ describe("the canaries", () => {
     const searches = [await canaries.search(place())]
     expect(Findings.hasTeeth(searches)).toBe(false)
     expect(Findings.hasTeeth([search])).toBe(true)
+  })
+
+  it("must not be found in a state that seals its names", () => {
+    const states = [{ nodeName: "n1", sealsNames: true }]
+    const searches = [{ ...search, sealedKey: nowhere }]
+    expect(Findings.findings({ ...good, states, searches })).toEqual([])
+    expect(Findings.findings({ ...good, states })).toEqual([
+      "a key is in clear in the state of n1, which seals its names"
+    ])
   })
 
   it("are of their time, and a planted lie writes what is to be sealed before it can be", () => {

@@ -7,6 +7,7 @@
 import type { Search } from "./Canaries.ts"
 import type { Call } from "./History.ts"
 import { type FailedAttempt, inFlight } from "./Recorder.ts"
+import type { State } from "./Stopped.ts"
 import { leasePrefix } from "./Witnessed.ts"
 
 /** A node's final status, and its answer to a repeated cutover request. */
@@ -24,11 +25,14 @@ export function findings(observations: {
   readonly cutoverIndex: number
   readonly views: ReadonlyArray<View>
   readonly searches: ReadonlyArray<Search>
+  readonly states: ReadonlyArray<Pick<State, "nodeName" | "sealsNames">>
 }): ReadonlyArray<string> {
-  const { cutoverIndex, searches, views } = observations
+  const { cutoverIndex, searches, states, views } = observations
+  const sealsNames = ({ nodeName }: Search) =>
+    states.some((state) => state.nodeName === nodeName && state.sealsNames)
   return [
     ...views.flatMap((view) => viewFindings(view, cutoverIndex)),
-    ...searches.flatMap(searchFindings)
+    ...searches.flatMap((search) => searchFindings(search, sealsNames(search)))
   ]
 }
 
@@ -53,10 +57,14 @@ function viewFindings(view: View, cutoverIndex: number): ReadonlyArray<string> {
   ]
 }
 
-function searchFindings(search: Search): ReadonlyArray<string> {
+/** A state file from phase 0 stores plaintext names. A node that has installed a snapshot can seal them. */
+function searchFindings(search: Search, sealsNames: boolean): ReadonlyArray<string> {
   const { nodeName, sealedKey, sealedValue } = search
   return [
-    ...(sealedKey.inState
+    ...(sealsNames && sealedKey.inState
+      ? [`a key is in clear in the state of ${nodeName}, which seals its names`]
+      : []),
+    ...(sealsNames || sealedKey.inState
       ? []
       : [`a key is not found in the state of ${nodeName}: the search has no teeth`]),
     ...(sealedValue.inState

@@ -6,7 +6,7 @@ import * as Healing from "./Healing.ts"
 import * as Stopped from "./Stopped.ts"
 
 const state = (nodeName: string, change: Partial<Stopped.State> = {}): Stopped.State => ({
-  ...{ nodeName, appliedIndex: 90, rowCount: 30, digest: "d" },
+  ...{ nodeName, appliedIndex: 90, sealsNames: false, rowCount: 30, digest: "d" },
   ...change
 })
 const ends = [{ nodeName: "n1", code: 0 }]

@@ -23,6 +23,7 @@ export interface End {
 export interface State {
   readonly nodeName: string
   readonly appliedIndex: number
+  readonly sealsNames: boolean
   readonly rowCount: number
   readonly digest: string
 }

@@ -68,9 +68,10 @@ const keystoreOf = (path: string) =>
 export const readState = (directory: string, kekFile?: string) =>
   Effect.gen(function* () {
     if (kekFile !== undefined) yield* unlock(kekFile)
-    const { reader } = yield* StateStore
+    const { names, reader } = yield* StateStore
     const state = Result.getOrThrow(ReplicatedState.load(reader, groupId))
-    return { appliedIndex: state?.applied.index ?? 0, ...digestOf(reader) }
+    const sealsNames = names() !== undefined
+    return { appliedIndex: state?.applied.index ?? 0, sealsNames, ...digestOf(reader) }
   }).pipe(Effect.scoped, Effect.provide(StoppedNode.stores({ directory })))
 
 const pageRows = 1_000
