@@ -39,7 +39,7 @@ const proxied = Effect.fnUntraced(function* (url: string) {
       })
   )
   const at = (port: number) => `http://127.0.0.1:${port}`
-  yield* answered(Effect.promise(() => fetch(`${at(plain!)}/openapi.json`).then(({ ok }) => ok)))
+  yield* answered(Effect.tryPromise(() => fetch(`${at(plain!)}/openapi.json`).then(({ ok }) => ok)))
   return { plain: at(plain!), named: at(named!) }
 })
 
