@@ -22,6 +22,7 @@ export const start = <Answer>(program: string, ...line: ReadonlyArray<string>) =
       const answers = createInterface(child.stdout)[Symbol.asyncIterator]()
       const next = Effect.promise(() => answers.next())
       return {
+        pid: child.pid!,
         ask: (...words: ReadonlyArray<number | string>) =>
           Effect.gen(function* () {
             child.stdin.write(`${words.join(" ")}\n`)

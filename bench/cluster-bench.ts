@@ -18,6 +18,7 @@ import * as Long from "./cluster/Long.ts"
 import * as MemberDown from "./cluster/MemberDown.ts"
 import type { Found, Tell } from "./cluster/Scenario.ts"
 import { operations } from "./cluster/Side.ts"
+import * as Sides from "./cluster/Sides.ts"
 import * as Watchers from "./cluster/Watchers.ts"
 import * as Ways from "./cluster/Ways.ts"
 
@@ -58,14 +59,25 @@ const flags = {
     Flag.Finite("seconds").pipe(atLeast(0.1)),
     "Of a round, or of each part of a scenario"
   ),
-  "warm-seconds": Flag.Finite("warm-seconds").pipe(
-    atLeast(0.1),
-    Flag.withDefault(8),
-    Flag.withDescription("Before anything is measured")
+  "warm-seconds": optionalFlag(
+    Flag.Finite("warm-seconds").pipe(atLeast(0.1)),
+    "Of load before the rounds; 60 in the comparison, and 8 in a scenario"
   ),
   callers: optionalFlag(
     Flag.Int("callers").pipe(atLeast(1)),
-    "At a time; the comparison has 1, 64 and 256"
+    "At a time; the comparison has 1, 64 and 256 of one client, and 64 with a client each"
+  ),
+  "own-connections": Flag.Boolean("own-connections").pipe(
+    Flag.withDefault(false),
+    Flag.withDescription("Give each of the --callers its own client, in the comparison")
+  ),
+  side: Flag.Literals("side", Sides.names).pipe(
+    Flag.atLeast(0),
+    Flag.withDescription("Compare only these sides; repeat the flag for each side")
+  ),
+  beside: Flag.File("beside", { mustExist: true }).pipe(
+    Flag.atLeast(0),
+    Flag.withDescription("Also compare nodes that run this dist/main.js of another build")
   ),
   only: optionalFlag(Flag.Literals("only", operations), "One kind of call of the comparison"),
   writes: Flag.Int("writes").pipe(
@@ -90,16 +102,18 @@ const command = Command.make(
     const printJson = (result: object) => (json ? print(JSON.stringify(result)) : Effect.void)
     if (scenario === undefined) {
       const { callers, rounds, seconds = 2 } = settings
-      const options = {
-        ...{ rounds, seconds, warmSeconds },
+      const connections = settings["own-connections"] ? "own" : "shared"
+      const options: Comparison.Compared = {
+        ...{ rounds, seconds, warmSeconds: warmSeconds ?? 60 },
         operations: only === undefined ? operations : [only],
-        callers: callers === undefined ? [1, 64, 256] : [callers]
+        rows: callers === undefined ? Comparison.rows : [{ callers, connections }]
       }
-      return yield* printJson(yield* Comparison.run(options, say))
+      const sides = yield* Sides.start(settings.side, settings.beside)
+      return yield* printJson(yield* Comparison.run(sides, options, say))
     }
     const { run, ...defaults } = scenarios[scenario]
     const { callers = defaults.callers, seconds = defaults.seconds } = settings
-    const result = yield* run({ ...settings, callers, seconds, warmSeconds }, say)
+    const result = yield* run({ ...settings, callers, seconds, warmSeconds: warmSeconds ?? 8 }, say)
     yield* printJson(result)
     if (result.errors > 0) return yield* new CallsFailed(result)
   }, Effect.scoped)

@@ -104,21 +104,25 @@ export class Answers {
 
 export interface Calls {
   readonly callers: number
-  readonly call: Call
+  /** The call of every caller, or a call for each caller. */
+  readonly call: Call | ReadonlyArray<Call>
   /** Each caller checks this after each answer, and stops if it returns false. */
   readonly goesOn: () => boolean
 }
 
 /** Runs the callers, and returns when every caller has received its last answer. */
 export const run = (answers: Answers, { call, callers, goesOn }: Calls): Effect.Effect<void> => {
-  const caller = Effect.suspend(() => {
-    const sentAt = performance.now()
-    return Effect.match(call, {
-      onFailure: (failure) => answers.fail(failure),
-      onSuccess: () => answers.add(sentAt)
-    })
-  }).pipe(Effect.repeat({ while: goesOn }))
-  const all = Array.from({ length: callers }, () => caller)
+  const callerOf = (ownCall: Call) =>
+    Effect.suspend(() => {
+      const sentAt = performance.now()
+      return Effect.match(ownCall, {
+        onFailure: (failure) => answers.fail(failure),
+        onSuccess: () => answers.add(sentAt)
+      })
+    }).pipe(Effect.repeat({ while: goesOn }))
+  const all = Array.from({ length: callers }, (_, at) =>
+    callerOf(Effect.isEffect(call) ? call : call[at]!)
+  )
   return Effect.all(all, { concurrency: "unbounded", discard: true })
 }
 

@@ -13,9 +13,11 @@ import * as TemporaryDirectory from "../../test/processes/TemporaryDirectory.ts"
 
 export const names = ["n1", "n2", "n3"]
 
-/** How far the cluster's encryption has progressed. Each stage includes the earlier stages. */
-const stages = ["state sealed", "log sealed", "members over TLS"] as const
-export type Stage = (typeof stages)[number]
+/**
+ * How far the cluster's encryption has progressed. Each of the first three stages includes the earlier
+ * stages. A `plaintext` cluster seals nothing, but its members talk over TLS.
+ */
+export type Stage = "state sealed" | "log sealed" | "members over TLS" | "plaintext"
 
 /** Builds the default client that programs use, with this endpoint as its only seed. */
 export const clientAt = (endpoint: Endpoint.Endpoint) =>
@@ -24,18 +26,18 @@ export const clientAt = (endpoint: Endpoint.Endpoint) =>
 export const storeAt = (endpoint: Endpoint.Endpoint) =>
   Effect.map(clientAt(endpoint), (client) => Context.get(client, KvStore))
 
-export const start = Effect.fnUntraced(function* (stage: Stage) {
+export const start = Effect.fnUntraced(function* (stage: Stage, program?: string) {
   const directory = yield* TemporaryDirectory.make("cluster-bench")
   const kekFile = join(directory, "kek")
   yield* NodeProcess.run("kek", "generate", "--out", kekFile)
-  const cluster = yield* Cluster.start({ directory, names, kekFile })
+  const cluster = yield* Cluster.start({ directory, names, kekFile, program })
   const leaderName = yield* cluster.leader
   const leader = cluster.endpointOf(leaderName)
   // The admin client gets all endpoints, so that it survives an election.
   const admin = yield* RpcClientSocket.connect(names.map(cluster.endpointOf))
-  yield* admin.enableStorageEnvelope
-  if (stage !== "state sealed") yield* admin.enableRaftEnvelope
-  if (stage === "members over TLS") yield* admin.finishUpgrade
+  if (stage !== "plaintext") yield* admin.enableStorageEnvelope
+  if (stage === "log sealed" || stage === "members over TLS") yield* admin.enableRaftEnvelope
+  if (stage === "members over TLS" || stage === "plaintext") yield* admin.finishUpgrade
   return {
     ...cluster,
     admin,

@@ -1,32 +1,27 @@
-/** The Sealog side of the comparison: three real sealed nodes, and a client in this process. */
+/** A Sealog side of the comparison: three real nodes, with the callers in a separate program. */
+import { join } from "node:path"
 import * as Effect from "effect/Effect"
+import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import type { KvStore } from "../../src/services/requests/KvStore.ts"
-import * as Callers from "./Callers.ts"
+import * as CallersProcess from "./CallersProcess.ts"
 import * as SealogCluster from "./SealogCluster.ts"
-import { counterIn, type Load, type Side } from "./Side.ts"
+import { counterIn, type Side } from "./Side.ts"
 
-const callOf = (store: KvStore["Service"], operation: Load["operation"]): Callers.Call => {
-  const put = Callers.puttingTo(store)
-  const get = Effect.suspend(() => store.get(Callers.anyKey(), { stale: operation === "stale" }))
-  if (operation === "put") return put
-  if (operation !== "mix") return get
-  let callCount = 0
-  return Effect.suspend((): Callers.Call => (callCount++ % 2 === 0 ? put : get))
-}
-
-/** With `hasPins`, the members talk over TLS, which requires that the cluster's upgrade is finished. */
-export const make = Effect.fnUntraced(function* ({ hasPins }: { readonly hasPins: boolean }) {
-  const cluster = yield* SealogCluster.start(hasPins ? "members over TLS" : "log sealed")
-  const clients = yield* Effect.forEach(SealogCluster.names, (name) =>
-    RpcClientSocket.connect(cluster.endpointOf(name))
+/** `program` is the `main.js` of another build for the nodes. The callers always run this checkout. */
+export const make = Effect.fnUntraced(function* (
+  name: string,
+  stage: SealogCluster.Stage,
+  program?: string
+) {
+  const cluster = yield* SealogCluster.start(stage, program)
+  const clients = yield* Effect.forEach(SealogCluster.names, (nodeName) =>
+    RpcClientSocket.connect(cluster.endpointOf(nodeName))
   )
+  const leader = Endpoint.format(cluster.endpointOf(cluster.leaderName))
   const side: Side = {
-    name: hasPins ? "sealog" : "sealog at level 1, members without TLS",
-    run: ({ callers, operation, seconds }) =>
-      Callers.runFor(seconds, { callers, call: callOf(cluster.store, operation) }),
+    name,
+    ...(yield* CallersProcess.start(join(import.meta.dirname, "SealogCallers.ts"), leader)),
     nodePids: [...cluster.nodes.values()].map(({ pid }) => pid),
-    clientPid: process.pid,
     syncs: Effect.map(
       Effect.forEach(clients, ({ nodeReport }) => nodeReport),
       (reports) =>

@@ -8,6 +8,8 @@ export interface Load {
   /** `get` is linearizable and `stale` is not. `mix` is half puts and half gets. */
   readonly operation: Operation
   readonly callers: number
+  /** Whether the callers share one client, or each caller has its own client and connection. */
+  readonly connections: "shared" | "own"
   readonly seconds: number
 }
 
@@ -25,7 +27,7 @@ export interface Side {
   readonly run: (load: Load) => Effect.Effect<Measured>
   readonly nodePids: ReadonlyArray<number>
   readonly clientPid: number
-  /** The number of log syncs so far, summed over all nodes. */
+  /** The number of log commits so far, summed over all nodes. */
   readonly syncs: Effect.Effect<number, { readonly message: string }>
 }
 

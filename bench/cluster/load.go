@@ -77,8 +77,8 @@ func ask(client *clientv3.Client, operation string, key string, value string) er
 	return err
 }
 
-// load sends puts and gets for random keys.
-func load(client *clientv3.Client, asked question) measured {
+// load sends puts and gets for random keys. The callers are divided among the clients.
+func load(clients []*clientv3.Client, asked question) measured {
 	value := strings.Repeat("Z", asked.Bytes)
 	numbers := make([]*rand.Rand, asked.Callers)
 	for at := range numbers {
@@ -90,6 +90,6 @@ func load(client *clientv3.Client, asked question) measured {
 			operation = [2]string{"put", "get"}[numbers[caller].Intn(2)]
 		}
 		key := fmt.Sprintf("key-%d", numbers[caller].Intn(asked.KeyCount))
-		return ask(client, operation, key, value)
+		return ask(clients[caller%len(clients)], operation, key, value)
 	})
 }

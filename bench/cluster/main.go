@@ -20,6 +20,8 @@ import (
 type question struct {
 	Operation string  `json:"operation"`
 	Callers   int     `json:"callers"`
+	// Connections is "own" if each caller has its own client.
+	Connections string `json:"connections"`
 	Seconds   float64 `json:"seconds"`
 	KeyCount  int     `json:"keyCount"`
 	Bytes     int     `json:"valueBytes"`
@@ -60,6 +62,7 @@ func main() {
 	client := connected(endpoint)
 	defer client.Close()
 	watching := watchers{}
+	ownClients := []*clientv3.Client{}
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
 		var asked question
@@ -68,6 +71,8 @@ func main() {
 		}
 		var found interface{}
 		switch asked.Operation {
+		case "leader":
+			found = map[string]string{"endpoint": endpoint}
 		case "events":
 			found = events(endpoint, asked)
 		case "locks":
@@ -77,7 +82,14 @@ func main() {
 		case "change":
 			found = watching.change(client, asked)
 		default:
-			found = load(client, asked)
+			clients := []*clientv3.Client{client}
+			if asked.Connections == "own" {
+				for len(ownClients) < asked.Callers {
+					ownClients = append(ownClients, connected(endpoint))
+				}
+				clients = ownClients
+			}
+			found = load(clients, asked)
 		}
 		answer, _ := json.Marshal(found)
 		fmt.Println(string(answer))

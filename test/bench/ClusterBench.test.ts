@@ -131,10 +131,17 @@ describe("bench:cluster beside etcd, where that is", () => {
         readonly callers: number
         readonly sides: ReadonlyArray<Side & { readonly name: string }>
       }
-      const [load, ...others] = yield* run<ReadonlyArray<Load>>("--only", "put")
+      const [load, ...others] = yield* run<ReadonlyArray<Load>>(
+        "--only",
+        "put",
+        "--own-connections"
+      )
       assert.deepStrictEqual(others, [])
-      assert.include(load, { operation: "put", callers: 8 })
-      expectSides(load!.sides, ["sealog", "sealog at level 1, members without TLS"])
+      assert.include(load as object, { operation: "put", callers: 8, connections: "own" })
+      expectSides(
+        load!.sides.filter(({ name }) => name !== "etcd with the Node client etcd3"),
+        ["sealog", "sealog in plaintext", "sealog at level 1, members without TLS"]
+      )
       for (const { calls, clientCpuMicros, errors, name, nodeCpuMicros, syncs } of load!.sides) {
         assert.isAbove(calls, 0, name)
         assert.isAbove(syncs, 0, name)

@@ -25,6 +25,8 @@ export interface Options {
   readonly kekFile?: string
   /** Extra arguments for every `serve`. */
   readonly flags?: ReadonlyArray<string>
+  /** The `main.js` of another build. The default is the command of this checkout. */
+  readonly program?: string | undefined
   /** Where each node runs. The default is loopback. */
   readonly places?: ReadonlyMap<string, Place>
 }
@@ -92,7 +94,7 @@ const makePlaces = Effect.fnUntraced(function* (options: Options) {
       directory: join(options.directory, nodeName),
       nodeName,
       listen,
-      ...(wrapper === undefined ? {} : { launch: { wrapper } }),
+      launch: { program: options.program, ...(wrapper === undefined ? {} : { wrapper }) },
       ...(kekFile === undefined ? {} : { kekFile }),
       flags: start.flags ?? ["--bootstrap", bootstrap, ...(options.flags ?? [])]
     }

@@ -1,0 +1,30 @@
+/** The sides of the comparison, by their names on the command line. Ratios refer to the first side. */
+import * as Effect from "effect/Effect"
+import * as EtcdSide from "./EtcdSide.ts"
+import * as SealogSide from "./SealogSide.ts"
+
+const sides = {
+  etcd: EtcdSide.withGoClient,
+  etcd3: EtcdSide.withNodeClient,
+  sealog: SealogSide.make("sealog", "members over TLS"),
+  plaintext: SealogSide.make("sealog in plaintext", "plaintext"),
+  "level-1": SealogSide.make("sealog at level 1, members without TLS", "log sealed")
+}
+
+type Name = keyof typeof sides
+export const names = Object.keys(sides) as ReadonlyArray<Name>
+
+/**
+ * Starts the chosen sides, or all sides if none is chosen, and then a sealed cluster for each of `programs`.
+ * A side whose software is not installed prints that, and is left out.
+ */
+export const start = Effect.fnUntraced(function* (
+  chosen: ReadonlyArray<Name>,
+  programs: ReadonlyArray<string>
+) {
+  const started = yield* Effect.all([
+    ...(chosen.length === 0 ? names : chosen).map((name) => sides[name]),
+    ...programs.map((program) => SealogSide.make(program, "members over TLS", program))
+  ])
+  return started.filter((side) => side !== undefined)
+})
