@@ -1,8 +1,9 @@
 /**
  * `npm run build`: builds `dist/`, which is what gets published.
  *
- * - The library entry points (`index.js`, `client.js`, `cluster.js`, `extend.js`, `shared.js`) and their
- *   types are compiled module by module, so that they use the importing program's own `effect`.
+ * - The library is bundled into its entry points (`index.js`, `client.js`, `cluster.js`, `extend.js`,
+ *   `shared.js`) and a few chunks that they share. It uses the importing program's own `effect`. Its types are
+ *   compiled module by module.
  * - The command (`main.js`) is bundled into a few files, `effect` included, so that it starts fast. The
  *   licences of the bundled packages are written next to the bundle.
  * - `examples` holds the examples twice: as TypeScript to copy, and as JavaScript to run, because Node does
@@ -26,6 +27,7 @@ import * as Bundle from "./build/Bundle.ts"
 const root = join(import.meta.dirname, "..")
 const dist = join(root, "dist")
 const command = join(dist, "command")
+const entries = ["index", "client", "cluster", "extend", "shared"]
 
 /** Returns the licence text of every package that the modules come from. */
 function licencesOf(modules: ReadonlyArray<string>): string {
@@ -101,7 +103,7 @@ function writeExamples(): void {
  * even if the consumer's project does not list them.
  */
 function nameNodeTypes(): void {
-  for (const entry of ["index", "client", "cluster", "extend", "shared"]) {
+  for (const entry of entries) {
     const path = join(dist, `${entry}.d.ts`)
     writeFileSync(path, `/// <reference types="node" />\n${readFileSync(path, "utf8")}`)
   }
@@ -110,6 +112,10 @@ function nameNodeTypes(): void {
 rmSync(dist, { recursive: true, force: true })
 compile("-p", "tsconfig.build.json")
 nameNodeTypes()
+await Bundle.writeLibrary({
+  programs: Object.fromEntries(entries.map((name) => [name, join(root, `src/${name}.ts`)])),
+  directory: dist
+})
 writeExamples()
 const programs = { main: join(root, "src/main.ts") }
 const modules = await Bundle.write({ programs, directory: command })

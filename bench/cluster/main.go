@@ -18,14 +18,14 @@ import (
 
 // question is a request from stdin. Each operation uses only some of the fields.
 type question struct {
-	Operation string  `json:"operation"`
-	Callers   int     `json:"callers"`
+	Operation string `json:"operation"`
+	Callers   int    `json:"callers"`
 	// Connections is "own" if each caller has its own client.
-	Connections string `json:"connections"`
-	Seconds   float64 `json:"seconds"`
-	KeyCount  int     `json:"keyCount"`
-	Bytes     int     `json:"valueBytes"`
-	PerSecond int     `json:"perSecond"`
+	Connections string  `json:"connections"`
+	Seconds     float64 `json:"seconds"`
+	KeyCount    int     `json:"keyCount"`
+	Bytes       int     `json:"valueBytes"`
+	PerSecond   int     `json:"perSecond"`
 }
 
 func connected(endpoint string) *clientv3.Client {

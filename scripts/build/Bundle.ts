@@ -4,7 +4,7 @@
  *
  * Native modules stay external. The build and the tests both bundle here, so tests run what is published.
  */
-import { dirname } from "node:path"
+import { dirname, isAbsolute } from "node:path"
 import { pathToFileURL } from "node:url"
 import { type OutputChunk, type Plugin, rolldown } from "rolldown"
 
@@ -33,6 +33,27 @@ export async function write(options: Options): Promise<ReadonlyArray<string>> {
   await bundle.close()
   const chunks = output.filter((part): part is OutputChunk => part.type === "chunk")
   return [...new Set(chunks.flatMap(({ moduleIds }) => moduleIds))]
+}
+
+/**
+ * Writes the entry points of the library, with source maps. All packages stay external. A module that several
+ * entry points import goes into a shared chunk, so that each class exists only once.
+ */
+export async function writeLibrary({ directory, programs }: Options): Promise<void> {
+  const bundle = await rolldown({
+    input: { ...programs },
+    platform: "node",
+    external: (id) => !id.startsWith(".") && !isAbsolute(id)
+  })
+  await bundle.write({
+    dir: directory,
+    format: "esm",
+    sourcemap: true,
+    comments: { legal: true, annotation: true, jsdoc: false },
+    entryFileNames: "[name].js",
+    chunkFileNames: "library/[name]-[hash].js"
+  })
+  await bundle.close()
 }
 
 const sourcePlaces: Plugin = {

@@ -130,14 +130,15 @@ describe("the package", () => {
     const expected = ["LICENSE", "README.md", ...deploy, "package.json"]
     expect(packed.filter((path) => !path.startsWith("dist/")).toSorted()).toEqual(expected)
     const modules = packed.flatMap((path) => /^dist\/(.*)\.d\.ts$/.exec(path)?.[1] ?? [])
-    const ofModules = modules.flatMap((module) =>
-      ["d.ts", "js", "js.map"].map((ending) => `dist/${module}.${ending}`)
+    const others = packed.filter((path) =>
+      /^dist\/(?!command\/|examples\/|library\/|.*\.d\.ts$)/.test(path)
     )
-    const others = packed.filter(
-      (path) => path.startsWith("dist/") && !ofModules.includes(path) && path !== "dist/main.js"
+    const entries = ["client", "cluster", "extend", "index", "shared"].map(
+      (name) => `dist/${name}.js`
     )
-    expect(others.filter((path) => !/^dist\/(command|examples)\//.test(path))).toEqual([])
-    expect(ofModules.filter((path) => !packed.includes(path))).toEqual([])
+    expect(others.filter((path) => !entries.includes(path.replace(/\.map$/, "")))).toEqual([
+      "dist/main.js"
+    ])
     expect(modules.filter((module) => !existsSync(join(source, `src/${module}.ts`)))).toEqual([])
   })
 
@@ -147,10 +148,34 @@ describe("the package", () => {
     expect(Object.keys(entries)).toEqual([".", "./client", "./extend", "./cluster", "./shared"])
     for (const files of Object.values<Record<string, string>>(entries)) {
       for (const file of Object.values(files)) expect(packed).toContain(file.slice(2))
-      const map = JSON.parse(readFileSync(join(installed, `${files.default}.map`), "utf8"))
-      const sourcePath = files.default!.replace(/^\.\/dist\/(.*)\.js$/, "src/$1.ts")
-      expect(map.sourcesContent[0]).toBe(readFileSync(join(source, sourcePath), "utf8"))
     }
+    const mapped = packed
+      .filter((path) => path.endsWith(".js.map"))
+      .flatMap((path) => {
+        const { sources, sourcesContent } = JSON.parse(readFileSync(join(installed, path), "utf8"))
+        return (sources as ReadonlyArray<string>).map((name, at) => {
+          const sourcePath = join(dirname(path), name)
+          expect(sourcesContent[at]).toBe(readFileSync(join(source, sourcePath), "utf8"))
+          return sourcePath
+        })
+      })
+    expect(mapped).toContain("src/layers/node/Node.ts")
+    // A second copy of a module would break `instanceof` between the entry points.
+    expect(new Set(mapped).size).toBe(mapped.length)
+  })
+
+  it("loads the library from a few files, and the client without LMDB", async () => {
+    expect(packed.filter((path) => /^dist\/library\/.*\.js$/.test(path)).length).toBeLessThan(20)
+    const loadsLmdb = async (entry: string) => {
+      const addons = "process.report.getReport().sharedObjects"
+      const { stdout } = await node(
+        "-e",
+        `await import("${entry}"); console.log(/lmdb/.test(${addons}))`
+      )
+      return stdout
+    }
+    expect(await loadsLmdb("sealog")).toBe("true\n")
+    expect(await loadsLmdb("sealog/client")).toBe("false\n")
   })
 
   it("has examples that are all run here", () => {
@@ -164,7 +189,7 @@ describe("the package", () => {
   })
 
   it("lets nobody import what is inside", async () => {
-    const { code, stderr } = await node("-e", 'await import("sealog/dist/layers/node/Node.js")')
+    const { code, stderr } = await node("-e", 'await import("sealog/dist/index.js")')
     expect(code).toBe(1)
     expect(stderr).toContain("ERR_PACKAGE_PATH_NOT_EXPORTED")
   })
