@@ -2,8 +2,8 @@
  * `npm run build`: builds `dist/`, which is what gets published.
  *
  * - The library is bundled into its entry points (`index.js`, `client.js`, `cluster.js`, `extend.js`,
- *   `shared.js`) and a few chunks that they share. It uses the importing program's own `effect`. Its types are
- *   compiled module by module.
+ *   `shared.js`) and a few chunks that they share. It uses the importing program's own `effect`. Its types
+ *   are compiled module by module.
  * - The command (`main.js`) is bundled into a few files, `effect` included, so that it starts fast. The
  *   licences of the bundled packages are written next to the bundle.
  * - `examples` holds the examples twice: as TypeScript to copy, and as JavaScript to run, because Node does

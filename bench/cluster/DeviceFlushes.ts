@@ -16,7 +16,7 @@ function statPath(): string | undefined {
 
 const path = statPath()
 
-/** Returns the number of flushes since the machine started, or `NaN` if the directory is on no block device. */
+/** Returns the flushes since the machine started, or `NaN` if the directory is on no block device. */
 export const count = (): number =>
   path === undefined
     ? Number.NaN
