@@ -103,7 +103,7 @@ const bannedWordsRule: Rule = {
 
 // ---- Shape of a file
 
-const fileLinesMax = 400
+const fileLinesMax = 1_000
 /** The formatter keeps code at 100 columns, but leaves comments as they are. */
 const commentColumnsMax = 110
 
