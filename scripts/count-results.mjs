@@ -12,7 +12,7 @@ import { join, relative } from "node:path"
 
 const slowestMax = 20
 const stages = ["types", "page", "lint", "tidy"]
-const tiers = ["usual", "rest"]
+const tiers = ["usual", "release"]
 
 const folder = process.argv[2]
 const read = (name) => readFileSync(join(folder, name), "utf8")

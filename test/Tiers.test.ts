@@ -12,7 +12,7 @@ const filesOf = (tier: Tiers.Tier) => {
 it("every test file is in one tier, and runs once", () => {
   const all = globSync("test/**/*.test.ts", { cwd: root }).sort()
   expect(filesOf("all")).toEqual(all)
-  expect([...filesOf("usual"), ...filesOf("rest")].sort()).toEqual(all)
+  expect([...filesOf("usual"), ...filesOf("release"), ...filesOf("rest")].sort()).toEqual(all)
   expect(filesOf("usual").length).toBeGreaterThan(0)
   expect(Tiers.filesOf("all").alone.length).toBeGreaterThan(0)
 })
@@ -25,7 +25,7 @@ it("a file that a list names is there", () => {
 
 it("a mistyped tier is refused", () => {
   expect(Tiers.tierOf(undefined)).toBe("all")
-  expect(() => Tiers.tierOf("usaul")).toThrow(/usual, rest or all/)
+  expect(() => Tiers.tierOf("usaul")).toThrow(/usual, release, rest or all/)
 })
 
 it("slow files begin before others", () => {

@@ -1,5 +1,6 @@
 /**
- * Which test files run when: `npm test` runs the usual ones, `npm run test:all` all of them.
+ * Which test files run when: `npm test` runs the usual ones, `npm run test:all` all of them. `.ci/run`
+ * runs the usual ones, and then those that guard a release.
  *
  * A file under `test/domain` or `test/layers` is a usual one. Other files take longer: list one here only if
  * it is the cheapest test of a main command. Proof: `test/Tiers.test.ts`.
@@ -8,7 +9,7 @@
 import { globSync } from "node:fs"
 import { join } from "node:path"
 
-export type Tier = "usual" | "rest" | "all"
+export type Tier = "usual" | "release" | "rest" | "all"
 
 const root = join(import.meta.dirname, "..")
 
@@ -18,10 +19,14 @@ const usual: ReadonlyArray<string> = [
   "test/simulation/{Deadlines,SomeSeeds,invariants/*}.test.ts",
   "test/nemesis/{OneEpisode,export/Export}.test.ts",
   "test/security/StolenDirectory.test.ts",
+  "test/examples/Cutover.test.ts",
   // One test for each main command.
   "test/e2e/{Access,EncryptionEnable,HttpGateway,Kv,Leases,Log,Members}.test.ts",
   "test/e2e/{OpenLevel,Recover,Report,RotateKek,Serve,Snapshot}.test.ts"
 ]
+
+/** Released data and programs, the package, and security. */
+const release: ReadonlyArray<string> = ["test/{package,releases,security}/*.test.ts"]
 
 /** These measure time or memory, or fill a disk, so no other test runs at the same time. */
 const alone: ReadonlyArray<string> = ["test/e2e/{FullDisk,Progress}.test.ts"]
@@ -48,15 +53,16 @@ const slowest: ReadonlyArray<string> = [
 /** `.ci/run` sets TEST_TIER to run the tiers one after the other. */
 export const tierOf = (variable: string | undefined): Tier => {
   if (variable === undefined) return "all"
-  if (variable === "usual" || variable === "rest" || variable === "all") return variable
-  throw new Error(`TEST_TIER is "${variable}"; set it to usual, rest or all`)
+  if (variable === "usual" || variable === "release" || variable === "rest" || variable === "all")
+    return variable
+  throw new Error(`TEST_TIER is "${variable}"; set it to usual, release, rest or all`)
 }
 
 const filesMatching = (globs: ReadonlyArray<string>): ReadonlySet<string> =>
   new Set(globSync([...globs], { cwd: root }))
 
 /** Exported for the test that checks these lists. */
-export const named: ReadonlyArray<string> = [...usual, ...alone, ...slowest]
+export const named: ReadonlyArray<string> = [...usual, ...release, ...alone, ...slowest]
 
 export interface Files {
   readonly together: Array<string>
@@ -66,8 +72,11 @@ export interface Files {
 /** Paths relative to the checkout. */
 export const filesOf = (tier: Tier): Files => {
   const usualFiles = filesMatching(usual)
+  const releaseFiles = filesMatching(release)
+  const tierOfFile = (file: string): Tier =>
+    usualFiles.has(file) ? "usual" : releaseFiles.has(file) ? "release" : "rest"
   const files = [...filesMatching(["test/**/*.test.ts"])].filter(
-    (file) => tier === "all" || usualFiles.has(file) === (tier === "usual")
+    (file) => tier === "all" || tier === tierOfFile(file)
   )
   const aloneFiles = filesMatching(alone)
   return {

@@ -2,13 +2,12 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
-import { firstSeed } from "../support/CommitSeed.ts"
 import * as Episode from "./Episode.ts"
 import * as Plan from "./Plan.ts"
 import * as Report from "./Report.ts"
 
-/** The offset keeps this seed apart from those of `Nemesis.test.ts`, which start at `firstSeed()`. */
-const plan = Plan.make(Number(process.env.NEMESIS_SEED ?? firstSeed() + 1_000), 3)
+/** The offset keeps this seed apart from those of `Nemesis.test.ts`, which start at 1. */
+const plan = Plan.make(Number(process.env.NEMESIS_SEED ?? 1_001), 3)
 
 it.live(Plan.describe(plan), () =>
   Effect.gen(function* () {

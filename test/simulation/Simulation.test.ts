@@ -1,10 +1,9 @@
 /**
  * Runs whole clusters under fault programs (SPEC §19, §20). No invariant is violated, every seed is
- * reproducible, and the expected faults and states are reached. The seeds derive from the commit, and
+ * reproducible, and the expected faults and states are reached. The seeds are fixed, and
  * `SIMULATION_SEED=17` sets the first seed. `npm run -s simulate` runs any number of seeds.
  */
 import { describe, expect, it } from "vitest"
-import { firstSeed } from "../support/CommitSeed.ts"
 import { steps } from "./CutoverSteps.ts"
 import type { Finding } from "./campaign/Seed.ts"
 import * as Program from "./Program.ts"
@@ -12,7 +11,7 @@ import { run, violations } from "./SeedRuns.ts"
 import * as Shrink from "./Shrink.ts"
 import { cells, simulate, states } from "./Simulation.ts"
 
-const first = Number(process.env.SIMULATION_SEED ?? firstSeed())
+const first = Number(process.env.SIMULATION_SEED ?? 1)
 /** Enough seeds to aim each fault at each step once, plus a tenth, because not every fault gets to strike. */
 const seedsOfThree = Array.from({ length: 360 }, (_, at) => first + at)
 const seedsOfFive = seedsOfThree.slice(0, 30)

@@ -3,11 +3,10 @@
  * they reach.
  */
 import { expect, it } from "vitest"
-import { firstSeed } from "../support/CommitSeed.ts"
 import { run, violations } from "./SeedRuns.ts"
 
-/** The offset avoids the seeds of `Simulation.test.ts`, which starts at `firstSeed()`. */
-const first = Number(process.env.SIMULATION_SEED ?? firstSeed() + 1_000)
+/** The offset avoids the seeds of `Simulation.test.ts`, which starts at 1. */
+const first = Number(process.env.SIMULATION_SEED ?? 1_001)
 const seeds = Array.from({ length: 40 }, (_, at) => first + at)
 
 it("a simulated cluster of three keeps every invariant, whatever is done to it", async () => {

@@ -48,13 +48,21 @@ export const bootstrapFlags = (all: ReadonlyArray<Place>): ReadonlyArray<string>
   all.map(({ nodeName, peer }) => `${nodeName}=${peer}`).join(",")
 ]
 
+/** For a test that checks a time limit of a node. Other nodes get three times as long. */
+export const shippedTimeouts: Launch = { environment: { SEALOG_TEST_TIMEOUT_FACTOR: "1" } }
+
+const generous = (launch: Launch): Launch => ({
+  ...launch,
+  environment: { SEALOG_TEST_TIMEOUT_FACTOR: "3", ...launch.environment }
+})
+
 /** Starts a node and waits until it serves. The node is killed when the scope closes. */
 export const serveAt = (place: Place, flags: ReadonlyArray<string> = [], launch: Launch = {}) =>
-  Effect.map(serve({ ...place, flags, launch }), (node) => ({ ...node, place }))
+  Effect.map(serve({ ...place, flags, launch: generous(launch) }), (node) => ({ ...node, place }))
 
 /** Starts a node without waiting, since it may block or be rejected. It is killed when the scope closes. */
 export const startAt = (place: Place, flags: ReadonlyArray<string> = [], launch: Launch = {}) =>
-  start(serveArguments({ ...place, flags }), launch)
+  start(serveArguments({ ...place, flags }), generous(launch))
 
 export const joinFlags = (place: Place, member: Place): ReadonlyArray<string> => [
   ...["--join", member.peer],

@@ -81,11 +81,27 @@ export const layerOf = (
   Layer.effect(
     NodeConfig,
     Effect.flatMap(Effect.fromResult(inMillis(settings)), (overrides) => {
-      const all = { ...defaults, ...overrides }
+      const all = { ...defaults, ...timeoutsOfTests(), ...overrides }
       const refusal = SettingRules.refusalOf(all, defaults)
       return refusal === undefined ? Effect.succeed(all) : Effect.fail(refusal)
     })
   )
+
+/**
+ * The longer time limits that tests of real processes ask for with `SEALOG_TEST_TIMEOUT_FACTOR`. On a busy
+ * machine, a healthy member can miss a limit of a few seconds.
+ */
+function timeoutsOfTests(): Partial<NodeSettings> {
+  const factor = Number(process.env.SEALOG_TEST_TIMEOUT_FACTOR)
+  if (!Number.isInteger(factor) || factor < 1) return {}
+  return {
+    capabilityTimeoutMillis: factor * defaults.capabilityTimeoutMillis,
+    cutoverTimeoutMillis: factor * defaults.cutoverTimeoutMillis,
+    drainTimeoutMillis: factor * defaults.drainTimeoutMillis,
+    registrationTimeoutMillis: factor * defaults.registrationTimeoutMillis,
+    surveyTimeoutMillis: factor * defaults.surveyTimeoutMillis
+  }
+}
 
 /** Converts every duration in the settings to milliseconds, and drops the settings that are `undefined`. */
 export function inMillis(

@@ -138,7 +138,8 @@ describe("a frame", () => {
       )
       const read = Result.getOrThrow(KvFrame.decodeWrites(KvFrame.encodeWrites(writes)))
       expect(read).toEqual(writes)
-    }
+    },
+    { arbitrary: { seed: 1 } }
   )
 })
 

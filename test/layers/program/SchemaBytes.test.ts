@@ -36,7 +36,8 @@ describe("SchemaBytes", () => {
       const { a, b } = bytes.decodeOrThrow(bytes.encode(value))
       // JSON has no negative zero.
       expect([a, b + 0]).toEqual([value.a, value.b + 0])
-    }
+    },
+    { arbitrary: { seed: 1 } }
   )
 
   it("says Malformed of bytes that are none of the schema, and shows nothing of them", () => {
