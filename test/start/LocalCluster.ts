@@ -1,9 +1,11 @@
 /** Runs three supervised nodes on this machine, and prints their output. */
 import { existsSync } from "node:fs"
 import { mkdir, rm } from "node:fs/promises"
-import { dirname, relative } from "node:path"
+import { dirname, join, relative } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
+import * as Idempotent from "../../src/layers/client/Idempotent.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as Options from "./Options.ts"
 import * as Plan from "./Plan.ts"
@@ -21,9 +23,9 @@ const reset = Effect.fnUntraced(function* ({ kekFile, nodes }: Plan.Plan) {
   const existingPaths = paths.filter((path) => existsSync(path))
   for (const path of existingPaths) {
     yield* Effect.promise(() => rm(path, { recursive: true, force: true }))
-    say(`removed ${relative(process.cwd(), path)}`)
   }
-  if (existingPaths.length === 0) say("there was nothing to remove")
+  const names = existingPaths.map((path) => relative(process.cwd(), path))
+  say(names.length === 0 ? "there was nothing to remove" : `removed ${names.join(", ")}`)
 })
 
 const generateKek = Effect.fnUntraced(function* ({ kekFile }: Plan.Plan) {
@@ -34,13 +36,33 @@ const generateKek = Effect.fnUntraced(function* ({ kekFile }: Plan.Plan) {
   say(`made a key-encryption key, ${relative(process.cwd(), kekFile)}`)
 })
 
-const announce = ({ nodes }: Plan.Plan) => {
+/** Asks the cluster whether it encrypts, because the flags only count for a new cluster. */
+const encryptionOf = Effect.fnUntraced(
+  function* ({ beginsInPlaintext, nodes }: Plan.Plan) {
+    const client = yield* RpcClientSocket.connect({ path: join(nodes[0]!.directory, "SOCKET") })
+    // A read waits until the node has caught up with a leader.
+    yield* Idempotent.ask(client.get("any"))
+    const { phase } = yield* client.status
+    if (phase < 2)
+      return "the log is in plaintext; to encrypt it: npm run -s sealog -- encryption enable"
+    return beginsInPlaintext
+      ? "the log is encrypted already; to begin in plaintext, add --reset"
+      : "the log is encrypted"
+  },
+  Effect.scoped,
+  Effect.catch(({ message }) =>
+    Effect.succeed(`cannot tell whether the log is encrypted: ${message}`)
+  )
+)
+
+const announce = ({ nodes }: Plan.Plan, encryption: string) => {
   const endpoints = nodes.map(({ clients }) => clients).join(",")
   say("all three nodes serve:")
-  for (const { clients, metrics, name, peers } of nodes) {
-    say(`  ${name}  clients ${clients}  peers ${peers}  http://${metrics}/metrics`)
+  for (const { clients, metrics, name } of nodes) {
+    say(`  ${name}  clients ${clients}  http://${metrics}/metrics`)
   }
-  say(`try: npm run -s sealog -- status --endpoint ${endpoints}`)
+  say(`try: export SEALOG_ENDPOINT=${endpoints}; npm run -s sealog -- status`)
+  say(encryption)
   say("Ctrl-C stops them; `npm start -- --reset` deletes the data and starts again")
 }
 
@@ -51,26 +73,30 @@ export const run = Effect.fnUntraced(function* (options: Options.Options) {
   yield* generateKek(plan)
   const serving = new Set<string>()
   const allServe = yield* Latch.make(false)
-  let isAnnounced = false
   const ready = (node: Plan.PlannedNode) => {
-    say(`serves clients at ${node.clients}`, node.name)
+    if (serving.has(node.name)) say(`serves clients at ${node.clients}`, node.name)
     serving.add(node.name)
-    if (isAnnounced || serving.size < plan.nodes.length) return
-    isAnnounced = true
-    announce(plan)
-    allServe.openUnsafe()
+    if (serving.size === plan.nodes.length) allServe.openUnsafe()
   }
   const page = Supervisor.runOnce(Plan.pageArguments(plan), {
     log: (line) => say(line.replace(/^open /, "see them in a browser: "), "page"),
     note: (text) => say(text),
     ready: () => {}
   })
-  yield* Effect.forkScoped(Effect.andThen(allServe.await, page))
+  yield* allServe.await.pipe(
+    Effect.andThen(encryptionOf(plan)),
+    Effect.map((encryption) => announce(plan, encryption)),
+    Effect.andThen(page),
+    Effect.forkScoped
+  )
   yield* Effect.forEach(
     plan.nodes,
     (node) =>
       Supervisor.supervise(plan, node, {
-        log: (line) => say(ReadableLine.readable(line), node.name),
+        log: (line) => {
+          if (options.verbose || !ReadableLine.isRoutine(line))
+            say(ReadableLine.readable(line), node.name)
+        },
         note: (text) => say(text),
         ready: () => ready(node)
       }),

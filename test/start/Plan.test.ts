@@ -7,9 +7,20 @@ import * as Restart from "./Restart.ts"
 
 describe("the options", () => {
   it("have defaults", () => {
-    assert.deepStrictEqual(Options.parse([]), { reset: false, port: 7070, directory: "data" })
+    const unset = { beginsInPlaintext: false, verbose: false }
+    assert.deepStrictEqual(Options.parse([]), {
+      ...unset,
+      reset: false,
+      port: 7070,
+      directory: "data"
+    })
     const args = ["--reset", "--port", "9000", "--data-dir", "/tmp/d"]
-    assert.deepStrictEqual(Options.parse(args), { reset: true, port: 9000, directory: "/tmp/d" })
+    assert.deepStrictEqual(Options.parse(args), {
+      ...unset,
+      reset: true,
+      port: 9000,
+      directory: "/tmp/d"
+    })
   })
 
   it("are refused with the usage", () => {
@@ -23,14 +34,15 @@ describe("the options", () => {
 
 describe("the plan", () => {
   it("has three nodes with ports and directories of their own, and one list", () => {
-    const plan = Plan.planOf({ port: 7070, directory: "data" })
+    const plan = Plan.planOf({ beginsInPlaintext: false, port: 7070, directory: "data" })
     const addresses = plan.nodes.flatMap(({ clients, metrics, peers }) => [clients, metrics, peers])
     assert.strictEqual(new Set(addresses).size, 9)
     assert.deepStrictEqual(
       plan.nodes.map(({ directory }) => directory),
       ["data/n1", "data/n2", "data/n3"]
     )
-    const list = "n1=127.0.0.1:7080,n2=127.0.0.1:7081,n3=127.0.0.1:7082"
+    assert.notInclude(addresses, "127.0.0.1:7080", "the default address of `sealog http`")
+    const list = "n1=127.0.0.1:7075,n2=127.0.0.1:7076,n3=127.0.0.1:7077"
     for (const node of plan.nodes) {
       const args = Plan.serveArguments(plan, node)
       assert.strictEqual(args[args.indexOf("--bootstrap") + 1], list)

@@ -5,6 +5,8 @@ export interface PlanOptions {
   /** The first node's client port. All other ports are derived from it. */
   readonly port: number
   readonly directory: string
+  /** Whether a new cluster begins in plaintext. Its nodes still get the KEK, for a later cutover. */
+  readonly beginsInPlaintext: boolean
 }
 
 export interface PlannedNode {
@@ -16,20 +18,23 @@ export interface PlannedNode {
   readonly metrics: string
 }
 
-export interface Plan {
+export interface Plan extends Pick<PlanOptions, "beginsInPlaintext"> {
   readonly nodes: ReadonlyArray<PlannedNode>
   /** The KEK is next to the nodes' directories, because a key must never be stored with the node's data. */
   readonly kekFile: string
 }
 
 export const portDefault = 7070
-/** The offsets of the peer ports and the metrics ports from the client ports. */
-const peersOffset = 10
+/**
+ * The offsets of the peer ports and the metrics ports from the client ports. They leave 7080 to
+ * `sealog http`. An existing cluster keeps the peer ports that it was founded with.
+ */
+const peersOffset = 5
 const metricsOffset = 20
 const nodeCount = 3
 export const portMax = 0xffff - metricsOffset - nodeCount
 
-export function planOf({ directory, port }: PlanOptions): Plan {
+export function planOf({ beginsInPlaintext, directory, port }: PlanOptions): Plan {
   const at = (offset: number) => `127.0.0.1:${port + offset}`
   const nodes = Array.from({ length: nodeCount }, (_, position) => ({
     name: `n${position + 1}`,
@@ -38,7 +43,7 @@ export function planOf({ directory, port }: PlanOptions): Plan {
     peers: at(peersOffset + position),
     metrics: at(metricsOffset + position)
   }))
-  return { nodes, kekFile: join(directory, "kek") }
+  return { beginsInPlaintext, nodes, kekFile: join(directory, "kek") }
 }
 
 /** The arguments that start the web page for these nodes, on any free port. */
@@ -48,8 +53,9 @@ export const pageArguments = ({ nodes }: Plan) => [
 ]
 
 /** Every node gets the same bootstrap list. A node that is already a member ignores it. */
-export const serveArguments = ({ kekFile, nodes }: Plan, node: PlannedNode) => [
+export const serveArguments = ({ beginsInPlaintext, kekFile, nodes }: Plan, node: PlannedNode) => [
   "serve",
+  ...(beginsInPlaintext ? ["--begin-in-plaintext"] : []),
   ...["--name", node.name, "--data-dir", node.directory, "--kek-file", kekFile],
   ...["--listen", node.clients, "--metrics-listen", node.metrics, "--log-format", "json"],
   ...["--bootstrap", nodes.map(({ name, peers }) => `${name}=${peers}`).join(",")]

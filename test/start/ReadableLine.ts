@@ -27,6 +27,16 @@ export function readable(line: string): string {
   return [time, ...severity, message, ...fields].join("  ")
 }
 
+/**
+ * Whether the line needs no attention. Nodes lose and find each other whenever one starts or stops, and the
+ * supervisor reports those moments itself.
+ */
+export function isRoutine(line: string): boolean {
+  const parsed = parse(line)
+  const event = parsed?.annotations.event
+  return parsed?.level === "INFO" || event === "PeerAway" || event === "LeadershipLost"
+}
+
 function parse(line: string): LogLine | undefined {
   if (!line.startsWith('{"message":')) return undefined
   try {

@@ -12,6 +12,7 @@ import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { answered } from "../processes/Asking.ts"
 import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
 import { isFree } from "../processes/KeptPort.ts"
+import { Scanner } from "../processes/Scanner.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const program = BuiltPrograms.pathOf("scripts/start.ts")
@@ -51,13 +52,6 @@ class Running {
 
   says(text: RegExp): Effect.Effect<void> {
     return this.once(() => text.test(this.output))
-  }
-
-  /** Waits until `count` lines match the pattern. */
-  saysTimes(count: number, text: RegExp): Effect.Effect<void> {
-    return this.once(
-      () => this.output.split("\n").filter((line) => text.test(line)).length >= count
-    )
   }
 
   /** Sends the signal, if one is given, and waits for the exit code. */
@@ -121,7 +115,7 @@ describe("npm start", () => {
       const name = leading.nodeName
       process.kill(processOf(join(directory, name)), "SIGKILL")
       yield* first.says(new RegExp(`${name} was ended by SIGKILL; starting it again`))
-      yield* first.saysTimes(2, new RegExp(`^${name} +\\| serves clients`))
+      yield* first.says(new RegExp(`^${name} +\\| serves clients`, "m"))
       assert.deepStrictEqual(yield* client.put("k", "again"), { revision: 2 })
       const restartedEndpoint = Endpoint.parse(`127.0.0.1:${port + leading.id - 1}`)!
       const entry = yield* answered(
@@ -136,12 +130,39 @@ describe("npm start", () => {
       assert.isNaN(processOf(join(directory, "n1")), "nothing is left")
 
       const second = yield* start(...args, "--reset")
-      yield* second.says(/removed .*n1[\s\S]*removed .*n2[\s\S]*removed .*n3[\s\S]*removed .*kek/)
+      yield* second.says(/removed .*n1, .*n2, .*n3, .*kek/)
       yield* second.says(/all three nodes serve/)
       const freshClient = yield* RpcClientSocket.connect(endpoints)
       assert.isUndefined(yield* freshClient.get("k"))
       assert.isTrue(existsSync(join(directory, "n1")))
       assert.strictEqual(yield* second.end("SIGTERM"), 0)
+    })
+  )
+
+  it.live("begins in plaintext for a cutover by hand, and says in a few lines what is true", () =>
+    Effect.gen(function* () {
+      const directory = join(yield* Process.temporaryDirectory, "data")
+      const port = yield* freeBase
+      const args = ["--port", `${port}`, "--data-dir", directory, "--begin-in-plaintext"]
+      const first = yield* start(...args)
+      yield* first.says(/see them in a browser/)
+      assert.include(first.output, "the log is in plaintext")
+      assert.notInclude(first.output, "ECONNREFUSED")
+      // A busy machine adds warnings about slow requests.
+      const lines = first.output
+        .trimEnd()
+        .split("\n")
+        .filter((line) => !/WARN.*slow/.test(line))
+      assert.isAtMost(lines.length, 10, first.output)
+
+      const endpoint = ["--endpoint", `127.0.0.1:${port}`]
+      const scanner = new Scanner(["greeting", "hello, world"])
+      yield* Process.succeed("kv", "put", "greeting", "hello, world", ...endpoint)
+      assert.isNotEmpty(scanner.searchDirectory(directory))
+      yield* Process.succeed("encryption", "enable", "--yes", ...endpoint)
+      assert.isEmpty(scanner.searchDirectory(directory))
+      yield* first.end("SIGINT")
+      yield* (yield* start(...args)).says(/encrypted already; to begin in plaintext, add --reset/)
     })
   )
 
