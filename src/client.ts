@@ -119,7 +119,7 @@ export { RewriteNotSeen } from "./layers/operations/RewriteWait.ts"
 
 export { KeyId, LogIndex, MemberId, NodeName, Revision } from "./domain/Ids.ts"
 export type { SessionSequence } from "./domain/log/Request.ts"
-export { LeaseId, SessionId } from "./layers/program/RandomIds.ts"
+export { type HasRandom, LeaseId, SessionId } from "./layers/program/RandomIds.ts"
 
 // ── Errors ───────────────────────────────────────────────────────────────────────────────────────
 

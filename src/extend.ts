@@ -1,7 +1,6 @@
 /**
- * The entry point for replacing the internals of a node. The node layers that are exported here require you
- * to provide four parts (`NodeParts`). The default implementation of each part is exported too, so you can
- * replace one part and use the defaults for the others.
+ * The entry point for replacing the internals of a node. It exports the services of the four parts
+ * (`NodeParts`), and their default layers. Pass your own layers to a node with the option `parts`.
  *
  * **Stability**: unlike `sealog` and `sealog/client`, this entry point depends on the node's internals. Its
  * API can change in a minor version, but never in a patch version. Such a change shows up as a type error.
@@ -14,7 +13,7 @@
 // ── The node ─────────────────────────────────────────────────────────────────────────────────────
 
 /** The four replaceable parts of a node: `Keystore`, `QuiescenceBarrier`, `Sidecar` and `WrapFlag`. */
-export type { NodeParts } from "./layers/node/NodeParts.ts"
+export type { NodeParts, Replacements as PartReplacements } from "./layers/node/NodeParts.ts"
 /** The same node layers as in `Sealog` (`layer`, `layerKv`, in-memory), but you provide `NodeParts`. */
 export * as NodeWithParts from "./layers/node/NodeWithParts.ts"
 

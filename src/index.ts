@@ -139,12 +139,30 @@ export { Watch, type WatchFailure, type WatchOptions } from "./services/requests
 
 // ── Procedures ───────────────────────────────────────────────────────────────────────────────────
 
+export { ConnectionLost, EndpointUnreachable, RequestDied } from "./domain/api/Errors.ts"
+export { DekNeeded } from "./domain/encryption/Errors.ts"
+export { ScrubHeldUp, ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "./domain/scrub/Errors.ts"
 export {
   SnapshotCorrupted,
   SnapshotInconsistent,
   SnapshotVersionUnknown
 } from "./domain/snapshot/Errors.ts"
 export type { Head as SnapshotHead } from "./domain/snapshot/SnapshotFile.ts"
+export type { OwnNode } from "./layers/node/OwnNode.ts"
+export {
+  type Event as ChangeKekEvent,
+  KekNotTakenIn,
+  type Options as ChangeKekOptions,
+  type Result as ChangeKekResult,
+  SlotNameInvalid
+} from "./layers/operations/ChangeKek.ts"
+export type {
+  Event as EncryptEvent,
+  Result as EncryptResult
+} from "./layers/operations/EncryptEverything.ts"
+export { AuditUnavailable } from "./layers/operations/EncryptionAudit.ts"
+/** Encrypts the node that this program embeds, changes its keys, and saves backups. No port is needed. */
+export * as NodeProcedures from "./layers/operations/NodeProcedures.ts"
 /**
  * A procedure is a stream of progress events. The last event holds the result. See `sealog/client` for more.
  */
@@ -153,6 +171,12 @@ export {
   type Procedure,
   run as runProcedure
 } from "./layers/operations/Procedure.ts"
+export { LevelTooLow, type Options as LevelOptions } from "./layers/operations/RequiredLevel.ts"
+export type {
+  Event as RetireDekEvent,
+  Options as RetireDekOptions
+} from "./layers/operations/RetireDek.ts"
+export { RewriteNotSeen } from "./layers/operations/RewriteWait.ts"
 export {
   SnapshotFileUnreadable,
   SnapshotKeyMissing,
@@ -166,6 +190,10 @@ export {
   type Restored as RestoreResult,
   restoreSnapshot
 } from "./layers/operations/SnapshotRestore.ts"
+export {
+  type Saved as SnapshotSaved,
+  SnapshotNotWritten
+} from "./layers/operations/SnapshotSave.ts"
 
 // ── What you bring ───────────────────────────────────────────────────────────────────────────────
 
@@ -229,7 +257,7 @@ export {
   WriterId
 } from "./domain/Ids.ts"
 export type { SessionSequence } from "./domain/log/Request.ts"
-export { LeaseId, SessionId } from "./layers/program/RandomIds.ts"
+export { type HasRandom, LeaseId, SessionId } from "./layers/program/RandomIds.ts"
 
 // ── Rejections: errors that the caller can act on ────────────────────────────────────────────────
 

@@ -6,6 +6,9 @@ import { hash } from "node:crypto"
 import { cpSync, globSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as Client from "../../src/client.ts"
+import * as Library from "../../src/index.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
 import * as ProgramRun from "../processes/ProgramRun.ts"
 
@@ -96,6 +99,16 @@ export const count = Effect.flatMap(KvValues.make({ prefix: "a/", value: Schema.
 export const kept = SealogLocks.withLock(Effect.all([SealogLeases.keep("1 minute"), LeaseId.random]), "a")
 `
 
+/** Exports a struct of each schema that the entry point has. */
+const schemasOf = (entry: string, module: object) => `
+import * as Schema from "effect/Schema"
+import * as Entry from "${entry}"
+${Object.entries(module)
+  .filter(([, value]) => Schema.isSchema(value))
+  .map(([name]) => `export const With${name} = Schema.Struct({ field: Entry.${name} })`)
+  .join("\n")}
+`
+
 /** Modules that import one thing only: the types of others have names all the same. */
 export const lone = {
   "lone-store.ts": inferring("sealog"),
@@ -128,6 +141,17 @@ import { NodeName, restoreSnapshot, runProcedure } from "sealog"
 export const events = restoreSnapshot({ from: "saved", directory: "data", nodeName: NodeName.make("n1") })
 export const restore = runProcedure(events)
 `,
+  "lone-node-procedures.ts": `
+import { KeyId, NodeProcedures, runProcedure } from "sealog"
+export const events = NodeProcedures.encryptEverything()
+export const encrypt = runProcedure(events)
+export const change = (options: Parameters<typeof NodeProcedures.changeKek>[0]) => runProcedure(NodeProcedures.changeKek(options))
+export const rotate = runProcedure(NodeProcedures.rotateDek({ purpose: "raft" }))
+export const retire = runProcedure(NodeProcedures.retireDek({ keyId: KeyId.make(1) }))
+export const save = runProcedure(NodeProcedures.saveSnapshot({ to: "saved" }))
+`,
+  "lone-schemas.ts": schemasOf("sealog", Library),
+  "lone-client-schemas.ts": schemasOf("sealog/client", Client),
   "lone-client.ts": `
 import { SealogClient } from "sealog/client"
 export const client = SealogClient.layer({ endpoints: ["127.0.0.1:7070"] })
@@ -157,6 +181,7 @@ export function writeProject(folder: string, programs: ReadonlyArray<string>): v
 export const examples: Readonly<Record<string, RegExp>> = {
   client: /^30 seats are taken, the first by (north|south|east|west)$/m,
   cluster: /^n\d is done: ada has 1060, 2000 in all$/m,
+  cutover: /^every entry above \d+ is encrypted$.*^read back a secret$/ms,
   embedded: /^400 transfers by 4 clients, .* 8000 in all$/m,
   http: /^{"visits":400}, 0 refused$/m,
   limits: /^\d+ calls passed; the limit of 30 held$/m,

@@ -1,5 +1,6 @@
 /** Whatever an embedder can be told, by any of the services and layers, it can import and name. */
 import type * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
 import { describe, expect, it } from "vitest"
 import type * as Client from "../../src/client.ts"
 import * as Public from "../../src/index.ts"
@@ -18,6 +19,7 @@ type Failure =
   | FailureOf<Public.ClusterAdmin["Service"]>
   | Public.Member.StartFailure
   | Public.RestoreFailure
+  | Stream.Error<ReturnType<(typeof Public.NodeProcedures)[keyof typeof Public.NodeProcedures]>>
   | FailureOf<Public.Cutover["Service"]>
   | FailureOf<Public.EncryptionAdmin["Service"]>
   | FailureOf<Public.KekProvider["Service"]>

@@ -9,6 +9,7 @@
 import * as Result from "effect/Result"
 import { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Envelope from "../encryption/Envelope.ts"
+import * as RequiredKey from "../encryption/RequiredKey.ts"
 import * as Sidecar from "../encryption/SidecarState.ts"
 import * as StorageEnvelope from "../encryption/StorageEnvelope.ts"
 import type { GroupId, LeaseId, Revision } from "../Ids.ts"
@@ -193,8 +194,7 @@ function seal(
   value: Uint8Array,
   { counters, groupId, keys, sidecar }: Reading
 ): Buffer {
-  const key = keys(sidecar.active.storage)
-  invariant(key !== undefined, "the active storage DEK is in the keystore")
+  const key = RequiredKey.get(keys, sidecar.active.storage, groupId)
   const sealing = { key, groupId, revision, storeKey }
   const header = { isSealed: true, revision, createRevision, lease }
   const stored = Value.allocate(header, value.length + StorageEnvelope.overheadBytes)

@@ -6,6 +6,9 @@
  * machine is running.
  * Proof: `Applier.test.ts`, `test/layers/requests/Replica.test.ts`.
  */
+
+import { EncryptionApplyFailed } from "../encryption/Errors.ts"
+import * as RequiredKey from "../encryption/RequiredKey.ts"
 import type { WrappedKey } from "../encryption/SidecarState.ts"
 import type { GroupId } from "../Ids.ts"
 import type { Entry } from "../raft/Entry.ts"
@@ -58,6 +61,13 @@ export function asApplyFailure(error: unknown, entry: Entry, groupId: GroupId): 
     const { index, term } = entry
     const detail = String(cause)
     return new ApplyFailed({ groupId, index, term, reason: "machineThrew", detail, cause })
+  }
+  if (error instanceof EncryptionApplyFailed && error.missingKeyId !== undefined) {
+    return RequiredKey.missing(error.missingKeyId, {
+      groupId,
+      index: entry.index,
+      term: entry.term
+    })
   }
   const reason = reasonOf(error)
   return reason !== undefined && error instanceof Error

@@ -61,12 +61,25 @@ export class RaftUnwrapFailed extends Schema.TaggedError<RaftUnwrapFailed>()("Ra
   }
 }
 
-/** This node cannot apply an encryption command, and halts at that entry (SPEC §11). */
+/**
+ * This node cannot apply an encryption command, and halts at that entry (SPEC §11). A node also halts with
+ * this error if its keystore lacks a key that the node must encrypt with.
+ */
 export class EncryptionApplyFailed extends Schema.TaggedError<EncryptionApplyFailed>()(
   "EncryptionApplyFailed",
-  { groupId: Schema.Int, index: Schema.Int, term: Schema.Int, reason: Schema.String }
+  {
+    groupId: Schema.Int,
+    index: Schema.Int,
+    term: Schema.Int,
+    reason: Schema.String,
+    /** The data key that the keystore lacks. `index` and `term` are 0 if no entry was being applied. */
+    missingKeyId: Schema.optionalKey(Schema.Int)
+  }
 ) {
   override get message() {
+    if (this.missingKeyId !== undefined) {
+      return `${this.reason}, which this node needs; make the keystore keep every key that it has unwrapped, and restart the node`
+    }
     return `the encryption command at index ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied on this node: ${this.reason}; fix the cause and restart the node, which then replays this entry`
   }
 }

@@ -14,6 +14,7 @@ import * as Result from "effect/Result"
 import { RecordCorrupted } from "../bytes/Errors.ts"
 import type { DataKey } from "../encryption/DataKey.ts"
 import * as Envelope from "../encryption/Envelope.ts"
+import * as RequiredKey from "../encryption/RequiredKey.ts"
 import type { GroupId, KeyId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
@@ -189,9 +190,7 @@ export class StateFile {
   }
 
   private dataKeyOf(keyId: KeyId): DataKey {
-    const dataKey = this.keys(keyId)
-    invariant(dataKey !== undefined, "a store is unlocked before it must seal names")
-    return dataKey
+    return RequiredKey.get(this.keys, keyId, this.options.groupId)
   }
 
   private useKeys(keys: NameKeys.NameKeys): SealedWriter {

@@ -7,9 +7,9 @@
 import * as Result from "effect/Result"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Envelope from "../encryption/Envelope.ts"
+import * as RequiredKey from "../encryption/RequiredKey.ts"
 import * as Sidecar from "../encryption/SidecarState.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
-import { invariant } from "../Invariant.ts"
 import { ValueCorrupted } from "../kv/Errors.ts"
 import * as Span from "../kv/Span.ts"
 import type { SessionId, SessionSequence } from "../log/Request.ts"
@@ -62,8 +62,7 @@ export function sealed(
   binding: Binding,
   result: Uint8Array
 ): Pick<SessionRecord.StoredResult, "isSealed" | "bytes"> {
-  const key = keys(sidecar.active.storage)
-  invariant(key !== undefined, "the active storage DEK is in the keystore")
+  const key = RequiredKey.get(keys, sidecar.active.storage, groupId)
   return { isSealed: true, bytes: ResultEnvelope.seal(key, { ...binding, groupId }, result) }
 }
 

@@ -5,36 +5,20 @@
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
-import { type Head, SnapshotFileReader } from "../../domain/snapshot/SnapshotFile.ts"
+import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as NewFile from "../operations/NewFile.ts"
 import * as SnapshotReading from "../operations/SnapshotReading.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
+import * as SnapshotSave from "../operations/SnapshotSave.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as Client from "./Client.ts"
 import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
-
-/** Writing the snapshot failed. A partial file is deleted, but a pipe may have received partial data. */
-export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
-  readonly to: string
-  readonly cause: Error
-}> {
-  override get message() {
-    if (SystemReason.isReaderGone(this.cause)) {
-      return "the snapshot is incomplete: the program that was reading it stopped before the end"
-    }
-    const action = this.to === "stdout" ? "write the snapshot to" : "create the snapshot file"
-    return `cannot ${action} ${this.to}: ${SystemReason.of(this.cause)}`
-  }
-}
 
 const file = Argument.String("FILE").pipe(
   Argument.withDescription("File from `snapshot save`; - is stdin")
@@ -53,44 +37,12 @@ const jsonOf = (head: Head) => ({
 const textOf = (head: Head): string =>
   `revision ${head.revision} of cluster ${head.clusterId}, as it was on ${momentOf(head)}`
 
-/** Writes the snapshot as it arrives. Returns its header and its size. */
-const download = Effect.fnUntraced(function* <E>(
-  client: RpcClientSocket.Client,
-  write: (bytes: Uint8Array) => Effect.Effect<void, E>
-) {
-  const reader = new SnapshotFileReader()
-  const progress = yield* Progress.make(
-    { unit: "bytes", totalIs: "at most" },
-    Effect.map(client.status, ({ stateBytes }) => stateBytes)
-  )
-  let head: Head | undefined
-  let bytes = 0
-  yield* client.saveSnapshot((piece) =>
-    Effect.gen(function* () {
-      if (head === undefined) {
-        reader.push(piece)
-        head = yield* Effect.fromResult(reader.head())
-      }
-      bytes += piece.length
-      progress.add(piece.length)
-      yield* write(piece)
-    })
-  )
-  return { head: head!, bytes }
-}, Effect.scoped)
-
-const notWritten = (to: string) => (cause: Error) => new SnapshotNotWritten({ to, cause })
-
 const toStdout = (client: RpcClientSocket.Client) =>
-  download(client, (bytes) => Effect.mapError(Output.part(bytes), notWritten("stdout")))
+  SnapshotSave.download(client, (bytes) =>
+    Effect.mapError(Output.part(bytes), SnapshotSave.notWritten("stdout"))
+  ).pipe(Progress.metered)
 
-/** Downloads the snapshot to a new file. The file is synced to disk on success, and removed on failure. */
-const toFile = (client: RpcClientSocket.Client, path: string) =>
-  NewFile.write(path, (write) =>
-    download(client, (bytes) => Effect.mapError(write(bytes), notWritten(path)))
-  ).pipe(Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(path)(cause))))
-
-const answerOf = (out: string, { bytes, head }: Effect.Success<ReturnType<typeof toFile>>) => {
+const answerOf = (out: string, { bytes, head }: SnapshotSave.Saved) => {
   const clear = head.slot === undefined ? " (in plaintext, because the nodes have no KEK)" : ""
   return {
     json: { out, bytes, ...jsonOf(head) },
@@ -100,7 +52,7 @@ const answerOf = (out: string, { bytes, head }: Effect.Success<ReturnType<typeof
 
 /** Saves a snapshot to a new file. */
 export const backup = (client: RpcClientSocket.Client, path: string) =>
-  Effect.map(toFile(client, path), (copy) => {
+  Effect.map(Progress.metered(SnapshotSave.toFile(client, path)), (copy) => {
     const { json, text } = answerOf(path, copy)
     return { json, text: `${text}, to ${path}` }
   })

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { DataKey } from "../../domain/encryption/DataKey.ts"
+import { KekMismatch } from "../../domain/encryption/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { SnapshotCorrupted } from "../../domain/snapshot/Errors.ts"
@@ -117,7 +118,7 @@ const unwrapKey = Effect.fnUntraced(function* (
   const { keyId: id, wrapped } = slot
   yield* keystore.unwrap([{ id, purpose: "storage", clusterId, wrapped, createdIndex: index }])
   const key = keystore.get(id)
-  invariant(key !== undefined, "a keystore holds the key that it has unwrapped")
+  if (key === undefined) return yield* new KekMismatch({ keyIds: [id] })
   keystore.forget?.(id)
   return key
 })

@@ -14,6 +14,7 @@ import { Applier as DomainApplier } from "../../domain/apply/Applier.ts"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as SealedState from "../../domain/apply/SealedState.ts"
 import { SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
+import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as CutoverDivergence from "../../domain/snapshot/CutoverDivergence.ts"
 import { AppliedIndexOutsideLog, DirectoryOfAnotherCluster } from "../../domain/state/Errors.ts"
@@ -55,6 +56,11 @@ const make = Effect.gen(function* () {
   yield* guardSealing(head)
   const { keys } = head.sidecar
   if (keys.length > 0) yield* keystore.unwrap(keys)
+  // Without this check, a state file with sealed names would be reported as damaged.
+  const lost = keys.find(
+    ({ id, purpose }) => purpose === "storage" && keystore.get(id) === undefined
+  )
+  if (lost !== undefined) return yield* RequiredKey.missing(lost.id, { groupId })
   yield* attempt(() => store.unlock(keystore.get, nameCacheBytesMax))
   const state = yield* Effect.fromResult(ReplicatedState.load(store.reader, groupId))
   invariant(state !== undefined, "the state exists once its head is stored")

@@ -266,7 +266,7 @@ const haltOf = (cause: Cause.Cause<EngineFailure>): Halt => {
   const reason = messageOf(cause)
   const failure = Option.getOrUndefined(Cause.findErrorOption(cause))
   if (failure === undefined) return { error: "Bug", reason }
-  const place = "index" in failure ? { index: failure.index } : {}
+  const place = "index" in failure && failure.index !== 0 ? { index: failure.index } : {}
   return { error: preferFenced(failure)._tag, reason, ...place }
 }
 

@@ -13,9 +13,9 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import { EncryptionApplyFailed } from "../../domain/encryption/Errors.ts"
+import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { KeyId, LogIndex } from "../../domain/Ids.ts"
-import { invariant } from "../../domain/Invariant.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
@@ -205,7 +205,9 @@ const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: WorkTurn.Wo
       if (run.missingFormat !== undefined) yield* log.raiseFormat(run.missingFormat)
       if (run.missingKeys.length === 0) continue
       const { index, term } = rest[0]!
-      invariant(index !== unwrappedFor, `the keystore keeps the unwrapped keys for entry ${index}`)
+      if (index === unwrappedFor) {
+        return yield* RequiredKey.missing(run.missingKeys[0]!.id, { groupId, index, term })
+      }
       unwrappedFor = index
       yield* Effect.mapError(
         keystore.unwrap(run.missingKeys),

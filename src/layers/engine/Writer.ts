@@ -9,6 +9,7 @@
 import * as Effect from "effect/Effect"
 import * as RaftEnvelope from "../../domain/encryption/RaftEnvelope.ts"
 import * as Registration from "../../domain/encryption/Registration.ts"
+import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import * as WriterRegistry from "../../domain/encryption/WriterRegistry.ts"
 import type { RenouncedReason } from "../../domain/engine/Candidacy.ts"
@@ -174,9 +175,9 @@ export class Writer {
     { index, term }: Position.Position
   ): Uint8Array {
     invariant(this.isRegistered, "nothing is sealed before the registration is applied")
-    const key = this.parts.keystore.get(this.parts.applier.sidecar.active.raft)
-    invariant(key !== undefined, "the leader has the active raft DEK when it seals an entry")
-    const { groupId } = this.parts.opening
+    const { applier, keystore, opening } = this.parts
+    const { groupId } = opening
+    const key = RequiredKey.get(keystore.get, applier.sidecar.active.raft, groupId)
     this.parts.telemetry.counters.seals.raft += 1
     const data = ProposalEnvelope.allocate(proposalId, body.length + RaftEnvelope.overheadBytes)
     RaftEnvelope.sealInto(data, ProposalEnvelope.headerBytes, { key, groupId, term, index }, body)

@@ -38,6 +38,7 @@ import type { Leases } from "../../services/requests/Leases.ts"
 import type { Replica } from "../../services/requests/Replica.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
 import type { MemoryDisk } from "../storage/MemoryDisk.ts"
+import type { Replacements } from "./NodeParts.ts"
 
 /** The services that a node provides to the program that embeds it. */
 export type Services = ClusterAdmin | Cutover | EncryptionAdmin | Leadership | NodeStatus | Replica
@@ -80,10 +81,15 @@ export interface Options {
   /**
    * If true, a new cluster is encrypted before its first write, and the node then needs the cluster's KEK at
    * every start. If you combine this option with `KekProviderNone`, the node fails with `SettingRefused`.
-   * Without this option, the cluster stays in plaintext until you encrypt it with `EncryptionAdmin` and
-   * `Cutover`.
+   * Without this option, the cluster stays in plaintext until you run `NodeProcedures.encryptEverything`. A
+   * new node that has a KEK logs a warning about that, unless you pass `false`.
    */
   readonly beginSealed?: boolean | undefined
+  /**
+   * Replaces the node's keystore, barrier, sidecar or wrap flag. The services are in `sealog/extend`, and can
+   * change in a minor version.
+   */
+  readonly parts?: Replacements | undefined
   /**
    * The log level of routine events, such as a start, an election or a stop. The default is `"Debug"`, which
    * Effect's logger hides. With `"Info"`, the node logs the same lines as `sealog serve`.

@@ -21,7 +21,7 @@ import type {
   PeerListenRefused
 } from "../../domain/peer/Errors.ts"
 import * as Join from "../../domain/peer/Join.ts"
-import { KekProvider } from "../../services/encryption/KekProvider.ts"
+import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import type * as PeerAddressLive from "../admission/PeerAddressLive.ts"
@@ -35,6 +35,7 @@ import type { MemoryCluster } from "./MemoryCluster.ts"
 import * as Node from "./Node.ts"
 import * as NodeOptions from "./NodeOptions.ts"
 import { OptionInvalid } from "./OptionInvalid.ts"
+import { type OwnNode, layer as ownNode } from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
 import type * as Sealog from "./Sealog.ts"
 import * as Serving from "./Serving.ts"
@@ -95,7 +96,7 @@ export interface Options extends Sealog.LmdbOptions {
 /** Opens a cluster member that runs your own state machine. Use `Replica` to propose and read. */
 export const layer = (
   options: Options
-): Layer.Layer<Services, StartFailure, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services, StartFailure, StateMachine | KekProvider> =>
   openMember(options, (member) => onLmdb(MachineKind.custom, member))
 
 /**
@@ -104,7 +105,7 @@ export const layer = (
  */
 export const layerKv = (
   options: Options
-): Layer.Layer<Services | Sealog.Store, StartFailure, KekProvider> =>
+): Layer.Layer<OwnNode | Services | Sealog.Store, StartFailure, KekProvider> =>
   openMember(options, (member) => onLmdb(MachineKind.kv, member))
 
 /**
@@ -114,7 +115,7 @@ export const layerKv = (
  */
 export const layerKvWithMachine = (
   options: Options & Sealog.MachineOptions
-): Layer.Layer<Services | Sealog.Store, StartFailure, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services | Sealog.Store, StartFailure, StateMachine | KekProvider> =>
   KvWithMachine.layer(options, (kind) => openMember(options, (member) => onLmdb(kind, member)))
 
 /**
@@ -122,13 +123,13 @@ export const layerKvWithMachine = (
  */
 export const layerConfig = (
   options: Config.Wrap<Options>
-): Layer.Layer<Services, StartFailure | Config.ConfigError, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services, StartFailure | Config.ConfigError, StateMachine | KekProvider> =>
   Layer.unwrap(Effect.map(Config.unwrap(options), layer))
 
 /** Like {@link layerKv}, but reads the options from the configuration. */
 export const layerKvConfig = (
   options: Config.Wrap<Options>
-): Layer.Layer<Services | Sealog.Store, StartFailure | Config.ConfigError, KekProvider> =>
+): Layer.Layer<OwnNode | Services | Sealog.Store, StartFailure | Config.ConfigError, KekProvider> =>
   Layer.unwrap(Effect.map(Config.unwrap(options), layerKv))
 
 /** The options of a member that runs in memory, for tests. */
@@ -145,26 +146,29 @@ export interface MemoryOptions extends Sealog.Options {
  */
 export const layerMemory = (
   options: MemoryOptions
-): Layer.Layer<Services, Sealog.StartFailure, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services, Sealog.StartFailure, StateMachine | KekProvider> =>
   MemberMemory.layer(MachineKind.custom, options)
 
 /** The in-memory version of {@link layerKv}. */
 export const layerKvMemory = (
   options: MemoryOptions
-): Layer.Layer<Services | Sealog.Store, Sealog.StartFailure, KekProvider> =>
+): Layer.Layer<OwnNode | Services | Sealog.Store, Sealog.StartFailure, KekProvider> =>
   MemberMemory.layer(MachineKind.kv, options)
 
 /** The in-memory version of {@link layerKvWithMachine}. */
 export const layerKvWithMachineMemory = (
   options: MemoryOptions & Sealog.MachineOptions
-): Layer.Layer<Services | Sealog.Store, Sealog.StartFailure, StateMachine | KekProvider> =>
-  KvWithMachine.layer(options, (kind) => MemberMemory.layer(kind, options))
+): Layer.Layer<
+  OwnNode | Services | Sealog.Store,
+  Sealog.StartFailure,
+  StateMachine | KekProvider
+> => KvWithMachine.layer(options, (kind) => MemberMemory.layer(kind, options))
 
 const onLmdb = <Machine, Store>(
   kind: MachineKind.MachineKind<Machine, Store>,
   member: Node.MemberOptions<WayInError>
 ) =>
-  kind.program.pipe(
+  Layer.merge(kind.program, ownNode).pipe(
     Layer.provideMerge(
       Layer.merge(kind.frontOver(MemberConnectionSocket.layer), kind.missingStore)
     ),
@@ -185,8 +189,7 @@ const openMember = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
     Effect.gen(function* () {
       yield* NodeOptions.check(options)
       const addresses = yield* parse(options)
-      const { isOff } = yield* KekProvider
-      const hasKek = isOff !== true
+      const hasKek = !(yield* NodeOptions.isEncryptionOff(options))
       const peers = yield* WayIn.peersOf({ ...options, ...addresses, hasKek })
       const listen =
         (yield* Serving.listenOf({ ...addresses, hasKek })) ?? defaultListenOf(peers.address)

@@ -6,7 +6,6 @@
 import * as Layer from "effect/Layer"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import * as SpaceHandOver from "../administration/SpaceHandOver.ts"
-import * as KeystoreLive from "../encryption/KeystoreLive.ts"
 import * as MemberConnectionMemory from "../front/MemberConnectionMemory.ts"
 import * as MemberChallengeMemory from "../peer/MemberChallengeMemory.ts"
 import * as TransportMemory from "../peer/TransportMemory.ts"
@@ -17,6 +16,8 @@ import type { MemoryCluster } from "./MemoryCluster.ts"
 import * as Node from "./Node.ts"
 import * as NodeMemory from "./NodeMemory.ts"
 import * as NodeOptions from "./NodeOptions.ts"
+import * as NodeParts from "./NodeParts.ts"
+import * as OwnNode from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
 
 interface Options extends EmbeddedNode.Options {
@@ -41,13 +42,14 @@ export const layer = <Machine, Store>(
     door,
     Node.replayed
   )
-  return kind.program.pipe(
+  return Layer.merge(kind.program, OwnNode.layer).pipe(
     Layer.provideMerge(serving),
     Layer.provideMerge(kind.frontOver(connection)),
     Layer.provideMerge(kind.missingStore),
-    Layer.provideMerge(MachineKind.around(kind, Node.replicaOver({ nodeName, peers }))),
+    Layer.provideMerge(MachineKind.around(kind, Node.replicaWithParts({ nodeName, peers }))),
     Layer.provideMerge(NodeMemory.stores({ disk })),
-    Layer.provide(Layer.provide(admission, KeystoreLive.layer)),
+    Layer.provide(admission),
+    Layer.provideMerge(NodeParts.layerOf(options)),
     Layer.provideMerge(identity),
     Layer.provideMerge(Layer.mergeAll(csprng ?? CsprngNode.layer, NodeOptions.layer(options))),
     ProgramNode.isolatedAs(options)

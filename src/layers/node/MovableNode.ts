@@ -53,7 +53,7 @@ const inDirectory = ({ sealing, ...options }: Options) =>
       Layer.provideMerge(NodeWithParts.ownKv(options, SharedNode.log)),
       Layer.provideMerge(NodeIdentityFile.layer(options)),
       Layer.provide(SharedSealingLive.layer(sealing)),
-      Layer.provideMerge(NodeParts.layer),
+      Layer.provideMerge(NodeParts.layerOf(options)),
       Layer.provide(UnmovedDirectory.guard(groupId)),
       Layer.provide(foundation),
       ProgramNode.isolatedAs({

@@ -200,12 +200,15 @@ export const replicaKv = (options: Named) => MachineKind.around(MachineKind.kv, 
 
 /**
  * Like {@link replica}, but builds the transport (`peers`) inside the node, so that the transport can use the
- * node's identity and applied state.
+ * node's identity and applied state. Requires the {@link NodeParts}.
  */
+export const replicaWithParts = <E, R>(
+  options: Named & { readonly peers: Layer.Layer<Peers, E, R> }
+) => assemble({ ...options, log: ownLog, opening: openingOf(options) })
+
+/** {@link replicaWithParts} with the default parts. */
 export const replicaOver = <E, R>(options: Named & { readonly peers: Layer.Layer<Peers, E, R> }) =>
-  assemble({ ...options, log: ownLog, opening: openingOf(options) }).pipe(
-    Layer.provideMerge(NodeParts.layer)
-  )
+  Layer.provideMerge(replicaWithParts(options), NodeParts.layer)
 
 /** {@link replicaOver} with the key-value store. */
 export const replicaKvOver = <E, R>(
@@ -293,6 +296,7 @@ const ownEndpoint = (clientEndpoint: Effect.Effect<string | undefined>) =>
 
 /** The options of a cluster member on LMDB. */
 export type MemberOptions<E> = Named &
+  NodeParts.Options &
   Peering<E> & { readonly directory: string; readonly settings?: NodeSettingsInput | undefined }
 
 /** A member with any state machine. Requires the services of {@link foundation} and the {@link NodeParts}. */
@@ -323,17 +327,13 @@ const foundation = <E>(options: MemberOptions<E>) =>
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layerOf(options.settings)))
   )
 
-/** A member of a cluster, on LMDB in one directory. Requires a state machine and the {@link NodeParts}. */
-export const layerMemberWithParts = <E>(options: MemberOptions<E>) =>
-  member(options).pipe(Layer.provideMerge(foundation(options)), isolatedAs(options))
-
-/** A member of a cluster with the default parts, on LMDB in one directory. Requires a KEK provider. */
+/** A member of a cluster, on LMDB in one directory. Requires a KEK provider. */
 export const layerMember = <Machine, Store, E>(
   kind: MachineKind.MachineKind<Machine, Store>,
   options: MemberOptions<E>
 ) =>
   MachineKind.around(kind, member(options)).pipe(
-    Layer.provideMerge(NodeParts.layer),
+    Layer.provideMerge(NodeParts.layerOf(options)),
     Layer.provideMerge(foundation(options)),
     isolatedAs(options)
   )

@@ -13,12 +13,12 @@ import * as RoutineEvents from "../../domain/telemetry/RoutineEvents.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
+import * as NodeParts from "./NodeParts.ts"
 import { invalid } from "./SettingRules.ts"
 
-interface Options {
+interface Options extends NodeParts.Options {
   readonly nodeName: NodeName
   readonly settings?: NodeSettingsInput | undefined
-  readonly beginSealed?: boolean | undefined
   readonly routineLogLevel?: RoutineEvents.Level | undefined
 }
 
@@ -26,13 +26,15 @@ interface Options {
 const names = new Set([
   ...["nodeName", "settings", "beginSealed", "directory", "disk", "cluster", "csprng"],
   ...["bootstrap", "bootstrapSecret", "join", "peerListen", "peerAdvertise"],
-  ...["listen", "advertise", "tls", "routineLogLevel", "machinePrefixes"]
+  ...["listen", "advertise", "tls", "routineLogLevel", "machinePrefixes", "parts"]
 ])
 
-const isEncryptionOff = Effect.map(
-  Effect.serviceOption(KekProvider),
-  Option.exists(({ isOff }) => isOff === true)
-)
+/** Whether the node has no source of keys. A keystore of the program can have a source of its own. */
+export const isEncryptionOff = ({ parts }: NodeParts.Options): Effect.Effect<boolean> =>
+  Effect.map(
+    Effect.serviceOption(KekProvider),
+    Option.exists(({ isOff }) => isOff === true && parts?.keystore === undefined)
+  )
 
 /** Checks only the node name. Use it if a layer needs the name before {@link layer} is built. */
 export const checkName = ({ nodeName }: Options): Effect.Effect<void, SettingRefused> =>
@@ -49,7 +51,13 @@ export const check = Effect.fnUntraced(function* (options: Options) {
   if (typeof (options.beginSealed ?? false) !== "boolean") {
     return yield* invalid("beginSealed", "true or false")
   }
-  if (options.beginSealed === true && (yield* isEncryptionOff)) {
+  if (!NodeParts.isReplacements(options.parts ?? {})) {
+    return yield* invalid(
+      "parts",
+      "an object of layers named keystore, barrier, sidecar or wrapFlag"
+    )
+  }
+  if (options.beginSealed === true && (yield* isEncryptionOff(options))) {
     return yield* invalid(
       "beginSealed",
       "omitted when the node has no KEK. To encrypt the data, provide a KEK (KekProviderFile, for example)"

@@ -1,14 +1,17 @@
 /**
  * The four parts of a node that a program can replace: the keystore, the quiescence barrier, the wrap flag
  * and the sidecar. A node either uses the defaults of {@link layer}, or requires the parts from the program.
+ * The option `parts` replaces some of them in both cases.
  *
  * Two nodes must never share a part, and a reopened node needs new parts too. With a shared wrap flag, a
  * cutover on one node could make the other node reject every write. A shared barrier would count the writes
  * of both nodes. Proof: `test/layers/node/NodeParts.test.ts`.
  */
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { KekUnavailable } from "../../domain/encryption/Errors.ts"
+import * as Predicate from "effect/Predicate"
+import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
@@ -34,6 +37,61 @@ export const layer: Layer.Layer<NodeParts, KekUnavailable, Csprng | KekProvider>
   SidecarLive.layer,
   WrapFlagLive.layer
 )
+
+/**
+ * Layers that replace parts of a node. Each layer is built again whenever a node opens. A layer can require
+ * the part that it replaces, and wrap it.
+ */
+export interface Replacements {
+  /** Holds the data keys in memory. */
+  readonly keystore?: Layer.Layer<Keystore, KekUnavailable, Csprng | Keystore> | undefined
+  /** Blocks writes during the cutover. */
+  readonly barrier?: Layer.Layer<QuiescenceBarrier, never, QuiescenceBarrier> | undefined
+  /** Reads the replicated encryption state. */
+  readonly sidecar?: Layer.Layer<Sidecar, never, Sidecar> | undefined
+  /** Says whether new log entries are encrypted. */
+  readonly wrapFlag?: Layer.Layer<WrapFlag, never, WrapFlag> | undefined
+}
+
+export interface Options {
+  readonly parts?: Replacements | undefined
+  readonly beginSealed?: boolean | undefined
+}
+
+export const isReplacements = (parts: unknown): boolean =>
+  Predicate.isObject(parts) &&
+  !Layer.isLayer(parts) &&
+  Object.entries(parts).every(
+    ([name, part]) =>
+      ["keystore", "barrier", "sidecar", "wrapFlag"].includes(name) &&
+      (part === undefined || Layer.isLayer(part))
+  )
+
+/** Provides the parts that the option `parts` names, over the parts that this layer is given. */
+export const replaced = ({
+  beginSealed,
+  parts
+}: Options): Layer.Layer<never, KekUnavailable, Csprng | NodeParts> =>
+  Layer.suspend(() =>
+    Layer.mergeAll(
+      parts?.keystore?.pipe(
+        Layer.tap((built) => (beginSealed ? requireKek(built) : Effect.void))
+      ) ?? Layer.empty,
+      parts?.barrier ?? Layer.empty,
+      parts?.sidecar ?? Layer.empty,
+      parts?.wrapFlag ?? Layer.empty
+      // A replacement may be built from a default layer, and must not get the instance that it replaces.
+    ).pipe(Layer.fresh)
+  )
+
+const requireKek = (built: Context.Context<Keystore>): Effect.Effect<void, KekUnavailable> =>
+  Context.get(built, Keystore).hasKek
+    ? Effect.void
+    : Effect.fail(new KekUnavailable({ source: "the keystore", reason: "notConfigured" }))
+
+/** The default parts, except for those that the option `parts` replaces. */
+export const layerOf = (options: Options): typeof layer =>
+  Layer.provideMerge(replaced(options), layer)
 
 /**
  * Every part that any node in this process has used. A part stays in the set after its node closes, because

@@ -27,20 +27,27 @@ import * as MachineKind from "./MachineKind.ts"
 import * as Node from "./Node.ts"
 import * as NodeMemory from "./NodeMemory.ts"
 import * as NodeOptions from "./NodeOptions.ts"
-import type { NodeParts } from "./NodeParts.ts"
+import { type NodeParts, replaced } from "./NodeParts.ts"
+import { type OwnNode, layer as ownNode } from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
 
 /** Like `Sealog.layer`, but you provide the four `NodeParts`. */
 export const layer = (
   options: LmdbOptions
-): Layer.Layer<Services, StartFailure, NodeParts | StateMachine> =>
-  own(options, Node.ownLog).pipe(Layer.provide(onLmdb(options)), ProgramNode.isolatedAs(options))
+): Layer.Layer<OwnNode | Services, StartFailure, NodeParts | StateMachine> =>
+  single(MachineKind.custom, options).pipe(
+    Layer.provide(onLmdb(options)),
+    ProgramNode.isolatedAs(options)
+  )
 
 /** Like `Sealog.layerKv`, but you provide the four `NodeParts`. */
 export const layerKv = (
   options: LmdbOptions
-): Layer.Layer<Services | Store, StartFailure, NodeParts> =>
-  ownKv(options, Node.ownLog).pipe(Layer.provide(onLmdb(options)), ProgramNode.isolatedAs(options))
+): Layer.Layer<OwnNode | Services | Store, StartFailure, NodeParts> =>
+  single(MachineKind.kv, options).pipe(
+    Layer.provide(onLmdb(options)),
+    ProgramNode.isolatedAs(options)
+  )
 
 /**
  * The in-memory version of {@link layer}. You build the keystore yourself, so the option `csprng` does not
@@ -48,14 +55,17 @@ export const layerKv = (
  */
 export const layerMemory = (
   options: MemoryOptions
-): Layer.Layer<Services, StartFailure, NodeParts | StateMachine> =>
-  own(options, Node.ownLog).pipe(Layer.provide(inMemory(options)), ProgramNode.isolatedAs(options))
+): Layer.Layer<OwnNode | Services, StartFailure, NodeParts | StateMachine> =>
+  single(MachineKind.custom, options).pipe(
+    Layer.provide(inMemory(options)),
+    ProgramNode.isolatedAs(options)
+  )
 
 /** The in-memory version of {@link layerKv}. */
 export const layerKvMemory = (
   options: MemoryOptions
-): Layer.Layer<Services | Store, StartFailure, NodeParts> =>
-  ownKv(options, Node.ownLog).pipe(
+): Layer.Layer<OwnNode | Services | Store, StartFailure, NodeParts> =>
+  single(MachineKind.kv, options).pipe(
     Layer.provide(inMemory(options)),
     ProgramNode.isolatedAs(options)
   )
@@ -63,17 +73,17 @@ export const layerKvMemory = (
 /** Like `Sealog.layerKvWithMachine`, but you provide the four `NodeParts`. */
 export const layerKvWithMachine = (
   options: LmdbOptions & MachineOptions
-): Layer.Layer<Services | Store, StartFailure, NodeParts | StateMachine> =>
+): Layer.Layer<OwnNode | Services | Store, StartFailure, NodeParts | StateMachine> =>
   KvWithMachine.layer(options, (kind) =>
-    ProgramNode.withoutServer(kind, options, Node.ownLog).pipe(Layer.provide(onLmdb(options)))
+    single(kind, options).pipe(Layer.provide(onLmdb(options)))
   ).pipe(ProgramNode.isolatedAs(options))
 
 /** The in-memory version of {@link layerKvWithMachine}. */
 export const layerKvWithMachineMemory = (
   options: MemoryOptions & MachineOptions
-): Layer.Layer<Services | Store, StartFailure, NodeParts | StateMachine> =>
+): Layer.Layer<OwnNode | Services | Store, StartFailure, NodeParts | StateMachine> =>
   KvWithMachine.layer(options, (kind) =>
-    ProgramNode.withoutServer(kind, options, Node.ownLog).pipe(Layer.provide(inMemory(options)))
+    single(kind, options).pipe(Layer.provide(inMemory(options)))
   ).pipe(ProgramNode.isolatedAs(options))
 
 /** The services of a node with your own state machine, over any log. Requires the stores and a transport. */
@@ -87,14 +97,23 @@ export const ownKv = <Need>(options: Pick<Options, "nodeName">, log: Node.LogPar
 /** The transport and the admission of a node that is the only voter and has no peers. */
 export const alone = Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())
 
+/** A node without peers, on its own log. */
+const single = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, options: Options) =>
+  ownNode.pipe(
+    Layer.provide(kind.missingStore),
+    Layer.provideMerge(ProgramNode.withoutServer(kind, options, Node.ownLog))
+  )
+
 const onLmdb = (options: LmdbOptions) =>
   Layer.mergeAll(NodeIdentityFile.layer(options), alone).pipe(
+    Layer.provideMerge(replaced(options)),
     Layer.provideMerge(Node.stores(options)),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
   )
 
 const inMemory = (options: MemoryOptions) =>
   Layer.mergeAll(NodeMemory.stores(options), NodeIdentityMemory.layer(options), alone).pipe(
+    Layer.provideMerge(replaced(options)),
     Layer.provideMerge(
       Layer.mergeAll(options.csprng ?? CsprngNode.layer, NodeOptions.layer(options))
     )

@@ -3,11 +3,13 @@
  *
  * Proof: `test/layers/node/Sealog.test.ts`, `test/layers/node/QuietNode.test.ts`.
  */
-import * as Context from "effect/Context"
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
+import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { Replica } from "../../services/requests/Replica.ts"
 import { RoutineLogLevel } from "../../services/telemetry/RoutineLogLevel.ts"
 import * as MemberConnectionSocket from "../front/MemberConnectionSocket.ts"
 import type { Options } from "./EmbeddedNode.ts"
@@ -18,22 +20,56 @@ import * as Node from "./Node.ts"
  * Warns if `beginSealed` is set but the cluster writes plaintext. The option does not encrypt an existing
  * cluster.
  */
-function warnOfPlaintext({ beginSealed, nodeName }: Options, services: Context.Context<never>) {
-  if (beginSealed !== true) return Effect.void
-  const status = Option.getOrUndefined(Context.getOption(services, NodeStatus))?.read()
+const warnOfPlaintext = Effect.fnUntraced(function* ({ beginSealed, nodeName }: Options) {
+  if (beginSealed !== true) return
+  const status = (yield* NodeStatus).read()
   // A node that has just joined has applied nothing, so it does not know the encryption phase yet.
-  if (status === undefined || status.appliedIndex === 0 || status.phase === 2) return Effect.void
-  return Effect.logWarning(
+  if (status.appliedIndex === 0 || status.phase === 2) return
+  yield* Effect.logWarning(
     `node ${nodeName} writes plaintext although beginSealed is set. The option affects only new clusters, and this cluster is in phase ${status.phase} of encryption. Encrypt the cluster as docs/EMBEDDING.md describes, or use a new directory`
   )
-}
+})
 
-/** Like `Node.isolatedAs`. Also applies `routineLogLevel`, and warns if `beginSealed` has no effect. */
+/** How often a new member asks for a leader before it gives up on {@link warnOfUnusedKek}. */
+const catchUpTimesMax = 60
+
+/** Warns at a node's first start if the node has a KEK, but nobody has chosen whether to encrypt. */
+const warnOfUnusedKek = Effect.fnUntraced(function* ({ beginSealed, nodeName }: Options) {
+  const { read } = yield* NodeStatus
+  const { status } = yield* EncryptionAdmin
+  if (typeof beginSealed === "boolean" || read().bootCount > 1 || !status().hasKek) return
+  const warn = Effect.suspend(() =>
+    read().phase === 2
+      ? Effect.void
+      : Effect.logWarning(
+          `node ${nodeName} has a KEK, but writes plaintext. To encrypt a new cluster, pass beginSealed: true. To encrypt this cluster, see docs/EMBEDDING.md. To begin in plaintext without this warning, pass beginSealed: false`
+        )
+  )
+  const { appliedIndex, lastIndex, role } = read()
+  if (role === "Leader" && appliedIndex === lastIndex) return yield* warn
+  // Another member may have founded an encrypted cluster, so this node must learn the phase first.
+  yield* (yield* Replica).caughtUp.pipe(
+    Effect.retry({ times: catchUpTimesMax, schedule: Schedule.spaced("1 second") }),
+    Effect.andThen(warn),
+    Effect.ignore,
+    Effect.forkScoped
+  )
+})
+
+/** Like `Node.isolatedAs`. Also applies `routineLogLevel`, and warns of unexpected plaintext. */
 export const isolatedAs =
   (options: Options) =>
   <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
     node.pipe(
-      Layer.tap((services) => warnOfPlaintext(options, services)),
+      Layer.tap((services) =>
+        Effect.provideContext(
+          Effect.andThen(warnOfPlaintext(options), warnOfUnusedKek(options)),
+          // Every node has these services. The compiler cannot see that in the generic assemblies.
+          services as Context.Context<never> as Context.Context<
+            EncryptionAdmin | NodeStatus | Replica
+          >
+        )
+      ),
       Layer.provide(Layer.succeed(RoutineLogLevel, options.routineLogLevel ?? "Debug")),
       Node.isolatedAs(options)
     )

@@ -30,6 +30,7 @@ import { NodeHalted } from "./NodeHalted.ts"
 import * as NodeOptions from "./NodeOptions.ts"
 import * as NodeParts from "./NodeParts.ts"
 import * as NodeWithParts from "./NodeWithParts.ts"
+import type { OwnNode } from "./OwnNode.ts"
 
 export type { LmdbOptions, MachineOptions, MemoryOptions, Options, Services, StartFailure, Store }
 
@@ -39,7 +40,7 @@ export type { LmdbOptions, MachineOptions, MemoryOptions, Options, Services, Sta
  */
 export const layer = (
   options: LmdbOptions
-): Layer.Layer<Services, StartFailure, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services, StartFailure, StateMachine | KekProvider> =>
   withOwnParts(options, NodeWithParts.layer(options))
 
 /**
@@ -56,7 +57,7 @@ export const layer = (
  */
 export const layerKv = (
   options: LmdbOptions
-): Layer.Layer<Services | Store, StartFailure, KekProvider> =>
+): Layer.Layer<OwnNode | Services | Store, StartFailure, KekProvider> =>
   withOwnParts(options, NodeWithParts.layerKv(options))
 
 /**
@@ -64,13 +65,13 @@ export const layerKv = (
  */
 export const layerConfig = (
   options: Config.Wrap<LmdbOptions>
-): Layer.Layer<Services, StartFailure | Config.ConfigError, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services, StartFailure | Config.ConfigError, StateMachine | KekProvider> =>
   Layer.unwrap(Effect.map(Config.unwrap(options), layer))
 
 /** Like {@link layerKv}, but reads the options from the configuration. */
 export const layerKvConfig = (
   options: Config.Wrap<LmdbOptions>
-): Layer.Layer<Services | Store, StartFailure | Config.ConfigError, KekProvider> =>
+): Layer.Layer<OwnNode | Services | Store, StartFailure | Config.ConfigError, KekProvider> =>
   Layer.unwrap(Effect.map(Config.unwrap(options), layerKv))
 
 /**
@@ -79,13 +80,13 @@ export const layerKvConfig = (
  */
 export const layerMemory = (
   options: MemoryOptions
-): Layer.Layer<Services, StartFailure, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services, StartFailure, StateMachine | KekProvider> =>
   withOwnParts(options, NodeWithParts.layerMemory(options))
 
 /** The in-memory version of {@link layerKv}. */
 export const layerKvMemory = (
   options: MemoryOptions
-): Layer.Layer<Services | Store, StartFailure, KekProvider> =>
+): Layer.Layer<OwnNode | Services | Store, StartFailure, KekProvider> =>
   withOwnParts(options, NodeWithParts.layerKvMemory(options))
 
 /**
@@ -98,13 +99,13 @@ export const layerKvMemory = (
  */
 export const layerKvWithMachine = (
   options: LmdbOptions & MachineOptions
-): Layer.Layer<Services | Store, StartFailure, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services | Store, StartFailure, StateMachine | KekProvider> =>
   withOwnParts(options, NodeWithParts.layerKvWithMachine(options))
 
 /** The in-memory version of {@link layerKvWithMachine}. */
 export const layerKvWithMachineMemory = (
   options: MemoryOptions & MachineOptions
-): Layer.Layer<Services | Store, StartFailure, StateMachine | KekProvider> =>
+): Layer.Layer<OwnNode | Services | Store, StartFailure, StateMachine | KekProvider> =>
   withOwnParts(options, NodeWithParts.layerKvWithMachineMemory(options))
 
 /** Builds a fresh set of the default parts for each node. */

@@ -44,7 +44,7 @@ import * as ProgramNode from "./ProgramNode.ts"
 import type * as Sealog from "./Sealog.ts"
 
 /** The options of a node whose log is in a database. The log's name is set in the `SharedLog` layer. */
-export interface Options extends Pick<Sealog.Options, "routineLogLevel"> {
+export interface Options extends Pick<Sealog.Options, "parts" | "routineLogLevel"> {
   /**
    * A directory in which to keep the state. The next start on this machine then reads less from the database.
    * Without a directory, the state is kept in memory. Each log needs its own directory.
@@ -107,7 +107,9 @@ const foundation = ({ sealing, ...options }: Options) => {
   return SharedStores.layer({ groupId }).pipe(
     Layer.provideMerge(stateOf(options)),
     Layer.provideMerge(SharedSealingLive.layer(sealing)),
-    Layer.provideMerge(Layer.provide(NodeParts.layer, Layer.succeed(OwnName, common.nodeName))),
+    Layer.provideMerge(
+      Layer.provide(NodeParts.layerOf(options), Layer.succeed(OwnName, common.nodeName))
+    ),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(common)))
   )
 }

@@ -11,7 +11,7 @@ import * as Ids from "../../domain/Ids.ts"
 import * as Request from "../../domain/log/Request.ts"
 
 /** Adds a generator to the schema of an id. */
-interface HasRandom<Id> {
+export interface HasRandom<Id> {
   /** Generates a new id each time it runs. */
   readonly random: Effect.Effect<Id>
 }

@@ -21,42 +21,15 @@ import { Judged } from "../../domain/api/AccessApi.ts"
 import type { ListenFailure, ListenRefused } from "../../domain/api/Errors.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
-import type { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
-import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
-import type { Audit } from "../../services/cleanup/Audit.ts"
-import type { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
-import type { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
-import type { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
-import type { Cutover } from "../../services/cutover/Cutover.ts"
-import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
-import type { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
-import type { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
-import type { KvStore } from "../../services/requests/KvStore.ts"
-import type { Leases } from "../../services/requests/Leases.ts"
-import type { Replica } from "../../services/requests/Replica.ts"
-import type { Watch } from "../../services/requests/Watch.ts"
-import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
-import type { FaultReport } from "../../services/telemetry/FaultReport.ts"
-import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as AccessHandlers from "./AccessHandlers.ts"
-import * as AdminHandlers from "./AdminHandlers.ts"
 import * as AnswerRoom from "./AnswerRoom.ts"
 import * as AnswersAhead from "./AnswersAhead.ts"
-import * as AuditHandlers from "./AuditHandlers.ts"
 import * as Authorization from "./Authorization.ts"
 import * as ClientConnections from "./ClientConnections.ts"
 import * as ClientShares from "./ClientShares.ts"
 import * as Doors from "./Doors.ts"
 import * as RpcDrain from "./Drain.ts"
-import * as KvHandlers from "./KvHandlers.ts"
-import * as LeaseHandlers from "./LeaseHandlers.ts"
-import * as MemberHandlers from "./MemberHandlers.ts"
-import * as ReplicaHandlers from "./ReplicaHandlers.ts"
-import * as ScrubHandlers from "./ScrubHandlers.ts"
-import * as SnapshotHandlers from "./SnapshotHandlers.ts"
-import * as WatchHandlers from "./WatchHandlers.ts"
+import * as Handlers from "./Handlers.ts"
 
 /**
  * An abrupt disconnect is routine, so it is only logged at debug level. Any other failure is a bug, and
@@ -123,19 +96,7 @@ const server = Layer.effectDiscard(
 ).pipe(
   Layer.provide(Layer.provide(AnswersAhead.layer, RpcServer.layerProtocolSocketServer)),
   Layer.provide(RpcSerialization.layerSchemaBinary({ maxFrameSize: frameBytesMax })),
-  Layer.provide([
-    KvHandlers.layer,
-    AdminHandlers.layer,
-    MemberHandlers.layer,
-    AccessHandlers.layer,
-    SnapshotHandlers.layer,
-    AuditHandlers.layer,
-    ReplicaHandlers.layer,
-    ScrubHandlers.layer,
-    WatchHandlers.layer,
-    LeaseHandlers.layer,
-    authorization
-  ])
+  Layer.provide([Handlers.layer, authorization])
 )
 
 /** A stopping node that knows no leader still gives its running requests this long to finish. */
@@ -166,29 +127,7 @@ const drainFirst = Layer.effectDiscard(
 export const layer = (
   listen: Endpoint.Endpoint | undefined,
   options: Omit<Doors.Options, "listen"> = {}
-): Layer.Layer<
-  SocketServer.SocketServer,
-  ListenFailure | ListenRefused,
-  | AccessAdmin
-  | Audit
-  | AuditSurvey
-  | ClusterAdmin
-  | ClusterScrub
-  | KeyRetirement
-  | KvStore
-  | Leases
-  | Watch
-  | EncryptionAdmin
-  | EncryptionSurvey
-  | Cutover
-  | FaultReport
-  | FreeSpace
-  | NodeStatus
-  | NodeConfig
-  | Replica
-  | SnapshotSaver
-  | Telemetry
-> =>
+): Layer.Layer<SocketServer.SocketServer, ListenFailure | ListenRefused, Handlers.Services> =>
   drainFirst.pipe(
     Layer.provide(server),
     Layer.provideMerge(listening({ listen, ...options })),

@@ -174,8 +174,10 @@ const openKeys = Effect.fnUntraced(function* (
   yield* unwrapFileKey(keystore, sealed)
   return yield* attempt("decrypt the key file", () => {
     const dek = keystore.get(sealed.id)
-    const previous = dek && SealedNodeKey.previousOf(sealed, dek)
-    if (dek === undefined || previous === undefined) throw new Error("the file was modified")
+    if (dek === undefined)
+      throw new Error("the keystore does not return the key that it has unwrapped")
+    const previous = SealedNodeKey.previousOf(sealed, dek)
+    if (previous === undefined) throw new Error("the file was modified")
     return new Keys([pairOf(SealedNodeKey.keyOf(dek)), pairOf(previous)], sealed)
   })
 })

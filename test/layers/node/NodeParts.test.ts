@@ -16,17 +16,13 @@ import { onTestFinished } from "vitest"
 import * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
 import * as WriterRegistry from "../../../src/domain/encryption/WriterRegistry.ts"
 import type { ClusterId } from "../../../src/domain/Ids.ts"
-import { Cutover, EncryptionAdmin, MemoryDisk, NodeName, NodeStatus } from "../../../src/index.ts"
-import * as AdmissionAlone from "../../../src/layers/admission/AdmissionAlone.ts"
+import { MemoryDisk, NodeName, NodeStatus } from "../../../src/index.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
-import * as Node from "../../../src/layers/node/Node.ts"
 import * as NodeParts from "../../../src/layers/node/NodeParts.ts"
 import * as NodeWithParts from "../../../src/layers/node/NodeWithParts.ts"
-import * as StateMachineKv from "../../../src/layers/requests/StateMachineKv.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 import { WrapFlag } from "../../../src/services/cutover/WrapFlag.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
-import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
 import type { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { kek } from "../../support/MemoryNode.ts"
@@ -86,26 +82,6 @@ describe("a node that requires its parts", () => {
       const { layer, uses } = countedParts()
       const node = Layer.provide(nodeOf(), [layer, quiet])
       expect(yield* Effect.provide(life, node)).toMatchObject({ phase: 2 })
-      for (const [name, count] of Object.entries(uses)) expect(count, name).toBeGreaterThan(0)
-    })
-  )
-
-  it.live("as a member of a cluster uses them too", () =>
-    Effect.gen(function* () {
-      const { layer, uses } = countedParts()
-      const member = Node.layerMemberWithParts({
-        directory: newDirectory(),
-        nodeName,
-        admission: AdmissionAlone.layer(),
-        address: {},
-        clientEndpoint: Effect.succeed(undefined)
-      }).pipe(Layer.provide([StateMachineKv.layer, layer, quiet]))
-      yield* Effect.gen(function* () {
-        yield* (yield* RaftEngine).replayed
-        yield* (yield* EncryptionAdmin).enableStorageEnvelope
-        yield* (yield* Cutover).enableRaftEnvelope
-        expect((yield* NodeStatus).read()).toMatchObject({ phase: 2 })
-      }).pipe(Effect.provide(member))
       for (const [name, count] of Object.entries(uses)) expect(count, name).toBeGreaterThan(0)
     })
   )

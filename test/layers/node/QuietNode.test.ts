@@ -6,6 +6,7 @@ import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import {
   type KekProvider,
+  KekProviderNone,
   type KvStore,
   Member,
   MemoryCluster,
@@ -49,6 +50,27 @@ const linesOf = (node: Node) =>
 const eventsAt = (level: string, lines: LogLines["all"]) =>
   lines.filter((line) => line.level === level).flatMap(({ fields }) => fields.event ?? [])
 
+const warningsIn = (lines: LogLines["all"]) =>
+  lines.filter(
+    ({ level, message }) => level === "Warn" && String(message).includes("writes plaintext")
+  )
+
+it.effect.each([
+  [undefined, 3],
+  [true, 0]
+] as const)(
+  "if the first of three founders has `beginSealed` %s, %i warn of plaintext",
+  ([beginSealed, count]) =>
+    Effect.gen(function* () {
+      const cluster = new MemoryCluster(["n1", "n2", "n3"])
+      const member = (name: string, options: Options = {}) =>
+        Member.layerKvMemory({ ...options, cluster, nodeName: NodeName.make(name) })
+      const all = Layer.mergeAll(member("n1", { beginSealed }), member("n2"), member("n3"))
+      const lines = yield* inTime(linesOf(Layer.tap(all, () => Effect.sleep("5 seconds"))))
+      expect(warningsIn(lines)).toHaveLength(count)
+    })
+)
+
 const routine = expect.arrayContaining(["Opened", "LeadershipGained", "Stopping"])
 
 describe.each(Object.entries(nodes))("a node of %s", (_, nodeOf) => {
@@ -57,6 +79,25 @@ describe.each(Object.entries(nodes))("a node of %s", (_, nodeOf) => {
       const lines = yield* inTime(linesOf(nodeOf({ beginSealed: true })))
       expect(lines.filter(({ level }) => level === "Info")).toEqual([])
       expect(eventsAt("Debug", lines)).toEqual(routine)
+    })
+  )
+
+  it.effect("warns once that it writes plaintext, unless `beginSealed` is given", () =>
+    Effect.gen(function* () {
+      expect(warningsIn(yield* inTime(linesOf(nodeOf({}))))).toHaveLength(1)
+      for (const beginSealed of [false, true]) {
+        expect(warningsIn(yield* inTime(linesOf(nodeOf({ beginSealed }))))).toEqual([])
+      }
+      const withoutKek = Layer.provide(nodeOf({}), KekProviderNone.layer)
+      expect(warningsIn(yield* inTime(linesOf(withoutKek)))).toEqual([])
+    })
+  )
+
+  it.effect("does not repeat the warning at a later start", () =>
+    Effect.gen(function* () {
+      const node = nodeOf({})
+      yield* inTime(linesOf(node))
+      expect(warningsIn(yield* inTime(linesOf(node)))).toEqual([])
     })
   )
 

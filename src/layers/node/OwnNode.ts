@@ -1,0 +1,53 @@
+/**
+ * Connects a program to the RPC handlers of the node that it embeds, without a port.
+ *
+ * The service is separate from `ClientWay`, because one program can have both a node and a client of another
+ * cluster. The order of its layers must not decide which of the two a procedure encrypts.
+ * Proof: `test/layers/operations/NodeProcedures.test.ts`.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
+import { NodeStopped } from "../../domain/engine/Errors.ts"
+import { Replica } from "../../services/requests/Replica.ts"
+import * as Handlers from "../rpc/Handlers.ts"
+
+type Rpc = Effect.Success<ReturnType<typeof Handlers.clientInProcess>>
+
+/**
+ * The node that this program embeds. `NodeProcedures` require this service, and the layers of `Sealog` and
+ * `Member` provide it. You do not need to use the service directly.
+ */
+export class OwnNode extends Context.Service<
+  OwnNode,
+  {
+    /** Connects to the node as its operator, until the scope or the node closes. */
+    readonly connect: Effect.Effect<Rpc, NodeStopped, Scope.Scope>
+    /** Returns once the node has applied everything that was committed before the call. */
+    readonly caughtUp: Replica["Service"]["caughtUp"]
+  }
+>()("sealog/OwnNode") {}
+
+/** Builds the handlers only for a connection, so a node that runs no procedure does not pay for them. */
+export const layer: Layer.Layer<OwnNode, never, Handlers.Services> = Layer.effect(
+  OwnNode,
+  Effect.gen(function* () {
+    const nodeScope = yield* Effect.scope
+    const services = yield* Effect.context<Handlers.Services>()
+    const { caughtUp } = yield* Replica
+    const connect = Effect.gen(function* () {
+      if (nodeScope.state._tag === "Closed")
+        return yield* new NodeStopped({ reason: "it was closed" })
+      const scope = yield* Effect.acquireRelease(Scope.fork(nodeScope), (scope) =>
+        Scope.close(scope, Exit.void)
+      )
+      return yield* Handlers.clientInProcess("client").pipe(
+        Scope.provide(scope),
+        Effect.provideContext(services)
+      )
+    })
+    return OwnNode.of({ caughtUp, connect })
+  })
+)

@@ -1,0 +1,128 @@
+/**
+ * The procedures that a program runs on the node that it embeds. They are the command line's procedures, and
+ * reach the node's RPC handlers without a port. On a `Member`, they act on the whole cluster.
+ *
+ * Proof: `test/layers/operations/NodeProcedures.test.ts`, `test/package/Package.test.ts`.
+ */
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as Level from "../../domain/level/Level.ts"
+import type { DekRotated, RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
+import * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import { OwnNode } from "../node/OwnNode.ts"
+import * as RpcConnection from "../wire/Connection.ts"
+import * as ChangeKek from "./ChangeKek.ts"
+import * as EncryptEverything from "./EncryptEverything.ts"
+import * as Procedure from "./Procedure.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as RequiredLevel from "./RequiredLevel.ts"
+import * as RetireDek from "./RetireDek.ts"
+import * as SnapshotSave from "./SnapshotSave.ts"
+
+/** How long one request of a procedure is retried, for example during an election. */
+const deadlineMillis = 60_000
+
+/** Connects to the node, and returns once the node has caught up with a cluster at `level` or higher. */
+const connect = Effect.fnUntraced(function* (level: number, options: RequiredLevel.Options) {
+  const node = yield* OwnNode
+  const rpc = yield* node.connect
+  const calls = RpcClientSocket.clientOf({
+    ask: (_repeat, call) =>
+      RpcConnection.answered(
+        "the embedded node",
+        Effect.suspend(() => call(rpc))
+      ),
+    endpoint: () => undefined
+  })
+  const client: Client = { ...calls, deadlineMillis }
+  yield* untilKnown(client, node.caughtUp)
+  yield* RequiredLevel.reach(client, level, options)
+  return client
+})
+
+/** The errors that every procedure can have before its first step. */
+export type StartFailure = Effect.Error<ReturnType<typeof connect>>
+
+const onOwnNode = <A, E>(
+  procedure: (client: Client) => Stream.Stream<A, E>,
+  level: number = Level.first,
+  options: RequiredLevel.Options = {}
+): Stream.Stream<A, E | StartFailure, OwnNode> =>
+  Stream.unwrap(Effect.map(connect(level, options), procedure))
+
+/**
+ * Encrypts the log, the values and the names of keys while the node serves, and then audits every member,
+ * like `sealog encryption enable --yes`. Check `isClean` in the result. Encryption cannot be undone. You can
+ * interrupt the procedure and run it again.
+ *
+ * @example
+ * ```ts
+ * const { isClean } = yield* runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+ * ```
+ */
+export const encryptEverything = (
+  options: RequiredLevel.Options = {}
+): Procedure.Procedure<
+  EncryptEverything.Result,
+  EncryptEverything.Event,
+  EncryptEverything.Failure | StartFailure,
+  OwnNode
+> => onOwnNode(EncryptEverything.make, Level.sealedNames, options)
+
+/**
+ * Replaces the KEK that the nodes start with, like `sealog encryption rotate-kek`. When you receive the step
+ * `removeSlots`, make every member's `KekProvider` return the new KEK. The procedure waits for your handler.
+ * If a member cannot load the new KEK, the procedure fails with `SlotNeeded`, and the old KEK keeps working.
+ */
+export const changeKek = (
+  options: ChangeKek.Options & RequiredLevel.Options
+): Procedure.Procedure<
+  ChangeKek.Result,
+  ChangeKek.Event,
+  ChangeKek.Failure | StartFailure,
+  OwnNode
+> => onOwnNode((client) => ChangeKek.make(client, options), Level.slotted, options)
+
+/** The errors of `rotateDek`. */
+export type RotateFailure = Effect.Error<ReturnType<Client["rotateDek"]>> | StartFailure
+
+/** Activates a new data key, like `sealog encryption rotate-dek`. The old key is kept to read older data. */
+export const rotateDek = (
+  request: RotateRequest
+): Procedure.Procedure<DekRotated, never, RotateFailure, OwnNode> =>
+  onOwnNode((client) => withoutSteps(client.rotateDek(request)))
+
+/** The errors of `retireDek`. */
+export type RetireFailure = Effect.Error<ReturnType<typeof RetireDek.run>> | StartFailure
+
+/**
+ * Deletes a data key that is no longer active, like `sealog encryption retire-dek`. If stored data still
+ * needs the key, the procedure first runs a rewrite or a scrub.
+ */
+export const retireDek = (
+  options: RetireDek.Options & RequiredLevel.Options
+): Procedure.Procedure<void, RetireDek.Event, RetireFailure, OwnNode> =>
+  onOwnNode(
+    (client) =>
+      Procedure.make((report: Procedure.Report<RetireDek.Event>) =>
+        RetireDek.run(client, options, report)
+      ),
+    Level.resealable,
+    options
+  )
+
+/** The errors of `saveSnapshot`. */
+export type SaveFailure = Effect.Error<ReturnType<typeof SnapshotSave.toFile>> | StartFailure
+
+/** Saves a backup for `restoreSnapshot`, like `sealog snapshot save`. A failure leaves no file. */
+export const saveSnapshot = (options: {
+  /** The path of the new file. An existing file is never overwritten. */
+  readonly to: string
+}): Procedure.Procedure<SnapshotSave.Saved, never, SaveFailure, OwnNode> =>
+  onOwnNode((client) =>
+    withoutSteps(Effect.provide(SnapshotSave.toFile(client, options.to), NodeFileSystem.layer))
+  )
+
+const withoutSteps = <A, E>(work: Effect.Effect<A, E>): Procedure.Procedure<A, never, E> =>
+  Procedure.make<A, never, E, never>(() => work)

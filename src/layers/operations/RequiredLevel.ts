@@ -1,0 +1,51 @@
+/**
+ * Makes sure that a cluster has the level that a procedure needs (SPEC §15). Raising the level ends rollback,
+ * so the caller must ask for it. Proof: `test/layers/operations/NodeProcedures.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import { KekUnavailable } from "../../domain/encryption/Errors.ts"
+import * as Level from "../../domain/level/Level.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+
+/** The option of a procedure that needs a newer data format than the cluster may have. */
+export interface Options {
+  /**
+   * If the cluster's level is too low for the procedure, raises it first, like `sealog upgrade finish`.
+   * Earlier releases then cannot open the data. Without this option, the procedure fails with `LevelTooLow`.
+   */
+  readonly raiseLevel?: boolean | undefined
+}
+
+/** The procedure did not begin, because it needs a data format that the cluster does not use yet. */
+export class LevelTooLow extends Data.TaggedError("LevelTooLow")<{
+  readonly level: number
+  readonly neededLevel: number
+}> {
+  override get message() {
+    return `the procedure did not begin: it needs level ${this.neededLevel}, and the cluster is at level ${this.level}. Run this release on every member, and pass { raiseLevel: true }. Earlier releases then cannot open the data`
+  }
+}
+
+/** The connected node must have caught up, because its status is taken for the cluster's. */
+export const reach = Effect.fnUntraced(function* (
+  client: Client,
+  neededLevel: number,
+  { raiseLevel }: Options
+) {
+  const { level: initialLevel = Level.first } = yield* client.status
+  if (initialLevel >= neededLevel) return
+  // These procedures fail without a KEK. Do not end rollback for nothing.
+  const keyless = (yield* client.encryptionSurvey).find(({ status }) => status?.hasKek === false)
+  if (keyless !== undefined) {
+    const { nodeName } = keyless
+    return yield* new KekUnavailable({
+      source: "its KekProvider",
+      reason: "notConfigured",
+      nodeName
+    })
+  }
+  const level =
+    raiseLevel === true ? (yield* untilKnown(client, client.finishUpgrade)).level : initialLevel
+  if (level < neededLevel) return yield* new LevelTooLow({ level, neededLevel })
+})

@@ -1,0 +1,64 @@
+/**
+ * Retires a data key. If stored data still needs the key, first runs the rewrite or the scrub that the
+ * leader's refusal asks for (SPEC §18). Proof: `test/layers/operations/NodeProcedures.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import type { DekPlace } from "../../domain/encryption/Errors.ts"
+import type { KeyId } from "../../domain/Ids.ts"
+import type { RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
+import * as Idempotent from "../client/Idempotent.ts"
+import type * as Procedure from "./Procedure.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as RewriteWait from "./RewriteWait.ts"
+import * as RollingScrub from "./RollingScrub.ts"
+
+/** The data key for `retireDek`. */
+export interface Options extends RetireOptions {
+  /** A key that is no longer active, such as `replacedKeyId` in the result of `rotateDek`. */
+  readonly keyId: KeyId
+}
+
+/** A progress event of `retireDek`. The step `retire` runs again after a rewrite or a scrub. */
+export type Event =
+  | Procedure.Step<"retire" | "rewrite" | "scrub">
+  | RewriteWait.Progress
+  | RollingScrub.Event
+
+/** Each member re-encrypts the names of keys by itself, in the background. */
+const isNames = ({ detail, reason }: DekPlace): boolean => reason === "values" && detail === "names"
+const isRows = (place: DekPlace): boolean =>
+  place.reason === "results" || (place.reason === "values" && !isNames(place))
+const isEntries = ({ reason }: DekPlace): boolean => reason === "entries"
+
+export const run = Effect.fnUntraced(function* (
+  client: Client,
+  { keyId, locksOutClients = false }: Options,
+  report: Procedure.Report<Event>
+) {
+  const retire = Effect.andThen(
+    report({ _tag: "Step", step: "retire" }),
+    Idempotent.ask(
+      client.retireDek(keyId, { locksOutClients }),
+      client,
+      (failure) => failure._tag === "DekNeeded" && failure.places.every(isNames)
+    )
+  )
+  yield* Effect.catchTag(retire, "DekNeeded", (refusal) =>
+    Effect.gen(function* () {
+      const places = refusal.places.filter((place) => !isNames(place))
+      const canFree =
+        places.length > 0 && places.every((place) => isRows(place) || isEntries(place))
+      if (!canFree) return yield* refusal
+      if (places.some(isRows)) {
+        yield* report({ _tag: "Step", step: "rewrite" })
+        const { index } = yield* untilKnown(client, client.rewrite)
+        yield* RewriteWait.run(client, index, report)
+      }
+      if (places.some(isEntries)) {
+        yield* report({ _tag: "Step", step: "scrub" })
+        yield* RollingScrub.run(client, { again: true }, report)
+      }
+      yield* retire
+    })
+  )
+})

@@ -1,0 +1,97 @@
+/**
+ * The handlers of all operations of `SealogApi`, and a client that calls them without a socket.
+ *
+ * Proof: `test/contracts/MemberConnection.ts`, `test/layers/operations/NodeProcedures.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as RpcTest from "effect/rpc/RpcTest"
+import type * as Scope from "effect/Scope"
+import { SealogApi } from "../../domain/api/SealogApi.ts"
+import type { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import type { Audit } from "../../services/cleanup/Audit.ts"
+import type { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
+import type { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
+import type { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
+import type { Cutover } from "../../services/cutover/Cutover.ts"
+import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
+import type { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
+import type { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
+import type { KvStore } from "../../services/requests/KvStore.ts"
+import type { Leases } from "../../services/requests/Leases.ts"
+import type { Replica } from "../../services/requests/Replica.ts"
+import type { Watch } from "../../services/requests/Watch.ts"
+import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import type { FaultReport } from "../../services/telemetry/FaultReport.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import type * as RpcConnection from "../wire/Connection.ts"
+import * as AccessHandlers from "./AccessHandlers.ts"
+import * as AdminHandlers from "./AdminHandlers.ts"
+import * as AuditHandlers from "./AuditHandlers.ts"
+import * as Authorization from "./Authorization.ts"
+import * as ClientShares from "./ClientShares.ts"
+import { ConnectionKind } from "./ConnectionKind.ts"
+import * as RpcDrain from "./Drain.ts"
+import * as KvHandlers from "./KvHandlers.ts"
+import * as LeaseHandlers from "./LeaseHandlers.ts"
+import * as MemberHandlers from "./MemberHandlers.ts"
+import * as ReplicaHandlers from "./ReplicaHandlers.ts"
+import * as ScrubHandlers from "./ScrubHandlers.ts"
+import * as SnapshotHandlers from "./SnapshotHandlers.ts"
+import * as WatchHandlers from "./WatchHandlers.ts"
+
+/** The services of a node that the handlers call. */
+export type Services =
+  | AccessAdmin
+  | Audit
+  | AuditSurvey
+  | ClusterAdmin
+  | ClusterScrub
+  | KeyRetirement
+  | KvStore
+  | Leases
+  | Watch
+  | EncryptionAdmin
+  | EncryptionSurvey
+  | Cutover
+  | FaultReport
+  | FreeSpace
+  | NodeStatus
+  | NodeConfig
+  | Replica
+  | SnapshotSaver
+  | Telemetry
+
+export const layer = Layer.mergeAll(
+  KvHandlers.layer,
+  AdminHandlers.layer,
+  MemberHandlers.layer,
+  AccessHandlers.layer,
+  SnapshotHandlers.layer,
+  AuditHandlers.layer,
+  ReplicaHandlers.layer,
+  ScrubHandlers.layer,
+  WatchHandlers.layer,
+  LeaseHandlers.layer
+)
+
+/** Returns a client that calls the handlers directly, until the scope closes. Each call is authorized. */
+export const clientInProcess = (
+  kind: "client" | "member"
+): Effect.Effect<RpcConnection.Rpc, never, Scope.Scope | Services> =>
+  Effect.gen(function* () {
+    const handlers = yield* Layer.merge(layer, Authorization.layer).pipe(
+      // The handlers look up these services once, at construction, and not on each call.
+      Layer.provideMerge(
+        Layer.mergeAll(RpcDrain.layer, ClientShares.layer, Layer.succeed(ConnectionKind, kind))
+      ),
+      Layer.fresh,
+      Layer.build
+    )
+    const client = RpcTest.makeClient(SealogApi, { disableFatalDefects: true })
+    // The cast is safe: `Rpc` only adds `RpcClientError`, which an in-memory call never produces.
+    return (yield* Effect.provideContext(client, handlers)) as unknown as RpcConnection.Rpc
+  })

@@ -1,0 +1,240 @@
+/** A program encrypts the node that it embeds, changes its keys and saves a backup, without a port. */
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
+import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as Level from "../../../src/domain/level/Level.ts"
+import {
+  EncryptionAdmin,
+  KekProvider,
+  KekProviderNone,
+  KeyEncryptionKey,
+  Kv,
+  Member,
+  MemoryCluster,
+  MemoryDisk,
+  NodeName,
+  NodeProcedures,
+  NodeStatus,
+  Replica,
+  restoreSnapshot,
+  runProcedure,
+  Sealog,
+  StateMachine
+} from "../../../src/index.ts"
+import { ClientWay } from "../../../src/layers/client/ClientWay.ts"
+import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
+import { randomWord, Scanner } from "../../processes/Scanner.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+import { kek, kekValue } from "../../support/MemoryNode.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+
+const nodeName = NodeName.make("n1")
+const quiet = Logger.layer([])
+const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+const keyOf = (value: number) => new KeyEncryptionKey(Buffer.alloc(32, value))
+
+/** The request `name=value` stores a value, and the query `name` reads it. */
+const machine = Layer.succeed(StateMachine, {
+  apply: (request, store) => {
+    const [name, value] = Buffer.from(request).toString().split("=")
+    store.put(Buffer.from(name!), Buffer.from(value!))
+    return request
+  },
+  read: (query, store) => store.get(query)!.value
+})
+const byMachine = {
+  put: (name: string, value: string) =>
+    Replica.use(({ propose }) => propose(Buffer.from(`${name}=${value}`))),
+  getText: (name: string) =>
+    Replica.use(({ read }) =>
+      Effect.map(read(Buffer.from(name)), (bytes) => Buffer.from(bytes).toString())
+    )
+}
+
+interface Store<R> {
+  readonly put: (name: string, value: string) => Effect.Effect<unknown, unknown, R>
+  readonly getText: (name: string) => Effect.Effect<string | undefined, unknown, R>
+}
+
+describe("encryptEverything", () => {
+  const leavesNoPlaintext = <R>(
+    store: Store<R>,
+    nodeOf: (
+      options: Sealog.LmdbOptions
+    ) => Layer.Layer<
+      NoInfer<R> | Effect.Services<typeof encrypt>,
+      unknown,
+      KekProvider | StateMachine
+    >
+  ) =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      const node = Layer.provide(nodeOf({ directory, nodeName }), [kek(), machine, quiet])
+      const [name, value] = [randomWord(), randomWord()]
+      const search = () =>
+        new Set(new Scanner([name, value]).searchDirectory(directory).map(({ secret }) => secret))
+      let count = 0
+      const write = Effect.suspend(() =>
+        Effect.map(store.put(`${name}/${count}`, `${value}${count}`), () => count++)
+      )
+      yield* Effect.gen(function* () {
+        yield* Effect.replicateEffect(write, 20)
+        expect(search()).toEqual(new Set([name, value]))
+        const encrypting = yield* Effect.forkChild(encrypt)
+        while (encrypting.pollUnsafe() === undefined) yield* Effect.delay(write, 2)
+        expect((yield* Fiber.join(encrypting)).isClean).toBe(true)
+        expect(search()).toEqual(new Set())
+        expect(yield* encrypt).toMatchObject({ isClean: true, cutover: { wasAlreadyActive: true } })
+      }).pipe(Effect.provide(node))
+      yield* Effect.gen(function* () {
+        for (let at = 0; at < count; at++)
+          expect(yield* store.getText(`${name}/${at}`)).toBe(`${value}${at}`)
+      }).pipe(Effect.provide(node))
+    })
+
+  it.live("encrypts a single node with the store", () => leavesNoPlaintext(Kv, Sealog.layerKv))
+  it.live("encrypts a single node with a machine", () => leavesNoPlaintext(byMachine, Sealog.layer))
+  it.live("encrypts a member with the store", () => leavesNoPlaintext(Kv, Member.layerKv))
+  it.live("encrypts a member with a machine", () => leavesNoPlaintext(byMachine, Member.layer))
+  it.live("encrypts a node with both", () =>
+    leavesNoPlaintext(byMachine, (options) =>
+      Sealog.layerKvWithMachine({ ...options, machinePrefixes: [] })
+    )
+  )
+
+  it.effect("encrypts every member when it runs at a follower", () =>
+    Effect.gen(function* () {
+      const names = ["n1", "n2", "n3"]
+      const cluster = new MemoryCluster(names)
+      const members = yield* Effect.forEach(
+        names,
+        (name) => Layer.build(Member.layerKvMemory({ cluster, nodeName: NodeName.make(name) })),
+        { concurrency: "unbounded" }
+      )
+      yield* Effect.provide(Kv.put("a", "1"), members[0]!)
+      const follower = members.find(
+        (member) => Context.get(member, NodeStatus).read().role !== "Leader"
+      )!
+      const { audit, isClean } = yield* Effect.provide(encrypt, follower)
+      expect(isClean).toBe(true)
+      expect(audit.members.map((member) => member.audit?.sealsNames)).toEqual([true, true, true])
+    }).pipe(Effect.provide([kek(), quiet]), inTime)
+  )
+
+  it.effect("raises the level only if asked, and otherwise changes nothing", () =>
+    Effect.gen(function* () {
+      const node = Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName })
+      yield* Kv.put("a", "1").pipe(
+        Effect.provide(node),
+        Effect.provideService(LevelLimit, Level.first)
+      )
+      yield* Effect.gen(function* () {
+        const change = runProcedure(NodeProcedures.changeKek({ name: "new", kek: keyOf(9) }))
+        expect(yield* Effect.flip(runProcedure(NodeProcedures.encryptEverything()))).toMatchObject({
+          _tag: "LevelTooLow",
+          level: 1,
+          neededLevel: 11
+        })
+        expect(yield* Effect.flip(change)).toMatchObject({ _tag: "LevelTooLow" })
+        expect(yield* NodeStatus.status).toMatchObject({ phase: 0, level: 1 })
+        const result = yield* encrypt
+        expect(result).toMatchObject({
+          isClean: true,
+          audit: { members: [{ audit: { sealsNames: true } }] }
+        })
+      }).pipe(Effect.provide(node))
+    }).pipe(Effect.provide([kek(), quiet]), inTime)
+  )
+
+  it.effect("fails on a node without a KEK, and on a node that was closed", () =>
+    Effect.gen(function* () {
+      const closed = yield* Effect.gen(function* () {
+        const node = yield* Layer.build(Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName }))
+        expect((yield* Effect.flip(Effect.provide(encrypt, node)))._tag).toBe("KekUnavailable")
+        expect(Context.get(node, NodeStatus).read().level).toBe(Level.first)
+        return node
+      }).pipe(Effect.scoped)
+      expect((yield* Effect.flip(Effect.provide(encrypt, closed)))._tag).toBe("NodeStopped")
+      expect(Context.getOption(closed, ClientWay)._tag, "a node never stands in for a client").toBe(
+        "None"
+      )
+    }).pipe(Effect.provide([KekProviderNone.layer, quiet]), inTime)
+  )
+})
+
+describe("the keys of an embedded node", () => {
+  it.effect.each(["storage", "raft"] as const)("are rotated and retired: %s", (purpose) =>
+    Effect.gen(function* () {
+      yield* Kv.put("a", "1")
+      const { keyId, replacedKeyId } = yield* runProcedure(NodeProcedures.rotateDek({ purpose }))
+      const steps: Array<string> = []
+      const retire = (id: typeof keyId) =>
+        runProcedure(NodeProcedures.retireDek({ keyId: id }), (event) =>
+          Effect.sync(() => void (event._tag === "Step" && steps.push(event.step)))
+        )
+      expect(yield* Effect.flip(retire(keyId))).toMatchObject({ places: [{ reason: "active" }] })
+      expect(steps.splice(0)).toEqual(["retire"])
+      yield* retire(replacedKeyId)
+      expect(steps).toEqual(["retire", purpose === "raft" ? "scrub" : "rewrite", "retire"])
+      expect((yield* EncryptionAdmin.status).keys.map(({ id }) => id)).not.toContain(replacedKeyId)
+      expect(yield* Kv.getText("a")).toBe("1")
+    }).pipe(
+      Effect.provide(Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName, beginSealed: true })),
+      Effect.provide([kek(), quiet]),
+      inTime
+    )
+  )
+
+  it.live("get a new KEK, once the node's source gives it", () =>
+    Effect.gen(function* () {
+      const node = Sealog.layerKv({
+        directory: yield* temporaryDirectory,
+        nodeName,
+        beginSealed: true
+      })
+      let current = kekValue
+      const source = Layer.succeed(KekProvider, {
+        source: "test",
+        load: Effect.sync(() => keyOf(current))
+      })
+      const change = NodeProcedures.changeKek({ name: "new", kek: keyOf(9) })
+      yield* Effect.gen(function* () {
+        yield* Kv.put("a", "1")
+        expect((yield* Effect.flip(runProcedure(change)))._tag).toBe("SlotNeeded")
+        const { waitsFor } = yield* runProcedure(change, (event) =>
+          Effect.sync(() => {
+            if (event._tag === "Step" && event.step === "removeSlots") current = 9
+          })
+        )
+        expect(waitsFor).toEqual([])
+      }).pipe(Effect.provide(Layer.provide(node, source)))
+      const readWith = (value: number) =>
+        Effect.provide(Kv.getText("a"), Layer.provide(node, kek(value)))
+      expect((yield* Effect.flip(readWith(kekValue)))._tag).toBe("KekMismatch")
+      expect(yield* readWith(9)).toBe("1")
+    }).pipe(Effect.provide(quiet))
+  )
+})
+
+it.live("a backup of an embedded node restores, and overwrites no file", () =>
+  Effect.gen(function* () {
+    const parent = yield* temporaryDirectory
+    const to = join(parent, "backup")
+    const nodeAt = (name: string) =>
+      Sealog.layer({ directory: join(parent, name), nodeName, beginSealed: true })
+    const save = runProcedure(NodeProcedures.saveSnapshot({ to }))
+    yield* Effect.gen(function* () {
+      yield* byMachine.put("a", "1")
+      const { bytes } = yield* save
+      expect((yield* Effect.flip(save))._tag).toBe("SnapshotNotWritten")
+      expect(readFileSync(to)).toHaveLength(bytes)
+    }).pipe(Effect.provide(nodeAt("first")))
+    yield* runProcedure(restoreSnapshot({ from: to, directory: join(parent, "second"), nodeName }))
+    expect(yield* Effect.provide(byMachine.getText("a"), nodeAt("second"))).toBe("1")
+  }).pipe(Effect.provide([kek(), machine, quiet]))
+)
