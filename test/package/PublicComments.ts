@@ -44,7 +44,7 @@ export function read(replaced: Readonly<Record<string, string>> = {}): ReadonlyA
   }
 }
 
-const targetOf = (checker: Checker, symbol: CompilerSymbol): CompilerSymbol =>
+export const targetOf = (checker: Checker, symbol: CompilerSymbol): CompilerSymbol =>
   symbol.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol
 
 /** A namespace stays an alias, because its comment is on the `export * as` statement. */

@@ -16,6 +16,7 @@ import type * as Endpoint from "../../src/domain/Endpoint.ts"
 import { NodeName } from "../../src/domain/Ids.ts"
 import * as Span from "../../src/domain/kv/Span.ts"
 import * as LeaseTable from "../../src/domain/lease/LeaseTable.ts"
+import { NodeProcedures, restoreSnapshot, runProcedure, Sealog } from "../../src/index.ts"
 import * as AdmissionAlone from "../../src/layers/admission/AdmissionAlone.ts"
 import * as AdmissionJoin from "../../src/layers/admission/AdmissionJoin.ts"
 import * as KekProviderFile from "../../src/layers/encryption/KekProviderFile.ts"
@@ -222,6 +223,41 @@ it.live("the formats of level 11 that fd1b96c has stored are read, and its sweep
       expect(yield* everything).toEqual(new Map(exported(stored, "lone-phase2")))
     }).pipe(Effect.provide(Layer.provide(node, kek)))
   }).pipe(Effect.provide(silence))
+)
+
+it.live("the backup that 0986e36 has saved is authentic, and restores whole", () =>
+  Effect.gen(function* () {
+    const stored = yield* unpacked("0986e36")
+    const target = { directory: join(stored, "restored"), nodeName: NodeName.make("new") }
+    yield* Effect.gen(function* () {
+      yield* runProcedure(restoreSnapshot({ ...target, from: join(stored, "cluster.snapshot") }))
+      expect(yield* Effect.provide(everything, Sealog.layerKv(target))).toEqual(
+        exported(stored, "cluster")
+      )
+    }).pipe(Effect.provide([KekProviderFile.layer({ path: join(stored, "kek") }), silence]))
+  })
+)
+
+it.live.each(["e4d73ba", "cb64c79", "0986e36"] as const)(
+  "a program encrypts all that %s has stored in plaintext",
+  (release) =>
+    Effect.gen(function* () {
+      const stored = yield* unpacked(release)
+      const directory = join(stored, "lone", "phase0")
+      const scanner = new Scanner(["before/1", "of phase 0"])
+      expect(scanner.searchDirectory(directory)).not.toEqual([])
+      yield* Effect.gen(function* () {
+        const { isClean } = yield* runProcedure(
+          NodeProcedures.encryptEverything({ raiseLevel: true })
+        )
+        expect(isClean).toBe(true)
+        expect(yield* everything).toEqual(exported(stored, "lone-phase0"))
+      }).pipe(
+        Effect.provide(Sealog.layerKv({ directory, nodeName: NodeName.make("lone-0") })),
+        Effect.provide([KekProviderFile.layer({ path: join(stored, "kek") }), silence])
+      )
+      expect(scanner.searchDirectory(directory)).toEqual([])
+    })
 )
 
 describe("a snapshot file that e7b9fa7 has saved", () => {

@@ -22,6 +22,8 @@
  *     fd1b96c             level 11: names are sealed from phase 1 on, data keys have dates, and `app` has a
  *                         prefix. `lone/phase2` has a lease with a recorded time, and carries an earlier key:
  *                         its last run had a smaller and slower sweep, and stopped in the middle of it
+ *     0986e36             level 11: the lone nodes began in plaintext and were not scrubbed. The cluster was
+ *                         encrypted from its first entry, and `cluster.snapshot` is its backup
  *
  * `e7b9fa7.snapshot` is a snapshot that release `e7b9fa7` saved of `lone/phase2` from `50f7301`.
  */
@@ -44,11 +46,12 @@ export const releases = [
   "e19fb37",
   "cb64c79",
   "bd3df9e",
-  "fd1b96c"
+  "fd1b96c",
+  "0986e36"
 ] as const
 
-/** The releases whose encrypted directories have sealed names. */
-export const sealingNames: ReadonlyArray<(typeof releases)[number]> = ["fd1b96c"]
+/** The releases whose directories are at a level that seals names. */
+export const sealingNames: ReadonlyArray<(typeof releases)[number]> = ["fd1b96c", "0986e36"]
 
 /** Removed when the scope closes. */
 export const unpacked = (release: (typeof releases)[number]) =>
