@@ -1,6 +1,6 @@
 /**
  * `sealog ui` in a real browser: a newcomer starts three nodes and opens the page; and somebody seals a
- * cluster that is written to, and sees it happen while a node is killed. With `PICTURE=FILE` the first test
+ * cluster that is written to, and sees it happen while a node is killed. With `PICTURE=FILE` the third test
  * leaves the picture of the README.
  */
 import { execFileSync, spawn } from "node:child_process"
@@ -73,10 +73,6 @@ describe("sealog ui", () => {
         await page.getByText("Values sealed").waitFor()
         await page.getByText("Log sealed").waitFor()
         await page.getByText("All is well").waitFor()
-        const picture = process.env.PICTURE
-        if (picture === undefined) return
-        await page.waitForTimeout(20_000)
-        await page.screenshot({ path: picture })
       })
     }).pipe(Effect.scoped)
   )
@@ -141,6 +137,8 @@ describe("sealog ui", () => {
       const url = yield* address
       const client = yield* connect
       yield* client.put("greeting", "written in plaintext")
+      const writing = Effect.delay(Effect.ignore(client.put("visits", "many")), 5)
+      yield* Effect.forkScoped(Effect.forever(writing))
       yield* Effect.promise(async () => {
         await page.goto(url)
         await page.getByRole("button", { name: "Encrypt everything…" }).click()
@@ -151,6 +149,10 @@ describe("sealog ui", () => {
           /found no plaintext on n\d, n\d, n\d\./
         )
         await page.getByText("All is well").waitFor()
+        const picture = process.env.PICTURE
+        if (picture === undefined) return
+        await page.waitForTimeout(10_000)
+        await page.screenshot({ path: picture, fullPage: true })
       })
       assert.isTrue(EncryptionAudit.isClean(yield* client.clusterAudit))
     }).pipe(Effect.scoped)

@@ -45,6 +45,38 @@ const node = Sealog.layerKv({ directory, nodeName: NodeName.make("n1") }).pipe(
 process.stdout.write(await Effect.runPromise(Effect.provide(write, node)) + "\\n")
 `
 
+/** Stores 10,000 keys in plaintext, encrypts its node while it writes, and searches the node's files. */
+const selfEncrypting = `
+import { readdirSync, readFileSync } from "node:fs"
+import { Effect, Fiber } from "effect"
+import { KekProviderMemory, Kv, NodeName, NodeProcedures, runProcedure, Sealog } from "sealog"
+
+const directory = "self-encrypting"
+const search = () => {
+  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((file) => file.isFile())
+  const contents = files.map((file) => readFileSync(file.parentPath + "/" + file.name))
+  return ["canary-name", "canary-value"].filter((text) => contents.some((bytes) => bytes.includes(text)))
+}
+const put = (at) => Kv.put("canary-name/" + at, "canary-value " + at)
+const upTo = (count) => Array.from({ length: count }, (_, at) => at)
+const result = await Effect.gen(function* () {
+  let count = 10_000
+  yield* Effect.forEach(upTo(count), put, { concurrency: 100 })
+  const before = search()
+  const encrypting = yield* Effect.forkChild(runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true })))
+  while (encrypting.pollUnsafe() === undefined) yield* put(count++)
+  const { isClean } = yield* Fiber.join(encrypting)
+  const values = yield* Effect.forEach(upTo(count), (at) => Kv.getText("canary-name/" + at), { concurrency: 100 })
+  const lost = upTo(count).filter((at) => values[at] !== "canary-value " + at)
+  return { before, isClean, after: search(), lost, count }
+}).pipe(
+  Effect.provide(Sealog.layerKv({ directory, nodeName: NodeName.make("n1"), beginSealed: false })),
+  Effect.provide(KekProviderMemory.layer({ bytes: new Uint8Array(32).fill(1) })),
+  Effect.runPromise
+)
+console.log(JSON.stringify(result))
+`
+
 /** As it is printed. */
 const readmeProgram = /^```ts\n(.*?)^```$/ms.exec(
   readFileSync(join(root, "README.md"), "utf8")
@@ -272,11 +304,26 @@ describe("the package in use", () => {
     expect(stdout).toMatch(/^kept$/m)
   })
 
+  it("encrypts an embedded node while the program writes, and leaves no name and no value", async () => {
+    writeFileSync(join(consumer, "self-encrypting.js"), selfEncrypting)
+    const { code, stderr, stdout } = await node("self-encrypting.js")
+    expect(code, stderr).toBe(0)
+    const { count, ...result } = JSON.parse(stdout.trimEnd().split("\n").at(-1)!)
+    expect(result).toEqual({
+      before: ["canary-name", "canary-value"],
+      isClean: true,
+      after: [],
+      lost: []
+    })
+    expect(count).toBeGreaterThan(10_001)
+  })
+
   it("does what its README begins with", async () => {
+    await node(join(installed, "dist/main.js"), "kek", "generate", "--out", "kek")
     const first = await node("readme.ts")
     expect(first.code, first.stderr).toBe(0)
-    expect(first.stdout).toMatch(/^hello at revision 1$/m)
-    expect((await node("readme.ts")).stdout).toMatch(/^hello at revision 2$/m)
+    expect(first.stdout).toMatch(/^hello: encrypted above index \d+, clean: true$/m)
+    expect((await node("readme.ts")).stdout).toContain(/^hello.*$/m.exec(first.stdout)![0])
   })
 
   it.each(embedding)("runs what docs/EMBEDDING.md shows: $printed.0", async ({ name, printed }) => {
