@@ -16,6 +16,15 @@ export const settings = {
   capabilityTimeoutMillis: 100
 }
 
+/** A run with operators keeps the shipped time limits, because the procedures' waits are made for them. */
+export const operatedSettings = {
+  compactionEntries: 40,
+  compactionTailEntries: 10,
+  learnerLagMax: 2,
+  // One entry for each commit, so that the disks show every state of the cluster.
+  applyBytesMax: 1
+}
+
 export const tagOf = (cause: Cause.Cause<unknown>): string => {
   const error = Cause.squash(cause)
   return typeof error === "object" && error !== null && "_tag" in error ? String(error._tag) : "?"

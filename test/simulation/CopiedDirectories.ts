@@ -19,7 +19,7 @@ import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
 import { MemoryCluster } from "../support/MemoryCluster.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import { settings } from "./ClusterCalls.ts"
-import { sourceOf } from "./KekChange.ts"
+import { sourceOf } from "./Keks.ts"
 import { Sim } from "./Sim.ts"
 import { SimProcessor } from "./SimProcessor.ts"
 import type { SimulatedDisk } from "./SimulatedDisk.ts"
@@ -76,9 +76,14 @@ export class CopiedDirectories {
     const disk = this.world.disk(node.name)
     const isOld = this.copies.has(node.name) && this.numbers.below(2) === 0
     if (disk.local === undefined || disk.isDamaged || isOld) return
-    const { kek, watch } = this.world
+    const { watch } = this.world
     const copy = disk.copy(watch.ofCopies, `the copy of ${node.name}`)
-    this.copies.set(node.name, { disk: copy, node, life: node.life, kek: kek.rightOf(node.name) })
+    this.copies.set(node.name, {
+      disk: copy,
+      node,
+      life: node.life,
+      kek: disk.kekSource.value
+    })
   }
 }
 

@@ -10,7 +10,7 @@ import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { MemoryCluster, type NodeServices } from "../support/MemoryCluster.ts"
 import * as NodeCalls from "../support/NodeCalls.ts"
 import { settings } from "./ClusterCalls.ts"
-import { anyOf } from "./KekChange.ts"
+import { anyOf } from "./Keks.ts"
 import type { SimulatedDisk } from "./SimulatedDisk.ts"
 
 export interface LifeOptions {

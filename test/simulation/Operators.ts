@@ -6,18 +6,22 @@ import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { KeyPurpose } from "../../src/domain/encryption/DataKey.ts"
+import * as ChangeKek from "../../src/layers/operations/ChangeKek.ts"
+import * as Procedure from "../../src/layers/operations/Procedure.ts"
+import type { Client } from "../../src/layers/operations/ProcedureClient.ts"
+import * as RetireDek from "../../src/layers/operations/RetireDek.ts"
 import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
-import { KeyRetirement } from "../../src/services/cleanup/KeyRetirement.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { gateReasonsOf, tagOf } from "./ClusterCalls.ts"
 import type { Struck } from "./Findings.ts"
+import * as Keks from "./Keks.ts"
 import * as Program from "./Program.ts"
 import type { World } from "./World.ts"
 
 const patienceMillis = 1_500
-/** Enough steps to rewrite all values, rotate the key, rewrite again and retire the first key. */
-const upkeepSteps = 8
+/** The operator interrupts a procedure after this time, and runs it again later. */
+const procedureMillisMax = 450
 
 export class Operators {
   cutoverIndex = 0
@@ -39,13 +43,6 @@ export class Operators {
         // Some calls are abandoned at an arbitrary point.
         const isHasty = sim.numbers.below(4) === 0
         yield* this.phases(isHasty ? sim.numbers.below(80) : patienceMillis)
-        if (sim.numbers.below(2) === 0) {
-          for (let step = 0; step < upkeepSteps && !this.world.isOver; step++) {
-            yield* this.upkeep
-            yield* this.world.kek.step
-            yield* Effect.sleep(40)
-          }
-        }
         if (this.cutoverIndex !== 0) yield* Effect.sleep(100 + sim.numbers.below(300))
       }
     })
@@ -110,30 +107,54 @@ export class Operators {
     })
   }
 
-  /** Takes one step towards rewriting all values and retiring the keys that are no longer used. */
-  private get upkeep(): Effect.Effect<void> {
+  /** Retires storage keys, and replaces the KEK once, with the shipped procedures at any node. */
+  get keyKeeper(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
-      const { cluster, findings } = this.world
-      const name = cluster.readyLeader()
-      if (name === undefined) return
-      const { members, resealing, sidecar } = cluster.applier(name)
-      const { storage } = sidecar.active
-      if (resealing?.keyId !== storage) {
-        const rewrite = Effect.flatMap(EncryptionAdmin, (admin) => admin.rewrite)
-        const answer = yield* this.world.call(name, rewrite)
-        if (answer !== "lost" && Exit.isSuccess(answer)) findings.reach("rewriteBegun")
-        return
+      const { world } = this
+      const { below } = world.sim.numbers
+      yield* Effect.sleep(world.program.pace.operatorMillis)
+      while (!world.isOver) {
+        yield* Effect.sleep(20 + below(200))
+        const changesKek = !world.findings.reached.has("kekReplaced") && below(2) === 0
+        const name = world.pick([...world.nameOf.values()])!
+        yield* Effect.gen({ self: this }, function* () {
+          const client = yield* world.rpc.connect([name])
+          const { phase } = yield* client.encryptionStatus
+          if (phase > 0) yield* changesKek ? this.changeKek(client) : this.retireKey(client)
+        }).pipe(Effect.scoped, Effect.timeoutOption(procedureMillisMax), Effect.ignore)
       }
-      if (resealing.endedIndex === 0) return
-      findings.reach("rewritten")
-      const old = sidecar.keys.find(
-        ({ id, purpose }) => purpose === "storage" && id !== storage && id !== members.clusterKeyId
-      )
-      if (old === undefined) return yield* this.rotate("storage", () => {})
-      const retire = Effect.flatMap(KeyRetirement, (keys) => keys.retire(old.id))
-      const answer = yield* this.world.call(name, retire)
-      if (answer !== "lost" && Exit.isSuccess(answer)) findings.reach("retired")
     })
+  }
+
+  private retireKey(client: Client): Effect.Effect<void, unknown> {
+    const { findings } = this.world
+    return Effect.gen(function* () {
+      const { keys, rewrite } = yield* client.encryptionStatus
+      if (rewrite !== undefined) findings.reach("rewriteBegun")
+      if (rewrite?.endedIndex) findings.reach("rewritten")
+      const old = keys.find(({ isActive, purpose }) => purpose === "storage" && !isActive)
+      const keyId = old?.id ?? (yield* client.rotateDek({ purpose: "storage" })).replacedKeyId
+      yield* RetireDek.run(client, { keyId }, () => Effect.void)
+      findings.reach("retired")
+    })
+  }
+
+  private changeKek(client: Client): Effect.Effect<void, unknown> {
+    const { world } = this
+    const [value] = Keks.values
+    // A node that has not joined yet gets the new KEK too. A removed node keeps the old KEK.
+    const install = Effect.map(client.members, (members) => {
+      for (const name of world.names) {
+        const isMember = members.some(({ nodeName }) => nodeName === name)
+        if (isMember || world.network.idOf(name) === undefined)
+          world.disk(name).kekSource.value = value!
+      }
+      world.findings.reach("kekPlaced")
+    })
+    const change = ChangeKek.make(client, { name: "next", kek: Keks.kekOf(value!) })
+    return Procedure.run(change, (event) =>
+      event._tag === "Step" && event.step === "removeSlots" ? install : Effect.void
+    ).pipe(Effect.map(() => world.findings.reach("kekReplaced")))
   }
 
   private recordRefusal(cause: Cause.Cause<unknown>): void {

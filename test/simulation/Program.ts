@@ -120,6 +120,13 @@ export interface Program {
   readonly faults: ReadonlyArray<TimedFault>
   /** Whether all disks are copied, and the copies run as clusters too. */
   readonly isCopied: boolean
+  /** Present in a run with operators. Its nodes have the shipped time limits, and change their node keys. */
+  readonly founding?: {
+    readonly level: number
+    /** The level to which `upgrade finish` raises the cluster. */
+    readonly levelLimit: number
+    readonly isSealed: boolean
+  }
 }
 
 const faultsMax = 24

@@ -24,7 +24,7 @@ import { csprng, kek, memoryNode } from "../support/MemoryNode.ts"
 import { put, ready } from "../support/NodeCalls.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
 import { settings } from "./ClusterCalls.ts"
-import { anyOf, values } from "./KekChange.ts"
+import { anyOf, values } from "./Keks.ts"
 import type { SimulatedDisk } from "./SimulatedDisk.ts"
 
 export interface Restoring {

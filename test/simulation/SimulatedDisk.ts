@@ -13,8 +13,14 @@ import {
   type MemoryState,
   type Tables
 } from "../../src/layers/storage/MemoryDisk.ts"
+import type { KeyFile } from "../../src/layers/storage/NodeIdentityFile.ts"
+import { kekValue } from "../support/MemoryNode.ts"
 
 export const groupId = 0 as GroupId
+
+/** Every value of a simulated writer begins with this word. */
+export const hasPlaintext = (bytes: Uint8Array): boolean =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes("value ")
 
 /** An entry as it was written. The checksum covers the whole record. */
 export interface Written {
@@ -95,6 +101,16 @@ export class SimulatedDisk extends MemoryDisk {
   onRefused: () => void = () => {}
   /** The history of the node's epochs, oldest first. */
   readonly epochCopies: Array<LocalRecord.LocalRecord["epochs"]> = []
+  /** The content of `NODE-KEY`. */
+  nodeKey: Buffer | undefined = undefined
+  /** What the node's KEK source gives: the fill byte of a KEK, after this many milliseconds. */
+  readonly kekSource = { value: kekValue, millis: 0 }
+  /** Replaced states whose files are not removed yet. */
+  readonly oldStates = new Set<MemoryState>()
+  /** Called after each commit of the state. */
+  onCommit: (changes: Changes) => void = () => {}
+  /** The states that a plaintext value was ever written to. A real file keeps it in a freed page. */
+  readonly heldPlaintext = new WeakSet<MemoryState>()
   private readonly watch: DiskWatch
   private readonly isUnsynced: boolean
   private readonly staged = new Map<StateGeneration, MemoryState>()
@@ -124,7 +140,20 @@ export class SimulatedDisk extends MemoryDisk {
     this.watch.stateChanges(this, changes)
     const fault = super.commit(changes)
     if (fault !== undefined) this.reportRefusal()
+    this.onCommit(changes)
     return fault
+  }
+
+  /** `NODE-KEY` as a node sees it until its next crash. */
+  keyFile(): KeyFile {
+    const { opening } = this
+    return {
+      read: () => this.nodeKey,
+      replace: (content) => {
+        if (opening !== this.opening) throw new Error("the disk has lost power")
+        this.nodeKey = content
+      }
+    }
   }
 
   override crash(options: { readonly keptCommits: number }): void {
@@ -144,6 +173,10 @@ export class SimulatedDisk extends MemoryDisk {
       const write = { name: this.name, state, isStaged: generation !== this.generation, changes }
       this.watch.files?.willWrite(write)
       show(changes)
+      changes.forEach((table, _, { value }) => {
+        if (table === "kv" && value !== undefined && hasPlaintext(value))
+          this.heldPlaintext.add(state)
+      })
       this.watch.files?.written(write)
     }
     return state

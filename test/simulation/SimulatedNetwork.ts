@@ -3,7 +3,7 @@
  * All randomness comes from the seed. Messages still pass through a `MemoryNetwork`.
  */
 import * as Effect from "effect/Effect"
-import type { Pin } from "../../src/domain/Ids.ts"
+import type { MemberId, Pin } from "../../src/domain/Ids.ts"
 import type { InstallSnapshot, Message } from "../../src/domain/raft/Message.ts"
 import type {
   Caller,
@@ -35,6 +35,8 @@ export class SimulatedNetwork {
   readonly weather: Weather = { ...calm, delayMillis: 2 }
   /** Callbacks for each message or answer that a kind of weather affects. */
   readonly meets: { [Kind in keyof Weather]?: Struck } = {}
+  /** How much later than usual each member gets its Raft messages, in milliseconds. */
+  readonly lateMillis = new Map<number, number>()
   /** The number of snapshot pieces left until a connection breaks. */
   private breaking = { pieces: Number.POSITIVE_INFINITY, struck: (): void => {} }
   /** Active cuts per link, keyed by "from to". A cut that ends after `heal` updates a discarded map. */
@@ -77,6 +79,14 @@ export class SimulatedNetwork {
   /** Returns true if neither direction is cut. */
   reaches(one: number, other: number): boolean {
     return !this.isCut(one, other) && !this.isCut(other, one)
+  }
+
+  /** Whether both members run, reach each other, and accept each other's keys. */
+  isLinked(one: number | undefined, other: number): boolean {
+    const hears = (from: number, to: number) =>
+      this.member(to)?.isOff === false &&
+      this.network.stationOf({ from: from as MemberId, to: to as MemberId }) !== undefined
+    return one !== undefined && hears(one, other) && hears(other, one)
   }
 
   /** Drops all messages from `from` to `to` until the returned function is called. */
@@ -148,7 +158,7 @@ export class SimulatedNetwork {
       const isLate = this.recordHit("reorder", reorder > 0 && numbers.below(3) === 0)
       const millis = numbers.below(delayMillis + 1)
       this.recordHit("delayMillis", millis > 2)
-      return millis + (isLate ? numbers.below(60) : 0)
+      return millis + (this.lateMillis.get(message.to) ?? 0) + (isLate ? numbers.below(60) : 0)
     })
   }
 
@@ -221,7 +231,8 @@ export class SimulatedNetwork {
     })
   }
 
-  private get delay(): Effect.Effect<void> {
+  /** The time that one message takes. */
+  get delay(): Effect.Effect<void> {
     return Effect.suspend(() =>
       Effect.sleep(this.ends.sim.numbers.below(this.weather.delayMillis + 1))
     )

@@ -20,12 +20,15 @@ export class SimulatedNode {
   losesSent = false
   /** Counts the node's starts and crashes. */
   life = 0
+  /** The simulator's step at which the node last had a turn. */
+  ranAt = 0
   private inability: string | undefined = "is down"
   opening: Fiber.Fiber<void, unknown> | undefined = undefined
 
   constructor(name: string, sim: Sim, watch: Watch) {
     this.name = name
     this.processor = new SimProcessor(sim, () => {
+      if (!this.isOff) this.ranAt = sim.steps
       if (this.watched !== undefined) watch.turned(this.watched)
     })
   }

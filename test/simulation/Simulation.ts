@@ -189,6 +189,7 @@ const run = (
       ...new LockHolders(world, isLineStale).all,
       operators.operator,
       operators.upgrader,
+      operators.keyKeeper,
       Impostor.speaks(world, operators)
     ]
     const nemesis = new Nemesis(world, operators)

@@ -5,24 +5,31 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
+import * as References from "effect/References"
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as EntryRecord from "../../src/domain/log/EntryRecord.ts"
 import type { LogReader } from "../../src/domain/raft/LogReader.ts"
 import * as Raft from "../../src/domain/raft/Raft.ts"
+import { LevelLimit } from "../../src/services/administration/LevelLimit.ts"
+import { BeginsSealed } from "../../src/services/admission/BeginsSealed.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
 import { clusterId, MemoryCluster, type NodeServices } from "../support/MemoryCluster.ts"
-import { settings, tagOf } from "./ClusterCalls.ts"
+import { operatedSettings, settings, tagOf } from "./ClusterCalls.ts"
 import { Findings } from "./Findings.ts"
 import { GateKeepsOut } from "./invariants/GateKeepsOut.ts"
-import { KekChange, keks } from "./KekChange.ts"
+import * as Keks from "./Keks.ts"
+import * as OldFiles from "./OldFiles.ts"
 import type { Planted } from "./Planted.ts"
 import type { Program } from "./Program.ts"
 import { Sim } from "./Sim.ts"
+import { SimProcessor } from "./SimProcessor.ts"
 import { groupId, SimulatedDisk } from "./SimulatedDisk.ts"
 import { SimulatedNetwork } from "./SimulatedNetwork.ts"
 import { SimulatedNode } from "./SimulatedNode.ts"
+import { SimulatedRpc } from "./SimulatedRpc.ts"
 import { Watch } from "./Watch.ts"
 
 /** The outcome of a call, as a client sees it. */
@@ -44,11 +51,15 @@ export class World {
   readonly watch: Watch
   private readonly gate: GateKeepsOut
   readonly cluster: MemoryCluster
-  readonly kek: KekChange = new KekChange(this)
+  readonly rpc: SimulatedRpc = new SimulatedRpc(this)
   readonly nodes = new Map<string, SimulatedNode>()
   /** Node names by member id. A spare gets an id when it is admitted. */
   readonly nameOf = new Map<number, string>()
   readonly network: SimulatedNetwork
+  /** Runs fibres that belong to no node. */
+  readonly outside: SimProcessor
+  /** Records an event for the replay of a seed. */
+  log: (text: string) => void = () => {}
   isOver = false
   /** Called just before a node that is down is started. */
   onStart: (node: SimulatedNode) => void = () => {}
@@ -62,10 +73,11 @@ export class World {
     this.planted = planted
     const sim = new Sim(program.seed, program.pace.preemptedOnceIn)
     this.sim = sim
+    this.outside = new SimProcessor(sim, () => {})
     this.findings = new Findings(() => sim.halt())
     this.watch = new Watch({
       findings: this.findings,
-      cluster: { clusterId, keks },
+      cluster: { clusterId, keks: Keks.keks },
       diskOf: (member) => this.disks.get(this.nameOf.get(member) ?? ""),
       sim
     })
@@ -83,11 +95,15 @@ export class World {
     this.cluster = new MemoryCluster({
       founders: names.slice(0, program.founders),
       seed: program.seed,
-      settings: { ...settings, ...planted.settings },
+      settings: { ...(program.founding ? operatedSettings : settings), ...planted.settings },
+      level: program.founding?.level,
+      keyFileOf: program.founding && ((name) => this.disk(name).keyFile()),
+      above: (name) => this.rpc.layerOf(name),
       makeDisk: (name) => this.disk(name),
       stores: planted.stores,
-      kekOf: (name) => this.kek.sourceOf(name),
+      kekOf: (name) => Keks.providerOf(this.node(name), this.disk(name)),
       swaps: (name) => [
+        ...(program.founding ? OldFiles.swaps(this.disk(name), sim) : []),
         ...planted.swaps(name),
         ...this.watch.steps.swaps(name),
         ...this.gate.swaps(name)
@@ -175,7 +191,15 @@ export class World {
       }
       return raft
     }
-    const starting = Effect.provideService(this.cluster.start(name), RaftCore, makeCore)
+    const { isSealed = false, levelLimit = Level.open } = this.program.founding ?? {}
+    const starting = this.cluster
+      .start(name)
+      .pipe(
+        Effect.provideService(RaftCore, makeCore),
+        Effect.provideService(BeginsSealed, isSealed),
+        Effect.provideService(LevelLimit, levelLimit),
+        Effect.provideService(References.MinimumLogLevel, "None")
+      )
     node.opening = node.processor.fork(starting)
     node.opening.addObserver((exit) => this.onStarted(node, exit))
   }
@@ -316,6 +340,12 @@ export class World {
     node.phase = "down"
     node.watched = undefined
     if (Cause.hasInterruptsOnly(exit.cause)) return
+    if (this.program.founding !== undefined) {
+      return this.findings.violated(
+        "restart",
+        `${node.name} does not start: ${Cause.squash(exit.cause)}`
+      )
+    }
     this.mustHaveReason(node, exit.cause, "refusedToStart")
   }
 

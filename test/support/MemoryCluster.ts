@@ -12,7 +12,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Scope from "effect/Scope"
 import type { WriterIdentity } from "../../src/domain/encryption/WriterIdentity.ts"
-import type { ClusterId, MemberId, NodeName } from "../../src/domain/Ids.ts"
+import type { ClusterId, MemberId, NodeName, Pin } from "../../src/domain/Ids.ts"
 import { invariant } from "../../src/domain/Invariant.ts"
 import type { Member } from "../../src/domain/members/Member.ts"
 import * as CapabilityLive from "../../src/layers/encryption/CapabilityLive.ts"
@@ -24,6 +24,7 @@ import * as MemberChallengeMemory from "../../src/layers/peer/MemberChallengeMem
 import { MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
 import * as TransportMemory from "../../src/layers/peer/TransportMemory.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
+import * as NodeIdentityFile from "../../src/layers/storage/NodeIdentityFile.ts"
 import { Admission, type Admitted } from "../../src/services/admission/Admission.ts"
 import type { KekProvider } from "../../src/services/encryption/KekProvider.ts"
 import { Applier } from "../../src/services/engine/Applier.ts"
@@ -50,22 +51,36 @@ export interface MemoryClusterOptions {
   readonly stores?: typeof NodeMemory.stores
   /** Replaces some of a node's services. */
   readonly swaps?: (name: string) => ReadonlyArray<Swap>
+  /** Gives a node a key that can change. By default a node has a fixed key. */
+  readonly keyFileOf?: ((name: string) => NodeIdentityFile.KeyFile) | undefined
+  /** The level at which the cluster is founded. By default the members begin without pins. */
+  readonly level?: number | undefined
+  /** Layers that start after a node's services, and stop before them. */
+  readonly above?: (name: string) => Layer.Layer<never, never, NodeServices>
 }
 
 /** While a node waits for admission it answers capability checks, as it does under `serve --join`. */
-const admission = (cluster: MemoryCluster) =>
+const admission = (cluster: Pick<MemoryCluster, "admit" | "network">) =>
   Layer.effect(
     Admission,
-    Effect.map(CapabilityLive.ofNewcomer, (capabilityOf) => ({
-      admit: (node) =>
-        Effect.scoped(
-          Effect.andThen(
-            cluster.network.answers(node.nodeName, capabilityOf(node)),
-            cluster.admit(node)
+    Effect.map(
+      Effect.all([CapabilityLive.ofNewcomer, NodeIdentity]),
+      ([capabilityOf, { pin }]) => ({
+        admit: (node) =>
+          Effect.scoped(
+            Effect.andThen(
+              cluster.network.answers(node.nodeName, capabilityOf(node)),
+              cluster.admit(node, pin)
+            )
           )
-        )
-    }))
+      })
+    )
   ).pipe(Layer.provide(KeystoreLive.layer))
+
+const identityLayer = (name: string, keyFile: NodeIdentityFile.KeyFile | undefined) =>
+  keyFile === undefined
+    ? Layer.succeed(NodeIdentity, identityOf(Number(name.match(/\d+$/)?.[0] ?? 0)))
+    : Layer.provide(NodeIdentityFile.layer({ directory: name }, keyFile), KeystoreLive.layer)
 
 const nodeLayer = (cluster: MemoryCluster, name: string, seed: number) =>
   Node.replicaKvOver({
@@ -77,9 +92,7 @@ const nodeLayer = (cluster: MemoryCluster, name: string, seed: number) =>
   }).pipe(
     Layer.provideMerge((cluster.options.stores ?? NodeMemory.stores)({ disk: cluster.disk(name) })),
     Layer.provide(admission(cluster)),
-    Layer.provideMerge(
-      Layer.succeed(NodeIdentity, identityOf(Number(name.match(/\d+$/)?.[0] ?? 0)))
-    ),
+    Layer.provideMerge(identityLayer(name, cluster.options.keyFileOf?.(name))),
     Layer.provide(cluster.options.kekOf?.(name) ?? kek()),
     Layer.provideMerge(csprng(seed)),
     Layer.provideMerge(NodeConfigLive.layer(cluster.options.settings)),
@@ -100,6 +113,8 @@ export class MemoryCluster {
   private readonly disks = new Map<string, MemoryDisk>()
   private readonly open = new Map<string, OpenNode>()
   private readonly introduced = new Map<string, WriterIdentity>()
+  /** The pin with which each node asked for admission. */
+  readonly pins = new Map<string, Pin>()
   private openings = 0
 
   constructor(options: MemoryClusterOptions) {
@@ -145,7 +160,11 @@ export class MemoryCluster {
       // Each node has its own memo map, so that nodes share no layers.
       const layers = new SwappedLayers(this.options.swaps?.(name) ?? [])
       const services = yield* Effect.onError(
-        Layer.buildWithMemoMap(nodeLayer(this, name, seed), layers, scope),
+        Effect.tap(Layer.buildWithMemoMap(nodeLayer(this, name, seed), layers, scope), (built) => {
+          const above = this.options.above?.(name)
+          if (above === undefined) return Effect.void
+          return Effect.provideContext(Layer.buildWithScope(Layer.fresh(above), scope), built)
+        }),
         (cause) => Scope.close(scope, Exit.failCause(cause))
       )
       invariant(layers.unused.length === 0, `no layer gives ${layers.unused.join(", ")}`)
@@ -213,8 +232,9 @@ export class MemoryCluster {
     return this.engine(name).status().id
   }
 
-  admit(node: WriterIdentity): Effect.Effect<Admitted> {
+  admit(node: WriterIdentity, pin: Pin): Effect.Effect<Admitted> {
     return Effect.gen({ self: this }, function* () {
+      this.pins.set(node.nodeName, pin)
       this.introduced.set(node.nodeName, node)
       const { founders } = this.options
       const position = founders.indexOf(node.nodeName)
@@ -223,7 +243,12 @@ export class MemoryCluster {
       }
       if (position >= 0) {
         const founding = position === 0 ? this.founding() : undefined
-        return { clusterId, memberId: (position + 1) as MemberId, founding }
+        return {
+          clusterId,
+          memberId: (position + 1) as MemberId,
+          founding,
+          level: this.options.level
+        }
       }
       for (;;) {
         const member = this.knownMembers().find(
@@ -241,7 +266,10 @@ export class MemoryCluster {
   }
 
   private founding(): ReadonlyArray<Member> {
-    return this.options.founders.map((name, at) => this.described(name, (at + 1) as MemberId))
+    return this.options.founders.map((name, at) => {
+      const member = this.described(name, (at + 1) as MemberId)
+      return this.options.level === undefined ? member : { ...member, pin: this.pins.get(name) }
+    })
   }
 
   private knownMembers(): ReadonlyArray<Member> {
@@ -249,4 +277,4 @@ export class MemoryCluster {
   }
 }
 
-const addressOf = (id: number) => ({ host: "127.0.0.1", port: 7_000 + id })
+export const addressOf = (id: number) => ({ host: "127.0.0.1", port: 7_000 + id })

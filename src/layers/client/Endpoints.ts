@@ -31,6 +31,8 @@ export interface Options {
   readonly credentials?: Credentials | undefined
   /** How long a request is retried across nodes. The default is 30 s. */
   readonly deadlineMillis?: number | undefined
+  /** Opens a connection. The default uses a socket; the simulator uses its own network. */
+  readonly open?: typeof RpcConnection.open
 }
 
 /** The retry rules from `Operations` that this module implements. `Idempotent` implements `untilKnown`. */
@@ -101,7 +103,7 @@ const hintFor = (
 /** Keeps one connection per endpoint, and opens it on demand. A connection that has ended is replaced. */
 const makeConnections = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Target.Target>,
-  credentials: Credentials | undefined
+  { credentials, open: openConnection = RpcConnection.open }: Options
 ) {
   const clientScope = yield* Effect.scope
   const oneAtATime = yield* Semaphore.make(1)
@@ -123,7 +125,7 @@ const makeConnections = Effect.fnUntraced(function* (
     slots.set(place, entry)
     const target = endpoints[place]!
     const way = wayTo(target, credentials)
-    entry.connection = yield* RpcConnection.open(Target.format(target), way, options).pipe(
+    entry.connection = yield* openConnection(Target.format(target), way, options).pipe(
       Scope.provide(entry.scope),
       Effect.onError((cause) => Scope.close(entry.scope, Exit.failCause(cause)))
     )
@@ -206,13 +208,13 @@ function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): Endpoint
  */
 export const make = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Target.Target>,
-  { credentials, deadlineMillis = 30_000 }: Options = {}
+  { deadlineMillis = 30_000, ...options }: Options = {}
 ) {
   const {
     connected,
     current: currentConnection,
     leave
-  } = yield* makeConnections(endpoints, credentials)
+  } = yield* makeConnections(endpoints, options)
   yield* connected
 
   const once = <A, E, R>(

@@ -26,7 +26,13 @@ export interface Caller {
   readonly groupId: GroupId
   readonly node: Handshake.Node
   readonly pin: Pin | undefined
+  /** The pin of the node's second key, which it holds during and after a change of its key. */
+  readonly otherPin?: Pin | undefined
 }
+
+/** A node presents its second key if a peer refuses the first. */
+const pinsOf = ({ otherPin, pin }: Caller): ReadonlyArray<Pin | undefined> =>
+  otherPin === undefined ? [pin] : [pin, otherPin]
 
 /** Evidence that a caller is a member, for a receiver whose member list does not include the caller yet. */
 export interface Proof {
@@ -75,6 +81,8 @@ export class MemoryNetwork {
   piece = (_: InstallSnapshot): Effect.Effect<void, "broken"> => Effect.void
   /** Whether member `_from` can reach member `_to` to ask about a newcomer. By default it can. */
   reaches = (_from: MemberId, _to: MemberId): boolean => true
+  /** Whether member `_from` has a connection to member `_to`. By default it has. */
+  isConnected = (_from: MemberId, _to: MemberId): boolean => true
   /** Simulates `member accept`: whether the operator accepts a newcomer that no member could confirm. */
   accepts = (_newcomer: MemberId): boolean => true
   private readonly stations = new Map<MemberId, Station>()
@@ -127,11 +135,12 @@ export class MemoryNetwork {
     if (station === undefined || caller === undefined) return undefined
     const { node } = station.caller
     if (Handshake.isRolledBack(node, this.seenOf(from, node.incarnation))) return undefined
-    const { pin } = caller
-    const isMember = (members: ReadonlyArray<MemberId>) =>
-      pin !== undefined && this.isConfirmed({ from, to }, pin, members)
-    const proof = { signers: this.signersOf(from, pin), isMember }
-    const isAccepted = station.hears(caller, proof, (incarnation) => this.seenOf(to, incarnation))
+    const isAccepted = pinsOf(caller).some((pin) => {
+      const isMember = (members: ReadonlyArray<MemberId>) =>
+        pin !== undefined && this.isConfirmed({ from, to }, pin, members)
+      const proof = { signers: this.signersOf(from, pin), isMember }
+      return station.hears({ ...caller, pin }, proof, (incarnation) => this.seenOf(to, incarnation))
+    })
     return isAccepted ? station : undefined
   }
 
@@ -163,14 +172,16 @@ export class MemoryNetwork {
    * own pin.
    */
   signersOf(from: MemberId, shown: Pin | undefined): ReadonlySet<Pin> {
-    const isOwnKey = shown !== undefined && shown === this.callerOf(from)?.pin
+    const caller = this.callerOf(from)
+    const isOwnKey = shown !== undefined && caller !== undefined && pinsOf(caller).includes(shown)
     return (isOwnKey ? this.signers.get(from) : undefined) ?? new Set()
   }
 
   private recordVoucher(station: Station, from: MemberId, shown: Pin | undefined): void {
-    const signer = station.caller.pin
-    if (signer === undefined || !station.vouchesFor(from, shown)) return
-    this.signers.set(from, (this.signers.get(from) ?? new Set()).add(signer))
+    if (!station.vouchesFor(from, shown)) return
+    const signers = this.signers.get(from) ?? new Set()
+    for (const signer of pinsOf(station.caller)) if (signer !== undefined) signers.add(signer)
+    this.signers.set(from, signers)
   }
 
   /** Returns false if the receiver is absent, or if either side refuses the other. */

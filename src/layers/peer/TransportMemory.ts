@@ -23,11 +23,11 @@ import { TransferSlots } from "./Transfer.ts"
 const make = Effect.fnUntraced(function* ({ network }: { readonly network: MemoryNetwork }) {
   const opening = yield* Opening
   const { snapshotTransfersMax } = yield* NodeConfig
-  const pin = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.pin
+  const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const fibres = yield* FiberSet.make<void, unknown>()
   const fork = yield* FiberSet.runtime(fibres)<never>()
   const slots = new TransferSlots(snapshotTransfersMax)
-  const caller = callerOf(opening, pin)
+  const caller = callerOf(opening, identity)
   const knownPeers = new KnownPeers(caller)
   let station: Station | undefined
   let droppedCount = 0
@@ -84,7 +84,7 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
     connections: () =>
       knownPeers.ids().map((peer) => ({
         peer,
-        isConnected: true,
+        isConnected: network.isConnected(opening.memberId, peer),
         endpoint: undefined,
         refusal: undefined,
         bytesSent: 0,
@@ -97,10 +97,20 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
 /** Builds this node's identity. Its addresses are empty, because a memory network routes by member id. */
 const callerOf = (
   { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId }: Opening["Service"],
-  pin: Pin | undefined
+  identity: NodeIdentity["Service"] | undefined
 ): Caller => {
   const node = { memberId, nodeName, incarnation, bootCount, openingId, endpoint: "", address: "" }
-  return { clusterId, groupId, node, pin }
+  return {
+    clusterId,
+    groupId,
+    node,
+    get pin() {
+      return identity?.pin
+    },
+    get otherPin() {
+      return identity?.other?.pin
+    }
+  }
 }
 
 /** The peers whose messages this node accepts. Mutable: one per transport. */

@@ -36,6 +36,19 @@ export interface Options {
   readonly directory: string
 }
 
+/** The file `NODE-KEY`, on a real or a simulated disk. Both methods throw if the disk fails. */
+export interface KeyFile {
+  /** Returns `undefined` if the file does not exist. */
+  readonly read: () => Buffer | undefined
+  /** Replaces the content atomically and durably. */
+  readonly replace: (content: Buffer) => void
+}
+
+const keyFileAt = (path: string): KeyFile => ({
+  read: () => (existsSync(path) ? readFileSync(path) : undefined),
+  replace: (content) => DurableFile.replace(path, content)
+})
+
 type Failure = DataDirectoryFailure | KekMismatch | KekUnavailable
 
 /** Holds the node's key pairs for one data directory. Mutable. */
@@ -67,7 +80,7 @@ const pairOf = (privateKey: NodeKey.PrivateKey): KeyPair => ({
   pin: NodeKey.pinOf(privateKey)
 })
 
-const make = Effect.fnUntraced(function* ({ directory }: Options) {
+const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFile) {
   const { bytes } = yield* Csprng
   const keystore = yield* Keystore
   const path = join(directory, fileName)
@@ -77,10 +90,10 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
       catch: (cause) =>
         new DataDirectoryFailure({ directory, operation: `${operation} ${fileName}`, cause })
     })
-  const content = yield* attempt("read the key file", () => {
-    if (!existsSync(path)) makePlain(path, bytes(NodeKey.seedBytes))
-    return readFileSync(path)
-  })
+  const content = yield* attempt(
+    "read the key file",
+    () => keyFile.read() ?? makePlain(keyFile, bytes(NodeKey.seedBytes))
+  )
   const keys = isPlain(content)
     ? yield* attempt("read the key file", () => new Keys([pairOf(createPrivateKey(content))]))
     : yield* Effect.flatMap(
@@ -95,7 +108,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
 
   const write = (sealed: SealedNodeKey.SealedNodeKey, pairs: Keys["pairs"]) =>
     attempt("write the key file", () => {
-      DurableFile.replace(path, SealedNodeKey.encode(sealed))
+      keyFile.replace(SealedNodeKey.encode(sealed))
       keys.sealed = sealed
       keys.pairs = pairs
     })
@@ -182,12 +195,16 @@ const openKeys = Effect.fnUntraced(function* (
   })
 })
 
-function makePlain(path: string, seed: Buffer): void {
-  const pem = NodeKey.ofSeed(seed).export({ format: "pem", type: "pkcs8" })
+function makePlain(keyFile: KeyFile, seed: Buffer): Buffer {
+  const pem = Buffer.from(NodeKey.ofSeed(seed).export({ format: "pem", type: "pkcs8" }))
   seed.fill(0)
-  DurableFile.replace(path, Buffer.from(pem))
+  keyFile.replace(pem)
+  return pem
 }
 
 /** Provides `NodeIdentity` from the key file. If the file is sealed, the keystore needs the cluster's KEK. */
-export const layer = (options: Options): Layer.Layer<NodeIdentity, Failure, Csprng | Keystore> =>
-  Layer.effect(NodeIdentity, make(options))
+export const layer = (
+  options: Options,
+  keyFile: KeyFile = keyFileAt(join(options.directory, fileName))
+): Layer.Layer<NodeIdentity, Failure, Csprng | Keystore> =>
+  Layer.effect(NodeIdentity, make(options, keyFile))

@@ -1,0 +1,204 @@
+/**
+ * Gives each simulated node the shipped front and RPC handlers, and carries requests to them: from the
+ * shipped client, and from other members. Like TCP, a connection loses no single message. It stalls or ends.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { ConnectionLost, EndpointUnreachable } from "../../src/domain/api/Errors.ts"
+import type { MemberId } from "../../src/domain/Ids.ts"
+import * as InvitationsLive from "../../src/layers/admission/InvitationsLive.ts"
+import * as PeerAddressUpdate from "../../src/layers/admission/PeerAddressUpdate.ts"
+import * as Endpoints from "../../src/layers/client/Endpoints.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as InvitedMembers from "../../src/layers/front/InvitedMembers.ts"
+import * as NodeFront from "../../src/layers/front/NodeFront.ts"
+import * as Handlers from "../../src/layers/rpc/Handlers.ts"
+import * as RpcConnection from "../../src/layers/wire/Connection.ts"
+import { Invitations } from "../../src/services/admission/Invitations.ts"
+import { PeerAddress } from "../../src/services/admission/PeerAddress.ts"
+import {
+  type Ask,
+  type Asked,
+  MemberConnection
+} from "../../src/services/front/MemberConnection.ts"
+import { RequestCaller } from "../../src/services/rpc/RequestCaller.ts"
+import { addressOf, clusterId, type NodeServices } from "../support/MemoryCluster.ts"
+import type { Program } from "./Program.ts"
+import type { Ends, SimulatedNetwork } from "./SimulatedNetwork.ts"
+
+interface World extends Ends {
+  readonly network: SimulatedNetwork
+  readonly program: Program
+}
+
+/** What a node serves during one life. */
+interface Server {
+  readonly life: number
+  readonly client: RpcConnection.Rpc
+  readonly member: RpcConnection.Rpc
+  readonly invitations: Invitations["Service"]
+}
+
+/** A client's request, as it arrives at a node. */
+export interface Request {
+  readonly name: string
+  readonly tag: string
+  readonly payload: unknown
+}
+
+/** Wraps the handling of a request. It runs on the node's processor. */
+export type Observer = <A, E>(
+  request: Request,
+  handling: Effect.Effect<A, E>
+) => Effect.Effect<A, E>
+
+const checkMillis = 250
+const silenceMillisMax = 4_000
+
+export class SimulatedRpc {
+  private readonly world: World
+  private readonly servers = new Map<string, Server>()
+
+  constructor(world: World) {
+    this.world = world
+  }
+
+  /** Returns `undefined` unless the node is running. */
+  serverOf(name: string): Server | undefined {
+    const server = this.servers.get(name)
+    return server?.life === this.world.node(name).life ? server : undefined
+  }
+
+  layerOf(name: string): Layer.Layer<never, never, NodeServices> {
+    const { life } = this.world.node(name)
+    const address = addressOf(Number(name.slice(1)))
+    const serving = Effect.gen({ self: this }, function* () {
+      const client = yield* Handlers.clientInProcess("client")
+      const member = yield* Handlers.clientInProcess("member")
+      this.servers.set(name, { life, client, member, invitations: yield* Invitations })
+    })
+    return Layer.merge(Layer.effectDiscard(serving), InvitedMembers.layer).pipe(
+      Layer.provide(NodeFront.layerOver(this.memberConnectionOf(name))),
+      Layer.provide([
+        InvitationsLive.layer(),
+        this.world.program.founding ? PeerAddressUpdate.layer : Layer.empty
+      ]),
+      Layer.provide(Layer.succeed(PeerAddress, { address, listen: address }))
+    )
+  }
+
+  /** Connects the shipped client to these nodes, as their operator. */
+  connect(names: ReadonlyArray<string>, observer?: Observer) {
+    return Effect.map(this.wayTo(names, observer), RpcClientSocket.clientOf)
+  }
+
+  wayTo(names: ReadonlyArray<string>, observer?: Observer) {
+    return Endpoints.make(
+      names.map((host) => ({ host, port: 1 })),
+      { open: (endpoint) => this.open(endpoint.split(":")[0]!, observer) }
+    )
+  }
+
+  private open(
+    name: string,
+    observer: Observer | undefined
+  ): ReturnType<typeof RpcConnection.open> {
+    return Effect.gen({ self: this }, function* () {
+      const server = yield* this.reach(name, () => true)
+      const rpc = observer === undefined ? server.client : observed(server.client, name, observer)
+      const isOpen = () => this.serverOf(name) === server
+      const connection: RpcConnection.RpcConnection = {
+        endpoint: name,
+        ask: (call) =>
+          this.carry(name, server, () => true, RpcConnection.answered(name, call(rpc))),
+        isAnswering: () => isOpen() && !this.world.node(name).processor.isPaused,
+        answers: Effect.asVoid(this.reach(name, () => true)),
+        // `carry` notices both of these.
+        silence: Effect.never,
+        ended: Effect.never,
+        isOpen
+      }
+      return connection
+    })
+  }
+
+  private memberConnectionOf(from: string): Layer.Layer<MemberConnection> {
+    const { nameOf, network } = this.world
+    const sender = this.world.node(from)
+    const { life } = sender
+    return Layer.succeed(MemberConnection, {
+      ask: <A, E>(memberId: MemberId, request: Ask<A, E>) =>
+        Effect.gen({ self: this }, function* () {
+          const to = nameOf.get(memberId)
+          const isLinked = () =>
+            sender.life === life && network.isLinked(network.idOf(from), memberId)
+          if (to === undefined) return yield* unreachable(`member ${memberId}`)
+          const server = yield* this.reach(to, isLinked)
+          const marked = RpcConnection.marked({ clusterId, memberId }, request(server.member))
+          const call = Effect.provideService(marked, RequestCaller, yield* RequestCaller)
+          return yield* this.carry(to, server, isLinked, RpcConnection.answered(to, call))
+        }) as Asked<A, E>
+    })
+  }
+
+  /** Fails unless the node answers within a second. Nothing has been sent then. */
+  private reach(name: string, isLinked: () => boolean): Effect.Effect<Server, EndpointUnreachable> {
+    return Effect.gen({ self: this }, function* () {
+      for (let millis = 0; millis <= 1_000; millis += checkMillis) {
+        const server = this.serverOf(name)
+        if (server === undefined) break
+        if (isLinked() && !this.world.node(name).processor.isPaused) return server
+        yield* Effect.sleep(checkMillis)
+      }
+      return yield* unreachable(name)
+    })
+  }
+
+  /** Runs the call on the node's processor. A crash ends the connection, and so does a long silence. */
+  private carry<A, E, R>(
+    name: string,
+    server: Server,
+    isLinked: () => boolean,
+    call: Effect.Effect<A, E, R>
+  ) {
+    const { network } = this.world
+    const { processor } = this.world.node(name)
+    const hasEnded = () => this.serverOf(name) !== server
+    const lost = new ConnectionLost({ endpoint: name, cause: "the connection has ended" })
+    const travel = Effect.gen(function* () {
+      yield* network.delay
+      while (!isLinked() || processor.isPaused) yield* Effect.sleep(checkMillis)
+      if (hasEnded()) return yield* lost
+    })
+    const exchange = Effect.gen(function* () {
+      yield* travel
+      // The call brings no service along that the node needs.
+      const exit = yield* Effect.exit(
+        processor.run(Effect.provideContext(call, Context.empty() as Context.Context<R>))
+      )
+      yield* travel
+      return yield* exit
+    })
+    const watchdog = Effect.gen(function* () {
+      for (let millis = 0; millis < silenceMillisMax && !hasEnded(); ) {
+        yield* Effect.sleep(checkMillis)
+        millis = isLinked() && !processor.isPaused ? 0 : millis + checkMillis
+      }
+      return yield* lost
+    })
+    return Effect.raceFirst(exchange, watchdog)
+  }
+}
+
+const unreachable = (endpoint: string) => new EndpointUnreachable({ endpoint, cause: "no answer" })
+
+const observed = (rpc: RpcConnection.Rpc, name: string, observer: Observer): RpcConnection.Rpc =>
+  new Proxy(rpc, {
+    get: (_, tag: string) => (payload: unknown) => {
+      const handling = Reflect.get(rpc, tag)(payload)
+      return Effect.isEffect(handling)
+        ? observer({ name, tag, payload }, handling as Effect.Effect<unknown>)
+        : handling
+    }
+  })

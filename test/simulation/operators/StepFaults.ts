@@ -1,0 +1,104 @@
+/**
+ * The faults of a run with operators. Each is aimed at a step of a procedure: at the arrival of one of its
+ * requests, or at an entry that one of them has caused.
+ */
+import * as Effect from "effect/Effect"
+import type { World } from "../World.ts"
+import { type ClusterHistory, namesOf } from "./ClusterHistory.ts"
+
+export const kinds = [
+  "crash",
+  "pause",
+  "isolation",
+  "cut",
+  "lateMessages",
+  "slowKekSource",
+  "interruption",
+  "slowRequest"
+] as const
+
+export class StepFaults {
+  /** Each function interrupts one running procedure. */
+  readonly interrupts = new Set<() => void>()
+  isOver = false
+  private readonly world: World
+  private readonly history: ClusterHistory
+  /** One in this many steps gets a fault. */
+  private readonly rarity: number
+
+  constructor(world: World, history: ClusterHistory) {
+    this.world = world
+    this.history = history
+    this.rarity = world.pick([2, 4, 10])!
+    history.listeners.push(() => {
+      if (world.sim.numbers.below(2) === 0) this.aimAt("entry")
+    })
+  }
+
+  /** May start a fault. Returns for how many milliseconds the request is held up. */
+  aimAt(step: string): number {
+    const { world } = this
+    const { below } = world.sim.numbers
+    if (this.isOver || below(this.rarity) > 0) return 0
+    const kind = world.pick(kinds.filter((kind) => kind !== "slowRequest" || step !== "entry"))!
+    const millis = 50 + below(world.pick([500, 3_000, 6_000])!)
+    world.findings.reach(`${kind} at ${step}`)
+    if (kind === "slowRequest") return millis
+    const strike = () => {
+      const leader = below(2) === 0 ? world.cluster.leader() : undefined
+      this.strike(kind, leader ?? world.pick(namesOf(this.history.now))!, millis)
+    }
+    if (below(2) === 0) world.sim.afterTurn(strike)
+    else world.endsAfter(below(12), strike)
+    return 0
+  }
+
+  strike(kind: Exclude<(typeof kinds)[number], "slowRequest">, name: string, millis: number): void {
+    const { world } = this
+    const { network } = world
+    const id = network.idOf(name)
+    if (id === undefined) return
+    world.log(`fault: ${kind} of ${name} for ${millis} ms`)
+    switch (kind) {
+      case "interruption":
+        return world.pick([...this.interrupts])?.()
+      case "crash": {
+        world.lasts(millis + 1_000)
+        const restart = Effect.sync(
+          () => namesOf(this.history.now).includes(name as never) && world.start(name)
+        )
+        return void world.outside.fork(
+          Effect.andThen(
+            world.crash([name], world.sim.numbers.below(3) / 2),
+            Effect.delay(restart, millis)
+          )
+        )
+      }
+      case "pause":
+        if (world.node(name).isOff) return
+        world.node(name).processor.pause()
+        return world.endsAfter(millis, () => world.node(name).processor.resume())
+      case "isolation":
+        return world.endsAfter(millis, network.isolate(id))
+      case "cut":
+        return this.cut(name, world.pick(namesOf(this.history.now))!, millis)
+      case "lateMessages":
+        network.lateMillis.set(id, world.sim.numbers.below(1_500))
+        return world.endsAfter(millis, () => network.lateMillis.delete(id))
+      case "slowKekSource": {
+        const { kekSource } = world.disk(name)
+        kekSource.millis = millis
+        return world.endsAfter(millis, () => {
+          kekSource.millis = 0
+        })
+      }
+    }
+  }
+
+  cut(one: string, other: string, millis: number): void {
+    const { network } = this.world
+    const [from = 0, to = 0] = [network.idOf(one), network.idOf(other)]
+    for (const heal of [network.cut(from, to), network.cut(to, from)])
+      this.world.endsAfter(millis, heal)
+  }
+}

@@ -1,0 +1,281 @@
+/**
+ * What an operator does. Each task runs a shipped procedure or request, and does by hand only what the manual
+ * asks of a person: it installs a KEK, or starts a node. A task checks what its procedure claims as a whole.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type { NodeName } from "../../../src/domain/Ids.ts"
+import * as Invitation from "../../../src/domain/peer/Invitation.ts"
+import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
+import { version } from "../../../src/domain/Version.ts"
+import * as RenewKey from "../../../src/layers/command/RenewKey.ts"
+import * as ChangeKek from "../../../src/layers/operations/ChangeKek.ts"
+import * as EncryptEverything from "../../../src/layers/operations/EncryptEverything.ts"
+import * as EncryptionAudit from "../../../src/layers/operations/EncryptionAudit.ts"
+import * as Procedure from "../../../src/layers/operations/Procedure.ts"
+import { type Client, untilKnown } from "../../../src/layers/operations/ProcedureClient.ts"
+import * as ReplaceMember from "../../../src/layers/operations/ReplaceMember.ts"
+import * as RetireDek from "../../../src/layers/operations/RetireDek.ts"
+import * as RollingScrub from "../../../src/layers/operations/RollingScrub.ts"
+import { Introductions } from "../../../src/services/admission/Introductions.ts"
+import { addressOf } from "../../support/MemoryCluster.ts"
+import { identityOf } from "../../support/NodeIdentities.ts"
+import * as Keks from "../Keks.ts"
+import type { World } from "../World.ts"
+import type { ClaimsHold } from "./ClaimsHold.ts"
+import {
+  type ClusterHistory,
+  clusterKeyOf,
+  fingerprintOf,
+  namesOf,
+  type State,
+  slotOf,
+  slotsOf,
+  votersOf
+} from "./ClusterHistory.ts"
+import { isClean, isScrubbed } from "./OperationClaims.ts"
+import type { StepFaults } from "./StepFaults.ts"
+
+/** What the operators of one run share. */
+export interface Stage {
+  readonly world: World
+  readonly history: ClusterHistory
+  readonly claims: ClaimsHold
+  readonly faults: StepFaults
+  /** The nodes that were started to join, and the role that each must end with. */
+  readonly joiners: Map<string, "voter" | "learner" | "either">
+}
+
+/** `entry` is the first node that the client tries. */
+export type Task = (stage: Stage, client: Client, entry: string) => Effect.Effect<unknown, unknown>
+
+const silent = () => Effect.void
+
+/** Runs `work`, and requires that `holds` was true of its result at some moment meanwhile. */
+const claiming = <A, E>(
+  { history, world }: Stage,
+  text: string,
+  work: Effect.Effect<A, E>,
+  holds: (state: State, result: A, initial: State) => boolean
+) =>
+  Effect.suspend(() => {
+    const statesSince = history.from()
+    return Effect.map(work, (result) => {
+      const states = statesSince()
+      const isTrue = states.some((state) => holds(state, result, states[0]!))
+      world.findings.expect(isTrue, "success", () => `it was never true that ${text}`)
+      return result
+    })
+  })
+
+const auditing = <E>(stage: Stage, saysClean: Effect.Effect<boolean, E>) =>
+  claiming(stage, "no member holds plaintext", saysClean, (state, isSaid, initial) => {
+    if (isSaid) stage.world.findings.reach("clean audit")
+    return !isSaid || namesOf(state).every((name) => isClean(stage.world.disk(name), initial))
+  })
+
+/** Runs `rotate-kek` towards the KEK that the nodes do not start with. It may be called off halfway. */
+const changeKek = (goesOn: boolean): Task =>
+  Effect.fnUntraced(function* ({ claims, history, world }, client, entry) {
+    const value = Keks.values.find((other) => other !== world.disk(entry).kekSource.value)!
+    const name = slotOf(history.now, value)?.name ?? `kek${value}`
+    const statesSince = history.from()
+    const install = Effect.suspend(() => {
+      // Nobody installs a KEK while its removal is under way, or after it. No check could prevent that harm.
+      const hasSlot = statesSince().map((state) => slotOf(state, value) !== undefined)
+      const wasRemoved = hasSlot.includes(false, hasSlot.indexOf(true))
+      if (wasRemoved || claims.isOpen("SlotsRemove"))
+        return Effect.fail("another operator removes a KEK")
+      world.log(`every KEK source gives ${value}`)
+      for (const other of world.names) world.disk(other).kekSource.value = value
+      return goesOn ? Effect.void : Effect.fail("called off")
+    })
+    yield* Procedure.run(ChangeKek.make(client, { name, kek: Keks.kekOf(value) }), (event) =>
+      event._tag === "Step" && event.step === "removeSlots" ? install : Effect.void
+    ).pipe(
+      Effect.catchIf(
+        (failure) => failure === "called off",
+        () => Effect.ignore(ChangeKek.removeSlots(client, [name], silent))
+      )
+    )
+  })
+
+/** Starts a spare node, which asks to join until it is admitted. Fails if no spare is left. */
+const startJoiner = Effect.fnUntraced(function* (
+  { joiners, world }: Stage,
+  role: "voter" | "learner" | "either",
+  join?: string
+) {
+  const nodeName = world.names[world.program.founders + joiners.size] as NodeName | undefined
+  if (nodeName === undefined) return yield* Effect.fail("no spare node")
+  joiners.set(nodeName, role)
+  world.start(nodeName)
+  const { cluster } = world
+  const invitation = join === undefined ? undefined : Invitation.parse(join)!
+  const address = addressOf(Number(nodeName.slice(1)))
+  const introduceTo = (host: string) => {
+    const [server, identity] = [world.rpc.serverOf(host), cluster.introductionOf(nodeName)]
+    if (server === undefined || identity === undefined || world.node(host).phase !== "up") return
+    const { answer } = Context.get(cluster.services(host), Introductions)
+    const introduction = {
+      ...identity,
+      address,
+      listDigest: undefined,
+      hasKek: true,
+      softwareVersion: version
+    }
+    if (invitation === undefined) return void answer(introduction)
+    const [by, proven] = [
+      NodeKey.publicOf(invitation.key),
+      { ...introduction, pin: cluster.pins.get(nodeName) }
+    ]
+    const isInvited = server.invitations.claims(by, proven)
+    if (answer(proven, isInvited)._tag === "Waiting" && isInvited)
+      server.invitations.letIn(by, proven)
+  }
+  const hosts = invitation ? [`n${invitation.address.port - addressOf(0).port}`] : world.names
+  const ask = () => {
+    if (world.isOver || world.network.idOf(nodeName) !== undefined) return
+    for (const host of hosts) world.node(host).processor.scheduleTask(() => introduceTo(host))
+    world.sim.after(500, ask)
+  }
+  world.sim.after(20, ask)
+  yield* Effect.sleep(30)
+  return { nodeName, address }
+})
+
+/** A member whose removal leaves two voters. */
+const removable = ({ history, world }: Stage) =>
+  votersOf(history.now).length > 2
+    ? Effect.succeed(world.pick(namesOf(history.now))!)
+    : Effect.fail("too few voters")
+
+const replace: Task = Effect.fnUntraced(function* (stage, client, entry) {
+  const { faults, history, world } = stage
+  const name = yield* removable(stage)
+  if (world.sim.numbers.below(2) === 0) faults.strike("crash", name, 8_000)
+  else faults.cut(entry, name, 8_000)
+  yield* Effect.sleep(1_500)
+  let wasAway = false
+  const look = Effect.sync(() => {
+    const { network } = world
+    const id = network.idOf(name) ?? 0
+    const leader = world.cluster.leader()
+    const isLinked =
+      leader !== undefined &&
+      !world.node(leader).processor.isPaused &&
+      (leader === name || network.isLinked(network.idOf(leader), id))
+    const isThere =
+      isLinked &&
+      world.node(name).phase === "up" &&
+      !world.node(name).processor.isPaused &&
+      !network.lateMillis.has(id)
+    wasAway ||= !isThere && namesOf(history.now).includes(name)
+  })
+  yield* look
+  const { join, removed } = yield* Effect.raceFirst(
+    Procedure.run(ReplaceMember.make(client, name)),
+    Effect.forever(Effect.delay(look, 25))
+  )
+  world.findings.expect(
+    removed === undefined || wasAway,
+    "success",
+    () => `${name} was replaced, although the leader reached it all the time`
+  )
+  yield* startJoiner(stage, "voter", join)
+})
+
+export const tasks = {
+  encrypt: (stage, client) =>
+    auditing(
+      stage,
+      Effect.map(Procedure.run(EncryptEverything.make(client)), (result) => result.isClean)
+    ),
+  audit: (stage, client) =>
+    auditing(stage, Effect.map(EncryptionAudit.run(client), EncryptionAudit.isClean)),
+  scrub: (stage, client) =>
+    claiming(
+      stage,
+      "every member is scrubbed",
+      RollingScrub.run(client, { again: stage.world.sim.numbers.below(2) === 0 }, silent),
+      (state, _, initial) =>
+        namesOf(state).every((name) => isScrubbed(stage.world.disk(name), initial))
+    ),
+  upgrade: (_, client) => untilKnown(client, client.finishUpgrade),
+  rotateDek: ({ world }, client) =>
+    client.rotateDek({ purpose: world.pick(["raft", "storage"] as const)! }),
+  retireDek: ({ history, world }, client) => {
+    const key = world.pick(history.now.sidecar.keys)
+    return key
+      ? RetireDek.run(
+          client,
+          { keyId: key.id, locksOutClients: world.sim.numbers.below(2) === 0 },
+          silent
+        )
+      : Effect.fail("no key")
+  },
+  changeKek: changeKek(true),
+  callOffKek: changeKek(false),
+  removeSlot: ({ history, world }, client) =>
+    ChangeKek.removeSlots(client, [world.pick(slotsOf(history.now))!.name], silent),
+  renewKey: (stage, client) =>
+    claiming(
+      stage,
+      "the fingerprint is a new one",
+      RenewKey.renewed(client),
+      (state, { fingerprint }, initial) =>
+        fingerprintOf(state) === fingerprint &&
+        clusterKeyOf(state)!.createdIndex > initial.applied.index
+    ),
+  addAccess: ({ world }, client) => {
+    const number = world.sim.numbers.below(2)
+    return client.addAccess({
+      name: `app${number}`,
+      role: "write",
+      prefix: new Uint8Array(),
+      pin: identityOf(200 + number).pin
+    })
+  },
+  removeAccess: ({ world }, client) => client.removeAccess(`app${world.sim.numbers.below(2)}`),
+  openAccess: (_, client) => client.openAccess,
+  limitHistory: ({ world }, client) =>
+    client.call("WatchLimit", { bytes: 2 ** (24 + world.sim.numbers.below(3)) }),
+  invite: (stage, client) =>
+    Effect.flatMap(client.inviteMember, ({ join }) => startJoiner(stage, "voter", join)),
+  addMember: (stage, client) => {
+    const learner = stage.world.sim.numbers.below(2) === 0
+    return Effect.flatMap(startJoiner(stage, learner ? "learner" : "voter"), (node) =>
+      client.addMember({ ...node, learner })
+    )
+  },
+  promote: ({ history, joiners }, client) => {
+    const name = namesOf(history.now).find((name) => joiners.get(name) === "learner")
+    if (name === undefined) return Effect.fail("no learner")
+    joiners.set(name, "either")
+    return client.promoteMember(name)
+  },
+  remove: (stage, client) => Effect.flatMap(removable(stage), client.removeMember),
+  replace,
+  transfer: ({ history, world }, client) =>
+    client.transferLeadership(world.pick(votersOf(history.now))!)
+} satisfies Record<string, Task>
+
+type Name = keyof typeof tasks
+
+/** A run draws its tasks from one of these lists, so that related tasks meet often. */
+export const themes: ReadonlyArray<ReadonlyArray<Name>> = [
+  Object.keys(tasks) as ReadonlyArray<Name>,
+  ["encrypt", "encrypt", "scrub", "audit", "upgrade", "rotateDek", "retireDek", "invite"],
+  ["changeKek", "changeKek", "callOffKek", "removeSlot", "renewKey", "upgrade", "invite"],
+  ["invite", "addMember", "promote", "remove", "replace", "transfer"],
+  [
+    "renewKey",
+    "renewKey",
+    "addAccess",
+    "removeAccess",
+    "openAccess",
+    "retireDek",
+    "upgrade",
+    "limitHistory"
+  ]
+]
