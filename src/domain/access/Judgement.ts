@@ -37,19 +37,6 @@ export const nameOf = (access: Access, caller: Caller): string => {
   return grantOf(access, caller.pin)?.name ?? `key ${caller.pin}`
 }
 
-/** Returns true if every key of the span begins with the prefix. */
-function covers(prefix: Uint8Array, span: Span.Span): boolean {
-  const ownBounds = Span.boundsOf({ _tag: "Prefix", prefix }, undefined)
-  const spanBounds = Span.boundsOf(span, undefined)
-  const isFromWithin = Buffer.compare(spanBounds.from, ownBounds.from) >= 0
-  if (ownBounds.until === undefined) return isFromWithin
-  return (
-    isFromWithin &&
-    spanBounds.until !== undefined &&
-    Buffer.compare(spanBounds.until, ownBounds.until) <= 0
-  )
-}
-
 /** Returns why this caller's request is denied, or `undefined` if it is allowed. */
 export function refusalOf(
   access: Access,
@@ -127,7 +114,7 @@ function grantRefusalOf(grant: Grant, tag: string, payload: unknown): AccessDeni
   const missing = Operations.clientRoleOf(tag)
   if (!includes(role, missing)) return new AccessDenied({ reason: "role", name, missing })
   const spans = Operations.find(tag)?.keys?.(payload as never) ?? []
-  return spans.every((span) => covers(prefix, span))
+  return spans.every((span) => Span.contains({ _tag: "Prefix", prefix }, span))
     ? undefined
     : new AccessDenied({ reason: "prefix", name, missing: Buffer.from(prefix).toString() })
 }

@@ -26,7 +26,27 @@ export type Span =
   | { readonly _tag: "Prefix"; readonly prefix: Uint8Array }
 
 /** Returns the span that contains only this key. */
-export const only = (key: Uint8Array): Span => ({ _tag: "Between", from: key, until: behind(key) })
+export const only = (key: Uint8Array): Span =>
+  // The bound behind the longest key would be too long. No other key begins with such a key.
+  key.length >= Limits.keyBytesMax
+    ? { _tag: "Prefix", prefix: key }
+    : { _tag: "Between", from: key, until: behind(key) }
+
+/** Returns true if every key of `inner` is also in `outer`. */
+export function contains(outer: Span, inner: Span): boolean {
+  const limits = boundsOf(outer, undefined)
+  const { from, until } = boundsOf(inner, undefined)
+  if (Buffer.compare(from, limits.from) < 0) return false
+  if (limits.until === undefined) return true
+  return until !== undefined && Buffer.compare(until, limits.until) <= 0
+}
+
+/** No keys. Every prefix {@link contains} this span, so every client may read it. */
+export const empty: Span = {
+  _tag: "Between",
+  from: new Uint8Array(Limits.keyBytesMax).fill(0xff),
+  until: Uint8Array.of(0)
+}
 
 /** All keys. */
 export const all: Span = { _tag: "Prefix", prefix: new Uint8Array(0) }

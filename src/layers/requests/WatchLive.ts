@@ -184,7 +184,12 @@ const makeWakeSoon = Effect.gen(function* () {
 })
 
 function refusalOf({ from, span }: WatchOptions) {
-  for (const bound of Span.boundsGiven(span)) {
+  // The upper bound of a single key is one byte longer than that key, so only the key is checked.
+  const isOneKey =
+    span._tag === "Between" &&
+    span.until !== undefined &&
+    Buffer.compare(span.until, Span.behind(span.from)) === 0
+  for (const bound of isOneKey ? [span.from] : Span.boundsGiven(span)) {
     const refusal = Txn.keyRefusalOf(bound)
     if (refusal !== undefined) return refusal
   }
