@@ -22,6 +22,16 @@ export const timeoutsOf = (headMillis: number, requestMillis: number) =>
 
 export const timeouts = timeoutsOf(headMillisMax, bodyMillisMax)
 
+/** Returns a whole response that you can write to a socket before you close it. */
+export function lastResponse(
+  status: string,
+  failure: { readonly error: string; readonly message: string }
+): string {
+  const body = `${JSON.stringify(failure)}\n`
+  const length = Buffer.byteLength(body)
+  return `HTTP/1.1 ${status}\r\ncontent-type: application/json\r\ncontent-length: ${length}\r\nconnection: close\r\n\r\n${body}`
+}
+
 export interface Limits {
   readonly countMax: number
   /**

@@ -27,6 +27,8 @@ export type Shown = Pick<Certificate, "key" | "chain">
 
 /** The first byte of a TLS handshake. No plaintext frame of a member or a client begins with it. */
 const handshakeByte = 0x16
+const httpRequest = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) \//
+const peekBytesMax = "OPTIONS /".length
 
 /** Pairs a key with a self-signed certificate, for peers that verify it by its pin. */
 export const shownOf = (key: NodeKey.PrivateKey): Shown => ({
@@ -77,6 +79,8 @@ export interface Accepting {
    * True if only this machine can reach the listener. A local listener also accepts plaintext connections.
    */
   readonly isLocal: boolean
+  /** If set, a plaintext HTTP request receives this response, and its connection is refused. */
+  readonly httpResponse?: string
 }
 
 /**
@@ -85,9 +89,14 @@ export interface Accepting {
  */
 export const accepted = (
   socket: Socket,
-  { isLocal, keys, protocols }: Accepting
+  { httpResponse, isLocal, keys, protocols }: Accepting
 ): Effect.Effect<Accepted, void> =>
-  Effect.flatMap(beginsHandshake(socket), (isHandshake): Effect.Effect<Accepted, void> => {
+  Effect.flatMap(firstBytes(socket), (first): Effect.Effect<Accepted, void> => {
+    if (httpResponse !== undefined && httpRequest.test(first.toString("latin1"))) {
+      socket.resume().end(httpResponse)
+      return rejection
+    }
+    const isHandshake = first[0] === handshakeByte
     if (!isHandshake) return isLocal ? Effect.succeed({ socket, pin: undefined }) : rejection
     return Effect.flatMap(keys, (tlsKeys) =>
       tlsKeys === undefined ? rejection : handshake(socket, tlsKeys, protocols)
@@ -96,17 +105,17 @@ export const accepted = (
 
 const rejection: Effect.Effect<never, void> = Effect.fail(undefined)
 
-/** Peeks at the first byte, and leaves it in the socket to be read. */
-const beginsHandshake = (socket: Socket): Effect.Effect<boolean, void> =>
+/** Peeks at the first bytes, at least one, and leaves them in the socket to be read. */
+const firstBytes = (socket: Socket): Effect.Effect<Buffer, void> =>
   Effect.callback((resume) => {
     const fail = () => resume(rejection)
     socket.once("close", fail).on("error", fail)
     const peek = () => {
-      const first: Buffer | null = socket.read(1)
+      const first: Buffer | null = socket.read(Math.min(socket.readableLength || 1, peekBytesMax))
       if (first === null) return
       socket.off("readable", peek)
       socket.unshift(first)
-      resume(Effect.succeed(first[0] === handshakeByte))
+      resume(Effect.succeed(first))
     }
     socket.on("readable", peek)
   })

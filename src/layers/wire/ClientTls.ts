@@ -13,10 +13,17 @@ import { otherFingerprint } from "../../domain/api/Errors.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as SocketDial from "../socket/Dial.ts"
+import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import type { ServerKeys } from "../socket/ServerKeys.ts"
 
 const protocols = ["sealog/1"]
+
+const httpResponse = HttpConnections.lastResponse("400 Bad Request", {
+  error: "RequestInvalid",
+  message:
+    "this is the client port of a Sealog node, which does not serve HTTP. Run `sealog http` for the HTTP API, or `sealog ui` for the web page"
+})
 
 interface VerifiedConnection {
   readonly socket: Socket
@@ -74,5 +81,5 @@ export const makeAccepted = (
     return available === undefined ? Effect.map(caughtUp, currentKeys) : Effect.succeed(available)
   })
   return (socket: Socket): Effect.Effect<NodeTls.Accepted, void> =>
-    NodeTls.accepted(socket, { isLocal, protocols, keys })
+    NodeTls.accepted(socket, { isLocal, protocols, keys, httpResponse })
 }
