@@ -71,7 +71,7 @@ type PartRefusal =
   | Errors.KeyRepeated
   | Errors.RevisionOutOfRange
 
-const operators = ["equal", "notEqual", "less", "greater"] as const
+export const operators = ["equal", "notEqual", "less", "greater"] as const
 const compareTags = { Exists: 1, Revision: 2, Value: 3 } as const
 const operationTags = { Put: 1, Delete: 2, Get: 3, LeasedPut: 4 } as const
 
@@ -149,7 +149,7 @@ function partRefusalOf(part: Compare | Operation): PartRefusal | undefined {
  * Returns an error if the number is not a valid revision. The `Revision` type is no guarantee, because a
  * program that embeds Sealog can pass any number.
  */
-function revisionRefusalOf(revision: number): Errors.RevisionOutOfRange | undefined {
+export function revisionRefusalOf(revision: number): Errors.RevisionOutOfRange | undefined {
   const { revisionMax } = Limits
   const isRevision = Number.isInteger(revision) && revision >= 0 && revision <= revisionMax
   return isRevision ? undefined : new Errors.RevisionOutOfRange({ revision, revisionMax })

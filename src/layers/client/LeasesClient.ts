@@ -5,6 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Limits from "../../domain/Limits.ts"
+import { LeaseTimeOutOfRange } from "../../domain/lease/Errors.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
@@ -18,7 +20,13 @@ const make = Effect.gen(function* () {
     request: Effect.Effect<A, E>
   ) => Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofWrite)
   return Leases.of({
-    grant: (lease) => untilKnown(call("LeaseGrant", lease)),
+    grant: ({ leaseId, ttlMillis }) => {
+      if (Number.isFinite(ttlMillis)) return untilKnown(call("LeaseGrant", { leaseId, ttlMillis }))
+      // The leader checks the range, but a request cannot carry this TTL.
+      const { leaseMillisMax: millisMax, leaseMillisMin: millisMin } = Limits
+      const millis = typeof ttlMillis === "number" ? ttlMillis : Number.NaN
+      return Effect.fail(new LeaseTimeOutOfRange({ ttlMillis: millis, millisMin, millisMax }))
+    },
     keepAlive: (leaseId) => untilKnown(call("LeaseKeepAlive", { leaseId })),
     revoke: (leaseId) => untilKnown(call("LeaseRevoke", { leaseId })),
     list: untilKnown(call("LeaseList"))

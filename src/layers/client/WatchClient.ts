@@ -11,6 +11,7 @@ import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
+import * as Txn from "../../domain/kv/Txn.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 import * as Outage from "../Outage.ts"
@@ -83,6 +84,9 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
     changes: (options) =>
       Stream.unwrap(
         Effect.suspend(() => {
+          // A request cannot carry a number that is not a revision.
+          const refusal = Txn.revisionRefusalOf(options.from ?? 1)
+          if (refusal !== undefined) return Effect.fail(refusal)
           const handover = new Handover<ChangeSet, WatchFailure>(messagesMax)
           const all = Stream.fromPull(Effect.succeed(handover.take))
           return Effect.as(Effect.forkScoped(feed(options, handover)), all)
