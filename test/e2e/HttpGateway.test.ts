@@ -237,9 +237,15 @@ describe("sealog http, on a node of its own", () => {
       const { ask, at, node, tokens } = yield* served
       const beyond = ["http", ...at.slice(0, 2), "--listen", "0.0.0.0:0", "--tokens", tokens]
       Process.assertRefused(yield* Process.sealog(...beyond), /use a TLS proxy for remote clients/)
+      assert.strictEqual((yield* ask("/v1/health")).status, 200)
       yield* Process.stop(node, "SIGKILL")
       const { status } = yield* ask("/v1/keys/a")
       assert.strictEqual(status, 503)
+      // The gateway reuses the result of a probe for a moment.
+      const { body } = yield* Effect.repeat(ask("/v1/health"), {
+        until: (reply) => reply.status !== 200
+      })
+      assert.strictEqual(body.error, "Unhealthy")
     }).pipe(Effect.scoped)
   )
 })

@@ -48,7 +48,14 @@ it.live("a browser watches through nginx, by a ticket, and no change waits there
     context.skip(missing !== undefined, missing)
     const node = yield* Process.serve(yield* Process.fresh)
     const at = ["--endpoint", node.address]
-    const flags = ["--listen", "127.0.0.1:0", "--host-name", hostName, "--json"]
+    const flags = [
+      "--listen",
+      "127.0.0.1:0",
+      "--host-name",
+      hostName,
+      "--tickets-need-scope",
+      "--json"
+    ]
     const gateway = yield* Process.start(["http", ...at, ...flags])
     const { token, url } = JSON.parse(yield* gateway.firstLine) as { token: string; url: string }
     const { named, plain } = yield* proxied(url)
@@ -56,7 +63,7 @@ it.live("a browser watches through nginx, by a ticket, and no change waits there
     const ask = (from: string, path: string, init: RequestInit = {}) =>
       Effect.promise(() => fetch(`${from}${path}`, { headers: { authorization }, ...init }))
 
-    const issued = yield* ask(plain, "/v1/tickets", { method: "POST" })
+    const issued = yield* ask(plain, "/v1/tickets", { method: "POST", body: '{"prefix":"a/"}' })
     const { seconds, ticket } = (yield* Effect.promise(() => issued.json())) as {
       seconds: number
       ticket: string

@@ -9,12 +9,13 @@
  *   `"value":{OPERATOR:text}` and `"valueBase64":{OPERATOR:base64}`.
  * - OPERATOR is `equal`, `notEqual`, `less` or `greater`.
  * - An operation is one of `{"put":{key, value}}`, `{"delete":{key}}` and `{"get":{key}}`.
+ * - A put can also have `"lease":id`.
  * - A key is `"key":text` or `"keyBase64":base64`. A value is `"value":text` or `"valueBase64":base64`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as SchemaIssue from "effect/SchemaIssue"
-import { Revision } from "../Ids.ts"
+import { LeaseId, Revision } from "../Ids.ts"
 import * as DescribedBytes from "./DescribedBytes.ts"
 import { TxnDescriptionInvalid } from "./Errors.ts"
 import type { Compare, Operation, Operator, Txn } from "./Txn.ts"
@@ -31,10 +32,11 @@ const { bytesOf, keyFields, valueFields } = DescribedBytes
 const hasKey = oneOf("key", "keyBase64")
 
 const OnKey = Schema.Struct(keyFields).check(hasKey)
-const WithValue = Schema.Struct({ ...keyFields, ...valueFields }).check(
-  hasKey,
-  oneOf("value", "valueBase64")
-)
+const WithValue = Schema.Struct({
+  ...keyFields,
+  ...valueFields,
+  lease: Schema.optionalKey(LeaseId)
+}).check(hasKey, oneOf("value", "valueBase64"))
 
 const Relation = <S extends Schema.Top>(operand: S) =>
   Schema.Struct({
@@ -145,7 +147,10 @@ function operationOf(description: typeof DescribedOperation.Type): Operation {
   const { key, keyBase64 } = put ?? deletion ?? get ?? {}
   const keyBytes = bytesOf(key, keyBase64)
   if (put !== undefined) {
-    return { _tag: "Put", key: keyBytes, value: bytesOf(put.value, put.valueBase64) }
+    const value = bytesOf(put.value, put.valueBase64)
+    return put.lease === undefined
+      ? { _tag: "Put", key: keyBytes, value }
+      : { _tag: "Put", key: keyBytes, value, lease: put.lease }
   }
   return { _tag: deletion === undefined ? "Get" : "Delete", key: keyBytes }
 }

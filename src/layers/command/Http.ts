@@ -31,9 +31,13 @@ export const command = Command.make(
       ),
       Flag.atLeast(0)
     ),
+    needsTicketScope: Flags.toggle(
+      "tickets-need-scope",
+      "Refuse a request for a ticket unless it names a key or a prefix"
+    ),
     ...Client.flags
   },
-  Effect.fnUntraced(function* ({ hostNames, listen, tokens: path, ...options }) {
+  Effect.fnUntraced(function* ({ hostNames, listen, needsTicketScope, tokens: path, ...options }) {
     const [HttpTokens, KvHttpServer] = yield* Effect.promise(() =>
       Promise.all([import("../http/Tokens.ts"), import("../http/KvHttpServer.ts")])
     )
@@ -42,7 +46,7 @@ export const command = Command.make(
       path === undefined ? [HttpTokens.make("printed", randomToken)] : yield* HttpTokens.read(path)
     const client = yield* Client.services(options)
     const address = yield* Effect.provideContext(
-      KvHttpServer.serve({ hostNames, listen, tokens }),
+      KvHttpServer.serve({ hostNames, listen, needsTicketScope, tokens }),
       client
     )
     const url = `http://${Endpoint.format(address)}`

@@ -7,6 +7,7 @@
  */
 
 import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 import * as Sse from "effect/encoding/Sse"
 import * as HttpApi from "effect/http-api/HttpApi"
 import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
@@ -22,7 +23,7 @@ import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
 import { version } from "../../domain/Version.ts"
 import type * as HttpMethods from "../socket/HttpMethods.ts"
-import type { Token } from "./Tokens.ts"
+import type { Rights } from "./Tickets.ts"
 
 /** The body of every error response. docs/REFERENCE.md explains each value of `error`. */
 const errorFields = { error: Schema.String, message: Schema.String }
@@ -45,6 +46,22 @@ export class NotFound extends Schema.Error<NotFound>("NotFound")(errorFields, {
 export class Taken extends Schema.Error<Taken>("Taken")(errorFields, { httpApiStatus: 409 }) {}
 /** The requested changes are no longer in the watch history. Retrying the same request will not help. */
 export class Gone extends Schema.Error<Gone>("Gone")(errorFields, { httpApiStatus: 410 }) {}
+/** The condition in `If-Match` or `If-None-Match` is false. Nothing was done. */
+export class ConditionFalse extends Schema.Error<ConditionFalse>("ConditionFalse")(errorFields, {
+  httpApiStatus: 412
+}) {}
+/** The body exceeds its size limit. Nothing was done. */
+export class TooLarge extends Schema.Error<TooLarge>("TooLarge")(errorFields, {
+  httpApiStatus: 413
+}) {}
+/** A stored value is damaged. */
+export class Damaged extends Schema.Error<Damaged>("Damaged")(errorFields, {
+  httpApiStatus: 500
+}) {}
+/** The cluster is short of disk space. Nothing was written. */
+export class NoSpace extends Schema.Error<NoSpace>("NoSpace")(errorFields, {
+  httpApiStatus: 507
+}) {}
 /** The failure is temporary. The request was not applied and will not be applied later. */
 export class NotNow extends Schema.Error<NotNow>("NotNow")(errorFields, { httpApiStatus: 503 }) {}
 /** The write might already have been applied, or might be applied later. */
@@ -52,17 +69,23 @@ export class OutcomeUnknown extends Schema.Error<OutcomeUnknown>("OutcomeUnknown
   httpApiStatus: 504
 }) {}
 
-export const failures = [Refused, NotAllowed, NotNow, OutcomeUnknown] as const
+export const failures = [Refused, NotAllowed, Damaged, NotNow, OutcomeUnknown, NoSpace] as const
 export type Failure = InstanceType<(typeof failures)[number]>
 
-/** The token of the caller. */
-export class CallerToken extends Context.Service<CallerToken, Token>()("sealog/http/CallerToken") {}
+/** Refuses a malformed request. */
+export const invalid = (message: string): Effect.Effect<never, Refused> =>
+  Effect.fail(new Refused({ error: "RequestInvalid", message }))
+
+/** The token of the caller, or the token and the scope of the caller's ticket. */
+export class CallerRights extends Context.Service<CallerRights, Rights>()(
+  "sealog/http/CallerRights"
+) {}
 
 /**
  * Authenticates the caller by its token. A token is either read-write or read-only, and has its own limit on
  * concurrent requests. A watch also accepts a ticket, because `EventSource` cannot send a token.
  */
-export class Caller extends HttpApiMiddleware.Service<Caller, { provides: CallerToken }>()(
+export class Caller extends HttpApiMiddleware.Service<Caller, { provides: CallerRights }>()(
   "sealog/http/Caller",
   {
     security: {
@@ -78,6 +101,11 @@ export class Checked extends HttpApiMiddleware.Service<Checked>()("sealog/http/C
   error: Refused
 }) {}
 
+/** Middleware that checks the size, count and nesting of a body before the body is decoded. */
+export class Guarded extends HttpApiMiddleware.Service<Guarded>()("sealog/http/Guarded", {
+  error: [Refused, TooLarge]
+}) {}
+
 const { keyFields, valueFields } = DescribedBytes
 const storedFields = { ...valueFields, revision: Revision, createRevision: Revision }
 const isTrue = Schema.optionalKey(Schema.Literals(["true", "false"]))
@@ -90,6 +118,22 @@ const span = {
   until: Schema.optionalKey(Schema.String),
   ...base64
 }
+
+const conditions = {
+  "if-match": Schema.optionalKey(Schema.String),
+  "if-none-match": Schema.optionalKey(Schema.String)
+}
+const withEtag = <S extends Schema.Top>(body: S) =>
+  HttpApiSchema.WithHeaders(body, { etag: Schema.String })
+const NotModified = HttpApiSchema.Empty(304)
+
+/** The scope of a new ticket: one key or one prefix, and the lowest revision. */
+export const TicketRequest = Schema.Struct({
+  ...keyFields,
+  prefix: Schema.optionalKey(DescribedBytes.Text),
+  prefixBase64: Schema.optionalKey(DescribedBytes.Base64),
+  revision: Schema.optionalKey(Revision)
+})
 
 const ValueAnswer = Schema.Struct(storedFields)
 const PutAnswer = Schema.Struct({ revision: Revision })
@@ -135,21 +179,24 @@ const keys = HttpApiGroup.make("keys").add(
   HttpApiEndpoint.get("get", "/v1/keys/:key", {
     params: inPath,
     query: { ...base64, stale: isTrue },
-    success: ValueAnswer,
-    error: [...failures, NotFound]
+    headers: conditions,
+    success: [withEtag(ValueAnswer), NotModified],
+    error: [...failures, NotFound, ConditionFalse]
   }).annotate(OpenApi.Summary, "Reads a key"),
   HttpApiEndpoint.put("put", "/v1/keys/:key", {
     params: inPath,
     query: base64,
     payload: Schema.Struct({ ...valueFields, lease: Schema.optionalKey(LeaseId) }),
-    success: PutAnswer,
-    error: failures
+    headers: conditions,
+    success: withEtag(PutAnswer),
+    error: [...failures, ConditionFalse]
   }).annotate(OpenApi.Summary, "Writes a key"),
   HttpApiEndpoint.delete("delete", "/v1/keys/:key", {
     params: inPath,
     query: base64,
+    headers: conditions,
     success: Schema.Struct({ revision: Revision, deleted: Schema.Boolean }),
-    error: failures
+    error: [...failures, ConditionFalse]
   }).annotate(OpenApi.Summary, "Removes a key"),
   HttpApiEndpoint.get("range", "/v1/keys", {
     query: {
@@ -158,8 +205,9 @@ const keys = HttpApiGroup.make("keys").add(
       continuation: Schema.optionalKey(Schema.String),
       stale: isTrue
     },
-    success: Page,
-    error: failures
+    headers: conditions,
+    success: [withEtag(Page), NotModified],
+    error: [...failures, ConditionFalse]
   }).annotate(OpenApi.Summary, "Lists one page of keys, in order"),
   HttpApiEndpoint.get("watch", "/v1/watch", {
     headers: { "last-event-id": Schema.optionalKey(Revision) },
@@ -180,13 +228,18 @@ const keys = HttpApiGroup.make("keys").add(
     error: [...failures, Gone]
   }).annotate(OpenApi.Summary, "Streams changes as server-sent events"),
   HttpApiEndpoint.post("ticket", "/v1/tickets", {
-    success: Schema.Struct({ ticket: Schema.String, seconds: Schema.Finite }),
+    payload: [TicketRequest, HttpApiSchema.NoContent],
+    success: Schema.Struct({
+      ticket: Schema.String,
+      seconds: Schema.Finite,
+      revision: Schema.optionalKey(Revision)
+    }),
     error: failures
   })
     .annotate(OpenApi.Summary, "Issues a ticket that lets a browser open a watch")
     .annotate(
       OpenApi.Description,
-      "A browser's `EventSource` cannot send the `Authorization` header. Instead, get a ticket here and put it in the URL: `/v1/watch?ticket=…`. The ticket expires after one minute and can only open a watch. Never put your bearer token in a URL."
+      "A browser's `EventSource` cannot send the `Authorization` header. Instead, get a ticket here and put it in the URL: `/v1/watch?ticket=…`. The ticket expires after one minute and can only open a watch. Name the `key` or `prefix` that the page may watch. `revision` is the lowest revision that the page may see; the default is the next revision. Never put your bearer token in a URL."
     ),
   HttpApiEndpoint.post("txn", "/v1/txn", {
     payload: TxnDescription.Description,
@@ -231,10 +284,12 @@ const Fencing = { fencing: Revision }
 const locks = HttpApiGroup.make("locks").add(
   HttpApiEndpoint.post("take", "/v1/locks/:name", {
     params: byName,
+    query: base64,
     payload: Schema.Struct({ ...byLease, ...valueFields }),
     success: Schema.Struct(Fencing),
     error: [...failures, NotFound, Taken]
   })
+    .annotate(HttpApi.QueryParseOptions, {})
     .annotate(
       OpenApi.Summary,
       "Acquires a lock. Callers get the lock in the order in which they asked"
@@ -245,24 +300,38 @@ const locks = HttpApiGroup.make("locks").add(
     ),
   HttpApiEndpoint.get("holder", "/v1/locks/:name", {
     params: byName,
-    success: Schema.Struct({ ...valueFields, ...Fencing }),
-    error: [...failures, NotFound]
-  }).annotate(
-    OpenApi.Summary,
-    "Reads the value that the lock's holder has set. If you use the lock to elect a leader, the holder is that leader"
-  ),
+    query: base64,
+    headers: conditions,
+    success: [withEtag(Schema.Struct({ ...valueFields, ...Fencing })), NotModified],
+    error: [...failures, NotFound, ConditionFalse]
+  })
+    .annotate(HttpApi.QueryParseOptions, {})
+    .annotate(
+      OpenApi.Summary,
+      "Reads the value that the lock's holder has set. If you use the lock to elect a leader, the holder is that leader"
+    ),
   HttpApiEndpoint.delete("leave", "/v1/locks/:name", {
     params: byName,
-    query: byLease,
+    query: { ...byLease, ...base64 },
     success: Schema.Struct({ released: Schema.Boolean }),
     error: failures
   }).annotate(OpenApi.Summary, "Releases a lock, or stops waiting for it")
 )
 
+const health = HttpApiGroup.make("health").add(
+  HttpApiEndpoint.get("health", "/v1/health", {
+    success: Schema.Struct({ healthy: Schema.Literal(true) }),
+    error: NotNow
+  }).annotate(OpenApi.Summary, "Checks that the gateway can read from the cluster. Needs no token")
+)
+
 export const api = HttpApi.make("Sealog")
   .add(keys, leases, locks)
   .middleware(Checked)
+  .middleware(Guarded)
   .middleware(Caller)
+  // A middleware applies only to the groups above it.
+  .add(health)
   .annotate(HttpApi.ParseOptions, { onExcessProperty: "error" })
   .annotate(HttpApi.HeadersParseOptions, {})
   .annotate(OpenApi.Title, "Sealog")

@@ -6,6 +6,7 @@
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -16,8 +17,8 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
 import * as Span from "../../domain/kv/Span.ts"
+import type { Operation } from "../../domain/kv/Txn.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
-import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { Change, ChangeSet } from "../../domain/watch/Change.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
@@ -26,7 +27,15 @@ import { Watch } from "../../services/requests/Watch.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
 import * as LeasedPlace from "../locks/LeasedPlace.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
+import * as Preconditions from "./Preconditions.ts"
+import * as TicketScope from "./TicketScope.ts"
 import { HttpTickets } from "./Tickets.ts"
+import type { Token } from "./Tokens.ts"
+
+export interface Options {
+  /** If true, a request for a ticket must name a key or a prefix. */
+  readonly needsTicketScope?: boolean | undefined
+}
 
 interface Failure {
   readonly _tag: string
@@ -35,9 +44,20 @@ interface Failure {
 
 const errorBodyOf = ({ _tag: error, message }: Failure) => ({ error, message })
 
+/** The refusals of a valid request. Status 400 would blame the request. */
+const refusals = new Map<string, (typeof KvHttpApi.failures)[number]>([
+  ["AccessDenied", KvHttpApi.NotAllowed],
+  ["SpaceLow", KvHttpApi.NoSpace],
+  ["TooManyLeases", KvHttpApi.NotNow],
+  ["TooManySessions", KvHttpApi.NotNow],
+  ["UpgradeUnfinished", KvHttpApi.NotNow],
+  ["ValueCorrupted", KvHttpApi.Damaged]
+])
+
 /** Maps a failure to an HTTP error, based on `FailureMeaning`. Only a write can have an unknown outcome. */
 const failureOf = (failure: Failure, isWrite: boolean): KvHttpApi.Failure => {
-  if (failure._tag === "AccessDenied") return new KvHttpApi.NotAllowed(errorBodyOf(failure))
+  const Refusal = refusals.get(failure._tag)
+  if (Refusal !== undefined) return new Refusal(errorBodyOf(failure))
   const { passes, write } = FailureMeaning.of(failure)
   if (isWrite && write !== "none") return new KvHttpApi.OutcomeUnknown(errorBodyOf(failure))
   return passes === undefined && write === "none"
@@ -66,12 +86,26 @@ const bytesOf = (text: string, { base64 }: Query) => {
   })
 }
 
+const lockNameOf = (text: string, query: Query): Effect.Effect<string, KvHttpApi.Refused> =>
+  Effect.flatMap(bytesOf(text, query), (bytes) => {
+    const name = DescribedBytes.textOf(bytes)
+    return name ? Effect.succeed(name) : KvHttpApi.invalid("the name of a lock must be UTF-8 text")
+  })
+
+/** Returns `undefined` if the query names no keys. */
 const spanOf = Effect.fnUntraced(function* (
-  query: Query & { readonly prefix?: string; readonly from?: string; readonly until?: string }
+  query: Query & { readonly [name in "from" | "key" | "prefix" | "until"]?: string }
 ) {
-  const { from, prefix, until } = query
+  const { from, key, prefix, until } = query
+  if (key !== undefined) {
+    if ((prefix ?? from ?? until) === undefined) return Span.only(yield* bytesOf(key, query))
+    return yield* refuse(
+      "KeyAndSpan",
+      "the parameter `key` cannot be combined with `prefix`, `from` or `until`"
+    )
+  }
   if (from === undefined && until === undefined) {
-    if (prefix === undefined) return Span.all
+    if (prefix === undefined) return undefined
     return { _tag: "Prefix", prefix: yield* bytesOf(prefix, query) } as const
   }
   if (prefix !== undefined) {
@@ -123,87 +157,147 @@ const changeOf = (change: Change) =>
       } as const)
     : ({ change: "delete", ...keyOf(change.key) } as const)
 
-const keys = HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
-  Effect.gen(function* () {
-    const store = yield* KvStore
-    const { changes } = yield* Watch
-    const tickets = yield* HttpTickets
-    return handlers
-      .handle("get", ({ params, query }) =>
-        Effect.gen(function* () {
-          const key = yield* bytesOf(params.key, query)
-          const stored = yield* asRead(store.get(key, { stale: query.stale === "true" }))
-          if (stored !== undefined) return storedOf(stored)
-          return yield* new KvHttpApi.NotFound({
-            error: "NotFound",
-            message: "there is no such key"
-          })
-        })
+/** Builds the handler that issues a ticket. */
+const makeIssueTicket = Effect.fnUntraced(function* ({ needsTicketScope }: Options) {
+  const store = yield* KvStore
+  const watch = yield* Watch
+  const tickets = yield* HttpTickets
+  const warnedTokens = new Set<Token>()
+  const advice = 'Name a key or a prefix in the body, such as {"prefix":"public/"}'
+  return Effect.fnUntraced(function* (request: HttpServerRequest.HttpServerRequest) {
+    const { token } = yield* KvHttpApi.CallerRights
+    const query = yield* HttpServerRequest.ParsedSearchParams
+    const { from, span } = yield* TicketScope.parse(yield* Effect.orDie(request.text), query)
+    if (span !== undefined) {
+      // The history must hold the changes that are made before the page connects.
+      yield* asRead(watch.keep({ isRenewed: true }))
+      // This read also checks the size of the key, and the gateway's right to read it.
+      const page = yield* asRead(store.range({ span, limit: 1 }))
+      const revision = from ?? ((page.revision + 1) as Revision)
+      return { ...tickets.issue({ token, scope: { span, from: revision } }), revision }
+    }
+    if (needsTicketScope) {
+      return yield* KvHttpApi.invalid(`this gateway issues no ticket without a scope. ${advice}`)
+    }
+    if (!warnedTokens.has(token)) {
+      warnedTokens.add(token)
+      yield* Effect.logWarning(
+        `the token ${token.name} requested a ticket without a scope, which can watch every key and its history. ${advice}. To refuse such requests, pass --tickets-need-scope`
       )
-      .handle("put", ({ params, payload, query }) =>
-        Effect.gen(function* () {
-          const key = yield* bytesOf(params.key, query)
-          const value = yield* requireValue(payload)
-          return yield* asWrite(store.put(key, value, { lease: payload.lease }))
-        })
-      )
-      .handle("delete", ({ params, query }) =>
-        Effect.flatMap(bytesOf(params.key, query), (key) => asWrite(store.delete(key)))
-      )
-      .handle("range", ({ query }) =>
-        Effect.gen(function* () {
-          const { continuation: text, limit = 1_000, stale } = query
-          const span = yield* spanOf(query)
-          const continuation = text && (yield* bytesOf(text, { base64: "true" }))
-          const options = { span, limit, stale: stale === "true" }
-          const page = yield* asRead(
-            store.range({ ...options, ...(continuation ? { continuation } : {}) })
-          )
-          return {
-            entries: page.entries.map((entry) => ({ ...keyOf(entry.key), ...storedOf(entry) })),
-            revision: page.revision,
-            ...(page.continuation && {
-              continuation: Buffer.from(page.continuation).toString("base64")
+    }
+    return tickets.issue({ token })
+  })
+})
+
+/** Runs a put or a delete, if the conditions in the headers are true. */
+const writeIf = Effect.fnUntraced(function* (
+  store: KvStore["Service"],
+  headers: Preconditions.Headers,
+  operation: Operation
+) {
+  const { key } = operation
+  const readRevision = Effect.map(asRead(store.get(key)), (stored) => stored?.revision)
+  const compares = yield* Preconditions.comparesOf(headers, key, readRevision)
+  const outcome = yield* asWrite(store.txn({ compares, onSuccess: [operation], onFailure: [] }))
+  return outcome.succeeded ? outcome : yield* Preconditions.conditionFalse
+})
+
+const keys = (settings: Options) =>
+  HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
+    Effect.gen(function* () {
+      const store = yield* KvStore
+      const { changes } = yield* Watch
+      const issueTicket = yield* makeIssueTicket(settings)
+      return handlers
+        .handle("get", ({ headers, params, query }) =>
+          Effect.gen(function* () {
+            const key = yield* bytesOf(params.key, query)
+            const stored = yield* asRead(store.get(key, { stale: query.stale === "true" }))
+            if (stored !== undefined) {
+              return yield* Preconditions.answerRead(headers, stored.revision, storedOf(stored))
+            }
+            return yield* new KvHttpApi.NotFound({
+              error: "NotFound",
+              message: "there is no such key"
             })
-          }
-        })
-      )
-      .handle("watch", ({ headers, query }) =>
-        Effect.gen(function* () {
-          const { key, revision } = query
-          const last = headers["last-event-id"]
-          const from = last === undefined ? revision : ((last + 1) as Revision)
-          const span =
-            key === undefined ? yield* spanOf(query) : Span.only(yield* bytesOf(key, query))
-          // Wait for the watch's first event before sending the headers, so that a refused watch can get an
-          // HTTP error status. The wait is short: if nothing has changed, an empty event arrives at once.
-          const [first, others] = yield* changes({ span, from, marks: true }).pipe(
-            Stream.peel(Sink.take<ChangeSet>(1)),
-            Effect.mapError((failure) =>
-              failure._tag === "Compacted"
-                ? new KvHttpApi.Gone(errorBodyOf(failure))
-                : failureOf(failure, false)
-            )
-          )
-          return Stream.concat(Stream.fromIterable(first), others).pipe(
-            Stream.map(eventOf),
-            Stream.mapError(errorBodyOf)
-          )
-        })
-      )
-      .handle("ticket", () => Effect.map(KvHttpApi.CallerToken, tickets.issue))
-      .handle("txn", ({ payload }) =>
-        Effect.map(
-          asWrite(store.txn(TxnDescription.txnOf(payload))),
-          ({ results, revision, succeeded }) => ({
-            succeeded,
-            revision,
-            results: results.map((result) => TxnDescription.resultOf(result, storedOf))
           })
         )
-      )
-  })
-)
+        .handle("put", ({ headers, params, payload, query }) =>
+          Effect.gen(function* () {
+            const key = yield* bytesOf(params.key, query)
+            const value = yield* requireValue(payload)
+            const { lease } = payload
+            const { revision } = Preconditions.isConditional(headers)
+              ? yield* writeIf(store, headers, { _tag: "Put", key, value, lease })
+              : yield* asWrite(store.put(key, value, { lease }))
+            return Preconditions.tagged({ revision }, revision)
+          })
+        )
+        .handle("delete", ({ headers, params, query }) =>
+          Effect.gen(function* () {
+            const key = yield* bytesOf(params.key, query)
+            if (!Preconditions.isConditional(headers)) return yield* asWrite(store.delete(key))
+            const { results, revision } = yield* writeIf(store, headers, { _tag: "Delete", key })
+            return { revision, deleted: results[0]?._tag === "Deleted" && results[0].deleted }
+          })
+        )
+        .handle("range", ({ headers, query }) =>
+          Effect.gen(function* () {
+            const { continuation: text, limit = 1_000, stale } = query
+            const span = (yield* spanOf(query)) ?? Span.all
+            const continuation = text && (yield* bytesOf(text, { base64: "true" }))
+            const options = { span, limit, stale: stale === "true" }
+            const page = yield* asRead(
+              store.range({ ...options, ...(continuation ? { continuation } : {}) })
+            )
+            return yield* Preconditions.answerRead(headers, page.revision, {
+              entries: page.entries.map((entry) => ({ ...keyOf(entry.key), ...storedOf(entry) })),
+              revision: page.revision,
+              ...(page.continuation && {
+                continuation: Buffer.from(page.continuation).toString("base64")
+              })
+            })
+          })
+        )
+        .handle("watch", ({ headers, query }) =>
+          Effect.gen(function* () {
+            const { scope } = yield* KvHttpApi.CallerRights
+            const last = headers["last-event-id"]
+            const selection = {
+              span: yield* spanOf(query),
+              from: last === undefined ? query.revision : ((last + 1) as Revision)
+            }
+            const { from, span = Span.all } =
+              scope === undefined ? selection : yield* TicketScope.confine(scope, selection)
+            // Wait for the watch's first event before sending the headers, so that a refused watch can get an
+            // HTTP error status. The wait is short: if nothing has changed, an empty event arrives at once.
+            const [first, others] = yield* changes({ span, from, marks: true }).pipe(
+              Stream.peel(Sink.take<ChangeSet>(1)),
+              Effect.mapError((failure) =>
+                failure._tag === "Compacted"
+                  ? new KvHttpApi.Gone(errorBodyOf(failure))
+                  : failureOf(failure, false)
+              )
+            )
+            return Stream.concat(Stream.fromIterable(first), others).pipe(
+              Stream.map(eventOf),
+              Stream.mapError(errorBodyOf)
+            )
+          })
+        )
+        .handleRaw("ticket", ({ request }) => issueTicket(request))
+        .handle("txn", ({ payload }) =>
+          Effect.map(
+            asWrite(store.txn(TxnDescription.txnOf(payload))),
+            ({ results, revision, succeeded }) => ({
+              succeeded,
+              revision,
+              results: results.map((result) => TxnDescription.resultOf(result, storedOf))
+            })
+          )
+        )
+    })
+  )
 
 const leases = HttpApiBuilder.group(KvHttpApi.api, "leases", (handlers) =>
   Effect.map(Leases, (service) =>
@@ -238,8 +332,9 @@ const leases = HttpApiBuilder.group(KvHttpApi.api, "leases", (handlers) =>
 const locks = HttpApiBuilder.group(KvHttpApi.api, "locks", (handlers) =>
   Effect.map(LeasedPlace.make, ({ holder, leave, take }) =>
     handlers
-      .handle("take", ({ params: { name }, payload: { lease: leaseId, ...fields } }) =>
+      .handle("take", ({ params, payload: { lease: leaseId, ...fields }, query }) =>
         Effect.gen(function* () {
+          const name = yield* lockNameOf(params.name, query)
           const hasNoValue = fields.value === undefined && fields.valueBase64 === undefined
           const value = hasNoValue ? undefined : yield* requireValue(fields)
           return yield* Effect.mapError(take({ name, leaseId }, value), (failure) =>
@@ -251,22 +346,49 @@ const locks = HttpApiBuilder.group(KvHttpApi.api, "locks", (handlers) =>
           )
         })
       )
-      .handle("holder", ({ params: { name } }) =>
+      .handle("holder", ({ headers, params, query }) =>
         Effect.gen(function* () {
-          const entry = yield* asRead(holder(name))
+          const entry = yield* asRead(holder(yield* lockNameOf(params.name, query)))
           if (entry !== undefined) {
-            return { ...valueOf(entry.value), fencing: entry.createRevision }
+            const body = { ...valueOf(entry.value), fencing: entry.createRevision }
+            return yield* Preconditions.answerRead(headers, entry.revision, body)
           }
           const message = "the lock is not held"
           return yield* new KvHttpApi.NotFound({ error: "NotFound", message })
         })
       )
-      .handle("leave", ({ params: { name }, query: { lease: leaseId } }) =>
-        Effect.map(asWrite(leave({ name, leaseId })), ({ deleted }) => ({ released: deleted }))
+      .handle("leave", ({ params, query }) =>
+        Effect.gen(function* () {
+          const name = yield* lockNameOf(params.name, query)
+          const { deleted } = yield* asWrite(leave({ name, leaseId: query.lease }))
+          return { released: deleted }
+        })
       )
   )
 )
 
-export const layer = Layer.mergeAll(keys, leases, locks)
-/** The size limit of a request body. It is large enough for any transaction, even with base64 values. */
-export const bodyBytesMax = 2 * Limits.requestBytesMax
+const probeMillisMax = 2_000
+/** The health route needs no token, so its callers share one read for this long. */
+const probeReuseMillis = 250
+
+const health = HttpApiBuilder.group(KvHttpApi.api, "health", (handlers) =>
+  Effect.gen(function* () {
+    const store = yield* KvStore
+    const probe = yield* store.range({ span: Span.empty, limit: 1 }).pipe(
+      Effect.timeout(probeMillisMax),
+      Effect.mapBoth({
+        onSuccess: () => ({ healthy: true as const }),
+        onFailure: ({ _tag }) =>
+          new KvHttpApi.NotNow({
+            error: "Unhealthy",
+            message: `the gateway cannot read from the cluster (${_tag}); run \`sealog status\``
+          })
+      }),
+      Effect.cachedWithTTL(probeReuseMillis)
+    )
+    // A caller that disconnects must not interrupt the shared read.
+    return handlers.handle("health", () => probe, { uninterruptible: true })
+  })
+)
+
+export const layer = (options: Options) => Layer.mergeAll(keys(options), leases, locks, health)

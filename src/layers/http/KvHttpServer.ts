@@ -5,15 +5,18 @@
  * `test/layers/http/KvHttpServer.test.ts`, `test/e2e/HttpGateway.test.ts`.
  */
 import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as HttpMiddleware from "effect/http/HttpMiddleware"
 import * as HttpRouter from "effect/http/HttpRouter"
+import * as HttpServerError from "effect/http/HttpServerError"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as HttpApiMiddleware from "effect/http-api/HttpApiMiddleware"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
 import * as Operations from "../../domain/api/Operations.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as Access from "../../domain/grants/Access.ts"
@@ -23,32 +26,82 @@ import * as HttpMethods from "../socket/HttpMethods.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as KvHttpHandlers from "./KvHttpHandlers.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
+import * as RequestGuard from "./RequestGuard.ts"
 import * as HttpTickets from "./Tickets.ts"
 import * as Tokens from "./Tokens.ts"
 
 /** The maximum number of concurrent requests per token. An open watch counts as one request. */
 const requestsMax = shareOf(LoopbackServer.connectionsMax)
+/** The maximum number of open watches per ticket. It leaves room for a page that reconnects. */
+const ticketWatchesMax = 4
 
-type Handler<A, E, R> = Effect.Effect<A, E | KvHttpApi.NotNow, R>
+type Response = HttpServerResponse.HttpServerResponse
 
-/** Returns a wrapper that refuses a request if its token has reached `requestsMax`. */
+interface Failure {
+  readonly error: string
+  readonly message: string
+}
+
+const failureResponse = (status: number, failure: Failure): Response =>
+  HttpServerResponse.jsonUnsafe(failure, { status })
+
+/** A limit on the concurrent requests of one holder. */
+interface Share {
+  readonly holder: object | string
+  readonly countMax: number
+  readonly refusal: string
+}
+
+const tokenShareOf = (token: Tokens.Token): Share => ({
+  holder: token,
+  countMax: requestsMax,
+  refusal: `the token ${token.name} has reached its limit of ${requestsMax} concurrent requests: wait for a request to finish, or give each program its own token`
+})
+
+/** Tickets never use the share of their token, and together they leave half of the connections free. */
+const ticketSharesOf = ({ scope, token }: HttpTickets.Rights): ReadonlyArray<Share> => {
+  const share = (holder: Share["holder"], countMax: number, name: string): Share => ({
+    holder,
+    countMax,
+    refusal: `the limit of ${countMax} open watches for ${name} is reached; close a watch, or try again later`
+  })
+  const common = [
+    share(`tickets of ${token.name}`, requestsMax, "the tickets of one token"),
+    share("tickets", LoopbackServer.connectionsMax / 2, "all tickets")
+  ]
+  return scope === undefined ? common : [share(scope, ticketWatchesMax, "one ticket"), ...common]
+}
+
+/** Returns a wrapper that runs a handler with the caller's rights, unless one of its shares is used up. */
 const makeShares = () => {
-  const counts = new Map<Tokens.Token, number>()
-  const countOf = (token: Tokens.Token) => counts.get(token) ?? 0
-  return <A, E, R>(token: Tokens.Token, handler: Effect.Effect<A, E, R>) =>
-    Effect.flatMap(HttpServerRequest.HttpServerRequest, (request): Handler<A, E, R> => {
-      if (countOf(token) >= requestsMax) {
-        const message = `the token ${token.name} has reached its limit of ${requestsMax} concurrent requests: wait for a request to finish, or give each program its own token`
-        return Effect.fail(new KvHttpApi.NotNow({ error: "TooManyProposals", message }))
+  const counts = new Map<Share["holder"], number>()
+  const add = (shares: ReadonlyArray<Share>, change: number) => {
+    for (const { holder } of shares) {
+      const count = (counts.get(holder) ?? 0) + change
+      if (count === 0) counts.delete(holder)
+      else counts.set(holder, count)
+    }
+  }
+  return <E, R>(
+    rights: HttpTickets.Rights,
+    shares: ReadonlyArray<Share>,
+    handler: Effect.Effect<Response, E, R>
+  ) =>
+    Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
+      const full = shares.find(({ countMax, holder }) => (counts.get(holder) ?? 0) >= countMax)
+      // The refusal is a response. After an error, the middleware would try the next credential instead.
+      if (full !== undefined) {
+        const failure = { error: "TooManyProposals", message: full.refusal }
+        return Effect.succeed(failureResponse(503, failure))
       }
       const response = NodeHttpServerRequest.toServerResponse(request)
       // Do not count the request if the client has already disconnected. No `close` event would follow, so
       // the count would never go down again.
       if (response.destroyed) return handler
-      counts.set(token, countOf(token) + 1)
-      response.once("close", () => counts.set(token, countOf(token) - 1))
+      add(shares, 1)
+      response.once("close", () => add(shares, -1))
       return handler
-    })
+    }).pipe(Effect.provideService(KvHttpApi.CallerRights, rights))
 }
 
 /**
@@ -68,14 +121,13 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
   Layer.effect(
     KvHttpApi.Caller,
     Effect.map(HttpTickets.HttpTickets, (tickets) => {
-      const withinShare = makeShares()
-      const handleAs = <A, E, R>(token: Tokens.Token, handler: Effect.Effect<A, E, R>) =>
-        withinShare(token, Effect.provideService(handler, KvHttpApi.CallerToken, token))
+      const handleAs = makeShares()
       return {
         ticket: (handler, { credential, endpoint }) => {
           const isWatch = endpoint.identifier === "watch"
-          const token = isWatch ? tickets.find(Redacted.value(credential)) : undefined
-          return token === undefined ? noToken("the ticket is not valid") : handleAs(token, handler)
+          const rights = isWatch ? tickets.find(Redacted.value(credential)) : undefined
+          if (rights === undefined) return noToken("the ticket is not valid")
+          return handleAs(rights, ticketSharesOf(rights), handler)
         },
         // The middleware tries the ticket first and the token second. If both are rejected, the caller gets
         // the error about the token.
@@ -88,7 +140,9 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
                 : "the request has no valid token. Send a token with -H 'Authorization: Bearer TOKEN'"
             )
           }
-          if (mayAsk(token, endpoint.identifier)) return handleAs(token, handler)
+          if (mayAsk(token, endpoint.identifier)) {
+            return handleAs({ token }, [tokenShareOf(token)], handler)
+          }
           const message = `the token ${token.name} is read-only`
           return Effect.fail(new KvHttpApi.NotAllowed({ error: "AccessDenied", message }))
         }
@@ -107,6 +161,10 @@ const standardHeaders = HttpRouter.middleware(
       if (response.status === 401) {
         return HttpServerResponse.setHeader(response, "www-authenticate", "Bearer")
       }
+      // An entity tag invites a browser to keep the value on its disk.
+      if (response.headers.etag !== undefined) {
+        return HttpServerResponse.setHeader(response, "cache-control", "no-store")
+      }
       if (response.status === 503) {
         return HttpServerResponse.setHeader(response, "retry-after", String(retrySeconds))
       }
@@ -117,12 +175,80 @@ const standardHeaders = HttpRouter.middleware(
   { global: true }
 )
 
+/** The failures for the statuses that the router produces without a JSON body. */
+const routerFailures: Readonly<Record<number, Failure>> = {
+  404: { error: "RouteUnknown", message: "there is no such route; /openapi.json lists the routes" },
+  405: {
+    error: "RequestInvalid",
+    message: "this path does not support that method; the Allow header lists the methods"
+  },
+  415: {
+    error: "RequestInvalid",
+    message: "the body must have the content type application/json; with curl, use --json"
+  },
+  500: {
+    error: "RequestDied",
+    message: "the gateway failed unexpectedly; a write may or may not have been applied"
+  }
+}
+
+const explained = (response: Response): Response => {
+  const { headers, status } = response
+  const failure = routerFailures[status]
+  if (failure === undefined || headers["content-type"] === "application/json") return response
+  return HttpServerResponse.jsonUnsafe(failure, { status, headers: { allow: headers.allow } })
+}
+
+const isDecodable = (text: string): boolean =>
+  Result.isSuccess(Result.try(() => decodeURIComponent(text)))
+
+/**
+ * Returns false if the router would read another name than the caller sent. The router cuts a path at `#`,
+ * and takes a parameter literally if it cannot decode that parameter.
+ */
+const isReadable = (url: string): boolean => {
+  const [path = ""] = url.split("?", 1)
+  const parameters = url.slice(path.length).split("&")
+  return (
+    !path.includes("#") &&
+    isDecodable(path) &&
+    parameters.every((text) => !/%[\da-f]{2}/i.test(text) || isDecodable(text))
+  )
+}
+
+const unreadableUrl = failureResponse(400, {
+  error: "RequestInvalid",
+  message:
+    "the URL is not percent-encoded UTF-8; write % as %25 and # as %23, or send the key as base64 with ?base64=true"
+})
+
+/** Gives a JSON body to each refusal that no handler produces. */
+const routerRefusals = HttpRouter.middleware(
+  (handler) =>
+    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ url }) =>
+      isReadable(url)
+        ? handler.pipe(
+            Effect.catchCause((cause) =>
+              Cause.hasInterrupts(cause)
+                ? Effect.failCause(cause)
+                : Effect.map(HttpServerError.causeResponse(cause), ([response]) => response)
+            ),
+            Effect.map(explained)
+          )
+        : Effect.succeed(unreadableUrl)
+    ),
+  { global: true }
+)
+
+/** The path of a schema error can hold the name of an unknown field, which can have any length. */
+const pathLengthMax = 200
+
 const validation = HttpApiMiddleware.layerSchemaErrorTransform(
   KvHttpApi.Checked,
   ({ cause, kind }) => {
     const { path, reason = "it cannot be read" } = DescribedBytes.problemOf(cause.issue)
-    const message = `invalid ${kind.toLowerCase()} at ${path}: ${reason}`
-    return Effect.fail(new KvHttpApi.Refused({ error: "RequestInvalid", message }))
+    const place = path.slice(0, pathLengthMax)
+    return KvHttpApi.invalid(`invalid ${kind.toLowerCase()} at ${place}: ${reason}`)
   }
 )
 
@@ -130,7 +256,7 @@ const validation = HttpApiMiddleware.layerSchemaErrorTransform(
  * The pattern that finds the name of a key or lock in a URL. `withWholeNames` escapes any slashes in the
  * name, so that the router treats the whole name as one path segment.
  */
-const nameInPath = /^(\/v1\/(?:keys|locks)\/)([^?]*)/
+const nameInPath = /^(\/+v1\/+(?:keys|locks)\/)([^?]*)/i
 const withWholeNames = HttpMiddleware.make((handler) =>
   Effect.updateService(handler, HttpServerRequest.HttpServerRequest, (request) =>
     request.modify({
@@ -139,7 +265,7 @@ const withWholeNames = HttpMiddleware.make((handler) =>
   )
 )
 
-export interface Options {
+export interface Options extends KvHttpHandlers.Options {
   readonly listen: Endpoint.Endpoint
   readonly tokens: ReadonlyArray<Tokens.Token>
   /** Extra host names to accept in the `Host` header, for use behind a proxy. */
@@ -147,17 +273,18 @@ export interface Options {
 }
 
 /** Serves until the scope closes. Returns the bound address. */
-export const serve = ({ hostNames, listen, tokens }: Options) =>
+export const serve = ({ hostNames, listen, needsTicketScope, tokens }: Options) =>
   LoopbackServer.serve(
     listen,
     Layer.mergeAll(
       HttpApiBuilder.layer(KvHttpApi.api, { openapiPath: "/openapi.json" }).pipe(
-        Layer.provide(KvHttpHandlers.layer),
-        Layer.provide([callers(tokens), validation]),
+        Layer.provide(KvHttpHandlers.layer({ needsTicketScope })),
+        Layer.provide([callers(tokens), RequestGuard.layer, validation]),
         Layer.provide(HttpTickets.layer)
       ),
       HttpMethods.others(KvHttpApi.routes),
-      standardHeaders
+      standardHeaders,
+      routerRefusals
     ),
-    { bodyBytesMax: KvHttpHandlers.bodyBytesMax, hostNames, middleware: withWholeNames }
+    { bodyBytesMax: RequestGuard.bodyBytesMax, hostNames, middleware: withWholeNames }
   )

@@ -4,7 +4,8 @@
  * The server checks the `Host` header to prevent DNS rebinding, in which a foreign web page points its own
  * domain at this machine. Proof: `test/e2e/HttpGateway.test.ts`.
  */
-import { createServer } from "node:http"
+import { createServer, maxHeaderSize, type Server, type ServerResponse } from "node:http"
+import type { Duplex } from "node:stream"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as ByteSize from "effect/ByteSize"
 import * as Context from "effect/Context"
@@ -40,14 +41,46 @@ const hostCheck = (hostNames: ReadonlyArray<string>) =>
       Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
         HttpHost.isForeignName(headers.host, hostNames)
           ? Effect.succeed(
-              HttpServerResponse.text("this server does not accept that host name\n", {
-                status: 421
-              })
+              HttpServerResponse.jsonUnsafe(
+                { error: "RequestInvalid", message: "this server does not accept that host name" },
+                { status: 421 }
+              )
             )
           : handler
       ),
     { global: true }
   )
+
+const unreadable = HttpConnections.lastResponse("400 Bad Request", {
+  error: "RequestInvalid",
+  message: "the request is not valid HTTP; percent-encode spaces and special bytes in the URL"
+})
+const responsesByCode: Readonly<Record<string, string>> = {
+  HPE_HEADER_OVERFLOW: HttpConnections.lastResponse("431 Request Header Fields Too Large", {
+    error: "RequestTooLarge",
+    message: `the URL and the headers have more than ${maxHeaderSize} bytes; shorten them`
+  }),
+  ERR_HTTP_REQUEST_TIMEOUT: HttpConnections.lastResponse("408 Request Timeout", {
+    error: "RequestInvalid",
+    message: "the request did not arrive in time; send it again"
+  })
+}
+
+/** Gives a body to the refusals of the HTTP parser. */
+function explainUnreadable(server: Server): void {
+  const latest = new WeakMap<Duplex, ServerResponse>()
+  const note = ({ socket }: { readonly socket: Duplex }, response: ServerResponse) =>
+    void latest.set(socket, response)
+  server.on("request", note).on("checkContinue", note)
+  server.on("clientError", ({ code = "" }: NodeJS.ErrnoException, socket) => {
+    // The client would mistake the refusal for the response to an earlier request, which may be applied.
+    const response = latest.get(socket)
+    const isBusy =
+      response?.writableFinished === false && (response.req.complete || response.headersSent)
+    if (socket.writable && !isBusy) socket.write(responsesByCode[code] ?? unreadable)
+    socket.destroy()
+  })
+}
 
 export interface Options {
   readonly bodyBytesMax: number
@@ -69,8 +102,11 @@ export const serve = Effect.fnUntraced(function* <E, R>(
   const { host, port } = Endpoint.toBind(listen)
   const server = createServer(HttpConnections.timeouts)
   HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: false })
+  explainUnreadable(server)
   const serving = HttpRouter.serve(Layer.mergeAll(routes, hostCheck(hostNames)), {
     ...(middleware === undefined ? {} : { middleware }),
+    // A name in a path may contain `;`, and its handler checks its length.
+    routerConfig: { maxParamLength: maxHeaderSize, useSemicolonDelimiter: false },
     disableLogger: true,
     disableListenLog: true
   })

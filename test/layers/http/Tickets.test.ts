@@ -10,7 +10,7 @@ it.effect(
   () =>
     Effect.gen(function* () {
       const { find, issue } = yield* HttpTickets.HttpTickets
-      const [one, other] = ["one", "other"].map((name) => HttpTokens.make(name, name))
+      const [one, other] = ["one", "other"].map((name) => ({ token: HttpTokens.make(name, name) }))
       const { seconds, ticket } = issue(one!)
       expect([find(ticket), find(ticket.slice(1)), find("")]).toEqual([one, undefined, undefined])
       yield* TestClock.adjust(`${seconds - 1} seconds`)
