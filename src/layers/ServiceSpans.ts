@@ -23,6 +23,7 @@ import { KvStore } from "../services/requests/KvStore.ts"
 import { Leases } from "../services/requests/Leases.ts"
 import type { Replica } from "../services/requests/Replica.ts"
 import { Watch } from "../services/requests/Watch.ts"
+import * as GivenArguments from "./GivenArguments.ts"
 import * as GivenBytes from "./GivenBytes.ts"
 
 /** The attributes of a span: sizes, counts and fixed words. */
@@ -113,11 +114,12 @@ const wrapping = <Id, Service>(
   wrap: (service: Service) => Service
 ): Layer.Layer<Id, never, Id> => Layer.effect(key, Effect.map(key, wrap))
 
-/** Adds tracing spans to a node's `EncryptionAdmin` and `Cutover` services. */
+/** Adds tracing spans to a node's `EncryptionAdmin` and `Cutover` services, and checks arguments. */
 export const administration = Layer.mergeAll(
   wrapping(EncryptionAdmin, (service) =>
-    withSpans("EncryptionAdmin", service, encryptionAdminSpans)
+    GivenArguments.encryptionAdmin(withSpans("EncryptionAdmin", service, encryptionAdminSpans))
   ),
+  wrapping(ClusterAdmin, GivenArguments.clusterAdmin),
   wrapping(Cutover, (service) => withSpans("Cutover", service, cutoverSpans))
 )
 
@@ -148,7 +150,7 @@ export const client = Layer.mergeAll(
     withClientSpans("Leases", service, { grant: none, keepAlive: none, revoke: none, list: none })
   ),
   wrapping(EncryptionAdmin, (service) =>
-    withClientSpans("EncryptionAdmin", service, {
+    withClientSpans("EncryptionAdmin", GivenArguments.encryptionAdmin(service), {
       ...encryptionAdminSpans,
       addSlot: none,
       removeSlots: none,
@@ -159,7 +161,7 @@ export const client = Layer.mergeAll(
     withClientSpans("Cutover", service, { ...cutoverSpans, readState: none, readTimings: none })
   ),
   wrapping(ClusterAdmin, (service) =>
-    withClientSpans("ClusterAdmin", service, {
+    withClientSpans("ClusterAdmin", GivenArguments.clusterAdmin(service), {
       readMembers: none,
       add: none,
       promote: none,

@@ -22,8 +22,15 @@ import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import { type Held, Locks } from "../../services/locks/Locks.ts"
-import { KvStore, type RangePage } from "../../services/requests/KvStore.ts"
+import {
+  KvStore,
+  type PutOptions,
+  type RangePage,
+  type WriteOptions
+} from "../../services/requests/KvStore.ts"
 import { Watch } from "../../services/requests/Watch.ts"
+import * as GivenBytes from "../GivenBytes.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import * as LocksLive from "../locks/LocksLive.ts"
 import * as SealogWatch from "../program/SealogWatch.ts"
 import * as Calls from "./Calls.ts"
@@ -101,7 +108,7 @@ export interface Client extends AsyncDisposable {
   readonly put: (
     key: Bytes,
     value: Bytes,
-    options?: CallOptions
+    options?: CallOptions & Pick<PutOptions, "lease">
   ) => Promise<{ readonly revision: Revision }>
   /** Deletes a key. If the key does not exist, `deleted` is false and the revision does not change. */
   readonly delete: (
@@ -116,8 +123,9 @@ export interface Client extends AsyncDisposable {
   readonly txn: (options: TxnOptions) => Promise<Omit<TxnDone, "_tag">>
   /**
    * Streams changes as they happen: `for await (const { changes, revision } of client.watch({ prefix }))`.
+   * If you abort `signal`, the loop throws the signal's reason.
    */
-  readonly watch: (options?: WatchOptions) => AsyncIterable<ChangeSet>
+  readonly watch: (options?: WatchOptions & CallOptions) => AsyncIterable<ChangeSet>
   /**
    * Runs `use` while holding the named lock. Callers get the lock in order of arrival. If the lock is lost,
    * the `signal` passed to `use` is aborted and the promise rejects.
@@ -181,22 +189,38 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
   const close = () => (closing ??= Effect.runPromise(Scope.close(scope, Exit.void)))
 
   return {
-    put: (key, value, call) => run(store.put(bytesOf(key), bytesOf(value)), call),
-    delete: (key, call) => run(store.delete(bytesOf(key)), call),
-    get: (key, { stale, ...call } = {}) => run(store.get(bytesOf(key), { stale }), call),
-    range: ({ continuation, limit = Limits.rangeEntriesMax, signal, stale, ...selection } = {}) =>
-      run(store.range({ span: spanOf(selection), limit, continuation, stale }), { signal }),
-    txn: ({ compares = [], onFailure = [], onSuccess, signal }) =>
-      run(
-        store.txn({
-          compares: compares.map(inBytes<Compare>),
-          onSuccess: onSuccess.map(inBytes<Operation>),
-          onFailure: onFailure.map(inBytes<Operation>)
-        }),
-        { signal }
-      ),
-    watch: (selection = {}) => Stream.toAsyncIterable(changes(watchOf(selection))),
-    subscribe: async (selection = {}) => {
+    put: async (key, value, input) => {
+      const call = GivenOptions.of("put", input, GivenOptions.put)
+      const write = { lease: call.lease, session: sessionOf(call) }
+      return run(store.put(bytesOf(key), GivenBytes.of(value, "value"), write), call)
+    },
+    delete: async (key, input) => {
+      const call = GivenOptions.of("delete", input, GivenOptions.remove)
+      return run(store.delete(bytesOf(key), { session: sessionOf(call) }), call)
+    },
+    get: async (key, input) => {
+      const call = GivenOptions.of("get", input, GivenOptions.get)
+      return run(store.get(bytesOf(key), { stale: call.stale }), call)
+    },
+    range: async (input) => {
+      const call = GivenOptions.of("range", input, GivenOptions.promiseRange)
+      const { continuation, limit = Limits.rangeEntriesMax, stale } = call
+      return run(store.range({ span: spanOf(call), limit, continuation, stale }), call)
+    },
+    txn: async (input) => {
+      const call = GivenOptions.ofTxn(input)
+      // The store converts text to bytes, and treats a missing list as empty.
+      const { compares, onFailure, onSuccess } = call as Parameters<typeof store.txn>[0]
+      return run(store.txn({ compares, onSuccess, onFailure, session: sessionOf(call) }), call)
+    },
+    watch: (input) => {
+      const selection = GivenOptions.of("watch", input, GivenOptions.promiseWatch)
+      const sets = changes(watchOf(selection))
+      const { signal } = selection
+      return Stream.toAsyncIterable(signal ? Stream.interruptWhen(sets, failOnAbort(signal)) : sets)
+    },
+    subscribe: async (input) => {
+      const selection = GivenOptions.of("subscribe", input, GivenOptions.promiseWatch)
       const watch = watchOf(selection)
       // Start a temporary watch, just to learn the revision at which to begin. The real watch starts from
       // that revision when the caller iterates over `changes`. The cluster's history supplies any changes
@@ -205,7 +229,13 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
       const { firstRevision: from } = await run(start, selection)
       return { firstRevision: from, changes: Stream.toAsyncIterable(changes({ ...watch, from })) }
     },
-    withLock: (name, use, call) => run(locks.withLock(name, toEffect(use)), call),
+    withLock: async (name, use, input) => {
+      const call = GivenOptions.of("withLock", input, GivenOptions.promiseLock)
+      if (typeof use !== "function") {
+        throw GivenOptions.refusal("withLock takes a name, a function, and then its options")
+      }
+      return run(locks.withLock(name, toEffect(use)), call)
+    },
     status: (call) => run(status, call),
     close,
     [Symbol.asyncDispose]: close
@@ -220,16 +250,18 @@ const toEffect =
   (held: Held): Effect.Effect<A> =>
     Effect.promise((signal) => use(held, signal))
 
-const bytesOf = (text: Bytes): Uint8Array =>
-  typeof text === "string" ? new TextEncoder().encode(text) : text
+const bytesOf = (key: Bytes): Uint8Array => GivenBytes.of(key, "key")
 
-const inBytes = <Part extends Compare | Operation>(part: WithText<Part>): Part => {
-  const { key, value } = part as { readonly key: Bytes; readonly value?: Bytes }
-  const withKeyBytes = { ...part, key: bytesOf(key) }
-  return (value === undefined
-    ? withKeyBytes
-    : { ...withKeyBytes, value: bytesOf(value) }) as unknown as Part
-}
+/** Obeys the `session` option of the Effect client. A program's own field of that name is ignored. */
+const sessionOf = ({ session }: CallOptions & WriteOptions): WriteOptions["session"] =>
+  GivenBytes.isSession(session) ? session : undefined
+
+const failOnAbort = (signal: AbortSignal): Effect.Effect<never, unknown> =>
+  Effect.callback((resume, done) => {
+    const fail = () => resume(Effect.fail(signal.reason))
+    if (signal.aborted) fail()
+    else signal.addEventListener("abort", fail, { once: true, signal: done })
+  })
 
 const watchOf = ({ key, revision, ...selection }: WatchOptions) => ({
   span: key === undefined ? spanOf(selection) : Spans.only(bytesOf(key)),

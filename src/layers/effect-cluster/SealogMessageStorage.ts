@@ -14,6 +14,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { KvStore } from "../../services/requests/KvStore.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as FailureLog from "../program/FailureLog.ts"
 import { MessageClaims } from "./MessageClaims.ts"
@@ -159,6 +160,6 @@ const make = Effect.fnUntraced(function* (options: Options) {
 export const layer = (
   options: Options = {}
 ): Layer.Layer<MessageStorage.MessageStorage, never, KvStore | ShardingConfig> =>
-  Layer.fresh(Layer.effect(MessageStorage.MessageStorage, make(options))).pipe(
-    Layer.provide(Snowflake.layerGenerator)
-  )
+  Layer.fresh(
+    Layer.effect(MessageStorage.MessageStorage, make(GivenOptions.ofLayer(options)))
+  ).pipe(Layer.provide(Snowflake.layerGenerator))

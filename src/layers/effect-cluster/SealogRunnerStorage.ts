@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import { failing } from "./Records.ts"
 import { RunnerDeparture } from "./RunnerDeparture.ts"
 import * as RunnerTable from "./RunnerTable.ts"
@@ -28,15 +29,12 @@ export interface Options {
  * If a runner makes no calls for `shardLockExpiration`, its record and its locks expire. A runner that
  * restarts after a crash must also wait for its old locks to expire.
  */
-export const layer = ({
-  prefix = "cluster/"
-}: Options = {}): Layer.Layer<
-  RunnerStorage.RunnerStorage,
-  never,
-  KvStore | Leases | ShardingConfig
-> => Layer.fresh(Layer.effect(RunnerStorage.RunnerStorage, make(prefix)))
+export const layer = (
+  options: Options = {}
+): Layer.Layer<RunnerStorage.RunnerStorage, never, KvStore | Leases | ShardingConfig> =>
+  Layer.fresh(Layer.effect(RunnerStorage.RunnerStorage, make(GivenOptions.ofLayer(options))))
 
-const make = Effect.fnUntraced(function* (prefix: string) {
+const make = Effect.fnUntraced(function* ({ prefix = "cluster/" }: Options) {
   const runners = yield* RunnerTable.make(prefix)
   const locks = yield* ShardLocks.make(prefix)
   const departures = new Map<string, RunnerDeparture>()

@@ -14,6 +14,8 @@ import { Locks } from "../../services/locks/Locks.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
+import * as GivenArguments from "../GivenArguments.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import * as ServiceSpans from "../ServiceSpans.ts"
 import { drawId, millisOf, type Times } from "./HeldLease.ts"
 import * as LockLoss from "./LockLoss.ts"
@@ -40,7 +42,8 @@ export interface Options {
  * Converts the options to milliseconds. An invalid `ttl` is not rejected here: each attempt to take a lock
  * fails with `LeaseTimeOutOfRange` instead.
  */
-const timesOf = ({ grace = 0, ttl = "10 seconds" }: Options): Times => {
+const timesOf = (input: Options): Times => {
+  const { grace = 0, ttl = "10 seconds" } = GivenOptions.of("the layer", input, GivenOptions.locks)
   const [ttlMillis, graceMillis] = [millisOf(ttl), millisOf(grace)]
   if (Number.isNaN(graceMillis))
     throw new SettingRefused({ setting: "grace", reason: "noDuration" })
@@ -68,7 +71,7 @@ export const layer = (options: Options = {}): Layer.Layer<Locks, never, KvStore 
     Effect.map(
       WaitingLine.make(timesOf(options), drawId, inSpan),
       ({ atFront, front, ifAtFront }) =>
-        Locks.of({
+        GivenArguments.locks({
           withLock: (name, use) => atFront(name, "", use),
           withLockIfAvailable: ifAtFront,
           take: (name) =>
@@ -90,7 +93,7 @@ export const elections = (
       const { atFront, inLine } = yield* WaitingLine.make(timesOf(options))
       const leader = (name: string) =>
         Effect.map(inLine(name), ({ entries }) => entries[0] && leadingOf(entries[0]))
-      return Elections.of({
+      return GivenArguments.elections({
         campaign: atFront,
         leader,
         leaders: (name) =>

@@ -22,6 +22,8 @@ import {
   type PutOptions,
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
+import * as GivenBytes from "../GivenBytes.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import * as KvPages from "./KvPages.ts"
 import * as Text from "./Text.ts"
 
@@ -145,9 +147,9 @@ export interface TxnOptions extends WriteOptions {
   readonly onFailure?: Parts<Operation> | undefined
 }
 
-const resolve = <Part>(parts: Parts<Part> = []) =>
+const resolve = <Part>(parts: Parts<Part> | undefined) =>
   Effect.forEach(
-    parts,
+    GivenBytes.listOf(parts),
     (part) =>
       (Effect.isEffect(part) ? part : Effect.succeed(part)) as Effect.Effect<
         Part,
@@ -167,12 +169,13 @@ const resolve = <Part>(parts: Parts<Part> = []) =>
  * ```
  */
 export const txn = Effect.fnUntraced(function* (
-  options: TxnOptions
+  input: TxnOptions
 ): Effect.fn.Return<
   KvTxn,
   KvReadFailure | KvWriteFailure | Errors.TxnRefusal | Errors.TxnReadTooLarge | Schema.SchemaError,
   KvStore
 > {
+  const options = GivenOptions.ofTxn(input)
   const store = yield* KvStore
   return yield* store.txn({
     compares: yield* resolve(options.compares),

@@ -9,10 +9,15 @@ import * as Result from "effect/Result"
 import type { LeaseId, Revision } from "../../domain/Ids.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import type { Compare, Operation, Operator } from "../../domain/kv/Txn.ts"
+import * as GivenBytes from "../GivenBytes.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import * as Text from "./Text.ts"
 
-const bytesOf = (input: Text.TextOrBytes): Uint8Array =>
-  Result.getOrThrowWith(Text.bytesOf(input), (error) => error)
+const bytesOf = (input: Text.TextOrBytes, what: "key" | "value" = "key"): Uint8Array =>
+  GivenBytes.of(
+    Result.getOrThrowWith(Text.bytesOf(input), (error) => error),
+    what
+  )
 
 /** The keys that a range or a watch covers. */
 export type KvSpan = Span.Span
@@ -60,8 +65,15 @@ export const KvCompare = {
     exists: false
   }),
   /** Holds if the key was neither written nor deleted since you read `found`. */
-  unchanged: ({ key, prefix = "", revision }: FoundKey): KvCompare =>
-    KvCompare.revision(Buffer.concat([bytesOf(prefix), bytesOf(key)]), "equal", revision),
+  unchanged: (found: FoundKey): KvCompare => {
+    if (found?.key === undefined) {
+      throw GivenOptions.refusal(
+        'KvCompare.unchanged needs an entry with its key, from `find` or a range. After `get`, use KvCompare.revision(key, "equal", found?.revision ?? 0)'
+      )
+    }
+    const { key, prefix = "", revision } = found
+    return KvCompare.revision(Buffer.concat([bytesOf(prefix), bytesOf(key)]), "equal", revision)
+  },
   /** Compares the revision of the key's last write with `revision`. A missing key has revision 0. */
   revision: (key: Text.TextOrBytes, operator: Operator, revision: Revision): KvCompare => ({
     _tag: "Revision",
@@ -74,7 +86,7 @@ export const KvCompare = {
     _tag: "Value",
     key: bytesOf(key),
     operator,
-    value: bytesOf(value)
+    value: bytesOf(value, "value")
   })
 } as const
 
@@ -87,13 +99,16 @@ export const KvOperation = {
   put: (
     key: Text.TextOrBytes,
     value: Text.TextOrBytes,
-    {
-      lease
-    }: {
+    options: {
       /** The key is removed when this lease ends. */
       readonly lease?: LeaseId | undefined
     } = {}
-  ): KvOperation => ({ _tag: "Put", key: bytesOf(key), value: bytesOf(value), lease }),
+  ): KvOperation => ({
+    _tag: "Put",
+    key: bytesOf(key),
+    value: bytesOf(value, "value"),
+    lease: GivenOptions.of("a put", options, GivenOptions.leased).lease
+  }),
   /** Deletes a key. A missing key is not an error. */
   delete: (key: Text.TextOrBytes): KvOperation => ({ _tag: "Delete", key: bytesOf(key) }),
   /** Reads a key. The transaction's `results` hold `Found` or `NotFound` for it. */

@@ -30,6 +30,7 @@ import {
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
 import type { Watch, WatchFailure } from "../../services/requests/Watch.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import * as KeyText from "./KeyText.ts"
 import * as KvFollowing from "./KvFollowing.ts"
 import * as KvModify from "./KvModify.ts"
@@ -259,12 +260,13 @@ function writesOf<A>(
   const replace = <E, R>(
     key: string,
     change: (value: A) => A | Effect.Effect<A, E, R>,
-    { create, lease }: LeaseOptions & { readonly create?: () => A | Effect.Effect<A, E, R> }
+    options: LeaseOptions | undefined,
+    create?: () => A | Effect.Effect<A, E, R>
   ) =>
     Effect.flatMap(encodeKey(key), (bytes) =>
       KvModify.run<A, E | Malformed | Schema.SchemaError, R>(
         store,
-        { key: bytes, lease },
+        { key: bytes, lease: GivenOptions.of("an update", options, GivenOptions.leased).lease },
         (entry) => {
           if (entry === undefined) return create ? replacementOf(create()) : Effect.undefined
           const current = Effect.fromResult(decodeEntry(key, entry))
@@ -277,10 +279,10 @@ function writesOf<A>(
       Effect.flatMap(encodePair(key, value), (pair) => store.put(...pair, options)),
     delete: (key, options) =>
       Effect.flatMap(encodeKey(key), (bytes) => store.delete(bytes, options)),
-    modify: (key, change, options) => replace(key, change, { lease: options?.lease }),
+    modify: (key, change, options) => replace(key, change, options),
     upsert: (key, change, options) =>
       Effect.map(
-        replace(key, change, { lease: options?.lease, create: () => change(undefined) }),
+        replace(key, change, options, () => change(undefined)),
         (value) => value as A
       ),
     compare: {
