@@ -1,0 +1,246 @@
+/** Every way in gives the answers of one model, for keys and values at and around every limit. */
+import { createHash } from "node:crypto"
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as References from "effect/References"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { connect, SealogClient } from "../../../src/client.ts"
+import {
+  KvSpan,
+  KvStore,
+  LeaseId,
+  Leases,
+  MemoryDisk,
+  NodeName,
+  Sealog,
+  Watch
+} from "../../../src/index.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+import { seededNumbers } from "../../support/SeededNumbers.ts"
+import { servedGateway } from "../../support/ServedGateway.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+import {
+  type Compare,
+  keyBytesMax,
+  Model,
+  type Operation,
+  type Step,
+  valueBytesMax
+} from "./Model.ts"
+import * as Ways from "./Ways.ts"
+
+const seed = Number(process.env.CONTRACT_SEED ?? 1)
+
+const utf8 = (text: string) => Buffer.from(text).toString("latin1")
+const oddTexts = [
+  ..."a A - -v --help -Xk3v9Q / a/ /a a//b . .. a/../b % %2F %25 %ff + a+b a; a;b=c ?&=# \\\"' true".split(
+    " "
+  ),
+  " a b ",
+  "a\r\n",
+  "\0",
+  "a\0",
+  "\xff",
+  "\xc3\x28",
+  "\xed\xa0\x80",
+  utf8("\ufeffİ🔑"),
+  utf8("\ufffd")
+]
+const longKeys = [
+  ...[100, 101, keyBytesMax - 1, keyBytesMax, keyBytesMax + 1].map((size) => "k".repeat(size)),
+  ...["/", "%", "\xff"].map((byte) => byte.repeat(keyBytesMax)),
+  utf8("é".repeat(keyBytesMax / 2)),
+  utf8("é".repeat(keyBytesMax / 2 + 1))
+]
+const keys = [...oddTexts, ...longKeys]
+const values = ["", ...oddTexts]
+
+const put = (key: string, value: string): Operation => ({
+  _tag: "Put",
+  key,
+  value,
+  isLeased: false
+})
+const txn = (onSuccess: ReadonlyArray<Operation>): Step => ({
+  _tag: "Txn",
+  compares: [],
+  onSuccess,
+  onFailure: []
+})
+
+function* roundTrip(model: Model, key: string, value: string): Iterable<Step> {
+  yield put(key, value)
+  yield { _tag: "Get", key }
+  yield { _tag: "Watch", key, revision: model.revision }
+}
+
+/** Uses each key and each small value once, whatever the seed. */
+function* everyKey(model: Model, sample = keys): Iterable<Step> {
+  for (const [at, key] of sample.entries())
+    yield* roundTrip(model, key, values[at % values.length]!)
+}
+
+function* otherLimits(model: Model): Iterable<Step> {
+  yield* roundTrip(model, "large", "v".repeat(valueBytesMax - 1))
+  yield* roundTrip(model, "large", "\xff".repeat(valueBytesMax))
+  // This is the largest value in JSON, which needs six bytes for each NUL.
+  yield txn([put("large", "\0".repeat(valueBytesMax))])
+  yield put("large", "v".repeat(valueBytesMax + 1))
+  yield { _tag: "Delete", key: "large" }
+  yield txn([put("", "x")])
+  yield { _tag: "Watch", key: "", revision: 1 }
+  for (const length of [0, 128, 129])
+    yield txn(Array.from({ length }, (_, at) => ({ _tag: "Get", key: `${at}` })))
+  for (const limit of [0, 1, 10_000, 10_001]) yield { _tag: "Range", bounds: { prefix: "" }, limit }
+}
+
+function* drawn(model: Model, count: number): Iterable<Step> {
+  const { below } = seededNumbers(seed)
+  const pick = <A>(items: ReadonlyArray<A>): A => items[below(items.length)]!
+  const some = <A>(draw: () => A) => Array.from({ length: below(3) }, draw)
+  const operation = (key = pick(keys)) =>
+    pick<Operation>([
+      put(key, pick(values)),
+      { _tag: "Put", key, value: pick(values), isLeased: true },
+      { _tag: "Get", key },
+      { _tag: "Delete", key }
+    ])
+  const compare = (key = pick(keys)) => {
+    const operator = pick(["equal", "notEqual", "less", "greater"] as const)
+    const { revision = 0, value = "" } = model.values.get(key) ?? {}
+    return pick<Compare>([
+      { _tag: "Exists", key, exists: below(2) === 0 },
+      { _tag: "Revision", key, operator, revision: revision + below(2) },
+      { _tag: "Value", key, operator, value: pick([value, pick(values)]) }
+    ])
+  }
+  for (let at = 0; at < count; at++) {
+    const { key, revision } = pick(model.history)
+    const bounds = pick([{ prefix: pick(keys) }, { from: pick(keys), until: pick(keys) }])
+    yield pick<Step>([
+      operation(),
+      operation(),
+      {
+        _tag: "Txn",
+        compares: some(compare),
+        onSuccess: some(operation),
+        onFailure: some(operation)
+      },
+      { _tag: "Range", bounds, limit: 1 + below(5), continuation: pick([undefined, key]) },
+      { _tag: "Watch", key, revision: 1 + below(revision) }
+    ])
+  }
+}
+
+function* allSteps(model: Model): Iterable<Step> {
+  yield* everyKey(model)
+  yield* otherLimits(model)
+  yield* drawn(model, 200)
+}
+
+function* sampleSteps(model: Model): Iterable<Step> {
+  yield* everyKey(model, ["-v", "..", "%", "a\0", "\xff", "/", "k".repeat(keyBytesMax)])
+  yield* roundTrip(model, "large", "\xff".repeat(valueBytesMax))
+  yield { _tag: "Delete", key: "large" }
+  yield* drawn(model, 40)
+}
+
+/** Replaces long strings with digests, so that a failure is readable. */
+const brief = (data: object): string =>
+  JSON.stringify(data, (_, field) =>
+    typeof field === "string" && field.length > 40
+      ? `${field.slice(0, 4)}… ${field.length} bytes, ${createHash("sha256").update(field).digest("base64")}`
+      : field
+  )
+
+const check = Effect.fnUntraced(function* (way: Ways.Way, stepsOf: typeof allSteps) {
+  const [store, watch, leases] = yield* Effect.all([KvStore, Watch, Leases])
+  yield* watch.keep({})
+  const { leaseId } = yield* leases.grant({
+    leaseId: LeaseId.make("ab".repeat(16)),
+    ttlMillis: 3_600_000
+  })
+  const model = new Model()
+  const send = (through: Ways.Way, step: Step) =>
+    Effect.promise(async () => {
+      const answer = await through(step, leaseId).catch((error) => ({
+        error: error._tag ?? `${error}`
+      }))
+      const context = `CONTRACT_SEED=${seed} npm test -- test/layers/ways-in: ${brief(step)}`
+      expect(JSON.parse(brief(Ways.normalize(answer))), context).toEqual(
+        JSON.parse(brief(model.apply(step)))
+      )
+    })
+  for (const step of stepsOf(model)) yield* send(way, step)
+  // Read the store directly, because a way could make the same mistake in writing and in reading.
+  const direct = Ways.services(store, watch)
+  const everything: Step = { _tag: "Range", bounds: { prefix: "" }, limit: 10_000 }
+  yield* send(direct, everything)
+  yield* leases.revoke(leaseId)
+  model.apply(txn([...model.leasedKeys].map((key) => ({ _tag: "Delete", key }))))
+  yield* send(direct, everything)
+})
+
+const ownServices = Effect.zipWith(KvStore, Watch, Ways.services)
+
+const remote = (
+  open: (address: string) => Effect.Effect<Ways.Way, unknown, SealogClient.Services | Scope.Scope>,
+  stepsOf = allSteps
+) =>
+  Effect.flatMap(servedNode, ({ address }) =>
+    Effect.flatMap(open(address), (way) => check(way, stepsOf)).pipe(
+      Effect.scoped,
+      Effect.provide(SealogClient.layer({ endpoints: [address] }))
+    )
+  )
+
+const embedded = () =>
+  Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName: NodeName.make("n1") }).pipe(
+    Layer.provide([kek(), Layer.succeed(References.MinimumLogLevel, "None")])
+  )
+
+describe("the contract of all ways in", () => {
+  it.live("holds for the embedded store", () =>
+    Effect.flatMap(ownServices, (way) => check(way, allSteps)).pipe(Effect.provide(embedded()))
+  )
+
+  it.live("holds for the Effect client", () => remote(() => ownServices))
+
+  it.live("holds for the promise client", () =>
+    remote((address) =>
+      Effect.acquireRelease(
+        Effect.promise(() => connect({ endpoints: [address] })),
+        ({ close }) => Effect.promise(close)
+      ).pipe(Effect.map(Ways.promises))
+    )
+  )
+
+  it.live("holds for HTTP", () =>
+    remote(() => Effect.map(servedGateway(), ({ ask }) => Ways.http(ask)))
+  )
+
+  it.live("holds for a sample on the command line", () =>
+    remote(
+      (address) =>
+        Effect.map(temporaryDirectory, (directory) =>
+          Ways.commandLine(address, `${directory}/value`)
+        ),
+      sampleSteps
+    )
+  )
+
+  it.live("lets a range read the longest key, and a client of an earlier release watch it", () =>
+    Effect.gen(function* () {
+      const [store, watch] = yield* Effect.all([KvStore, Watch])
+      const key = "k".repeat(keyBytesMax)
+      yield* watch.keep({})
+      const { revision: from } = yield* store.put(Buffer.from(key), Buffer.of())
+      expect((yield* store.range({ span: KvSpan.key(key), limit: 9 })).entries).toHaveLength(1)
+      const sets = watch.changes({ span: KvSpan.between(key, `${key}\0`), from })
+      expect(yield* Stream.runCollect(Stream.take(sets, 1))).toMatchObject([{ revision: from }])
+    }).pipe(Effect.provide(embedded()))
+  )
+})

@@ -1,0 +1,231 @@
+/** Sends a step through each way in, as a user would, and returns the answer in the form of the model. */
+import { isUtf8 } from "node:buffer"
+import { writeFile } from "node:fs/promises"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import {
+  type Client,
+  KvSpan,
+  type KvStore,
+  type KvTxnOptions,
+  type LeaseId,
+  type Revision,
+  type Watch
+} from "../../../src/client.ts"
+import * as CommandInProcess from "../../support/CommandInProcess.ts"
+import type { Ask } from "../../support/ServedGateway.ts"
+import type { Compare, Operation, Step, Txn } from "./Model.ts"
+
+/** A way either returns an answer or rejects with a tagged error. */
+export type Way = (step: Step, lease: LeaseId) => Promise<unknown>
+
+const bytesOf = (text: string) => Buffer.from(text, "latin1")
+const base64Of = (text: string) => bytesOf(text).toString("base64")
+const textOf = (text: string) => (isUtf8(bytesOf(text)) ? bytesOf(text).toString() : undefined)
+const textOrBytes = (text: string) => textOf(text) ?? bytesOf(text)
+const leaseOf = (part: Step | Compare, lease: LeaseId) =>
+  part._tag === "Put" && part.isLeased ? lease : undefined
+
+/** Keeps the fields that all ways share. JSON holds bytes as base64, and also as text if possible. */
+// biome-ignore lint/suspicious/noExplicitAny: the answers of all ways pass through here
+export function normalize(answer: any = {}): object {
+  if (answer.error !== undefined) return answer.error === "NotFound" ? {} : { error: answer.error }
+  const inner = answer.put ?? answer.delete ?? answer.get ?? answer.found
+  if (typeof inner === "object") return normalize(inner)
+  const bytesAt = (name: string) => {
+    const field = answer[`${name}Base64`] ?? answer[name]
+    if (field === undefined) return undefined
+    const bytes = Buffer.from(field, "base64").toString("latin1")
+    const isTextWrong = `${name}Base64` in answer && answer[name] !== textOf(bytes)
+    return isTextWrong ? "the text differs from the base64" : bytes
+  }
+  const isChange = answer.change !== undefined || answer._tag === "Put"
+  const isResult = answer._tag === "Written" || answer._tag === "Deleted"
+  return {
+    key: bytesAt("key"),
+    value: bytesAt("value"),
+    continuation: bytesAt("continuation"),
+    revision: isResult ? undefined : answer.revision,
+    createRevision: isChange ? undefined : answer.createRevision,
+    deleted: answer.deleted,
+    succeeded: answer.succeeded,
+    entries: answer.entries?.map(normalize),
+    results: answer.results?.map(normalize),
+    changes: answer.changes?.map(normalize)
+  }
+}
+
+function txnOf(txn: Txn, lease: LeaseId, encode: typeof textOrBytes): KvTxnOptions {
+  const partOf = (part: Compare | Operation) =>
+    ({
+      ...part,
+      key: encode(part.key),
+      value: "value" in part ? encode(part.value) : undefined,
+      lease: leaseOf(part, lease)
+    }) as never
+  return {
+    compares: txn.compares.map(partOf),
+    onSuccess: txn.onSuccess.map(partOf),
+    onFailure: txn.onFailure.map(partOf)
+  }
+}
+
+export const services =
+  (store: KvStore["Service"], watch: Watch["Service"]): Way =>
+  (step, lease) => {
+    const run = Effect.runPromise
+    switch (step._tag) {
+      case "Put":
+        return run(
+          store.put(bytesOf(step.key), bytesOf(step.value), { lease: leaseOf(step, lease) })
+        )
+      case "Get":
+        return run(store.get(bytesOf(step.key)))
+      case "Delete":
+        return run(store.delete(bytesOf(step.key)))
+      case "Txn":
+        return run(store.txn(txnOf(step, lease, bytesOf)))
+      case "Range": {
+        const { bounds, continuation: last, limit } = step
+        const span =
+          "prefix" in bounds
+            ? KvSpan.prefix(bytesOf(bounds.prefix))
+            : KvSpan.between(bytesOf(bounds.from), bytesOf(bounds.until))
+        return run(store.range({ span, limit, continuation: last ? bytesOf(last) : undefined }))
+      }
+      case "Watch": {
+        const sets = watch.changes({
+          span: KvSpan.key(bytesOf(step.key)),
+          from: step.revision as Revision
+        })
+        return run(Effect.map(Stream.runHead(sets), Option.getOrThrow))
+      }
+    }
+  }
+
+export const promises =
+  (client: Client): Way =>
+  async (step, lease) => {
+    switch (step._tag) {
+      case "Put":
+        return client.put(textOrBytes(step.key), textOrBytes(step.value), {
+          lease: leaseOf(step, lease)
+        })
+      case "Get":
+        return client.get(textOrBytes(step.key))
+      case "Delete":
+        return client.delete(textOrBytes(step.key))
+      case "Txn":
+        return client.txn(txnOf(step, lease, textOrBytes))
+      case "Range": {
+        const bounds = Object.entries(step.bounds).map(([name, key]) => [name, textOrBytes(key)])
+        const continuation = step.continuation && bytesOf(step.continuation)
+        return client.range({ ...Object.fromEntries(bounds), limit: step.limit, continuation })
+      }
+      case "Watch": {
+        const revision = step.revision as Revision
+        for await (const set of client.watch({ key: textOrBytes(step.key), revision })) return set
+        return undefined
+      }
+    }
+  }
+
+const fieldOf = (name: string, bytes: string, wrap = (text: string): unknown => text) => {
+  const text = textOf(bytes)
+  return text === undefined ? { [`${name}Base64`]: wrap(base64Of(bytes)) } : { [name]: wrap(text) }
+}
+
+function jsonOf({ compares, onFailure, onSuccess }: Txn, lease: LeaseId): string {
+  const describe = (part: Compare | Operation) => {
+    const key = fieldOf("key", part.key)
+    switch (part._tag) {
+      case "Exists":
+        return { ...key, exists: part.exists }
+      case "Revision":
+        return { ...key, revision: { [part.operator]: part.revision } }
+      case "Value":
+        return { ...key, ...fieldOf("value", part.value, (text) => ({ [part.operator]: text })) }
+      case "Put":
+        return { put: { ...key, ...fieldOf("value", part.value), lease: leaseOf(part, lease) } }
+      default:
+        return { [part._tag.toLowerCase()]: key }
+    }
+  }
+  const list = (parts: ReadonlyArray<Compare | Operation>) => JSON.stringify(parts.map(describe))
+  return `{"compare":${list(compares)},"then":${list(onSuccess)},"else":${list(onFailure)}}`
+}
+
+/** The parameters of a URL or a command. Keys are text, unless one of them needs base64. */
+function parametersOf(step: Exclude<Step, Txn>, canCarry: (key: string) => boolean) {
+  const keys = Object.entries<string>(step._tag === "Range" ? step.bounds : { key: step.key })
+  const isBase64 = keys.some(([, key]) => textOf(key) === undefined || !canCarry(key))
+  const parameters = Object.fromEntries(
+    keys.map(([name, key]) => [name, isBase64 ? base64Of(key) : textOf(key)!])
+  )
+  if (step._tag === "Watch") parameters.revision = `${step.revision}`
+  if (step._tag === "Range") {
+    parameters.limit = `${step.limit}`
+    if (step.continuation) parameters.continuation = base64Of(step.continuation)
+  }
+  return { isBase64, parameters }
+}
+
+export const http =
+  (ask: Ask): Way =>
+  async (step, lease) => {
+    if (step._tag === "Txn") return (await ask("POST /v1/txn", jsonOf(step, lease))).body
+    const { isBase64, parameters } = parametersOf(step, () => true)
+    if (step._tag === "Range" || step._tag === "Watch") {
+      const route = step._tag === "Range" ? "keys" : "watch"
+      return (await ask(`GET /v1/${route}?${new URLSearchParams(parameters)}&base64=${isBase64}`))
+        .body
+    }
+    // A read escapes all that it can, and a write escapes only what it must.
+    const key = parameters.key!
+    const name =
+      step._tag === "Get"
+        ? encodeURIComponent(key)
+        : encodeURI(key).replace(/[?#]/g, encodeURIComponent)
+    const body =
+      step._tag === "Put"
+        ? { ...fieldOf("value", step.value), lease: leaseOf(step, lease) }
+        : undefined
+    return (await ask(`${step._tag.toUpperCase()} /v1/keys/${name}?base64=${isBase64}`, body)).body
+  }
+
+export const commandLine =
+  (address: string, valuePath: string): Way =>
+  async (step, lease) => {
+    const line = ["kv", step._tag.toLowerCase(), "--json", "--endpoint", address]
+    let input = ""
+    if (step._tag === "Txn") input = jsonOf(step, lease)
+    else {
+      const canCarry = (text: string) => !text.includes("\0") && !text.includes("\xef\xbf\xbd")
+      const {
+        isBase64,
+        parameters: { key, ...flags }
+      } = parametersOf(step, canCarry)
+      line.push(...Object.entries(flags).map(([name, text]) => `--${name}=${text}`))
+      if (isBase64) line.push("--key-base64")
+      if (leaseOf(step, lease)) line.push("--lease", lease)
+      const operands = key === undefined ? [] : ["--", key]
+      if (step._tag === "Put") {
+        const text = textOf(step.value)
+        if (text !== undefined && text.length < 4_096 && canCarry(step.value)) operands.push(text)
+        else {
+          await writeFile(valuePath, bytesOf(step.value))
+          line.push("--file", valuePath)
+        }
+      }
+      line.push(...operands)
+    }
+    const output = Effect.gen(function* () {
+      const { end, lines } = yield* CommandInProcess.start(line, { input })
+      const all = Effect.map(end, ({ stderr, stdout }) => stdout || stderr)
+      return yield* step._tag === "Watch"
+        ? Effect.catch(Effect.map(lines(1), String), () => all)
+        : all
+    })
+    return JSON.parse(await Effect.runPromise(Effect.scoped(output)))
+  }
