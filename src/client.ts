@@ -94,7 +94,7 @@ export type {
   Failure as EncryptFailure,
   Result as EncryptResult
 } from "./layers/operations/EncryptEverything.ts"
-export { AuditUnavailable } from "./layers/operations/EncryptionAudit.ts"
+export { AuditUnavailable, reasonsOf as auditReasons } from "./layers/operations/EncryptionAudit.ts"
 export {
   type Event as ImportEvent,
   type Failure as ImportFailure,

@@ -160,7 +160,7 @@ export type {
   Event as EncryptEvent,
   Result as EncryptResult
 } from "./layers/operations/EncryptEverything.ts"
-export { AuditUnavailable } from "./layers/operations/EncryptionAudit.ts"
+export { AuditUnavailable, reasonsOf as auditReasons } from "./layers/operations/EncryptionAudit.ts"
 /** Encrypts the node that this program embeds, changes its keys, and saves backups. No port is needed. */
 export * as NodeProcedures from "./layers/operations/NodeProcedures.ts"
 /**

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { KeyPurpose } from "../domain/encryption/DataKey.ts"
 import type { ClusterAdmin } from "../services/administration/ClusterAdmin.ts"
-import type { EncryptionAdmin } from "../services/encryption/EncryptionAdmin.ts"
+import type { EncryptionAdmin, RotateRequest } from "../services/encryption/EncryptionAdmin.ts"
 import type { Elections } from "../services/locks/Elections.ts"
 import type { Locks } from "../services/locks/Locks.ts"
 import * as GivenOptions from "./GivenOptions.ts"
@@ -19,17 +19,19 @@ function purposeOf(purpose: KeyPurpose): KeyPurpose {
   throw refusal('the purpose of a data key must be "storage" or "raft"')
 }
 
+export function rotationOf(input: RotateRequest): RotateRequest {
+  const request = GivenOptions.of("rotateDek", input, {
+    options: { purpose: [], replaces: [] },
+    unsupported: [GivenOptions.rehearsal]
+  })
+  return { ...request, purpose: purposeOf(request.purpose) }
+}
+
 export const encryptionAdmin = (
   service: EncryptionAdmin["Service"]
 ): EncryptionAdmin["Service"] => ({
   ...service,
-  rotateDek: (input) =>
-    Effect.suspend(() => {
-      const request = GivenOptions.of("rotateDek", input, {
-        options: { purpose: [], replaces: [] }
-      })
-      return service.rotateDek({ ...request, purpose: purposeOf(request.purpose) })
-    }),
+  rotateDek: (input) => Effect.suspend(() => service.rotateDek(rotationOf(input))),
   activeDek: (purpose) => Effect.suspend(() => service.activeDek(purposeOf(purpose))),
   removeSlots: (names) =>
     Array.isArray(names) && names.every((name) => typeof name === "string")

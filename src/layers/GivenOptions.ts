@@ -138,7 +138,7 @@ const bareSession: Unsupported = {
   advice: "pass `sessionId` and `sequence` inside the option `session`",
   isMeant: (_, { session, sessionId }) => isGiven(sessionId) && !isGiven(session)
 }
-const rehearsal: Unsupported = { names: ["dryRun"], advice: "the call would write" }
+export const rehearsal: Unsupported = { names: ["dryRun"], advice: "the call would write" }
 const manyKeys: Unsupported = {
   names: words("prefix recursive recurse"),
   advice: "the call uses one key, so list the keys with `range`",

@@ -319,11 +319,22 @@ describe("the package in use", () => {
   })
 
   it("does what its README begins with", async () => {
-    await node(join(installed, "dist/main.js"), "kek", "generate", "--out", "kek")
-    const first = await node("readme.ts")
+    // The examples leave files in the consumer's `data`, which the audit would report.
+    const cwd = mkdtempSync(join(folder, "readme-"))
+    await run(
+      cwd,
+      process.execPath,
+      join(installed, "dist/main.js"),
+      "kek",
+      "generate",
+      "--out",
+      "kek"
+    )
+    const runReadme = () => run(cwd, process.execPath, join(consumer, "readme.ts"))
+    const first = await runReadme()
     expect(first.code, first.stderr).toBe(0)
     expect(first.stdout).toMatch(/^hello: encrypted above index \d+, clean: true$/m)
-    expect((await node("readme.ts")).stdout).toContain(/^hello.*$/m.exec(first.stdout)![0])
+    expect((await runReadme()).stdout).toContain(/^hello.*$/m.exec(first.stdout)![0])
   })
 
   it.each(embedding)("runs what docs/EMBEDDING.md shows: $printed.0", async ({ name, printed }) => {

@@ -12,8 +12,10 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import { Replica } from "../../services/requests/Replica.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as Handlers from "../rpc/Handlers.ts"
 
+/** A client with one method for each operation of the API. */
 type Rpc = Effect.Success<ReturnType<typeof Handlers.clientInProcess>>
 
 /**
@@ -35,7 +37,12 @@ export const layer: Layer.Layer<OwnNode, never, Handlers.Services> = Layer.effec
   OwnNode,
   Effect.gen(function* () {
     const nodeScope = yield* Effect.scope
-    const services = yield* Effect.context<Handlers.Services>()
+    const telemetry = yield* Telemetry
+    // The log names the remote callers of administration. The program's own calls of a service are not in it.
+    const services = Context.add(yield* Effect.context<Handlers.Services>(), Telemetry, {
+      ...telemetry,
+      report: (event) => (event._tag === "Administered" ? undefined : telemetry.report(event))
+    })
     const { caughtUp } = yield* Replica
     const connect = Effect.gen(function* () {
       if (nodeScope.state._tag === "Closed")

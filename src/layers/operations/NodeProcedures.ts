@@ -6,10 +6,15 @@
  */
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
+import { KeyId } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { DekRotated, RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as GivenArguments from "../GivenArguments.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import { OwnNode } from "../node/OwnNode.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as ChangeKek from "./ChangeKek.ts"
@@ -30,7 +35,7 @@ const connect = Effect.fnUntraced(function* (level: number, options: RequiredLev
   const calls = RpcClientSocket.clientOf({
     ask: (_repeat, call) =>
       RpcConnection.answered(
-        "the embedded node",
+        "this process",
         Effect.suspend(() => call(rpc))
       ),
     endpoint: () => undefined
@@ -68,7 +73,10 @@ export const encryptEverything = (
   EncryptEverything.Event,
   EncryptEverything.Failure | StartFailure,
   OwnNode
-> => onOwnNode(EncryptEverything.make, Level.sealedNames, options)
+> =>
+  Stream.suspend(() =>
+    onOwnNode(EncryptEverything.make, Level.sealedNames, checked("encryptEverything", options))
+  )
 
 /**
  * Replaces the KEK that the nodes start with, like `sealog encryption rotate-kek`. When you receive the step
@@ -82,7 +90,13 @@ export const changeKek = (
   ChangeKek.Event,
   ChangeKek.Failure | StartFailure,
   OwnNode
-> => onOwnNode((client) => ChangeKek.make(client, options), Level.slotted, options)
+> =>
+  Stream.suspend(() => {
+    const { kek } = checked("changeKek", options, "name", "kek", "keep")
+    if (!(kek instanceof KeyEncryptionKey))
+      throw GivenOptions.refusal("`kek` must be a KeyEncryptionKey")
+    return onOwnNode((client) => ChangeKek.make(client, options), Level.slotted, options)
+  })
 
 /** The errors of `rotateDek`. */
 export type RotateFailure = Effect.Error<ReturnType<Client["rotateDek"]>> | StartFailure
@@ -91,7 +105,7 @@ export type RotateFailure = Effect.Error<ReturnType<Client["rotateDek"]>> | Star
 export const rotateDek = (
   request: RotateRequest
 ): Procedure.Procedure<DekRotated, never, RotateFailure, OwnNode> =>
-  onOwnNode((client) => withoutSteps(client.rotateDek(request)))
+  onOwnNode((client) => withoutSteps(client.rotateDek(GivenArguments.rotationOf(request))))
 
 /** The errors of `retireDek`. */
 export type RetireFailure = Effect.Error<ReturnType<typeof RetireDek.run>> | StartFailure
@@ -103,14 +117,18 @@ export type RetireFailure = Effect.Error<ReturnType<typeof RetireDek.run>> | Sta
 export const retireDek = (
   options: RetireDek.Options & RequiredLevel.Options
 ): Procedure.Procedure<void, RetireDek.Event, RetireFailure, OwnNode> =>
-  onOwnNode(
-    (client) =>
-      Procedure.make((report: Procedure.Report<RetireDek.Event>) =>
-        RetireDek.run(client, options, report)
-      ),
-    Level.resealable,
-    options
-  )
+  Stream.suspend(() => {
+    const { keyId } = checked("retireDek", options, "keyId", "locksOutClients")
+    if (!Schema.is(KeyId)(keyId)) throw GivenOptions.refusal("`keyId` must be the id of a data key")
+    return onOwnNode(
+      (client) =>
+        Procedure.make((report: Procedure.Report<RetireDek.Event>) =>
+          RetireDek.run(client, options, report)
+        ),
+      Level.resealable,
+      options
+    )
+  })
 
 /** The errors of `saveSnapshot`. */
 export type SaveFailure = Effect.Error<ReturnType<typeof SnapshotSave.toFile>> | StartFailure
@@ -120,9 +138,22 @@ export const saveSnapshot = (options: {
   /** The path of the new file. An existing file is never overwritten. */
   readonly to: string
 }): Procedure.Procedure<SnapshotSave.Saved, never, SaveFailure, OwnNode> =>
-  onOwnNode((client) =>
-    withoutSteps(Effect.provide(SnapshotSave.toFile(client, options.to), NodeFileSystem.layer))
-  )
+  onOwnNode((client) => {
+    const { to } = checked("saveSnapshot", options, "to")
+    if (typeof to !== "string") throw GivenOptions.refusal("`to` must be the path of a new file")
+    return withoutSteps(Effect.provide(SnapshotSave.toFile(client, to), NodeFileSystem.layer))
+  })
+
+/** Checks the options of a program without type checking, before anything changes. */
+const checked = <Options extends object>(
+  call: string,
+  options: Options,
+  ...names: ReadonlyArray<string>
+): Options =>
+  GivenOptions.of(call, options, {
+    options: Object.fromEntries([...names, "raiseLevel"].map((name) => [name, []])),
+    unsupported: [GivenOptions.rehearsal]
+  })
 
 const withoutSteps = <A, E>(work: Effect.Effect<A, E>): Procedure.Procedure<A, never, E> =>
   Procedure.make<A, never, E, never>(() => work)

@@ -12,6 +12,7 @@ import type { ProposeFailure } from "../requests/Coordinator.ts"
 
 export type RetireFailure = DekNeeded | DekUnknown | LeaderLost | ProposeFailure
 
+/** The options for retiring a data key. */
 export interface RetireOptions {
   /**
    * Retires the data key even if that locks out clients. Clients recognize the cluster by a fingerprint that

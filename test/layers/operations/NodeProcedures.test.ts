@@ -167,6 +167,28 @@ describe("encryptEverything", () => {
   )
 })
 
+it.effect.each([
+  ["encryptEverything", { raiseLevel: true, dryRun: true }],
+  ["rotateDek", "raft"],
+  ["retireDek", { raiseLevel: true, keyId: "5" }],
+  ["changeKek", { raiseLevel: true, name: "new", kek: Buffer.alloc(32) }],
+  ["saveSnapshot", { path: "backup" }]
+] as const)("%s refuses wrong options before it changes anything", ([name, options]) =>
+  Effect.gen(function* () {
+    const procedure = NodeProcedures[name](options as never) as ReturnType<
+      typeof NodeProcedures.rotateDek
+    >
+    expect(String(yield* Effect.exit(runProcedure(procedure)))).toMatch(
+      /TypeError.*nothing was changed/
+    )
+    expect(yield* NodeStatus.status).toMatchObject({ phase: 0, level: Level.first })
+  }).pipe(
+    Effect.provide(Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName })),
+    Effect.provide([kek(), quiet]),
+    inTime
+  )
+)
+
 describe("the keys of an embedded node", () => {
   it.effect.each(["storage", "raft"] as const)("are rotated and retired: %s", (purpose) =>
     Effect.gen(function* () {
