@@ -1,11 +1,12 @@
 /**
- * `npm run -s simulate`: runs simulated clusters, in one of three modes.
+ * `npm run -s simulate`: runs simulated clusters, in one of four modes.
  *
  * - `--seeds N --seed S [--nodes 3|5] [--bug NAME] [--workers W] [--resume FILE]` runs the seeds S … S+N−1,
  *   each of them twice.
  * - `--seed S [--only 3,7]` replays one seed, or some of its faults, and prints the faults it injected.
  * - `--planted [--bug NAME] [--workers W]` finds and records three seeds for each planted bug, or for the
  *   named bug. With `--trial`, it checks whether a new seed catches the bug and records nothing.
+ * - `--operators [--seeds N] --seed S [--bug NAME] [--workers W]` runs the shipped procedures under faults.
  *
  * A failing seed prints its violation, the command that replays it, and the fewest faults that still cause
  * that violation. Except with `--planted`, the last line is `seeds N, violations N, replay mismatches N,
@@ -16,9 +17,11 @@ import * as Arguments from "../test/simulation/campaign/Arguments.ts"
 import * as Campaign from "../test/simulation/campaign/Campaign.ts"
 import * as Planting from "../test/simulation/campaign/Planting.ts"
 import * as Replay from "../test/simulation/campaign/Replay.ts"
+import * as OperatorCampaign from "../test/simulation/operators/OperatorCampaign.ts"
 
 async function isGood(): Promise<boolean> {
   const mode = Arguments.parse(process.argv.slice(2))
+  if (mode._tag === "Operators") return OperatorCampaign.run(mode.options)
   if (mode._tag === "Planting") return Planting.search(mode.options)
   return mode._tag === "Campaign" ? Campaign.run(mode.options) : Replay.replay(mode.options)
 }

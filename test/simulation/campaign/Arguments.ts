@@ -1,5 +1,6 @@
 /** Parses the arguments of `npm run simulate`. */
 import { parseArgs } from "node:util"
+import type * as OperatorCampaign from "../operators/OperatorCampaign.ts"
 import * as PlantedBugs from "../PlantedBugs.ts"
 import type * as Campaign from "./Campaign.ts"
 import type * as Planting from "./Planting.ts"
@@ -7,6 +8,7 @@ import type * as Seed from "./Seed.ts"
 
 export type Asked =
   | { readonly _tag: "Campaign"; readonly options: Campaign.Options }
+  | { readonly _tag: "Operators"; readonly options: OperatorCampaign.Options }
   | { readonly _tag: "Planting"; readonly options: Planting.Options }
   | { readonly _tag: "Replay"; readonly options: Seed.Asked }
 
@@ -22,6 +24,7 @@ export function parse(args: ReadonlyArray<string>): Asked {
       resume: { type: "string" },
       only: { type: "string" },
       planted: { type: "boolean", default: false },
+      operators: { type: "boolean", default: false },
       trial: { type: "boolean", default: false },
       bug: { type: "string" }
     }
@@ -32,6 +35,12 @@ export function parse(args: ReadonlyArray<string>): Asked {
   if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
   const seeds = values.seeds === undefined ? undefined : wholeNumber("seeds", values.seeds, 1)
   const workers = wholeNumber("workers", values.workers, 1)
+  if (values.operators) {
+    if (nodes !== 3 || values.planted || values.trial || (stateFile ?? values.only) !== undefined) {
+      throw new Error("--operators goes only with --seed, --seeds, --workers and --bug")
+    }
+    return { _tag: "Operators", options: { seed, seeds, workers, bug } }
+  }
   // Throws if there is no such bug.
   PlantedBugs.named(bug)
   const isReplay = !values.planted && seeds === undefined

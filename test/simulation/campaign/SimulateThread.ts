@@ -15,13 +15,13 @@ export class SimulateThread extends LivingThread<number, Finding> {
 }
 
 /** Runs each seed on the next free thread. Returns the findings sorted by seed. */
-export async function findingsOf(
+export async function findingsOf<Found extends { readonly seed: number }>(
   seeds: ReadonlyArray<number>,
-  threads: ReadonlyArray<SimulateThread>
-): Promise<ReadonlyArray<Finding>> {
-  const findings: Array<Finding> = []
+  threads: ReadonlyArray<LivingThread<number, Found>>
+): Promise<ReadonlyArray<Found>> {
+  const findings: Array<Found> = []
   let next = 0
-  const work = async (thread: SimulateThread) => {
+  const work = async (thread: LivingThread<number, Found>) => {
     for (let at = next++; at < seeds.length; at = next++) {
       findings.push(await thread.answer(seeds[at]!))
     }

@@ -17,6 +17,16 @@ export const kinds = [
   "slowRequest"
 ] as const
 
+type Kind = (typeof kinds)[number]
+
+/** The faults that are most dangerous at a step. Half of the runs aim them at that step every time. */
+const worstAt: Readonly<Record<string, Kind>> = {
+  Rewrite: "lateMessages",
+  UpgradeFinish: "pause",
+  AccessRenewKey: "slowRequest",
+  SlotsRemove: "interruption"
+}
+
 export class StepFaults {
   /** Each function interrupts one running procedure. */
   readonly interrupts = new Set<() => void>()
@@ -39,21 +49,23 @@ export class StepFaults {
   aimAt(step: string): number {
     const { world } = this
     const { below } = world.sim.numbers
-    if (this.isOver || below(this.rarity) > 0) return 0
-    const kind = world.pick(kinds.filter((kind) => kind !== "slowRequest" || step !== "entry"))!
+    const worst = world.program.seed % 2 === 0 ? worstAt[step] : undefined
+    if (this.isOver || (worst === undefined && below(this.rarity) > 0)) return 0
+    const kind =
+      worst ?? world.pick(kinds.filter((kind) => kind !== "slowRequest" || step !== "entry"))!
     const millis = 50 + below(world.pick([500, 3_000, 6_000])!)
     world.findings.reach(`${kind} at ${step}`)
     if (kind === "slowRequest") return millis
     const strike = () => {
-      const leader = below(2) === 0 ? world.cluster.leader() : undefined
+      const leader = worst === undefined && below(2) === 0 ? world.cluster.leader() : undefined
       this.strike(kind, leader ?? world.pick(namesOf(this.history.now))!, millis)
     }
-    if (below(2) === 0) world.sim.afterTurn(strike)
-    else world.endsAfter(below(12), strike)
+    if (worst === undefined && below(2) === 0) world.sim.afterTurn(strike)
+    else world.endsAfter(below(25), strike)
     return 0
   }
 
-  strike(kind: Exclude<(typeof kinds)[number], "slowRequest">, name: string, millis: number): void {
+  strike(kind: Exclude<Kind, "slowRequest">, name: string, millis: number): void {
     const { world } = this
     const { network } = world
     const id = network.idOf(name)
@@ -83,7 +95,7 @@ export class StepFaults {
       case "cut":
         return this.cut(name, world.pick(namesOf(this.history.now))!, millis)
       case "lateMessages":
-        network.lateMillis.set(id, world.sim.numbers.below(1_500))
+        network.lateMillis.set(id, world.sim.numbers.below(3_000))
         return world.endsAfter(millis, () => network.lateMillis.delete(id))
       case "slowKekSource": {
         const { kekSource } = world.disk(name)

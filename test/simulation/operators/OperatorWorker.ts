@@ -1,0 +1,35 @@
+/** The thread of a campaign with operators. It loads the product from its sources, with a planted fault. */
+import { registerHooks } from "node:module"
+import { parentPort, workerData } from "node:worker_threads"
+import type { Report } from "./OperatorRun.ts"
+import type { Edit } from "./PlantedFaults.ts"
+
+export interface Finding extends Report {
+  readonly seed: number
+  readonly isMismatch: boolean
+}
+
+/** One seed in this many runs twice, to show that runs repeat. */
+const replayedOnceIn = 11
+
+const edits = new Set(workerData as ReadonlyArray<Edit>)
+registerHooks({
+  load: (url, context, next) => {
+    const module = next(url, context)
+    for (const edit of edits) {
+      if (!url.endsWith(`/src/${edit.file}`) || !String(module.source).includes(edit.from)) continue
+      module.source = String(module.source).replace(edit.from, edit.to)
+      edits.delete(edit)
+    }
+    return module
+  }
+})
+const { simulate } = await import("./OperatorRun.ts")
+for (const { file, from } of edits)
+  throw new Error(`cannot plant the fault: ${file} lacks "${from}"`)
+
+parentPort?.on("message", (seed: number) => {
+  const report = simulate(seed)
+  const isMismatch = seed % replayedOnceIn === 0 && simulate(seed).traceHash !== report.traceHash
+  parentPort?.postMessage({ ...report, seed, isMismatch } satisfies Finding)
+})

@@ -1,0 +1,34 @@
+/** What an administrative command reports is true, whatever happens while it runs (SPEC §19). */
+import { expect, it } from "vitest"
+import * as Operations from "../../../src/domain/api/Operations.ts"
+import { findingsOf } from "../campaign/SimulateThread.ts"
+import { claims } from "./OperationClaims.ts"
+import { failureOf, threadOf } from "./OperatorCampaign.ts"
+
+it("every administrative operation that changes something has a claim", () => {
+  const changing = Operations.clientTags.filter((tag) => {
+    const { repeat, role } = Operations.operations[tag]
+    return (role === "admin" || role === "operator") && repeat !== "always"
+  })
+  expect(Object.keys(claims).toSorted()).toEqual(changing.toSorted())
+})
+
+it("two operators get true answers under faults", async ({ onTestFinished }) => {
+  const thread = threadOf()
+  onTestFinished(() => thread.end())
+  const findings = await findingsOf(
+    Array.from({ length: 25 }, (_, at) => at + 1),
+    [thread]
+  )
+  expect(findings.flatMap((finding) => failureOf(finding) ?? [])).toEqual([])
+  expect(findings.flatMap(({ reached }) => reached)).toEqual(
+    expect.arrayContaining([
+      "encrypt",
+      "clean audit",
+      "changeKek",
+      "renewKey",
+      "MemberRemove",
+      "MemberInvite"
+    ])
+  )
+})
