@@ -16,6 +16,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import { type Grant, roles } from "../../domain/grants/Access.ts"
 import type { FileState } from "../../domain/grants/SeenKeys.ts"
 import { namePattern } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as RpcIdempotent from "../client/Idempotent.ts"
@@ -82,6 +83,10 @@ const add = Command.make(
     prefix: Flag.String("prefix").pipe(
       Flag.withMetavar("TEXT"),
       Flag.withDescription("Restrict the client to keys with this prefix"),
+      Flag.filter(
+        (text) => Buffer.byteLength(text) <= Limits.keyBytesMax,
+        () => `Expected at most ${Limits.keyBytesMax} bytes`
+      ),
       Flag.withDefault("")
     ),
     out: Flag.String("out").pipe(

@@ -7,7 +7,6 @@
 import * as ConfigProvider from "effect/ConfigProvider"
 import * as CliConfig from "effect/cli/CliConfig"
 import * as Command from "effect/cli/Command"
-import * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
@@ -16,7 +15,6 @@ import { OutageReport } from "../Outage.ts"
 import * as Absence from "./Absence.ts"
 import * as Access from "./Access.ts"
 import * as Arguments from "./Arguments.ts"
-import * as Completions from "./Completions.ts"
 import * as Dump from "./Dump.ts"
 import * as CommandEncryption from "./encryption/Encryption.ts"
 import * as Failure from "./Failure.ts"
@@ -38,6 +36,7 @@ import * as CommandConfig from "./serve/ConfigFile.ts"
 import * as CommandServeFlags from "./serve/Definition.ts"
 import * as Ui from "./Ui.ts"
 import * as Upgrade from "./Upgrade.ts"
+import * as Usage from "./Usage.ts"
 
 const sealog = Command.make("sealog").pipe(
   Command.withDescription("Replicated, encrypted log and key-value store"),
@@ -67,14 +66,13 @@ const sealog = Command.make("sealog").pipe(
   Command.withGlobalFlags([Output.Json, CommandConfig.File])
 )
 
-const environment = Layer.mergeAll(
-  Failure.presenter,
-  CliConfig.layer({
-    builtIns: [GlobalFlag.Help, GlobalFlag.Version, Completions.flag, GlobalFlag.LogLevel]
-  }),
-  Layer.succeed(Logger.LogToStderr, true),
-  Layer.succeed(OutageReport, Output.complain)
-)
+const environmentOf = (usage: Usage.Usage): Layer.Layer<never> =>
+  Layer.mergeAll(
+    Failure.presenter(usage),
+    CliConfig.layer({ builtIns: Usage.builtInsOf(usage) }),
+    Layer.succeed(Logger.LogToStderr, true),
+    Layer.succeed(OutageReport, Output.complain)
+  )
 
 const parseAndRun = Effect.gen(function* () {
   const { env } = yield* CommandProcess
@@ -87,9 +85,9 @@ const parseAndRun = Effect.gen(function* () {
 })
 
 /** Parses the command line, runs the subcommand, and prints any failure. */
-export const run: Effect.Effect<void, unknown, Command.Environment> = Arguments.arrived.pipe(
-  Effect.andThen(CommandConfig.applied),
-  Effect.andThen(Absence.explain(parseAndRun)),
-  Effect.provide(environment),
-  Failure.report
-)
+export const run: Effect.Effect<void, unknown, Command.Environment> = Effect.gen(function* () {
+  yield* Arguments.arrived
+  const usage = Usage.of(sealog, yield* Arguments.typed)
+  yield* CommandConfig.applied
+  yield* Absence.explain(parseAndRun).pipe(Effect.provide(environmentOf(usage)))
+}).pipe(Failure.report)

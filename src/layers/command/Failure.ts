@@ -29,9 +29,9 @@ import { NodeHalted } from "../node/NodeHalted.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
 import { FailureWithAbsence } from "./Absence.ts"
 import * as Arguments from "./Arguments.ts"
-import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 import type { CommandProcess } from "./Process.ts"
+import * as Usage from "./Usage.ts"
 
 const exitCodeInterrupted = 130
 const exitCodeRefused = 1
@@ -83,15 +83,17 @@ export const jsonOf = (error: unknown): { readonly error: string; readonly messa
 })
 
 /** Makes the parser report an invalid command line in one sentence, instead of printing the help page. */
-export const presenter: Layer.Layer<never> = CliOutput.layerPresenter({
-  present: (event) =>
-    isInvalid(event)
-      ? printFailure(
-          { error: "CommandLineInvalid", message: problemOf(event) },
-          `${problemOf(event)} (usage: ${event.commandPath.join(" ")} --help)`
-        )
-      : CliOutput.defaultPresenter.present(event)
-})
+export const presenter = (usage: Usage.Usage): Layer.Layer<never> =>
+  CliOutput.layerPresenter({
+    present: (event) => {
+      if (!isInvalid(event)) return CliOutput.defaultPresenter.present(event)
+      const message = Usage.problemOf(usage, event._tag === "Help" ? [] : event.errors)
+      return printFailure(
+        { error: "CommandLineInvalid", message },
+        `${message} (usage: ${event.commandPath.join(" ")} --help)`
+      )
+    }
+  })
 
 type Invalid =
   | CliOutput.Presenter.InvalidInvocation
@@ -103,34 +105,6 @@ type Invalid =
  */
 const isInvalid = (event: CliOutput.Presenter.Event): event is Invalid =>
   event._tag === "InvalidInvocation" || (event._tag === "Help" && event.reason === "Implicit")
-
-const problemOf = (event: Invalid): string => {
-  if (event._tag === "Help") {
-    const subcommands = event.helpDoc.subcommands?.flatMap(({ commands }) => commands) ?? []
-    return `missing subcommand; choose one of: ${subcommands.map(({ name }) => name).join(", ")}`
-  }
-  // If a subcommand is unknown, the parser also rejects all its flags. Leave out those follow-up errors.
-  const unknownSubcommands = event.errors.filter(({ _tag }) => _tag === "UnknownSubcommand")
-  return (unknownSubcommands.length > 0 ? unknownSubcommands : event.errors)
-    .map(sentenceOf)
-    .join("; ")
-}
-
-/** Subcommands of `kv` that users often type without `kv`. */
-const kvSubcommands: ReadonlySet<string> = new Set([
-  ...["put", "get", "delete", "range", "watch"],
-  ...["history", "txn", "export", "import"]
-])
-
-/** Formats a parser error as one line without a full stop. Some effect/cli messages are multi-line. */
-const sentenceOf = (error: CliError.CliError) => {
-  if (error._tag === "UnknownSubcommand" && kvSubcommands.has(error.subcommand)) {
-    return `Unknown subcommand "${error.subcommand}"; did you mean \`sealog kv ${error.subcommand}\`?`
-  }
-  const sentence = error.message.replace(/\s+/g, " ").trim()
-  const isEndpoint = error._tag === "MissingOption" && error.option === "endpoint"
-  return isEndpoint ? `${sentence}; pass it, or set ${Flags.endpointVariable}` : sentence
-}
 
 /** Prints why the command failed, unless the failure has already been reported. */
 export const report = <A, E, R>(command: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>

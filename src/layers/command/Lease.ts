@@ -36,7 +36,12 @@ const seconds = Argument.String("SECONDS").pipe(
   Argument.withDescription(
     `Time to live in seconds, at least ${Limits.leaseMillisMin / 1_000}. The lease expires unless it is renewed within this time`
   ),
-  Argument.withSchema(Schema.FiniteFromString)
+  Argument.map(Number),
+  Argument.filter(
+    (count) => count >= 0 && Number.isSafeInteger(Math.round(1_000 * count)),
+    () =>
+      `Expected a number of seconds from ${Limits.leaseMillisMin / 1_000} to ${Limits.leaseMillisMax / 1_000}, such as 3600 for an hour`
+  )
 )
 
 const grant = Command.make(

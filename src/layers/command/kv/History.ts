@@ -3,7 +3,6 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import * as Limits from "../../../domain/Limits.ts"
 import { Watch } from "../../../services/requests/Watch.ts"
 import * as Client from "../Client.ts"
@@ -18,7 +17,10 @@ export const command = Command.make(
   {
     mebibytes: Argument.Int("MEBIBYTES").pipe(
       Argument.withDescription(`New size limit of the history, ${minimum} to ${maximum}`),
-      Argument.withSchema(Schema.Int.check(Schema.isBetween({ minimum, maximum }))),
+      Argument.filter(
+        (count) => count >= minimum && count <= maximum,
+        () => `Expected a number of mebibytes between ${minimum} and ${maximum}`
+      ),
       Argument.optional
     ),
     ...Client.flags

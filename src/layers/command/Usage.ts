@@ -1,0 +1,177 @@
+/**
+ * Decides whether a command line asks for help, and explains a line that the parser rejects.
+ *
+ * The parser obeys `-h` and `-v` before it reports an error, and finds them even inside a value such as
+ * `-Xv9`. So it gets these flags only if the line asks for them. An explanation never repeats a value, which
+ * might be a secret. Proof: `test/layers/command/CommandLine.test.ts`.
+ */
+import type * as CliError from "effect/cli/CliError"
+import type * as Command from "effect/cli/Command"
+import * as CommandSpec from "effect/cli/CommandSpec"
+import * as GlobalFlag from "effect/cli/GlobalFlag"
+import * as Option from "effect/Option"
+import * as Completions from "./Completions.ts"
+import * as Flags from "./Flags.ts"
+
+/** An argument that the parser reads as a flag. */
+interface TypedFlag {
+  readonly text: string
+  /** Counted from 1. */
+  readonly position: number
+  readonly declaration: CommandSpec.Flag | undefined
+  /** True if the argument stands where the previous flag needs its value. */
+  readonly isMisplaced: boolean
+}
+
+/** The structure of a command line. It is known even for a line that the parser rejects. */
+export interface Usage {
+  readonly command: CommandSpec.Spec
+  readonly flags: ReadonlyArray<TypedFlag>
+  /** The number of positional arguments before `--`. */
+  readonly operandCount: number
+  /** The number of arguments after `--`. */
+  readonly literalCount: number
+}
+
+const builtIns: ReadonlyArray<GlobalFlag.BuiltIn> = [
+  GlobalFlag.Help,
+  GlobalFlag.Version,
+  Completions.flag,
+  GlobalFlag.LogLevel
+]
+
+const isFlag = (text: string): boolean => /^-(?!$|-=|(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$)/i.test(text)
+const nameOf = (text: string): string => text.split("=", 1)[0]!
+
+export function of(root: Command.Command.Any, line: ReadonlyArray<string>): Usage {
+  const resolve = (path: ReadonlyArray<string>): CommandSpec.Spec =>
+    Option.getOrThrow(CommandSpec.resolve(root, path, { builtIns }))
+  const end = line.includes("--") ? line.indexOf("--") : line.length
+  const flags: Array<TypedFlag> = []
+  let command = resolve([root.name])
+  let operandCount = 0
+  let needsValue = false
+  for (const [at, text] of line.slice(0, end).entries()) {
+    if (isFlag(text)) {
+      const declaration = command.flags.find(({ name, negation = name }) =>
+        [`--${name}`, `--${negation}`].includes(nameOf(text))
+      )
+      flags.push({ text, position: at + 1, declaration, isMisplaced: needsValue })
+      needsValue =
+        declaration !== undefined && declaration.type._tag !== "Boolean" && !text.includes("=")
+    } else if (needsValue) needsValue = false
+    else if (operandCount === 0 && command.subcommands.some(({ name }) => name === text)) {
+      command = resolve([...command.path, text])
+    } else operandCount += 1
+  }
+  return { command, flags, operandCount, literalCount: line.slice(end + 1).length }
+}
+
+/** Returns the built-in flags that the parser may obey on this line. */
+export const builtInsOf = (usage: Usage): ReadonlyArray<GlobalFlag.BuiltIn> =>
+  usage.flags.some((flag) => isQuestion(flag, usage)) ? builtIns : [GlobalFlag.LogLevel]
+
+/** Whether the flag asks about the program itself, and is unlikely to mean anything else. */
+function isQuestion({ isMisplaced, text }: TypedFlag, usage: Usage): boolean {
+  const { command, flags, literalCount, operandCount } = usage
+  if (isMisplaced) return false
+  if (text === "--help") {
+    // After the name of another program, the flag is meant for that program.
+    return !command.arguments.slice(0, operandCount).some(({ name }) => name === "COMMAND")
+  }
+  if (command.arguments.length > 0 && operandCount + literalCount > 0) return false
+  // Next to the command's own flags, `-v` usually stands for "verbose".
+  if (text === "-v") return flags.every(({ declaration }) => declaration?.scope._tag !== "Local")
+  return text === "-h" || text === "--version" || nameOf(text) === "--completions"
+}
+
+/** Explains the parser's errors in one line. Without errors, the problem is a missing subcommand. */
+export function problemOf(usage: Usage, errors: ReadonlyArray<CliError.CliError>): string {
+  if (errors.length === 0) return `missing subcommand; ${choicesOf(usage)}`
+  // If a subcommand is unknown, the parser also rejects all its flags. Leave out those follow-up errors.
+  const unknownSubcommands = errors.filter(({ _tag }) => _tag === "UnknownSubcommand")
+  // The parser rejects each letter of `-abc` separately, so only the first unknown flag is reported.
+  const unknownFlag = errors.find(({ _tag }) => _tag === "UnrecognizedOption")
+  return (unknownSubcommands.length > 0 ? unknownSubcommands : errors)
+    .filter((error) => error._tag !== "UnrecognizedOption" || error === unknownFlag)
+    .map((error) => sentenceOf(usage, error).replace(/\s+/g, " ").trim())
+    .join("; ")
+}
+
+const choicesOf = ({ command }: Usage): string =>
+  `choose one of: ${command.subcommands.map(({ name }) => name).join(", ")}`
+
+function sentenceOf(usage: Usage, error: CliError.CliError): string {
+  switch (error._tag) {
+    case "UnknownSubcommand":
+      return unknownSubcommandOf(usage, error)
+    case "UnrecognizedOption":
+      return unknownFlagOf(usage, error)
+    case "UnexpectedArgument":
+      return `Too many arguments (${error.arguments.length} extra); quote a value that contains spaces`
+    case "InvalidValue": {
+      const { expected, kind, option, value } = error
+      if (kind === "flag" && value === "") {
+        return `${error.message}; if the value begins with a dash, write --${option}=VALUE`
+      }
+      const subject = kind === "flag" ? `flag --${option}` : `argument <${option}>`
+      return `Invalid value for ${subject}. ${expected.startsWith("Expected") ? "" : "Expected: "}${expected}`
+    }
+    default:
+      return error._tag === "MissingOption" && error.option === "endpoint"
+        ? `${error.message}; pass it, or set ${Flags.endpointVariable}`
+        : error.message
+  }
+}
+
+/** Names the flag only if it cannot be a value. Otherwise gives its position. */
+function unknownFlagOf(usage: Usage, error: CliError.UnrecognizedOption): string {
+  const { command, flags, literalCount, operandCount } = usage
+  const isLong = error.option.startsWith("--")
+  const flag = flags.find(({ text }) =>
+    isLong ? nameOf(text) === error.option : !text.startsWith("--")
+  )
+  const advice =
+    command.arguments.length > 0 ? "; put `--` before arguments that begin with a dash" : ""
+  const canBeValue =
+    flag?.isMisplaced !== false || operandCount + literalCount < command.arguments.length
+  if (!canBeValue && /^--[a-z][a-z\d-]*$/.test(error.option)) return `${error.message}${advice}`
+  const [suggestion] = isLong ? error.suggestions : []
+  const place = flag === undefined ? "" : ` in argument ${flag.position}`
+  return `Unrecognized flag${place}${suggestion === undefined ? "" : ` (did you mean ${suggestion}?)`}${advice}`
+}
+
+/** Subcommands of `kv` that users often type without `kv`. */
+const kvSubcommands: ReadonlySet<string> = new Set([
+  "put",
+  "get",
+  "delete",
+  "range",
+  "watch",
+  "history",
+  "txn",
+  "export",
+  "import"
+])
+
+/** Words that different tools use for the same subcommand. */
+const synonyms: ReadonlyArray<ReadonlyArray<string>> = [
+  ["delete", "del", "remove", "revoke", "rm"],
+  ["list", "ls", "range"],
+  ["put", "set", "write"],
+  ["get", "read"]
+]
+
+function unknownSubcommandOf(usage: Usage, error: CliError.UnknownSubcommand): string {
+  const { path, subcommands } = usage.command
+  const word = error.subcommand
+  const suggest = (rest: string): string =>
+    `Unknown subcommand "${word}"; did you mean \`${path.join(" ")} ${rest}\`?`
+  if (word === "help" || word === "version") return suggest(`--${word}`)
+  const words = synonyms.find((group) => group.includes(word)) ?? [word]
+  const sibling = subcommands.find(({ name }) => words.includes(name))
+  if (sibling !== undefined) return suggest(sibling.name)
+  const kvSubcommand = words.find((name) => kvSubcommands.has(name))
+  if (path.length === 1 && kvSubcommand !== undefined) return suggest(`kv ${kvSubcommand}`)
+  return error.suggestions.length > 0 ? error.message : `${error.message}; ${choicesOf(usage)}`
+}

@@ -1,0 +1,96 @@
+/** A command line is either obeyed or refused, and a refusal never prints a value. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as CommandInProcess from "../../support/CommandInProcess.ts"
+import { assertRefused, succeed } from "../../support/ProcessSealog.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+const run = (line: string) => CommandInProcess.run(line.split(" "))
+
+it.live.each([
+  "kv put k -Qv7",
+  "kv put k -Qh7",
+  "kv put k -vh",
+  "kv put k -v",
+  "kv put k -h",
+  "kv put k -v=1",
+  "kv put k --version",
+  "kv put k --no-help",
+  "kv put k --help=no",
+  "kv put k --completions=sh",
+  "kv put -h -- v",
+  "kv get -hv",
+  "kv get --stale k -v",
+  "lock job df -h",
+  "lock job node --version",
+  "lock job ls --help"
+])("refuses `%s`, and names --", (line) =>
+  Effect.map(run(line), (ended) => assertRefused(ended, /put `--` before/))
+)
+
+it.live.each([
+  "-h",
+  "-v",
+  "--json --version",
+  "--version --endpoint 127.0.0.1:1",
+  "--completions=fish",
+  "--log-level info kv put -h",
+  "kv put --endpoint 127.0.0.1:1 -h",
+  "kv put k v --help",
+  "lock job --help -- ls",
+  "status -v"
+])("answers `%s`", (line) =>
+  Effect.map(run(line), (ended) =>
+    expect(ended).toMatchObject({ code: 0, stdout: expect.stringContaining("sealog") })
+  )
+)
+
+it.live.each([
+  "kv put k -zqzq",
+  "kv put k --zqzq",
+  "kv put k --zqzq --endpoint 127.0.0.1:1",
+  "kv put k -----BEGIN\nzqzq",
+  "kv put k two zqzq",
+  "kv put k v --nope=zqzq",
+  "kv put k --lease zqzq",
+  "kv put k --json=zqzq",
+  "kv put k v --key-base64=zqzq",
+  "kv range --prefix --zqzq",
+  "kv range --limit zqzq",
+  "lock job mysql -pzqzq",
+  "kek generate --kek-pkcs11 pkcs11:?pin-value=zqzq"
+])("prints no value for %j", (line) =>
+  Effect.map(run(`--json ${line}`), ({ code, stderr, stdout }) => {
+    expect(code).toBe(1)
+    expect(stdout + stderr).not.toMatch(/zq|-z|-q/)
+  })
+)
+
+it.live.each([
+  ["help", /`sealog --help`/],
+  ["kv help", /`sealog kv --help`/],
+  ["kv del k", /`sealog kv delete`/],
+  ["kv list", /`sealog kv range`/],
+  ["kv set k v", /`sealog kv put`/],
+  ["member delete n1", /`sealog member remove`/],
+  ["lease extend", /choose one of: grant, keep/],
+  ["status --endpont x", /--endpont.*--endpoint/],
+  ["kv range --prefix -h", /--prefix=VALUE/],
+  ["snapshot save --out file -v", /argument 5/],
+  ["lease grant 1h", /a number of seconds/],
+  ["lease grant 1e308", /a number of seconds/],
+  ["kv history 65537", /a number of mebibytes/],
+  [`access add a --role read --out a --prefix ${"é".repeat(513)}`, /at most 1024 bytes/]
+] as const)("explains mistake %#", ([line, sentence]) =>
+  Effect.map(run(line), (ended) => assertRefused(ended, sentence))
+)
+
+it.live("stores any value that follows --", () =>
+  Effect.gen(function* () {
+    const at = `--endpoint=${(yield* servedNode).address}`
+    for (const text of ["-Qv7", "-h", "--help", "--version", "--"]) {
+      yield* succeed("kv", "put", at, "--", text, text)
+      expect(yield* succeed("kv", "get", at, "--", text)).toBe(`${text}\n`)
+    }
+  })
+)
