@@ -357,6 +357,8 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
   ]),
   /** A description of the problem, such as a file mode or a size. It never contains key bytes. */
   detail: Schema.optionalKey(Schema.String),
+  /** True if the key service might only be away, so that another attempt is safe and can succeed. */
+  isTemporary: Schema.optionalKey(Schema.Boolean),
   /** The node that looked for the KEK. */
   nodeName: Schema.optionalKey(NodeName)
 }) {

@@ -9,7 +9,7 @@
  * - 0: success.
  * - 1: the request was refused or failed, or the item was not found.
  * - 70: the node halted at an entry that it could not apply, or hit a bug (SPEC §11).
- * - 75: name resolution failed. Try again.
+ * - 75: name resolution failed, or a node's key service is away. Try again.
  * - 130: the command was interrupted.
  *
  * Proof: `test/e2e/`.
@@ -24,6 +24,7 @@ import type * as Layer from "effect/Layer"
 import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
 import { ListenFailure } from "../../domain/api/Errors.ts"
+import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as Halt from "../../domain/engine/Halt.ts"
 import { NodeHalted } from "../node/NodeHalted.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
@@ -75,6 +76,22 @@ export class ChildEnded extends Data.TaggedError("ChildEnded")<{ readonly code: 
 export class AnswerTellsFailure extends Data.TaggedError("AnswerTellsFailure")<{
   readonly cause: Error
 }> {}
+
+/** A node did not start, because its key service stayed away. */
+class KeyServiceAway extends Data.TaggedError("KeyServiceAway")<{
+  readonly cause: KekUnavailable
+}> {
+  override readonly [Runtime.errorExitCode] = exitCodeTemporary
+  override get message() {
+    return this.cause.message
+  }
+}
+
+/** Gives a temporary failure to load a node's KEK the exit code that makes systemd restart the node. */
+export const ofStart = (cause: Error): Error =>
+  cause instanceof KekUnavailable && cause.isTemporary === true
+    ? new KeyServiceAway({ cause })
+    : cause
 
 /** Returns the JSON form of a failure. */
 export const jsonOf = (error: unknown): { readonly error: string; readonly message: string } => ({
@@ -132,7 +149,11 @@ const printFailure = (json: ReturnType<typeof jsonOf>, sentence: string): Effect
 
 /** Unwraps an error that only adds context, so that the operator sees the name of the underlying error. */
 const failureOf = (error: unknown) =>
-  error instanceof NodeHalted || error instanceof FailureWithAbsence ? error.cause : error
+  error instanceof NodeHalted ||
+  error instanceof FailureWithAbsence ||
+  error instanceof KeyServiceAway
+    ? error.cause
+    : error
 
 const hasTag = (error: unknown): error is { readonly _tag: string } =>
   Predicate.hasProperty(error, "_tag") && typeof error._tag === "string"

@@ -29,9 +29,15 @@ export interface Options {
   readonly environment?: NodeJS.ProcessEnv
 }
 
-type Unusable = Pick<KekUnavailable, "reason" | "detail">
+type Unusable = Pick<KekUnavailable, "reason" | "detail" | "isTemporary">
 
 const defaultTimeoutMillis = 30_000
+
+/**
+ * The exit codes after which another attempt is useless or harmful. 77 is `EX_NOPERM` in `sysexits.h`, for
+ * example after a wrong PIN. The shell exits with 126 or 127 if it cannot run the program.
+ */
+const finalCodes: ReadonlySet<number | null> = new Set([77, 126, 127])
 
 /** Returns up to `bytesMax + 1` bytes of the command's stdout. The extra byte reveals oversized output. */
 const runCommand = ({
@@ -47,27 +53,36 @@ const runCommand = ({
       detached: true,
       env: environment
     })
-    const fail = (detail: string) => {
+    const kill = () => {
+      if (child.pid !== undefined && child.exitCode === null) killGroup(child.pid)
+    }
+    const fail = (detail: string, isTemporary: boolean) => {
       content.fill(0)
-      resume(Effect.fail({ reason: "unreachable", detail }))
+      resume(Effect.fail({ reason: "unreachable", detail, isTemporary }))
     }
     child.stdout.on("data", (piece: Buffer) => {
       length += piece.copy(content, length)
       piece.fill(0)
+      if (length < content.length) return
+      // The output is too long for a KEK, and might never end.
+      child.stdout.destroy()
+      kill()
     })
-    child.once("error", ({ message }) => fail(message))
+    child.once("error", ({ message }) => fail(message, false))
     child.once("close", (code, signal) => {
-      if (code === 0) resume(Effect.succeed(content.subarray(0, length)))
+      if (code === 0 || length === content.length)
+        resume(Effect.succeed(content.subarray(0, length)))
       else
         fail(
           code === null
             ? `the command was killed by ${signal}`
-            : `the command exited with code ${code}`
+            : `the command exited with code ${code}`,
+          !finalCodes.has(code)
         )
     })
     return Effect.sync(() => {
       content.fill(0)
-      if (child.pid !== undefined && child.exitCode === null) killGroup(child.pid)
+      kill()
     })
   })
 
@@ -82,7 +97,11 @@ const killGroup = (pid: number) => {
 const decodeKek = (content: Buffer): Result.Result<KeyEncryptionKey, Unusable> => {
   const result = KekContent.decode(content)
   content.fill(0)
-  return Result.map(result, (bytes) => new KeyEncryptionKey(bytes))
+  return Result.mapBoth(result, {
+    // A pipeline such as `vault … | base64 -d` hides the failure of its first program, and prints nothing.
+    onFailure: (problem) => ({ ...problem, isTemporary: content.length === 0 }),
+    onSuccess: (bytes) => new KeyEncryptionKey(bytes)
+  })
 }
 
 /**
@@ -92,7 +111,11 @@ const decodeKek = (content: Buffer): Result.Result<KeyEncryptionKey, Unusable> =
 export const layer = (options: Options): Layer.Layer<KekProvider> => {
   const { timeoutMillis = defaultTimeoutMillis } = options
   const source = "--kek-command"
-  const timedOut: Unusable = { reason: "unreachable", detail: `no answer in ${timeoutMillis} ms` }
+  const timedOut: Unusable = {
+    reason: "unreachable",
+    detail: `no answer in ${timeoutMillis} ms`,
+    isTemporary: true
+  }
   return Layer.succeed(KekProvider, {
     source,
     load: runCommand(options).pipe(

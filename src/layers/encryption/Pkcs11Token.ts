@@ -13,7 +13,7 @@ import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
 import * as SecretFile from "./SecretFile.ts"
 
-type Unusable = Pick<KekUnavailable, "reason" | "detail">
+type Unusable = Pick<KekUnavailable, "reason" | "detail" | "isTemporary">
 type Handle = Buffer
 interface Attribute {
   readonly type: number
@@ -61,7 +61,15 @@ const unusable = (reason: Unusable["reason"], detail: string): Unusable => ({ re
 const loadPackage = (): Result.Result<Package, Unusable> =>
   Result.try({
     try: () => createRequire(import.meta.url)("pkcs11js") as Package,
-    catch: () => unusable("unreachable", "the package pkcs11js is not installed")
+    catch: (cause) => {
+      const [reason = ""] = detailOf(cause).split("\n")
+      return unusable(
+        "unreachable",
+        reason.includes("Cannot find module 'pkcs11js'")
+          ? "the package pkcs11js is not installed"
+          : `the package pkcs11js is installed, but does not load (${reason}); allow its install script, and compile it with \`npm rebuild pkcs11js\``
+      )
+    }
   })
 
 const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
@@ -90,6 +98,9 @@ function detailOf(cause: unknown): string {
     : message
 }
 
+/** The errors with which a library reports that it cannot reach its device. */
+const awayPattern = /CKR_(DEVICE_ERROR|DEVICE_REMOVED|TOKEN_NOT_PRESENT)/
+
 /** Runs `body` in a session, then closes the token. Each call to the library blocks this thread. */
 const withSession = <A>(
   { module, pinFile, token }: Pkcs11Key,
@@ -98,6 +109,8 @@ const withSession = <A>(
   Effect.gen(function* () {
     const constants = yield* Effect.fromResult(loadPackage())
     const pin = yield* readPin(pinFile)
+    // Any failed login might count as a wrong PIN, so it is never temporary.
+    let isLoggingIn = false
     const result = Result.try({
       try: () => {
         const library = new constants.PKCS11()
@@ -108,16 +121,29 @@ const withSession = <A>(
             .C_GetSlotList(true)
             .find((candidate) => token === undefined || labelOf(library, candidate) === token)
           if (slot === undefined)
-            return Result.fail(unusable("missing", `found no token ${token ?? "at all"}`))
+            return Result.fail<Unusable>({
+              reason: "missing",
+              detail: `found no token ${token ?? "at all"}`,
+              isTemporary: true
+            })
           const flags = constants.CKF_SERIAL_SESSION! | constants.CKF_RW_SESSION!
           const session = library.C_OpenSession(slot, flags)
+          isLoggingIn = true
           if (pin !== "") library.C_Login(session, constants.CKU_USER!, pin)
+          isLoggingIn = false
           return body({ constants, library, session })
         } finally {
           library.C_Finalize()
         }
       },
-      catch: (cause) => unusable("unreachable", detailOf(cause))
+      catch: (cause): Unusable => {
+        const detail = detailOf(cause)
+        return {
+          reason: "unreachable",
+          detail,
+          isTemporary: !isLoggingIn && awayPattern.test(detail)
+        }
+      }
     })
     return yield* Effect.fromResult(Result.flatMap(result, (answer) => answer))
   })

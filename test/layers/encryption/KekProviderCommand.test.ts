@@ -40,6 +40,7 @@ describe("the KEK from a command", () => {
         [`printf ${secret}; exit 3`, "unreachable", /exited with code 3/],
         ["no-such-tool 2>/dev/null", "unreachable", /exited with code 127/],
         ["kill -9 $$", "unreachable", /killed by SIGKILL/],
+        ["yes 2>/dev/null", "wrongSize", /more than 1024/],
         ["head -c 100000 /dev/zero", "wrongSize", /more than 1024/]
       ] as const) {
         const failure = yield* Effect.flip(load({ command }))
@@ -50,12 +51,25 @@ describe("the KEK from a command", () => {
     })
   )
 
+  it.live.each([
+    ["exit 2", true],
+    ["false | cat", true],
+    ["exit 77", false],
+    ["no-such-tool 2>/dev/null", false],
+    ["echo short", false]
+  ] as const)("says whether the failure of %j is temporary", ([command, isTemporary]) =>
+    Effect.map(Effect.flip(load({ command })), (failure) =>
+      expect(failure.isTemporary).toBe(isTemporary)
+    )
+  )
+
   it.live("that never comes is given up, with all that the command has begun", () =>
     Effect.gen(function* () {
       const path = join(yield* directory, "child")
       const command = `sleep 1000 & echo $! > ${path}; wait`
       const failure = yield* Effect.flip(load({ command, timeoutMillis: 500 }))
       expect(failure.message).toMatch(/no answer in 500 ms/)
+      expect(failure.isTemporary).toBe(true)
       const pid = Number(yield* Effect.promise(() => readFile(path, "utf8")))
       // Signal 0 fails if the process no longer exists.
       const isGone = Effect.sync(() => {

@@ -106,6 +106,7 @@ describe("the KEK from a PKCS#11 token", () => {
         const failure = yield* Effect.flip(load({ ...key, ...change }))
         expect(failure._tag).toBe("KekUnavailable")
         expect(failure.message).toMatch(detail)
+        expect(failure.isTemporary === true).toBe("token" in change)
       }
     })
   )

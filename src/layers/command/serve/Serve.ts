@@ -30,9 +30,10 @@ import * as Serving from "../../node/Serving.ts"
 import * as Ballast from "../../storage/Ballast.ts"
 import * as Descriptors from "../../telemetry/Descriptors.ts"
 import * as TraceExport from "../../telemetry/TraceExport.ts"
-import { TlsFileMissing } from "../Failure.ts"
+import { ofStart, TlsFileMissing } from "../Failure.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Output from "../Output.ts"
+import * as KekWait from "./KekWait.ts"
 import * as LogLevel from "./LogLevel.ts"
 import * as LogOutput from "./LogOutput.ts"
 import * as Metrics from "./Metrics.ts"
@@ -114,7 +115,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   const { advertise, directory, nodeName } = options
   const hasKek = KekSource.isGiven(options)
   const listen = yield* Serving.listenOf({ ...options, hasKek })
-  const kek = yield* KekSource.layerOf(options)
+  const kek = Layer.provide(KekWait.layer, yield* KekSource.layerOf(options))
   const peers = yield* WayIn.peersOf({ ...options, hasKek })
   const { compactionEntries, compactionTailEntries, keyDays } = options
   const keyAgeMaxMillis = Duration.toMillis(Duration.days(keyDays))
@@ -132,7 +133,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
       ...{ directory, nodeName, clientEndpoint, settings, ...peers, admission },
       beginSealed: !options.beginInPlaintext
     }).pipe(Layer.provide(kek))
-  )
+  ).pipe(Effect.mapError(ofStart))
   yield* Effect.provideContext(opened, node)
   const metricsServer = yield* metrics
   const front = Context.merge(
