@@ -35,6 +35,10 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
     const before = json(yield* sealog("encryption", "status", "--json", ...socket))
 
     const remove = ["member", "remove", "n3", "--compromised", "--json", ...socket]
+    assertRefused(
+      yield* sealog(...remove.with(2, "N3")),
+      /the members are n1, n2, n3.*\(MemberUnknown\)/
+    )
     const removed = json(yield* sealog(...remove)) as Removed
     expect(removed).toMatchObject({ id: 3, clients: ["app"] })
     const after = json(yield* sealog("encryption", "status", "--json", ...socket))
@@ -55,10 +59,14 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
       /does not have the fingerprint in this access file.*EndpointUnreachable/
     )
 
-    // The command can be repeated, so an operator can resume it after a failure.
-    const again = json(yield* sealog(...remove)) as Removed
-    expect(again.id).toBeUndefined()
-    expect(again.fingerprint).not.toBe(removed.fingerprint)
+    // A repeat fails too, and names the commands that finish an interrupted removal.
+    const again = yield* sealog(...remove)
+    assertRefused(again, /\(MemberUnknown\)/)
+    for (const [, line] of again.stderr.matchAll(/`sealog ([^`]+)`/g)) {
+      yield* succeed(...line!.split(" "), ...socket)
+    }
+    const finished = json(yield* sealog("encryption", "status", "--json", ...socket))
+    expect(keysOf(finished)).toBe(keysOf(after) + 2)
   })
 )
 

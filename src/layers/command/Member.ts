@@ -12,6 +12,7 @@ import * as Schema from "effect/Schema"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { MemberId, NodeName } from "../../domain/Ids.ts"
+import { MemberUnknown } from "../../domain/members/Errors.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as ReplaceMember from "../operations/ReplaceMember.ts"
@@ -161,30 +162,41 @@ const promote = Command.make(
 const textOfRemoved = (nodeName: NodeName, { id }: { readonly id: number }): string =>
   `${nodeName} (member ${id}) is removed; stop it and delete its data directory`
 
+const keyReplacement =
+  "run `sealog encryption rotate-dek --purpose raft`, and then `sealog access renew-key`"
+
+/** The cluster does not keep the names of removed members, so it cannot tell a typo from a repeat. */
+class CompromisedMemberUnknown extends MemberUnknown {
+  override get message() {
+    return `${super.message}. No key was replaced; check the name. If ${this.nodeName} was already removed, finish that removal: ${keyReplacement}`
+  }
+}
+
 /**
- * Removes a member, and then replaces the encryption keys that the member knew. An earlier run of the command
- * may have removed the member and failed before it replaced the keys. The keys are therefore replaced even if
- * the member is already gone.
+ * Removes a member, and then replaces the encryption keys that the member knew. An unknown name is an error:
+ * after a typo, the compromised node would still be a member, and would receive the new keys.
  */
-const removeCompromised = Effect.fnUntraced(function* <E extends { readonly _tag: string }>(
+const removeCompromised = Effect.fnUntraced(function* <E>(
   client: RpcClientSocket.Client,
   nodeName: NodeName,
   removal: Effect.Effect<{ readonly id: number }, E>
 ) {
-  const outcome = yield* Effect.catchIf(
-    removal,
-    ({ _tag }) => _tag === "MemberUnknown",
-    () => Effect.undefined
+  const outcome = yield* Effect.mapError(removal, (failure): E | MemberUnknown =>
+    failure instanceof MemberUnknown
+      ? new CompromisedMemberUnknown({ nodeName, members: failure.members })
+      : failure
   )
-  yield* client.rotateDek({ purpose: "raft" })
-  const renewal = yield* RenewKey.renewed(client)
-  const first =
-    outcome === undefined
-      ? `no member is called ${nodeName} any more`
-      : textOfRemoved(nodeName, outcome)
+  const renewal = yield* client.rotateDek({ purpose: "raft" }).pipe(
+    Effect.andThen(RenewKey.renewed(client)),
+    Effect.onError(() =>
+      Output.complain(
+        `${nodeName} is removed, but its keys might still be in use; ${keyReplacement}`
+      )
+    )
+  )
   yield* Output.answer({
     json: { ...outcome, ...renewal },
-    text: `${first}\nboth data keys are replaced; ${RenewKey.textOf(renewal)}`
+    text: `${textOfRemoved(nodeName, outcome)}\nboth data keys are replaced; ${RenewKey.textOf(renewal)}`
   })
 })
 
