@@ -47,6 +47,12 @@ it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone",
     const known = ["--fingerprint", added.fingerprint, "--json"]
     const signed = yield* drill("--file", saved, "--kek-file", paper, ...known)
     assert.deepInclude(Process.json(signed), { dataKeys: 2, authenticated: true })
+    const other = ["--kek-file", paper, "--fingerprint", "0".repeat(32)]
+    Process.assertRefused(
+      yield* drill("--file", saved, ...other),
+      /omit it.*SnapshotNotAuthenticated/
+    )
+    Process.assertRefused(yield* drill("--data-dir", directory, ...other), /FingerprintNeedsFile/)
     Process.assertRefused(
       yield* drill("--file", saved, "--kek-file", mistyped),
       /mistyped.*group 1 of the recovery key/

@@ -91,6 +91,8 @@ it.live("a backup that was not made with the KEK is refused, unless a flag allow
       /not signed by the cluster whose fingerprint you passed/
     )
     assertRefused(yield* verifyWithRecoveryKey("clear"), /it is not encrypted/)
+    const drill = ["encryption", "recovery", "verify", "--kek-file", at("paper")]
+    assertRefused(yield* sealog(...drill, "--file", at("clear")), /NothingToDecrypt/)
     assert.strictEqual((yield* verifyWithRecoveryKey("backup")).code, 0)
     for (const use of uses("backup")) {
       const report = json(yield* sealog("snapshot", ...use, "--json"))

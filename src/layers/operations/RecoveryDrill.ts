@@ -1,4 +1,6 @@
 /** Checks that a KEK decrypts a data directory or a snapshot, for `encryption recovery verify` (SPEC §18). */
+
+import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
@@ -13,6 +15,22 @@ import { groupId } from "../node/Node.ts"
 import * as StoppedNode from "../node/StoppedNode.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"
+
+/** The snapshot is plaintext, so any KEK would pass the check. */
+export class NothingToDecrypt extends Data.TaggedError("NothingToDecrypt")<{
+  readonly path: string
+}> {
+  override get message() {
+    return `the snapshot ${this.path} is not encrypted, so it cannot test a KEK; use a snapshot of the encrypted cluster`
+  }
+}
+
+/** The drill has no `--allow-unauthenticated`, so its message must not suggest that flag. */
+class OtherFingerprint extends SnapshotReading.SnapshotNotAuthenticated {
+  override get message() {
+    return `the snapshot ${this.path} is not signed by the cluster whose fingerprint you passed. Check the fingerprint, or omit it to test only the KEK`
+  }
+}
 
 /**
  * Decrypts the data keys and returns their count. On failure, the error lists the id of each key that could
@@ -45,19 +63,24 @@ export const ofDirectory = (directory: string, kek: KeyEncryptionKey) =>
 
 /**
  * Checks that the KEK decrypts a snapshot's data keys and values. Accepts a file of unproven origin, because
- * nothing is restored.
+ * nothing is restored. But a fingerprint must match, and a plaintext file fails, because it tests no KEK.
  */
 export const ofFile = Effect.fnUntraced(function* (
   path: string,
   kek: KeyEncryptionKey,
   fingerprint: string | undefined
 ) {
-  const { clusterId } = yield* SnapshotReading.headOf(path)
+  const { clusterId, slot } = yield* SnapshotReading.headOf(path)
+  if (slot === undefined) return yield* new NothingToDecrypt({ path })
   const provider = { source: "the KEK that was given", load: Effect.succeed(kek) }
   const { authenticated, dekCount: dataKeys } = yield* Effect.provideService(
-    SnapshotVerify.verify(path, { allowsUnauthenticated: true, fingerprint }),
+    SnapshotVerify.verify(path, { allowsUnauthenticated: fingerprint === undefined, fingerprint }),
     KekProvider,
     provider
+  ).pipe(
+    Effect.catchTag("SnapshotNotAuthenticated", ({ reason }) =>
+      Effect.fail<SnapshotReading.SnapshotNotAuthenticated>(new OtherFingerprint({ path, reason }))
+    )
   )
   return { clusterId, dataKeys, authenticated }
 })

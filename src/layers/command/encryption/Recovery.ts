@@ -23,6 +23,13 @@ export class NothingToOpen extends Data.TaggedError("NothingToOpen") {
   }
 }
 
+/** `--fingerprint` cannot be checked for a data directory. */
+export class FingerprintNeedsFile extends Data.TaggedError("FingerprintNeedsFile") {
+  override get message() {
+    return "--fingerprint checks the signature of a snapshot, and a data directory has no signature; omit the flag, or pass --file"
+  }
+}
+
 const verify = Command.make(
   "verify",
   {
@@ -38,6 +45,7 @@ const verify = Command.make(
   Effect.fnUntraced(function* ({ directory, file, fingerprint, ...flags }) {
     const kek = yield* KekSource.load(flags)
     if ((directory === undefined) === (file === undefined)) return yield* new NothingToOpen()
+    if (file === undefined && fingerprint !== undefined) return yield* new FingerprintNeedsFile()
     const { ofDirectory, ofFile } = yield* Effect.promise(
       () => import("../../operations/RecoveryDrill.ts")
     )
