@@ -142,6 +142,10 @@ export function apply(
   }
 }
 
+/** Returns `isClosed` at `level`. A grant closes a cluster, and only `OpenAccess` opens it. */
+export const isClosedAt = ({ access, isClosed }: Members, level: number): boolean =>
+  isClosed || (level >= Level.closable && access.size > 0)
+
 /** Raises the cluster's level, and stores the pin (public key hash) of every member. */
 export function raised(
   members: Members,
@@ -157,7 +161,7 @@ export function raised(
   if (!coversAllMembers || !isNext || !keepsExistingPins)
     return { outcome: { _tag: "Stale" }, members }
   const rows = [...byId].map(([id, member]) => [id, { ...member, pin: pins.get(id) }] as const)
-  const isClosed = level >= Level.closable && members.access.size > 0
+  const isClosed = isClosedAt(members, level)
   return {
     outcome: { _tag: "Applied" },
     members: { ...members, level, isClosed, byId: new Map(rows) }
@@ -204,7 +208,7 @@ export function accessed(
       ? { ...command, grant: { ...command.grant, seen } }
       : command
   )
-  const isClosed = members.isClosed || (members.level >= Level.closable && access.size > 0)
+  const isClosed = isClosedAt({ ...members, access }, members.level)
   return {
     outcome,
     members: access === members.access ? members : { ...members, access, isClosed }

@@ -92,6 +92,7 @@ export function begun(
   { clusterId, keepsAccess, keys, level, member }: NewLife
 ): ReplicatedState.ReplicatedState {
   const id = 1 as MemberId
+  const newLevel = Math.max(level, old.members.level)
   const state = old.copy()
   state.applied = {
     ...old.applied,
@@ -103,10 +104,10 @@ export function begun(
     configuration: Membership.make([id]),
     byId: new Map([[id, { ...member, id }]]),
     nextMemberId: 2 as MemberId,
-    level: Math.max(level, old.members.level),
+    level: newLevel,
     // If the old cluster required an access file even from local users, so does the restored cluster.
     // Dropping the old clients must not remove that requirement.
-    isClosed: old.members.isClosed,
+    isClosed: Members.isClosedAt(old.members, newLevel),
     ...(keepsAccess
       ? { access: old.members.access, clusterKeyId: old.members.clusterKeyId }
       : { clusterKeyId: keys?.storage.id ?? (0 as KeyId) })

@@ -142,6 +142,12 @@ describe("the level of a cluster", () => {
     const raise = { _tag: "RaiseLevel", level: Level.closable, pins } as const
     expect(Members.raised(used, raise).members.isClosed).toBe(true)
     expect(Members.raised(before, raise).members.isClosed).toBe(false)
+    for (const level of Level.between(Level.closable, Level.open)) {
+      for (const isClosed of [true, false]) {
+        const rise = Members.raised({ ...pinned, level: level - 1, isClosed }, { ...raise, level })
+        expect(rise.members).toMatchObject({ level, isClosed })
+      }
+    }
   })
 
   it("says from when on a grant records by which key its client knows the cluster", () => {

@@ -57,3 +57,20 @@ it("has its keys and how far it was, and nobody of it", () => {
   expect(loaded?.sidecar.keys.map(({ id }) => id)).toEqual([4, 5, 6, 7])
   expect(rows[0]?.table).toBe("applied")
 })
+
+it.each([true, false])("is closed if the old cluster was (keepsAccess: %s)", (keepsAccess) => {
+  const grant = { name: "app", role: "read", prefix: new Uint8Array(), pin: member.pin } as const
+  const access = new Map([["app", grant]])
+  const life = { clusterId: other, member, keys: undefined, level: Level.newest, keepsAccess }
+  const old = stateAt(9, 2)
+  const { members } = old
+  const isClosedAfter = (change: Partial<typeof members>): boolean => {
+    old.members = { ...members, ...change }
+    return SnapshotState.begun(old, life).members.isClosed
+  }
+  for (let level = Level.accessible; level <= Level.newest; level++) {
+    expect(isClosedAfter({ level, access })).toBe(true)
+    expect(isClosedAfter({ level })).toBe(false)
+  }
+  expect(isClosedAfter({ level: Level.closable, isClosed: true })).toBe(true)
+})
