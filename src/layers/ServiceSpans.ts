@@ -6,13 +6,18 @@
  * spans have the kind `client`, and a node's spans have the kind `internal`.
  *
  * Spans are sent to an external collector, which must not see user data. So a span holds only sizes, counts
- * and fixed words. It never holds a key, a value, a request or an answer.
+ * and fixed words. It never holds a key, a value, a request or an answer. An error's message can name a key,
+ * so a span holds only the error's tag.
  * Proof: `test/layers/ServiceSpans.test.ts`, `test/layers/client/SealogClient.test.ts`.
  */
+
+import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Predicate from "effect/Predicate"
 import * as References from "effect/References"
 import * as Tracer from "effect/Tracer"
 import { ClusterAdmin } from "../services/administration/ClusterAdmin.ts"
@@ -186,21 +191,36 @@ const traced = (call: AnyCall, span: MethodSpan, args: ReadonlyArray<unknown>): 
     isTraced(fiber) ? recorded(call, span, span.describe(...args)) : call
   )
 
-/**
- * Runs the call in a span. The call's result contains user data, which the tracer must not see. A tracer can
- * see whatever a traced effect returns, so the traced effect stores the result in a variable and returns
- * nothing.
- */
+/** Runs the call in a span. The call's result contains user data, which the tracer must not see. */
 const recorded = (call: AnyCall, { kind, name }: MethodSpan, attributes: Attributes): AnyCall =>
-  Effect.suspend(() => {
-    let answer: unknown
-    const keep = (result: unknown) =>
-      Effect.sync(() => {
-        answer = result
-      })
-    return call.pipe(
-      Effect.flatMap(keep),
-      Effect.withSpan(name, { attributes, kind }, { captureStackTrace: false }),
-      Effect.map(() => answer)
-    )
-  })
+  Effect.useSpan(name, { attributes, kind }, (span) =>
+    Effect.withParentSpan(call, concealEnd(span), { captureStackTrace: false })
+  )
+
+/** Returns what a tracer may see of an exit: no answer, and only the tag of an error. */
+function outcomeOf(exit: Exit.Exit<unknown, unknown>): Exit.Exit<unknown, unknown> {
+  if (Exit.isSuccess(exit)) return Exit.void
+  if (Cause.hasInterruptsOnly(exit.cause)) return exit
+  const error = Cause.squash(exit.cause)
+  return Exit.fail(Predicate.hasProperty(error, "_tag") ? String(error._tag) : "Defect")
+}
+
+/** Makes the span end with {@link outcomeOf}. Modifies the span: a tracer may rely on its identity. */
+function concealEnd(span: Tracer.Span): Tracer.Span {
+  const end = span.end.bind(span)
+  span.end = (time, exit) => end(time, outcomeOf(exit))
+  return span
+}
+
+/** Wraps the current tracer for the RPC server, which would end its spans with whole answers and errors. */
+export const serverTracer: Layer.Layer<never> = Layer.effect(
+  Tracer.Tracer,
+  Effect.map(Tracer.Tracer, (tracer) =>
+    tracer === Tracer.nativeTracer
+      ? tracer
+      : Tracer.make({
+          span: (options) => concealEnd(tracer.span(options)),
+          context: tracer.context
+        })
+  )
+)

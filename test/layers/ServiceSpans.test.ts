@@ -2,6 +2,8 @@
  * What a tracer gets to see of a node inside a program: a span for each call of a public service, under the
  * caller's own, without a byte of a key or value; and nothing at all where nobody traces.
  */
+
+import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -12,14 +14,18 @@ import {
   Cutover,
   EncryptionAdmin,
   KvStore,
+  LockLost,
   MemoryDisk,
   NodeName,
   Replica,
   Sealog
 } from "../../src/index.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ServiceSpans from "../../src/layers/ServiceSpans.ts"
 import { kek } from "../support/MemoryNode.ts"
 import { text } from "../support/NodeCalls.ts"
+import { servedNode } from "../support/ServedNode.ts"
+import * as Sockets from "../support/Sockets.ts"
 
 /** Keeps what it is told, as an exporter would. */
 const recording = () => {
@@ -82,6 +88,37 @@ describe("spans of the public services", () => {
       expect(ends.map((exit) => (Exit.isSuccess(exit) ? exit.value : "failed"))).toEqual(
         others.map((_, at) => (at === 2 ? "failed" : undefined))
       )
+    })
+  )
+
+  it.effect.each([
+    [Exit.fail(new LockLost({ name: "secret" })), Exit.fail("LockLost")],
+    [Exit.die(new LockLost({ name: "secret" })), Exit.fail("LockLost")],
+    [Exit.die(new Error("secret")), Exit.fail("Defect")]
+  ] as const)("hold the tag of an error, while the caller gets the error (%#)", ([exit, end]) =>
+    Effect.gen(function* () {
+      const { spans, tracer } = recording()
+      const { call } = ServiceSpans.withSpans("Some", { call: exit }, { call: () => ({}) })
+      const result = yield* Effect.exit(Effect.withTracer(call, tracer))
+      expect(inspect(result, { depth: 9 })).toContain("secret")
+      expect(spans.map(({ status }) => status._tag === "Ended" && status.exit)).toEqual([end])
+    })
+  )
+
+  it.live("hold neither the answers nor the errors of a node's RPC server", () =>
+    Effect.gen(function* () {
+      const { spans, tracer } = recording()
+      const { endpoint } = yield* Effect.withTracer(servedNode, tracer)
+      const client = yield* RpcClientSocket.connect(endpoint)
+      yield* client.call("KvPut", { key, value })
+      yield* client.call("KvGet", { key, stale: false })
+      yield* Effect.flip(client.call("KvGet", { key: text(""), stale: false }))
+      const ends = () =>
+        spans.flatMap(({ name, status }) =>
+          name.endsWith("KvGet") && status._tag === "Ended" ? [status.exit] : []
+        )
+      yield* Sockets.until(() => ends().length === 2)
+      expect(ends()).toEqual([Exit.void, Exit.fail("KeyEmpty")])
     })
   )
 

@@ -22,6 +22,7 @@ import type { ListenFailure, ListenRefused } from "../../domain/api/Errors.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import * as ServiceSpans from "../ServiceSpans.ts"
 import * as AnswerRoom from "./AnswerRoom.ts"
 import * as AnswersAhead from "./AnswersAhead.ts"
 import * as Authorization from "./Authorization.ts"
@@ -132,5 +133,5 @@ export const layer = (
     Layer.provide(server),
     Layer.provideMerge(listening({ listen, ...options })),
     Layer.provide([RpcDrain.layer, ClientConnections.layer]),
-    Layer.provide(ClientShares.layer)
+    Layer.provide([ClientShares.layer, ServiceSpans.serverTracer])
   )
