@@ -3,13 +3,14 @@ import { connect, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as Schema from "effect/Schema"
-import { KvApi } from "../../src/domain/api/KvApi.ts"
-import { frameBytesMax } from "../../src/domain/api/SealogApi.ts"
+import { frameBytesMax, SealogApi } from "../../src/domain/api/SealogApi.ts"
 import type * as Endpoint from "../../src/domain/Endpoint.ts"
 
 export interface UnreadingClient {
   /** Sends `count` requests for the key at once. */
   readonly get: (key: string, count: number) => void
+  /** Sends `count` equal requests of any operation at once. */
+  readonly request: (tag: string, payload: unknown, count: number) => void
   readonly ping: () => void
   /** Resets the connection, as the kernel does for a killed process that has unread data. */
   readonly kill: () => void
@@ -21,8 +22,6 @@ export const connecting = (to: Endpoint.Endpoint) =>
   Effect.gen(function* () {
     const { codecFor, makeUnsafe } = yield* RpcSerialization.RpcSerialization
     const { encode } = makeUnsafe()
-    const payload = KvApi.requests.get("KvGet")!.payloadSchema
-    const encodePayload = Schema.encodeUnknownSync(codecFor(payload) as Schema.Codec<unknown>)
     const socket = yield* Effect.acquireRelease(
       Effect.callback<Socket>((resume) => {
         const opened = connect({ ...to, noDelay: true })
@@ -36,11 +35,13 @@ export const connecting = (to: Endpoint.Endpoint) =>
     const send = (message: unknown) => socket.write(encode(message) as Uint8Array)
     const client: UnreadingClient = {
       socket,
-      get: (key, count) => {
-        const request = encodePayload({ key: Buffer.from(key), stale: false })
+      get: (key, count) => client.request("KvGet", { key: Buffer.from(key), stale: false }, count),
+      request: (tag, payload, count) => {
+        const codec = codecFor(SealogApi.requests.get(tag)!.payloadSchema)
+        const request = Schema.encodeUnknownSync(codec as Schema.Codec<unknown>)(payload)
         for (let at = 0; at < count; at++) {
           lastId += 1
-          send({ _tag: "Request", id: `${lastId}`, tag: "KvGet", payload: request, headers: [] })
+          send({ _tag: "Request", id: `${lastId}`, tag, payload: request, headers: [] })
         }
       },
       ping: () => send({ _tag: "Ping" }),

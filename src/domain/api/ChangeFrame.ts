@@ -23,13 +23,18 @@ const changeBytesMin = 4
 const changeBytesOf = (change: Change): number =>
   3 + change.key.length + (change._tag === "Put" ? 12 + change.value.length : 0)
 
-export function encode(sets: ReadonlyArray<ChangeSet>): Buffer {
+/** Returns the size of the message that holds `sets`. */
+export function bytesOf(sets: ReadonlyArray<ChangeSet>): number {
   let size = 1
   for (const { changes } of sets) {
     size += setHeaderBytes
     for (const change of changes) size += changeBytesOf(change)
   }
-  const writer = ByteWriter.allocate(size).u8(version)
+  return size
+}
+
+export function encode(sets: ReadonlyArray<ChangeSet>): Buffer {
+  const writer = ByteWriter.allocate(bytesOf(sets)).u8(version)
   for (const { changes, revision } of sets) {
     writer.u64(revision).u32(changes.length)
     for (const change of changes) {

@@ -56,6 +56,8 @@ export function read(source: Source, { from, span }: ChangeQuery): ChangePage {
     if (rowCount >= pageRowsMax || bytes >= pageBytesMax) return { sets, next: revision }
     const watchedRows = rows.filter(isWatched)
     for (const { key, stored } of rows) bytes += key.length + stored.length
+    // A very large request gets its own page, so that the page fits in the room of one response.
+    if (rowCount > 0 && bytes > Limits.answerBytesMax) return { sets, next: revision }
     rowCount += rows.length
     if (watchedRows.length === rows.length) {
       changes.opened ??= openChanges(source, changes)

@@ -11,6 +11,7 @@ import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
+import * as ChangeFrame from "../../domain/api/ChangeFrame.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { RevisionOutOfRange } from "../../domain/kv/Errors.ts"
@@ -72,6 +73,19 @@ const make = Effect.gen(function* () {
     )
     return from >= applied.feed.since ? read : thread.run(() => read)
   }
+  /** Like `page`, but first reserves room for the largest page. An idle watcher holds no room. */
+  const pageInRoom = (options: WatchOptions, from: Revision): ReturnType<typeof page> => {
+    const { room } = options
+    if (room === undefined) return page(options, from)
+    room.settle(0)
+    return room.take(Limits.answerBytesMax).pipe(
+      Effect.flatMap(() => page(options, from)),
+      Effect.map((result) => {
+        room.settle(result.sets.length === 0 ? 0 : ChangeFrame.bytesOf(result.sets))
+        return result
+      })
+    )
+  }
   /** Waits until a key in the span changes. Returns the revision at which to continue. */
   const nextChange = ({ span }: WatchOptions, from: Revision) =>
     Effect.callback<Revision>((resume) => {
@@ -95,7 +109,7 @@ const make = Effect.gen(function* () {
     })
     const all = Stream.paginate({ next: first, isMarkDue: false }, ({ isMarkDue, next }) =>
       Effect.gen(function* () {
-        const result = yield* page(options, next)
+        const result = yield* pageInRoom(options, next)
         const onwards = { next: result.next, isMarkDue: false }
         if (result.sets.length > 0) return [result.sets, Option.some(onwards)] as const
         if (result.next <= applied.revision) {

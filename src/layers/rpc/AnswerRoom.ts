@@ -17,21 +17,24 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 class RequestRoom implements Room {
   private readonly budget: ByteBudget
   private readonly connection: ConnectionBudget
+  /** Runs when a reservation is granted that had to wait. */
+  private readonly afterWait: Effect.Effect<void>
   private bytes = 0
 
-  constructor(budget: ByteBudget, connection: ConnectionBudget) {
+  constructor(budget: ByteBudget, connection: ConnectionBudget, afterWait = Effect.void) {
+    this.afterWait = afterWait
     this.budget = budget
     this.connection = connection
   }
 
   take(bytes: number): Effect.Effect<void> {
     return Effect.callback((resume) => {
-      const granted = () => {
+      const granted = (next: Effect.Effect<void> = this.afterWait) => {
         this.bytes += bytes
-        resume(Effect.void)
+        resume(next)
       }
       const reservation = { bytes, granted }
-      if (this.budget.take(this.connection, reservation)) return granted()
+      if (this.budget.take(this.connection, reservation)) return granted(Effect.void)
       return Effect.sync(() => this.budget.withdraw(this.connection, reservation))
     })
   }
@@ -49,6 +52,11 @@ export interface RequestRooms {
   readonly read: Room
   /** The reservation for the result of a write. It covers the largest result that the write can have. */
   readonly written: Room
+  /**
+   * The reservation for the next response of a stream, from the budget of `read`. `AnswersAhead` releases
+   * it once the response is sent.
+   */
+  readonly streamed: Room
 }
 
 const unlimited: Room = { take: () => Effect.void, settle: () => {} }
@@ -56,7 +64,11 @@ const unlimited: Room = { take: () => Effect.void, settle: () => {} }
  * The default for a request: every reservation succeeds at once. `answering` replaces this default with
  * reservations that count against the node's memory budget.
  */
-export const endlessRooms: RequestRooms = { read: unlimited, written: unlimited }
+export const endlessRooms: RequestRooms = {
+  read: unlimited,
+  written: unlimited,
+  streamed: unlimited
+}
 
 /** The reservations of the request that the current fiber serves. */
 export const AnswerRoom = Context.Reference<RequestRooms>("sealog/AnswerRoom", {
@@ -92,11 +104,14 @@ export const make = Effect.gen(function* () {
         Effect.suspend(() => {
           const rooms = {
             read: new RequestRoom(reads, connectionReads),
-            written: new RequestRoom(writes, connectionWrites)
+            written: new RequestRoom(writes, connectionWrites),
+            // Thousands of watches can wait for room. Resuming them all in one turn would block the thread.
+            streamed: new RequestRoom(reads, connectionReads, Effect.yieldNow)
           }
           const release = Effect.sync(() => {
             rooms.read.settle(0)
             rooms.written.settle(0)
+            rooms.streamed.settle(0)
           })
           return Effect.ensuring(Effect.provideService(request, AnswerRoom, rooms), release)
         })

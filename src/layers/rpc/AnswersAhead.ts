@@ -11,6 +11,7 @@ import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import type * as RpcMessage from "effect/rpc/RpcMessage"
 import * as RpcServer from "effect/rpc/RpcServer"
+import { AnswerRoom } from "./AnswerRoom.ts"
 
 /** The maximum number of unacknowledged small responses in one stream. */
 export const aheadMax = 8
@@ -77,6 +78,14 @@ class Ahead {
   }
 }
 
+/**
+ * Releases the room of a response that has been sent. This does not wait for the acknowledgement: a client
+ * may read a key before it acknowledges a change, and that read needs room too.
+ */
+const releaseRoom: Effect.Effect<void> = Effect.map(AnswerRoom, ({ streamed }) =>
+  streamed.settle(0)
+)
+
 /** Wraps `RpcServer.Protocol`, so that streams can send small responses without waiting for the client. */
 export const layer: Layer.Layer<RpcServer.Protocol, never, RpcServer.Protocol> = Layer.effect(
   RpcServer.Protocol,
@@ -94,10 +103,12 @@ export const layer: Layer.Layer<RpcServer.Protocol, never, RpcServer.Protocol> =
     const send: typeof protocol.send = (clientId, response, transferables) => {
       if (response._tag === "Exit") ahead.recordEnd(clientId, response.requestId)
       const sending = protocol.send(clientId, response, transferables)
-      if (response._tag !== "Chunk" || !ahead.recordResponse(clientId, response)) return sending
+      if (response._tag !== "Chunk") return sending
+      const sendAndRelease = Effect.andThen(sending, releaseRoom)
+      if (!ahead.recordResponse(clientId, response)) return sendAndRelease
       const { requestId } = response
       return Effect.andThen(
-        sending,
+        sendAndRelease,
         Effect.suspend(() => receive(clientId, { _tag: "Ack", requestId }))
       )
     }

@@ -8,9 +8,11 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { SnapshotApi } from "../../domain/api/SnapshotApi.ts"
+import * as Limits from "../../domain/Limits.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
+import { AnswerRoom } from "./AnswerRoom.ts"
 import * as Requests from "./Requests.ts"
 
 export const layer = SnapshotApi.toLayer(
@@ -20,8 +22,11 @@ export const layer = SnapshotApi.toLayer(
     const nowMillis = yield* RunningClock.now
     const { serve } = yield* Requests.make
 
-    /** Interrupts the request if its client has read nothing for `clientStallMillis`. */
-    const interruptOnStall = <A>(pieces: Stream.Stream<A>) =>
+    /**
+     * Reserves room before each piece is built. Interrupts the request if its client has read nothing for
+     * `clientStallMillis`.
+     */
+    const pace = (pieces: Stream.Stream<Uint8Array>) =>
       Effect.withFiber((request) =>
         Effect.gen(function* () {
           let lastReadAt = nowMillis()
@@ -31,16 +36,26 @@ export const layer = SnapshotApi.toLayer(
           yield* Effect.forkScoped(
             Effect.forever(Effect.andThen(Effect.sleep(clientStallMillis / 4), checkStall))
           )
-          return Stream.map(pieces, (piece) => {
-            lastReadAt = nowMillis()
-            return piece
-          })
+          const { streamed: room } = yield* AnswerRoom
+          return Stream.transformPull(pieces, (pull) =>
+            Effect.succeed(
+              Effect.gen(function* () {
+                // The wait for room is not a stall, because other clients can cause it.
+                lastReadAt = Number.POSITIVE_INFINITY
+                room.settle(0)
+                yield* room.take(Limits.answerBytesMax)
+                const next = yield* pull
+                room.settle(next.reduce((bytes, piece) => bytes + piece.length, 0))
+                lastReadAt = nowMillis()
+                return next
+              })
+            )
+          )
         })
       )
 
     return SnapshotApi.of({
-      SnapshotSave: (_, request) =>
-        Stream.unwrap(serve(request, Effect.flatMap(save, interruptOnStall))),
+      SnapshotSave: (_, request) => Stream.unwrap(serve(request, Effect.flatMap(save, pace))),
       SnapshotProve: ({ begin }, request) => serve(request, prove(begin))
     })
   })

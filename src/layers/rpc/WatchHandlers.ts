@@ -15,6 +15,7 @@ import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
+import { AnswerRoom } from "./AnswerRoom.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
 
@@ -39,8 +40,8 @@ export const layer = WatchApi.toLayer(
         Stream.unwrap(
           serve(
             request,
-            Effect.sync(() =>
-              Stream.transformPull(changes({ ...options, marks: true }), (pull) =>
+            Effect.map(AnswerRoom, ({ streamed: room }) =>
+              Stream.transformPull(changes({ ...options, marks: true, room }), (pull) =>
                 Effect.succeed(untilEnd(pull))
               )
             )

@@ -14,6 +14,7 @@ import type {
   UpgradeUnfinished
 } from "../../domain/watch/Errors.ts"
 import type { ProposeFailure } from "./Coordinator.ts"
+import type { Room } from "./KvStore.ts"
 
 /** Selects the keys to watch, and the revision to start from. */
 export interface WatchOptions {
@@ -33,6 +34,11 @@ export interface WatchOptions {
    * so the latest mark is always a recent enough point at which to resume the watch.
    */
   readonly marks?: boolean | undefined
+  /**
+   * A node reserves memory from this budget before it reads the next changes. If absent, there is no limit. A
+   * client ignores this option, because the node decides when to send.
+   */
+  readonly room?: Room | undefined
 }
 
 /**

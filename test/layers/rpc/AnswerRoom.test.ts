@@ -2,32 +2,19 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
-import * as SocketServer from "effect/socket/SocketServer"
+import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
+import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
-import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
-import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
-import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
-import { memoryNode } from "../../support/MemoryNode.ts"
-import { ready } from "../../support/NodeCalls.ts"
+import { servedNode } from "../../support/ServedNode.ts"
 import * as Sockets from "../../support/Sockets.ts"
 import * as UnreadingClient from "../../support/UnreadingClient.ts"
 
-const serve = Effect.gen(function* () {
-  const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
-  yield* Effect.provideContext(ready, node)
-  const server = RpcServerSocket.layer({ host: "127.0.0.1", port: 0 })
-  const served = yield* Effect.provideContext(
-    Layer.build(Layer.provide(server, NodeFront.layer)),
-    node
-  )
-  const { address } = Context.get(served, SocketServer.SocketServer)
-  assert(address._tag === "InetAddressV4")
-  const { depths } = Context.get(node, Telemetry)
-  return { to: { host: "127.0.0.1", port: address.port }, depths }
-})
+const serve = Effect.map(servedNode, ({ endpoint, node }) => ({
+  to: endpoint,
+  depths: Context.get(node, Telemetry).depths
+}))
 
 describe("the answers to a client that does not read", () => {
   it.live("take no more than its part, hold up nobody else, and are given up with it", () =>
@@ -48,6 +35,47 @@ describe("the answers to a client that does not read", () => {
       const put = { _tag: "Put", key: Buffer.from("l"), value: Buffer.from("v") } as const
       const { results } = yield* client.txn({ compares: [], onSuccess: [get, put], onFailure: [] })
       assert.strictEqual(results[0]?._tag, "Found")
+      yield* Sockets.until(() => depths.answerBytes() === 0)
+    })
+  )
+})
+
+describe("the responses of a stream", () => {
+  const value = new Uint8Array(Limits.valueBytesMax)
+  const watchCount = 64
+  /** A node whose responses to the watches of a client wait for that client. */
+  const backedUp = Effect.gen(function* () {
+    const { depths, to } = yield* serve
+    const client = yield* RpcClientSocket.connect(to)
+    const other = yield* UnreadingClient.connecting(to)
+    other.request("Watch", { span: { _tag: "Prefix", prefix: Buffer.from("k") } }, watchCount)
+    // Each watch begins with a mark.
+    const mark = ChangeFrame.encode([{ revision: 0 as Revision, changes: [] }]).toString("hex")
+    let received = ""
+    yield* Sockets.until(() => {
+      received += other.socket.read()?.toString("hex") ?? ""
+      return received.split(mark).length > watchCount
+    })
+    yield* client.put("k", value)
+    yield* Sockets.until(() => depths.answerBytes() > 4 * Limits.mebibyte)
+    return { client, depths, other }
+  })
+
+  it.live("stay within the budget of their connection, which frees it when it closes", () =>
+    Effect.gen(function* () {
+      const { client, depths, other } = yield* backedUp
+      assert.strictEqual((yield* client.get("k"))?.value.length, value.length)
+      assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
+      other.kill()
+      yield* Sockets.until(() => depths.answerBytes() === 0)
+    })
+  )
+
+  it.live("all arrive, and hold no room while they wait for an acknowledgement", () =>
+    Effect.gen(function* () {
+      const { depths, other } = yield* backedUp
+      other.socket.resume()
+      yield* Sockets.until(() => other.socket.bytesRead > watchCount * value.length)
       yield* Sockets.until(() => depths.answerBytes() === 0)
     })
   )

@@ -5,11 +5,13 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as SocketServer from "effect/socket/SocketServer"
+import * as Limits from "../../../src/domain/Limits.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import { SnapshotSaver } from "../../../src/services/engine/SnapshotSaver.ts"
+import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
 import * as Sockets from "../../support/Sockets.ts"
 
@@ -18,12 +20,14 @@ const pieceCount = 200
 it.live("keeps pace with its client, and ends when that takes nothing any more", () =>
   Effect.gen(function* () {
     const counts = { made: 0, ended: 0 }
+    const reservations = new Set<number>()
     const end = Effect.sync(() => {
       counts.ended += 1
     })
-    const pieces = Stream.unfold(0, (at) =>
+    const pieces: Stream.Stream<Uint8Array> = Stream.unfold(0, (at) =>
       Effect.sync(() => {
         if (at === pieceCount) return undefined
+        reservations.add(Context.get(context, Telemetry).depths.answerBytes())
         counts.made += 1
         return [new Uint8Array(64 * 1024), at + 1] as const
       })
@@ -37,7 +41,7 @@ it.live("keeps pace with its client, and ends when that takes nothing any more",
         Layer.provide(NodeConfigLive.layer({ clientStallMillis: 1_000 })),
         Layer.provide(NodeFront.layer),
         Layer.provide(Layer.mock(SnapshotSaver, { save })),
-        Layer.provide(
+        Layer.provideMerge(
           Stub.layer({ script: { beforeWrite: Effect.void }, proposalTimeoutMillis: 2_000 })
         )
       )
@@ -55,6 +59,8 @@ it.live("keeps pace with its client, and ends when that takes nothing any more",
     )
     yield* all
     expect([receivedCount, counts.ended]).toEqual([pieceCount, 1])
+    // Each piece had its room before it was built.
+    expect([...reservations]).toEqual([Limits.answerBytesMax])
 
     yield* Effect.forkChild(client.saveSnapshot(() => Effect.never))
     yield* Sockets.until(() => counts.ended === 2)
