@@ -70,7 +70,12 @@ export const FoundValue = Schema.Struct({
 })
 
 /** One key and its value, as returned by a range read. */
-export const FoundEntry = Schema.Struct({ key: Schema.Uint8Array, ...FoundValue.fields })
+export const FoundEntry = Schema.Struct({
+  key: Schema.Uint8Array,
+  ...FoundValue.fields,
+  /** Present only if the request has `withLease`. `null` means that the key has no lease. */
+  lease: Schema.optionalKey(Schema.NullOr(LeaseId))
+})
 
 /** Which keys a range covers. If `until` is `undefined`, the range has no upper bound. */
 export const Span = Schema.Union([
@@ -165,7 +170,9 @@ export class KvApi extends RpcGroup.make(
       span: Span,
       limit: Schema.Int,
       continuation: Schema.optionalKey(Schema.Uint8Array),
-      stale: Schema.Boolean
+      stale: Schema.Boolean,
+      /** Earlier releases ignore this field. */
+      withLease: Schema.optionalKey(Schema.Boolean)
     },
     /** `continuation` is absent on the last page. */
     success: Schema.Struct({

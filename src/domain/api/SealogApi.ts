@@ -35,7 +35,7 @@ export const SealogApi = KvApi.merge(
 export const frameBytesMax = 8 * Limits.mebibyte
 
 /** A generous upper bound on the encoding overhead of one range entry, compare or operation. */
-const itemOverheadBytes = 64
+const itemOverheadBytes = 128
 
 invariant(
   Limits.requestBytesMax + Limits.mebibyte <= frameBytesMax,

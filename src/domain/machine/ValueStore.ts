@@ -22,6 +22,11 @@ export interface KeyRevisions {
 export interface StoredValue extends KeyRevisions {
   /** The bytes of the value, already decrypted. */
   readonly value: Uint8Array
+  /**
+   * The key's lease, or `null` if it has none. Only a read with `withLease` sets this field. A node
+   * of an earlier release never sets it, so an absent field means that the lease is unknown.
+   */
+  readonly lease?: LeaseId | null
 }
 
 /** One entry of a range: a key with its value and revisions. */

@@ -14,6 +14,7 @@ import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore, type Room } from "../../services/requests/KvStore.ts"
+import { getWithLease } from "../GetWithLease.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
@@ -30,12 +31,31 @@ const make = Effect.gen(function* () {
   /** Runs a read. It changes nothing, so it is retried after any temporary failure. */
   const retryRead = <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>
     Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofQuestion)
+  const range: KvStore["Service"]["range"] = ({
+    continuation,
+    limit,
+    room,
+    span,
+    stale = false,
+    withLease
+  }) =>
+    KeyWrites.unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () => {
+      const query = { span, limit, stale, ...(continuation && { continuation }) }
+      const page = retryRead(call("KvRange", withLease === true ? { ...query, withLease } : query))
+      return inRoom(room, Limits.answerBytesMax, page, ({ entries }) =>
+        entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
+      )
+    })
 
   return KvStore.of({
     put: (key, value, options) => Effect.mapError(writes.put(key, value, options), toWriteFailure),
     delete: (key, options) => Effect.mapError(writes.delete(key, options), toWriteFailure),
-    get: (key, { room, stale } = {}) =>
-      KeyWrites.unlessRefused(Txn.keyRefusalOf(key), () => {
+    get: (key, { room, stale, withLease } = {}) =>
+      KeyWrites.unlessRefused(Txn.keyRefusalOf(key), (): ReturnType<KvStore["Service"]["get"]> => {
+        if (withLease === true) {
+          const read = getWithLease(range, key, { room, stale, withLease })
+          return Effect.catchTag(read, "RangeLimitOutOfRange", Effect.die)
+        }
         const lookup = (stale === true ? getStale : getLatest)(key).pipe(
           Effect.flatMap(KeyWrites.answered("Found", "NotFound")),
           Effect.mapBoth({
@@ -45,14 +65,7 @@ const make = Effect.gen(function* () {
         )
         return inRoom(room, Limits.valueBytesMax, lookup, (value) => value?.value.length ?? 0)
       }),
-    range: ({ continuation, limit, room, span, stale = false }) =>
-      KeyWrites.unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () => {
-        const query = { span, limit, stale, ...(continuation && { continuation }) }
-        const page = retryRead(call("KvRange", query))
-        return inRoom(room, Limits.answerBytesMax, page, ({ entries }) =>
-          entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
-        )
-      }),
+    range,
     txn: (options): ReturnType<KvStore["Service"]["txn"]> => {
       const { compares, onFailure, onSuccess } = options
       const txn = { _tag: "Txn", compares, onSuccess, onFailure } as const

@@ -41,7 +41,16 @@ export const make = Effect.gen(function* () {
   /** Joins the line, or updates the value of the existing place. */
   const enter = Effect.fnUntraced(function* (place: Place, value: Uint8Array | undefined) {
     const key = keyOf(place)
-    const { entries } = yield* inLine(place.name)
+    const { candidates, entries } = yield* inLine(place.name)
+    const leftover = candidates.find((entry) => entry.lease === null && key.equals(entry.key))
+    if (leftover !== undefined) {
+      // A put would keep the key's create revision, and so move the caller ahead of the holder.
+      yield* store.txn({
+        compares: [{ _tag: "Revision", key, operator: "equal", revision: leftover.revision }],
+        onSuccess: [{ _tag: "Delete", key }],
+        onFailure: []
+      })
+    }
     const existingEntry = entries.find((entry) => key.equals(entry.key))
     const isUpToDate =
       value === undefined || (existingEntry && Buffer.from(existingEntry.value).equals(value))
@@ -85,6 +94,7 @@ export const make = Effect.gen(function* () {
     /** Returns the key and value of the lock's holder, or `undefined` if the lock is free. */
     holder: (name: string) => Effect.map(inLine(name), ({ entries }) => entries[0]),
     /** Leaves the line. `deleted` is false if the place did not exist. */
-    leave: (place: Place) => store.delete(keyOf(place))
+    leave: (place: Place) =>
+      Effect.andThen(WaitingLine.requireName(place.name), store.delete(keyOf(place)))
   }
 })

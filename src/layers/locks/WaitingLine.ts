@@ -18,9 +18,11 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { LeaseId, Revision } from "../../domain/Ids.ts"
+import { KeyEmpty } from "../../domain/kv/Errors.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseUnknown, LockLost } from "../../domain/lease/Errors.ts"
+import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import type { Held, LockFailure } from "../../services/locks/Locks.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
@@ -53,10 +55,13 @@ export const spanOf = (name: string): Span.Span => ({
  * waiters for a lock called `name/other`.
  */
 const isPlace = (name: string) => {
-  const idFrom = encoder.encode(name).length + 1
-  return ({ key }: KeyedValue) =>
-    /^[0-9a-f]{32}$/.test(Buffer.from(key.subarray(idFrom)).toString("latin1"))
+  const keyBytes = encoder.encode(name).length + WaiterKey.suffixBytes
+  return ({ key }: KeyedValue) => key.length === keyBytes && WaiterKey.hasForm(key)
 }
+
+/** Refuses an empty name, which usually comes from a variable that was not set. */
+export const requireName = (name: string): Effect.Effect<void, KeyEmpty> =>
+  name === "" ? Effect.fail(new KeyEmpty()) : Effect.void
 
 /** Runs `use` for the waiter at the front of the line. Interrupts `use` if the lease may have ended. */
 const holding = <A, E, R>(
@@ -89,7 +94,7 @@ export const make = Effect.fnUntraced(function* (
   )
 
   const enter = (name: string, value: Uint8Array) =>
-    Effect.flatMap(currentLease, (lease) =>
+    Effect.flatMap(Effect.andThen(requireName(name), currentLease), (lease) =>
       acquireInBackground(places.enter(name, value, lease), places.leave)
     )
 
@@ -307,7 +312,11 @@ const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision
     const localLine = yield* readLocalLine(name)
     // A stale read may not include this place's own key yet. In that case, read again linearizably.
     const isRecentEnough = localLine.revision >= fencing
-    const { entries, revision } = isRecentEnough ? localLine : yield* lineOf(store, name, false)
+    const line = isRecentEnough ? localLine : yield* lineOf(store, name, false)
+    const { candidates, revision } = line
+    // If this place's own key shows no lease, the holder's key may show none either. So count every key.
+    const isInLine = line.entries.some(({ createRevision }) => createRevision === fencing)
+    const entries = isInLine ? line.entries : candidates
     const isBefore = ({ createRevision }: KeyedValue) => {
       const neighbour = localPlaces.get(createRevision)
       const hasLeft = neighbour !== undefined && Deferred.isDoneUnsafe(neighbour.departure)
@@ -361,13 +370,19 @@ const makeReadLocalLine = Effect.gen(function* () {
     })
 })
 
-/** Returns the places in line, front first. The list is complete as of the returned `revision`. */
+/**
+ * Returns the places in line, front first. The list is complete as of the returned `revision`.
+ *
+ * `candidates` has every key of a waiter's form. `entries` omits the keys that are known to have no lease. An
+ * earlier release or a custom store does not show leases, and the two lists are then equal.
+ */
 export const lineOf = Effect.fnUntraced(function* (
   store: KvStore["Service"],
   name: string,
   stale: boolean
 ) {
-  const query = { span: spanOf(name), limit: Limits.rangeEntriesMax, stale }
+  yield* requireName(name)
+  const query = { span: spanOf(name), limit: Limits.rangeEntriesMax, stale, withLease: true }
   let page = yield* store.range(query)
   let { revision } = page
   const entries = [...page.entries]
@@ -376,16 +391,21 @@ export const lineOf = Effect.fnUntraced(function* (
     entries.push(...page.entries)
     revision = Math.min(revision, page.revision) as Revision
   }
-  const places = entries.filter(isPlace(name))
-  return { entries: places.sort((a, b) => a.createRevision - b.createRevision), revision }
+  const candidates = entries
+    .filter(isPlace(name))
+    .sort((a, b) => a.createRevision - b.createRevision)
+  return { candidates, entries: candidates.filter(({ lease }) => lease !== null), revision }
 })
 
-/** Waits until the key is deleted. Returns false if the watch ends first, for example after a compaction. */
+/**
+ * Waits until the key is deleted. Returns false if the watch ends first, for example after a compaction. Also
+ * returns false if the key is written, because the write may have detached the key from its lease.
+ */
 export const gone = (watch: Watch["Service"], { key }: KeyedValue, revision: Revision) => {
   const outcome = Deferred.makeUnsafe<boolean, WatchFailure>()
   const removals = watch.changes({ span: Span.only(key), from: (revision + 1) as Revision }).pipe(
-    Stream.filter(({ changes }) => changes.some(({ _tag }) => _tag === "Delete")),
-    Stream.runForEach(() => Deferred.succeed(outcome, true)),
+    Stream.filter(({ changes }) => changes.length > 0),
+    Stream.runForEach(({ changes }) => Deferred.succeed(outcome, changes[0]!._tag === "Delete")),
     Effect.as(false),
     Effect.catchTag("Compacted", () => Effect.succeed(false))
   )

@@ -4,18 +4,24 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { RangeRefusal } from "../../domain/kv/Errors.ts"
 import type { Span } from "../../domain/kv/Span.ts"
-import type { KvReadFailure, KvStore, RangePage } from "../../services/requests/KvStore.ts"
+import type {
+  KvReadFailure,
+  KvStore,
+  RangePage,
+  ReadOptions
+} from "../../services/requests/KvStore.ts"
 
 const pageEntries = 1_000
 
 /** Streams the pages on demand. There is always at least one page. */
 export const of = (
   store: KvStore["Service"],
-  span: Span
+  span: Span,
+  options?: Pick<ReadOptions, "withLease">
 ): Stream.Stream<RangePage, KvReadFailure | RangeRefusal> =>
   Stream.paginate(undefined as Uint8Array | undefined, (continuation) =>
     Effect.map(
-      store.range({ span, limit: pageEntries, continuation }),
+      store.range({ ...options, span, limit: pageEntries, continuation }),
       (page) => [[page], Option.fromUndefinedOr(page.continuation)] as const
     )
   )

@@ -37,6 +37,7 @@ import * as KvModify from "./KvModify.ts"
 import * as KvPages from "./KvPages.ts"
 import { KvCompare, KvOperation } from "./KvParts.ts"
 import * as SchemaBytes from "./SchemaBytes.ts"
+import * as ViewWaiters from "./ViewWaiters.ts"
 
 /** Describes a view: where its values are stored, and what they look like. */
 export interface Options<A> {
@@ -235,12 +236,18 @@ function readsOf<A>(
   return {
     find,
     get: (key, options) => Effect.map(find(key, options), (entry) => entry?.value),
-    list: KvPages.of(store, span).pipe(
-      Stream.mapEffect(({ entries }) => Effect.fromResult(Result.all(entries.map(pairOf)))),
+    list: KvPages.of(store, span, { withLease: true }).pipe(
+      Stream.map(({ entries }) => entries.filter((entry) => !ViewWaiters.isWaiter(entry))),
+      Stream.mapEffect((entries) => Effect.fromResult(Result.all(entries.map(pairOf)))),
       Stream.flattenIterable
     ),
     changes: () =>
-      Stream.mapEffect(KvFollowing.of(store, span), (event) => Effect.fromResult(changeOf(event)))
+      Stream.suspend(() =>
+        KvFollowing.of(store, span).pipe(
+          Stream.filterEffect(ViewWaiters.makeFilter(store)),
+          Stream.mapEffect((event) => Effect.fromResult(changeOf(event)))
+        )
+      )
   }
 }
 

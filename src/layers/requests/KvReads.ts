@@ -70,7 +70,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
    * are then decoded and decrypted in short time slices, so that other work can run.
    */
   const page = Effect.fnUntraced(
-    function* ({ continuation, limit, span }: RangeOptions) {
+    function* ({ continuation, limit, span, withLease }: RangeOptions) {
       const bytesMax = Limits.answerBytesMax
       const query = { ...Span.boundsOf(span, continuation), limit, bytesMax }
       const stored = yield* thread.run(() => view((applied) => applied.readRows(query)))
@@ -78,7 +78,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
       while (entries.length < stored.rows.length) {
         yield* thread.run((isOver) => view(() => openSome(stored, entries, isOver)))
       }
-      return pageOf(stored, entries)
+      return pageOf(stored, withLease === true ? addLeases(stored, entries) : entries)
     },
     Effect.catchTag("Malformed", Effect.die)
   )
@@ -164,6 +164,9 @@ function openSome(
   do entries.push(open(rows[entries.length]!))
   while (entries.length < rows.length && (entries.length % rowsPerClockCheck !== 0 || !isOver()))
 }
+
+const addLeases = ({ rows }: StoredPage, entries: ReadonlyArray<KeyedValue>): Array<KeyedValue> =>
+  entries.map((entry, at) => ({ ...entry, lease: rows[at]!.header.lease ?? null }))
 
 function pageOf(
   { isComplete, revision }: StoredPage,

@@ -32,6 +32,7 @@ import {
 } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import { getWithLease } from "../GetWithLease.ts"
 import { attempt } from "../SynchronousFailure.ts"
 import * as KvReads from "./KvReads.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
@@ -69,6 +70,7 @@ const make = Effect.gen(function* () {
       ),
     get: (key, options) =>
       unlessRefused(Txn.keyRefusalOf(key), () => {
+        if (options?.withLease === true) return getWithLease(reads.range, key, options)
         const { atLeast, room, stale } = options ?? {}
         const isReadNow = stale === true || room !== undefined || atLeast !== undefined
         const lookup = Effect.map(read({ _tag: "Get", key }, { stale: isReadNow }), (result) =>

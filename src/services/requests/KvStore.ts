@@ -36,6 +36,8 @@ export interface ReadOptions {
    * Pass the revision of your previous read to make sure that you never see older data.
    */
   readonly atLeast?: Revision | undefined
+  /** Makes `get` and `range` return the `lease` of each key. Default: false. */
+  readonly withLease?: boolean | undefined
   /** The read reserves memory from this budget before it starts. If absent, there is no limit. */
   readonly room?: Room | undefined
 }

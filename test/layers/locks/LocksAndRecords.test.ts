@@ -1,0 +1,190 @@
+/** SPEC §23: reads show leases, and so the waiters of a lock and a user's records can share a prefix. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { SealogClient } from "../../../src/client.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
+import {
+  Elections,
+  Kv,
+  KvSpan,
+  KvStore,
+  KvValues,
+  SealogLeases,
+  SealogLocks,
+  Watch
+} from "../../../src/index.ts"
+import * as LeasedPlace from "../../../src/layers/locks/LeasedPlace.ts"
+import { text } from "../../support/NodeCalls.ts"
+import { quietNode } from "../../support/QuietNode.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+const id = "ab".repeat(16)
+const newLease = Effect.map(SealogLeases.keep("1 hour"), ({ leaseId }) => leaseId)
+const asProcess = Effect.provide(
+  Layer.fresh(Layer.merge(SealogLocks.layer(), SealogLocks.elections()))
+)
+const isFree = (name: string) =>
+  asProcess(Effect.map(SealogLocks.withLockIfAvailable(Effect.void, name), Option.isSome))
+const holding =
+  (name: string) =>
+  <A, E, R>(work: Effect.Effect<A, E, R>) =>
+    asProcess(SealogLocks.withLock(work, name))
+/** A store that ignores `withLease`, as an earlier release does. */
+const withoutLeases = Effect.updateService(KvStore, (store) =>
+  KvStore.of({ ...store, range: (options) => store.range({ ...options, withLease: false }) })
+)
+
+describe("a read with `withLease`", () => {
+  const check = Effect.gen(function* () {
+    const { get, range } = yield* KvStore
+    const lease = yield* newLease
+    const longest = "k".repeat(Limits.keyBytesMax)
+    yield* Kv.put("kk", "1")
+    yield* Kv.put(longest, "2", { lease })
+    const query = { span: KvSpan.prefix("k"), limit: 9 }
+    const { entries } = yield* range({ ...query, withLease: true })
+    expect(entries.map((entry) => entry.lease)).toEqual([null, lease])
+    for (const { key, ...stored } of entries) {
+      expect(yield* get(key, { withLease: true })).toEqual(stored)
+    }
+    expect(yield* get(text("k"), { withLease: true })).toBeUndefined()
+    for (const entry of (yield* range(query)).entries) expect(entry).not.toHaveProperty("lease")
+  }).pipe(Effect.scoped)
+
+  it.effect("shows leases on an embedded node", () => Effect.provide(check, quietNode()))
+  it.live("shows leases to a client", () =>
+    Effect.flatMap(servedNode, ({ address }) =>
+      Effect.provide(check, SealogClient.layer({ endpoints: [address] }))
+    )
+  )
+})
+
+const onNode = (
+  name: string,
+  test: () => Generator<
+    Effect.Effect<unknown, unknown, Layer.Success<ReturnType<typeof quietNode>> | Scope.Scope>,
+    void,
+    never
+  >
+): void => it.effect(name, () => Effect.gen(test).pipe(Effect.scoped, Effect.provide(quietNode())))
+
+describe("a key without a lease", () => {
+  onNode(
+    "holds no lock and leads no election, unless the store does not show leases",
+    function* () {
+      yield* Kv.put(`job/${id}`, "a record")
+      expect(yield* isFree("job")).toBe(true)
+      expect(yield* asProcess(Elections.use(({ leader }) => leader("job")))).toBeUndefined()
+      expect(yield* withoutLeases(isFree("job"))).toBe(false)
+      expect(yield* Kv.getText(`job/${id}`)).toBe("a record")
+    }
+  )
+
+  onNode("counts if the store attaches no waiter to a lease", function* () {
+    const detached = Effect.updateService(KvStore, (store) =>
+      KvStore.of({ ...store, put: (key, value) => store.put(key, value) })
+    )
+    expect(yield* isFree("job").pipe(holding("job"), detached)).toBe(false)
+  })
+
+  onNode("stops blocking the waiter that is behind it", function* () {
+    yield* Kv.put(`job/${id}`, "", { lease: yield* newLease })
+    const isWatching = yield* Latch.make(false)
+    const waiter = yield* holding("job")(Effect.void).pipe(
+      Effect.updateService(Watch, (watch) =>
+        Watch.of({
+          ...watch,
+          changes: (options) =>
+            Stream.tap(watch.changes({ ...options, marks: true }), () => isWatching.open)
+        })
+      ),
+      Effect.forkChild
+    )
+    yield* isWatching.await
+    yield* Kv.put(`job/${id}`, "a record")
+    yield* Fiber.join(waiter)
+  })
+
+  onNode("gives a remote caller no earlier place", function* () {
+    const leaseId = yield* newLease
+    const { revision } = yield* Kv.put(`job/${leaseId}`, "")
+    const { fencing } = yield* (yield* LeasedPlace.make).take({ name: "job", leaseId })
+    expect(fencing).toBeGreaterThan(revision)
+  })
+})
+
+describe("a typed view", () => {
+  const view = KvValues.make({ prefix: "t/", value: Schema.Int })
+  const list = Effect.flatMap(view, (values) => Stream.runCollect(values.list))
+  /** Follows the view. Returns an effect that ends the stream and yields its events. */
+  const follow = Effect.gen(function* () {
+    const values = yield* view
+    const isListed = yield* Latch.make(false)
+    const events = yield* values.changes().pipe(
+      Stream.tap(({ _tag }) => (_tag === "Listed" ? isListed.open : Effect.void)),
+      Stream.map((event) => ("key" in event ? `${event._tag} ${event.key}` : event._tag)),
+      Stream.takeWhile((event) => event !== "Put end"),
+      Stream.runCollect,
+      Effect.forkScoped
+    )
+    yield* isListed.await
+    return Effect.andThen(values.put("end", 0), Fiber.join(events))
+  })
+
+  onNode("lists every record and no waiter", function* () {
+    yield* Kv.put("t/a", "1")
+    yield* Kv.put(`t/b/${id}`, "2", { lease: yield* newLease })
+    const records = [
+      ["a", 1],
+      [`b/${id}`, 2]
+    ]
+    for (const read of [list, withoutLeases(list)]) {
+      expect(yield* read.pipe(holding("t/a"), holding("t"))).toEqual(records)
+      const asLeader = Elections.use(({ campaign }) => campaign("t/a", "n1", () => read))
+      expect(yield* asProcess(asLeader)).toEqual(records)
+    }
+  })
+
+  onNode("follows every record, and no waiter that comes or goes", function* () {
+    const lease = yield* newLease
+    yield* Kv.put(`t/a/${id}`, "", { lease })
+    const events = yield* follow
+    yield* Kv.delete(`t/a/${id}`)
+    yield* holding("t/a")(Kv.put("t/a", "1"))
+    for (const value of ["n1", "n2", "3"]) yield* Kv.put(`t/${id}`, value, { lease })
+    yield* Kv.delete(`t/${id}`)
+    expect(yield* events).toEqual(["Listed", "Put a", `Put ${id}`, `Delete ${id}`])
+  })
+
+  for (const [value, isLeased] of [
+    ["damaged", false],
+    ['"another schema"', true]
+  ] as const) {
+    onNode(`reports the value ${value} under a key of a waiter's form`, function* () {
+      const events = yield* follow
+      yield* Kv.put(`t/${id}`, value, { lease: isLeased ? yield* newLease : undefined })
+      expect((yield* Effect.flip(events))._tag).toBe("Malformed")
+      expect((yield* Effect.flip(list))._tag).toBe("Malformed")
+    })
+  }
+})
+
+onNode("an empty name is refused", function* () {
+  const places = yield* LeasedPlace.make
+  const place = { name: "", leaseId: yield* newLease }
+  const failures = [
+    yield* Effect.flip(isFree("")),
+    yield* Effect.flip(holding("")(Effect.void)),
+    yield* Effect.flip(asProcess(Elections.use(({ leader }) => leader("")))),
+    yield* Effect.flip(places.take(place)),
+    yield* Effect.flip(places.leave(place))
+  ]
+  for (const { _tag } of failures) expect(_tag).toBe("KeyEmpty")
+})
