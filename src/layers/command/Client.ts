@@ -15,7 +15,6 @@ import * as AccessFile from "../../domain/access/AccessFile.ts"
 import { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Target from "../../domain/api/Target.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
-import { Locks } from "../../services/locks/Locks.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
@@ -27,7 +26,6 @@ import * as LeasesClient from "../client/LeasesClient.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as WatchClient from "../client/WatchClient.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
-import * as LocksLive from "../locks/LocksLive.ts"
 import * as Absence from "./Absence.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
@@ -183,9 +181,3 @@ export const service = <Id extends KvStore | Leases | Watch, Shape>(
   options: Given,
   key: Context.Key<Id, Shape>
 ) => Effect.map(services(options), (context) => Context.get(context, key))
-
-export const locks = (options: Given, lockOptions: LocksLive.Options) =>
-  Effect.map(
-    Layer.build(Layer.provide(LocksLive.layer(lockOptions), servicesAt(options))),
-    (context) => Context.get(context, Locks)
-  )

@@ -7,6 +7,7 @@
  * Proof: `test/e2e/Leases.test.ts`, `test/e2e/LockedCommand.test.ts`.
  */
 import { constants } from "node:os"
+import * as Context from "effect/Context"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -14,8 +15,16 @@ import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
 import * as Scope from "effect/Scope"
+import { Locks } from "../../services/locks/Locks.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
+import * as LocksLive from "../locks/LocksLive.ts"
+import { OutageReport } from "../Outage.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
 import { CommandProcess } from "./Process.ts"
@@ -93,11 +102,36 @@ const forwardStopSignals = Effect.acquireRelease(
 )
 const extraStopSignals = ["SIGHUP", "SIGQUIT"] as const
 
+const probeMillis = 2_000
+const silenceMillis = 5_000
+
+/**
+ * Repeats `probe`, and reports once for each outage that it gets no answer. A waiter only listens, so a node
+ * that hangs would otherwise look like a lock that is held.
+ */
+export const reportSilence: (probe: Effect.Effect<unknown, unknown>) => Effect.Effect<never> =
+  Effect.fnUntraced(function* (probe) {
+    const report = yield* OutageReport
+    for (;;) {
+      yield* Effect.sleep(probeMillis)
+      const answer = yield* RunningClock.timeoutOption(Effect.ignore(probe), silenceMillis)
+      if (Option.isSome(answer)) continue
+      yield* report(
+        `no answer from the node for ${silenceMillis / 1_000} s; still waiting for the lock`
+      )
+      yield* Effect.ignore(Effect.retry(probe, Schedule.spaced(probeMillis)))
+    }
+  })
+
 export const command = Command.make(
   "lock",
   {
     name: Argument.String("NAME").pipe(
-      Argument.withDescription("Name of the lock; its keys in the store start with NAME/")
+      Argument.withDescription("Name of the lock; its keys in the store start with NAME/"),
+      Argument.filter(
+        (name) => name !== "",
+        () => "a name that is not empty"
+      )
     ),
     line: Argument.variadic(
       Argument.String("COMMAND").pipe(
@@ -116,12 +150,13 @@ export const command = Command.make(
     const { env } = yield* CommandProcess
     const graceMillis = graceShare * 1_000 * ttl
     yield* forwardStopSignals
-    const locks = yield* Client.locks(options, {
-      ttl: Duration.seconds(ttl),
-      grace: graceMillis
-    })
+    const services = yield* Client.services(options)
+    const layer = LocksLive.layer({ ttl: Duration.seconds(ttl), grace: graceMillis })
+    const locks = Context.get(yield* Effect.provideContext(Layer.build(layer), services), Locks)
     const progressScope = yield* Scope.make()
-    yield* Scope.provide(Progress.wait(`another client holds the lock ${name}`), progressScope)
+    yield* Scope.provide(Progress.wait(`waiting for the lock ${name}`), progressScope)
+    const probe = Context.get(services, KvStore).get(Buffer.from(`${name}/`), { stale: true })
+    yield* Effect.forkIn(reportSilence(probe), progressScope)
     yield* locks
       .withLock(name, ({ fencing, lost = Effect.never }) =>
         Effect.andThen(
