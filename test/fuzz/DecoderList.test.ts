@@ -11,7 +11,7 @@ const root = join(import.meta.dirname, "../../src")
  * that decodes, parses, opens, unwraps or checks bytes; or it reads fields with a `ByteReader`.
  */
 const isDecoder = (text: string): boolean =>
-  /^export (const|function|class) (decode\w*|parse\w*|unwrap\w*|\w+(Reader|Decoder)\b)/m.test(
+  /^export (const|function\*?|class) (decode\w*|parse\w*|unwrap\w*|\w+(Reader|Decoder)\b)/m.test(
     text
   ) ||
   /^export (const|function) (open|check|read)\b[^=]*?\b(Uint8Array|Buffer|ByteReader)\b/m.test(

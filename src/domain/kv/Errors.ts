@@ -108,7 +108,7 @@ export type Refusal = PutRefusal | RangeRefusal | TxnRefusal
 const exportProblems = {
   empty: "is missing because the input is empty; pass a file that `kv export` wrote",
   notAnExport:
-    "is not the first line of an export; pass a file that `kv export` wrote, or use --format jsonl or --format csv for your own data",
+    "is not the first line of an export; pass a file that `kv export` wrote, or use --format jsonl or --format csv for your own data. For the files of other tools, use --format etcd, consul, vault or env",
   versionUnknown:
     "has a format version that this release cannot read; import the file with the release that wrote it",
   lineTooLong: "is longer than any line of an export; pass a file that `kv export` wrote",
@@ -138,8 +138,7 @@ export class ExportInvalid extends Schema.TaggedError<ExportInvalid>()("ExportIn
 }
 
 /**
- * A line in the user's input (JSON lines or CSV) does not hold a valid key and value. Line numbers start at
- * 1.
+ * A line in the user's input does not hold a valid key and value. Line numbers start at 1.
  */
 export class KeyValueLineInvalid extends Schema.TaggedError<KeyValueLineInvalid>()(
   "KeyValueLineInvalid",
@@ -148,12 +147,12 @@ export class KeyValueLineInvalid extends Schema.TaggedError<KeyValueLineInvalid>
     path: Schema.String,
     reason: Schema.String,
     /** The format of the input. The field is absent if the input is JSON lines. */
-    format: Schema.optionalKey(Schema.Literal("csv"))
+    format: Schema.optionalKey(Schema.Literals(["csv", "etcd", "consul", "vault", "env"]))
   }
 ) {
   override get message() {
     const problem = `line ${this.line} is invalid (${this.path}): ${this.reason}`
-    return this.format === "csv"
+    return this.format !== undefined
       ? problem
       : `${problem}. Each line must have the form {"key":TEXT,"value":VALUE}. Use keyBase64 and valueBase64 for binary data`
   }

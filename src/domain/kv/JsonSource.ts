@@ -11,6 +11,12 @@
  */
 export function ofField(json: string, field: string): string | undefined {
   let source: string | undefined
+  for (const [name, text] of fieldsOf(json)) if (name === field) source = text
+  return source
+}
+
+/** Returns the name and the text of each top-level field. `json` must be a valid JSON object. */
+export function* fieldsOf(json: string): Generator<readonly [name: string, source: string]> {
   let depth = 0
   let nameFrom = json.indexOf("{") + 1
   let colonAt = -1
@@ -21,12 +27,24 @@ export function ofField(json: string, field: string): string | undefined {
     else if (depth > 0) depth -= character === "}" || character === "]" ? 1 : 0
     else if (character === ":") colonAt = at
     else if (colonAt >= 0 && (character === "," || character === "}")) {
-      const isField = JSON.parse(json.slice(nameFrom, colonAt)) === field
-      if (isField) source = json.slice(colonAt + 1, at).trim()
+      yield [JSON.parse(json.slice(nameFrom, colonAt)), json.slice(colonAt + 1, at).trim()]
       nameFrom = at + 1
     }
   }
-  return source
+}
+
+/** Removes the white space between the tokens of valid JSON. */
+export function compact(json: string): string {
+  const parts: Array<string> = []
+  let from = 0
+  for (let at = 0; at < json.length; at++) {
+    if (json[at] === '"') at = closingQuoteAt(json, at)
+    else if (json[at]! <= " ") {
+      if (at > from) parts.push(json.slice(from, at))
+      from = at + 1
+    }
+  }
+  return parts.join("") + json.slice(from)
 }
 
 function closingQuoteAt(json: string, openingAt: number): number {

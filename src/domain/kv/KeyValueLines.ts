@@ -21,6 +21,7 @@ import * as Command from "./Command.ts"
 import * as DescribedBytes from "./DescribedBytes.ts"
 import { KeyValueLineInvalid } from "./Errors.ts"
 import * as ExportFormat from "./ExportFormat.ts"
+import * as ForeignFormats from "./ForeignFormats.ts"
 import * as JsonSource from "./JsonSource.ts"
 
 /**
@@ -88,6 +89,17 @@ export class KeyValueReader {
   }
 }
 
+/** Fields that reveal another tool's output. If the user removed them, base64 would be stored as text. */
+const toolFields = [
+  ["kvs", "etcd"],
+  ["mod_revision", "etcd"],
+  ["flags", "consul"],
+  ["request_id", "vault"]
+] as const
+
+const adviceFor = (tool: keyof typeof ForeignFormats.commands): string =>
+  `import the output of \`${ForeignFormats.commands[tool]}\` unchanged, with --format ${tool}`
+
 /**
  * Returns a hint about why a line is not valid JSON. The parser's own message is not used, because it would
  * quote the line, which might hold a secret.
@@ -96,6 +108,8 @@ function hintOf(text: string): string {
   const line = text.trim()
   if (/}\r[^\n]/.test(line))
     return "lines end in CR alone; save the file with LF or CR LF line endings"
+  if (line === "{") return `write each object on one line; ${adviceFor("vault")}`
+  if (/^(export )?\w+=/.test(line)) return "for a .env file, pass --format env"
   if (!line.startsWith("{")) return "remove comments and any other text that is not an object"
   if (line.endsWith(",")) return "remove the comma at the end of the line"
   return "look for a missing quote or bracket, an extra comma, NaN or Infinity"
@@ -111,7 +125,7 @@ function entryOf({
   if (text.trimStart().startsWith("[")) {
     return refuse(
       "syntax",
-      "expected one object per line, not a list (convert it with `jq -c '.[]'`)"
+      `expected one object per line, not a list; ${adviceFor("consul")}. Convert any other list with \`jq -c '.[]'\``
     )
   }
   if (Result.isFailure(content)) return refuse("syntax", `not JSON (${hintOf(text)})`)
@@ -121,6 +135,8 @@ function entryOf({
       "this line is the header that `kv export` writes. Import the file with --format export"
     )
   }
+  const tool = toolFields.find(([field]) => Predicate.hasProperty(content.success, field))
+  if (tool !== undefined) return refuse(tool[0], `unexpected field; ${adviceFor(tool[1])}`)
   const given = Predicate.hasProperty(content.success, "value") ? content.success : undefined
   if (given?.value === null) {
     return refuse(

@@ -66,8 +66,11 @@ export interface ImportOptions {
    * - `export` (default): the output of `sealog kv export`.
    * - `jsonl`: one `{"key":…,"value":…}` per line.
    * - `csv`: a table with the column names in its first row.
+   * - `etcd`, `consul`, `vault`: the output of `etcdctl get -w json`, `consul kv export` or
+   *   `vault kv get -format=json`.
+   * - `env`: a `.env` file.
    */
-  readonly format?: "export" | "jsonl" | "csv" | undefined
+  readonly format?: "export" | "jsonl" | "csv" | "etcd" | "consul" | "vault" | "env" | undefined
   /** The columns and the delimiter, for the format `csv`. */
   readonly csv?: KeyValueCsv.Options | undefined
 }

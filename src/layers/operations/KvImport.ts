@@ -1,5 +1,5 @@
 /**
- * Imports keys and values into a cluster, from an export, JSON lines or CSV (SPEC §2).
+ * Imports keys and values into a cluster, from an export, JSON lines, CSV or another tool (SPEC §2).
  *
  * The keys are written in batches. Each batch is one transaction of puts, and only a few batches are in
  * memory at a time. An import is safe to run again, because it writes the same values. Importing an
@@ -14,6 +14,7 @@ import type { TextUnreadable } from "../../domain/bytes/Errors.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type { ExportInvalid, KeyValueLineInvalid } from "../../domain/kv/Errors.ts"
 import { type ExportedEntry, ExportReader } from "../../domain/kv/ExportFormat.ts"
+import * as ForeignFormats from "../../domain/kv/ForeignFormats.ts"
 import * as KeyValueCsv from "../../domain/kv/KeyValueCsv.ts"
 import { KeyValueReader } from "../../domain/kv/KeyValueLines.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -53,6 +54,8 @@ export type Imported = {
   readonly count: number
   /** The revision of the last transaction, or 0 if there was none. */
   readonly revision: Revision
+  /** Describes what the input held but the import did not keep, such as the leases of etcd. */
+  readonly warning?: string
 }
 
 /** A file format of keys and values. */
@@ -67,6 +70,7 @@ export interface Format {
     readonly push: (piece: Uint8Array) => Entries
     /** Signals the end of the input. */
     readonly end: () => Entries
+    readonly warning?: () => string | undefined
   }
 }
 
@@ -119,13 +123,23 @@ export type Failure =
   | KeyValueLineInvalid
   | TextUnreadable
 
-export const formatNames = ["export", "jsonl", "csv"] as const
+export const formatNames = ["export", "jsonl", "csv", "etcd", "consul", "vault", "env"] as const
 
-/** Returns the format with this name. `options` applies only to CSV. */
+/** Returns the format with this name. `options` applies only to CSV, and `prefix` to `vault` and `env`. */
 export const formatOf = (
   name: (typeof formatNames)[number],
-  options: KeyValueCsv.Options
-): Format => ({ export: exported, jsonl: ownLines, csv: csv(options) })[name]
+  options: KeyValueCsv.Options,
+  prefix: string = ""
+): Format =>
+  ({
+    export: exported,
+    jsonl: ownLines,
+    csv: csv(options),
+    etcd: { isAscending: false, reader: ForeignFormats.etcd },
+    consul: { isAscending: false, reader: ForeignFormats.consul },
+    vault: { isAscending: false, reader: () => ForeignFormats.vault(prefix) },
+    env: { isAscending: false, reader: () => ForeignFormats.env(prefix) }
+  })[name]
 
 export const readFailure = (from: string) => (cause: Error) =>
   new ImportReadFailure({ from, cause })
@@ -145,7 +159,7 @@ export const make = (
       const source: Bytes = Stream.mapError(bytes, readFailure(input.name))
       if (input.isRepeatable) {
         yield* report({ _tag: "Step", step: "check" })
-        yield* Stream.runDrain(entriesOf(source, format))
+        yield* Stream.runDrain(entriesOf(source, format.reader()))
       }
       yield* report({ _tag: "Step", step: "write" })
       return yield* importAll(target, { source, format, report })
@@ -153,15 +167,13 @@ export const make = (
   )
 
 /** Parses the input piece by piece, and fails at the first error. */
-const entriesOf = (source: Bytes, format: Format) =>
-  Stream.suspend(() => {
-    const reader = format.reader()
-    const end = Stream.suspend(() => Stream.fromEffect(Effect.fromResult(reader.end())))
-    return source.pipe(
-      Stream.mapEffect((piece) => Effect.fromResult(reader.push(piece))),
-      Stream.concat(end)
-    )
-  })
+const entriesOf = (source: Bytes, reader: ReturnType<Format["reader"]>) => {
+  const end = Stream.suspend(() => Stream.fromEffect(Effect.fromResult(reader.end())))
+  return source.pipe(
+    Stream.mapEffect((piece) => Effect.fromResult(reader.push(piece))),
+    Stream.concat(end)
+  )
+}
 
 const importAll = (
   target: Target,
@@ -184,7 +196,8 @@ const importAll = (
       })
     }
     const concurrency = format.isAscending ? batchesInFlightMax : 1
-    return entriesOf(source, format).pipe(
+    const reader = format.reader()
+    return entriesOf(source, reader).pipe(
       Stream.map((entries) => batches.add(entries)),
       Stream.concat(Stream.sync(() => batches.rest())),
       Stream.flattenIterable,
@@ -192,7 +205,10 @@ const importAll = (
       Stream.runDrain,
       Effect.mapBoth({
         onFailure: (cause) => new ImportStopped({ count, cause }),
-        onSuccess: () => ({ count, revision })
+        onSuccess: (): Imported => {
+          const warning = reader.warning?.()
+          return warning === undefined ? { count, revision } : { count, revision, warning }
+        }
       })
     )
   })

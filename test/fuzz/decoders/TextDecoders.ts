@@ -4,6 +4,7 @@ import * as AccessFile from "../../../src/domain/access/AccessFile.ts"
 import * as Target from "../../../src/domain/api/Target.ts"
 import * as SavedText from "../../../src/domain/bytes/SavedText.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
+import * as ForeignFormats from "../../../src/domain/kv/ForeignFormats.ts"
 import { KeyValueCsvReader } from "../../../src/domain/kv/KeyValueCsv.ts"
 import { KeyValueReader } from "../../../src/domain/kv/KeyValueLines.ts"
 import * as FounderAbility from "../../../src/domain/members/FounderAbility.ts"
@@ -142,5 +143,37 @@ export const decoders: ReadonlyArray<Decoder> = [
     extremes: () => [Buffer.alloc(100_000, '"'), Buffer.alloc(100_000, ",")],
     refusals: ["KeyValueLineInvalid", "TextUnreadable"],
     run: sameInPieces(() => new KeyValueCsvReader())
+  },
+  {
+    name: "import-etcd",
+    modules: ["domain/kv/JsonParts.ts"],
+    seeds: [
+      Buffer.from(
+        '{"header":{},"kvs":[{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"AP8="}]}'
+      )
+    ],
+    refusals: ["KeyValueLineInvalid", "TextUnreadable"],
+    run: sameInPieces(() => ForeignFormats.etcd())
+  },
+  {
+    name: "import-consul",
+    modules: ["domain/kv/JsonParts.ts"],
+    seeds: [Buffer.from('[{"key":"a","flags":0,"value":"eA=="},{"key":"b","flags":1,"value":""}]')],
+    refusals: ["KeyValueLineInvalid", "TextUnreadable"],
+    run: sameInPieces(() => ForeignFormats.consul())
+  },
+  {
+    name: "import-vault",
+    modules: ["domain/kv/JsonParts.ts"],
+    seeds: [Buffer.from('{"request_id":"","data":{"a":"x","b":[1, {}]}}')],
+    refusals: ["KeyValueLineInvalid", "TextUnreadable"],
+    run: sameInPieces(() => ForeignFormats.vault(""))
+  },
+  {
+    name: "import-env",
+    modules: ["domain/bytes/EnvFile.ts"],
+    seeds: [Buffer.from('# c\nexport A=1 # c\nB="x\ny"\n')],
+    refusals: ["KeyValueLineInvalid", "TextUnreadable"],
+    run: sameInPieces(() => ForeignFormats.env(""))
   }
 ]

@@ -6,7 +6,12 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { importKeys, KvStore, runProcedure } from "../../../src/client.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
-import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+import {
+  assertRefused,
+  sealogReading,
+  succeed,
+  temporaryDirectory
+} from "../../support/ProcessSealog.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"
 
@@ -58,6 +63,21 @@ describe("importKeys", () => {
       const from = Stream.make(Buffer.from("id;value;note\na;1;x\nb;2;y"))
       yield* run(runProcedure(importKeys({ from, format: "csv", csv: { keyColumn: "id" } })))
       expect(yield* run(keyCount)).toBe(2)
+    })
+  )
+
+  it.live("reports what it does not keep, and puts a prefix before bare names", () =>
+    Effect.gen(function* () {
+      const { address } = yield* servedNode
+      const run = yield* clientAt(address)
+      const from = yield* fileOf('[{"key":"a","flags":1,"value":"eA=="}]')
+      expect((yield* run(runProcedure(importKeys({ from, format: "consul" })))).warning).toMatch(
+        /flags/
+      )
+      const line = ["kv", "import", "--prefix=app/", "--endpoint", address]
+      assertRefused(yield* sealogReading("", ...line), /FormatTakesNoPrefix/)
+      expect((yield* sealogReading("A=$B", ...line, "--format=env")).stderr).toMatch(/not expanded/)
+      expect(yield* succeed("kv", "range", "--endpoint", address)).toContain("a\tx\napp/A\t$B")
     })
   )
 

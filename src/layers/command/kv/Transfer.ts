@@ -73,6 +73,12 @@ class FormatNotCsv extends Data.TaggedError("FormatNotCsv") {
   }
 }
 
+class FormatTakesNoPrefix extends Data.TaggedError("FormatTakesNoPrefix") {
+  override get message() {
+    return "--prefix applies only to --format vault and --format env; the other formats hold whole keys"
+  }
+}
+
 const columnFlag = (role: "key" | "value") =>
   Flag.String(`${role}-column`).pipe(
     Flag.withMetavar("NAME"),
@@ -110,13 +116,21 @@ export const importation = Command.make(
     ),
     format: Flag.Literals("format", KvImport.formatNames).pipe(
       Flag.withDescription(
-        `Input format. export: a file written by sealog kv export. jsonl: one {"key":"…","value":"…"} per line, with keyBase64 and valueBase64 for binary data. csv: a table with a header row`
+        `Input format. export: a file written by sealog kv export. jsonl: one {"key":"…","value":"…"} per line, with keyBase64 and valueBase64 for binary data. csv: a table with a header row. etcd: the output of etcdctl get -w json. consul: of consul kv export. vault: of vault kv get -format=json. env: a .env file`
       ),
       Flag.withDefault("export" as const)
     ),
+    prefix: Flag.String("prefix").pipe(
+      Flag.withMetavar("TEXT"),
+      Flag.withDescription("Text to put before each name, for the formats vault and env"),
+      Client.given
+    ),
     csv: csvFlags
   },
-  Effect.fnUntraced(function* ({ csv, file, ...flags }) {
+  Effect.fnUntraced(function* ({ csv, file, prefix, ...flags }) {
+    if (prefix !== undefined && flags.format !== "vault" && flags.format !== "env") {
+      return yield* new FormatTakesNoPrefix()
+    }
     const hasCsvFlag = Object.values(csv).some((value) => value !== undefined)
     if (hasCsvFlag && flags.format !== "csv") return yield* new FormatNotCsv()
     const client = yield* Client.connectToWrite(flags)
@@ -127,8 +141,9 @@ export const importation = Command.make(
       KvImport.readFailure(path ?? "stdin")
     )
     const result = yield* Progress.followReading(
-      KvImport.make(client, input, KvImport.formatOf(flags.format, csv))
+      KvImport.make(client, input, KvImport.formatOf(flags.format, csv, prefix))
     )
+    if (result.warning !== undefined) yield* Output.complain(result.warning)
     yield* Output.answer({
       json: result,
       text: `imported ${result.count} keys, revision ${result.revision}`
@@ -136,6 +151,6 @@ export const importation = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Import keys from JSON lines, CSV or the output of kv export; keys that are not in the input stay unchanged"
+    "Import keys from JSON lines, CSV, etcd, Consul, Vault, a .env file or the output of kv export; keys that are not in the input stay unchanged"
   )
 )

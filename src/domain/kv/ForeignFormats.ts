@@ -1,0 +1,295 @@
+/**
+ * Reads keys and values from the output of etcd, Consul and Vault, and from `.env` files (SPEC §2).
+ *
+ * An incomplete or ambiguous input is rejected. An error gives a position, but never a key or a value.
+ * Proof: `test/domain/kv/ForeignFormats.test.ts`.
+ */
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as EnvFile from "../bytes/EnvFile.ts"
+import type { TextUnreadable } from "../bytes/Errors.ts"
+import * as SavedText from "../bytes/SavedText.ts"
+import * as Limits from "../Limits.ts"
+import * as Command from "./Command.ts"
+import { Base64, Text } from "./DescribedBytes.ts"
+import { KeyValueLineInvalid } from "./Errors.ts"
+import type { ExportedEntry } from "./ExportFormat.ts"
+import { JsonPartReader, type Part } from "./JsonParts.ts"
+import * as JsonSource from "./JsonSource.ts"
+
+type Read<A> = Result.Result<A, KeyValueLineInvalid | TextUnreadable>
+type Entries = Read<ReadonlyArray<ExportedEntry>>
+
+/** A mutable reader for one input, which may arrive in pieces of any size. Do not use it after a failure. */
+export interface Reader {
+  readonly push: (piece: Uint8Array) => Entries
+  readonly end: () => Entries
+  /** Describes what the input holds but the import does not keep. Call it after `end`. */
+  readonly warning?: () => string | undefined
+}
+
+/** The command that writes each format. */
+export const commands = {
+  etcd: "etcdctl get -w json",
+  consul: "consul kv export",
+  vault: "vault kv get -format=json"
+} as const
+
+type Tool = keyof typeof commands
+interface Place {
+  readonly format: Tool | "env"
+  readonly line: number
+  readonly path: string
+}
+
+const refuse = (place: Place, reason: string): Read<never> =>
+  Result.fail(new KeyValueLineInvalid({ ...place, reason }))
+const topOf = (format: Place["format"]): Place => ({ format, line: 1, path: "top level" })
+const adviceOf = (tool: Tool): string => `pass the unchanged output of one \`${commands[tool]}\``
+const syntaxOf =
+  (format: Tool) =>
+  (line: number, reason: string): KeyValueLineInvalid =>
+    new KeyValueLineInvalid({
+      format,
+      line,
+      path: "syntax",
+      reason: `${reason}; ${adviceOf(format)}`
+    })
+
+function checkSize(place: Place, entry: ExportedEntry): Read<ExportedEntry> {
+  const refusal = Command.putRefusalOf(entry)
+  return refusal === undefined ? Result.succeed(entry) : refuse(place, refusal.message)
+}
+
+const noBytes: Uint8Array = new Uint8Array(0)
+const exactly = { onExcessProperty: "error" } as const
+
+const decodeEtcdEntry = Schema.decodeUnknownResult(
+  Schema.Struct({
+    key: Base64,
+    // etcd omits an empty value.
+    value: Schema.optionalKey(Base64),
+    create_revision: Schema.Unknown,
+    mod_revision: Schema.Unknown,
+    version: Schema.Unknown,
+    lease: Schema.optionalKey(Schema.Unknown)
+  }),
+  exactly
+)
+const decodeEtcdRest = Schema.decodeUnknownResult(
+  Schema.Struct({
+    header: Schema.Unknown,
+    kvs: Schema.optionalKey(Schema.Tuple([])),
+    more: Schema.optionalKey(Schema.Boolean),
+    count: Schema.optionalKey(Schema.Unknown)
+  }),
+  exactly
+)
+
+/**
+ * Up to this many entries are held back until a value appears. The output of `--keys-only` looks like a store
+ * of empty values, and would erase the real values if it came through a pipe.
+ */
+const valuelessEntriesMax = 100_000
+
+export function etcd(): Reader {
+  const parts = new JsonPartReader({ list: /[{,]"kvs":\[$/, invalid: syntaxOf("etcd") })
+  const entries: Array<ExportedEntry> = []
+  let count = 0
+  let leasedCount = 0
+  let hasValue = false
+  const noValues = (): Read<never> =>
+    refuse(
+      topOf("etcd"),
+      "the input has no values; omit --keys-only and --count-only. If the values really are empty, use --format jsonl"
+    )
+  const add = ({ content, line }: Part): Read<void> => {
+    const place: Place = { format: "etcd", line, path: `entry ${++count}` }
+    const fields = decodeEtcdEntry(content)
+    if (Result.isFailure(fields))
+      return refuse(
+        place,
+        `expected a key and a value in base64, with their revisions; ${adviceOf("etcd")}`
+      )
+    const { key, lease = 0, value = noBytes } = fields.success
+    if (lease !== 0) leasedCount += 1
+    hasValue ||= value.length > 0
+    if (!hasValue && count > valuelessEntriesMax) return noValues()
+    return Result.map(checkSize(place, { key, value }), (entry) => void entries.push(entry))
+  }
+  const finish = ({ content }: Part): Entries => {
+    const rest = decodeEtcdRest(content)
+    if (Result.isFailure(rest)) return refuse(topOf("etcd"), adviceOf("etcd"))
+    if (rest.success.more === true) {
+      return refuse(topOf("etcd"), "etcd has more keys than the input holds; omit --limit")
+    }
+    return !hasValue && (count > 0 || (rest.success.count ?? 0) !== 0)
+      ? noValues()
+      : Result.succeed(entries)
+  }
+  return {
+    push: (piece) => Result.map(parts.push(piece, add), () => (hasValue ? entries.splice(0) : [])),
+    end: () => Result.flatMap(parts.end(add), finish),
+    warning: () =>
+      leasedCount === 0
+        ? undefined
+        : `${leasedCount} of the keys had a lease in etcd, but will not expire here; delete keys that stand for locks or running processes`
+  }
+}
+
+// `flags` is required, because it distinguishes Consul's list from a list of plain text values.
+const decodeConsulEntry = Schema.decodeUnknownResult(
+  Schema.Struct({ key: Text, flags: Schema.Number, value: Base64 })
+)
+
+export function consul(): Reader {
+  const parts = new JsonPartReader({ list: /^\[$/, invalid: syntaxOf("consul") })
+  const entries: Array<ExportedEntry> = []
+  let count = 0
+  let flaggedCount = 0
+  const add = ({ content, line }: Part): Read<void> => {
+    const place: Place = { format: "consul", line, path: `entry ${++count}` }
+    const fields = decodeConsulEntry(content)
+    if (Result.isFailure(fields))
+      return refuse(
+        place,
+        `expected a key, numeric flags and a value in base64; ${adviceOf("consul")}`
+      )
+    const { flags, key, value } = fields.success
+    if (flags !== 0) flaggedCount += 1
+    return Result.map(
+      checkSize(place, { key: Buffer.from(key), value }),
+      (entry) => void entries.push(entry)
+    )
+  }
+  const finish = ({ content }: Part): Entries =>
+    Array.isArray(content) && content.length === 0
+      ? Result.succeed(entries)
+      : refuse(topOf("consul"), adviceOf("consul"))
+  return {
+    push: (piece) => Result.map(parts.push(piece, add), () => entries.splice(0)),
+    end: () => Result.flatMap(parts.end(add), finish),
+    warning: () =>
+      flaggedCount === 0
+        ? undefined
+        : `${flaggedCount} of the keys had flags in Consul; the flags are not stored`
+  }
+}
+
+const Fields = Schema.Record(Schema.String, Schema.Unknown)
+const isVaultResponse = Schema.is(Schema.Struct({ request_id: Schema.String, data: Fields }))
+/** Version 2 of Vault's key-value engine wraps the secret. Version 1 does not. */
+const isVersioned = Schema.is(
+  Schema.Struct({
+    data: Schema.NullOr(Fields),
+    metadata: Schema.Struct({
+      created_time: Schema.String,
+      destroyed: Schema.Unknown,
+      version: Schema.Unknown
+    })
+  })
+)
+
+/** Each field of the secret becomes a key. Vault's output lacks the secret's path, so `prefix` can add it. */
+export function vault(prefix: string): Reader {
+  const parts = new JsonPartReader({ invalid: syntaxOf("vault") })
+  const entryOf = ([name, source]: readonly [string, string], at: number): Read<ExportedEntry> => {
+    const place: Place = { format: "vault", line: 1, path: `field ${at + 1} of the secret` }
+    if (source === "null") return refuse(place, 'null is ambiguous; write "", or remove the field')
+    return textEntryOf(place, {
+      key: prefix + name,
+      value: source.startsWith('"') ? JSON.parse(source) : JsonSource.compact(source)
+    })
+  }
+  const finish = ({ content, text }: Part): Entries => {
+    if (!isVaultResponse(content)) return refuse(topOf("vault"), adviceOf("vault"))
+    const data = JsonSource.ofField(text, "data")!
+    const secret = isVersioned(content.data) ? JsonSource.ofField(data, "data")! : data
+    return secret === "null"
+      ? refuse(topOf("vault"), "this version of the secret is deleted; pass -version to Vault")
+      : collect(JsonSource.fieldsOf(secret), entryOf)
+  }
+  return {
+    push: (piece) =>
+      Result.map(
+        parts.push(piece, () => Result.void),
+        () => []
+      ),
+    end: () =>
+      Result.flatMap(
+        parts.end(() => Result.void),
+        finish
+      )
+  }
+}
+
+const textEntryOf = (
+  place: Place,
+  { key, value }: { readonly key: string; readonly value: string }
+): Read<ExportedEntry> =>
+  key.isWellFormed() && value.isWellFormed()
+    ? checkSize(place, { key: Buffer.from(key), value: Buffer.from(value) })
+    : refuse(place, "expected well-formed Unicode text")
+
+/** Converts the items, and stops at the first failure. */
+function collect<A>(
+  items: Iterable<A>,
+  entryOf: (item: A, at: number) => Read<ExportedEntry>
+): Entries {
+  const entries: Array<ExportedEntry> = []
+  for (const item of items) {
+    const entry = entryOf(item, entries.length)
+    if (Result.isFailure(entry)) return Result.fail(entry.failure)
+    entries.push(entry.success)
+  }
+  return Result.succeed(entries)
+}
+
+const envBytesMax = 2 * Limits.mebibyte
+/** The escapes in double quotes. Tools disagree on the others, so those are rejected. */
+const escapes: Readonly<Record<string, string>> = { n: "\n", r: "\r", '"': '"', "\\": "\\", $: "$" }
+
+/** Each variable becomes a key, with `prefix` before its name. */
+export function env(prefix: string): Reader {
+  const bytes = Buffer.allocUnsafe(envBytesMax)
+  let length = 0
+  let referenceCount = 0
+  const entryOf = ({
+    line,
+    name,
+    problem,
+    quote,
+    value
+  }: EnvFile.Assignment): Read<ExportedEntry> => {
+    const place: Place = { format: "env", line, path: "variable" }
+    if (problem !== undefined) return refuse(place, problem)
+    if (quote !== "'" && /(?<!\\)\$[{(A-Z_]/.test(value)) referenceCount += 1
+    if (quote !== '"') return textEntryOf(place, { key: prefix + name, value })
+    let isAmbiguous = false
+    const text = value.replace(/\\(.)/gs, (_, character: string) => {
+      isAmbiguous ||= !(character in escapes)
+      return escapes[character] ?? ""
+    })
+    return isAmbiguous
+      ? refuse(place, "a backslash in double quotes is ambiguous; double it, or use single quotes")
+      : textEntryOf(place, { key: prefix + name, value: text })
+  }
+  return {
+    push: (piece) => {
+      if (length + piece.length > envBytesMax) {
+        return refuse(topOf("env"), `the input has more than ${envBytesMax} bytes; split it`)
+      }
+      bytes.set(piece, length)
+      length += piece.length
+      return Result.succeed([])
+    },
+    end: () =>
+      Result.flatMap(SavedText.decode(bytes.subarray(0, length)), (text) =>
+        collect(EnvFile.parse(text, { escapesQuotes: true }), entryOf)
+      ),
+    warning: () =>
+      referenceCount === 0
+        ? undefined
+        : `a reference such as $NAME occurs in ${referenceCount} of the values; it is stored as written, not expanded`
+  }
+}
