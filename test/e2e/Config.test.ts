@@ -97,6 +97,47 @@ describe("a configuration file", () => {
     })
   )
 
+  live("may have a slip only once the node is a member", () =>
+    Effect.gen(function* () {
+      const [place, other] = (yield* ProcessCluster.places(2)) as [
+        ProcessCluster.Place,
+        ProcessCluster.Place
+      ]
+      const path = join(yield* temporaryDirectory, "sealog.env")
+      writeFileSync(path, "SEALOG_LOG_LEVEL=\nSEALOG_KEK_FILE: kek\nSEALOG_KEK_ENV=\n")
+      const bootstrap = ["--bootstrap", `${place.nodeName}=${place.peer}`]
+      const waiting = yield* ProcessCluster.startAt(place, [
+        "--peer-listen",
+        place.peer,
+        "--join",
+        other.peer
+      ])
+      yield* waiting.said(/AdmissionWaiting/)
+      yield* stop(waiting, "SIGTERM")
+      const refused = yield* ProcessCluster.startAt(place, ["--config", path])
+      expect((yield* refused.end).stderr).toMatch(/line 2: .*\(AdmissionRefused\)/)
+
+      const first = yield* ProcessCluster.serveAt(place, bootstrap)
+      expect((yield* stop(first, "SIGTERM")).stderr).not.toContain("is ignored")
+      const again = yield* ProcessCluster.serveAt(place, [...bootstrap, "--config", path])
+      yield* again.said(/WARN.*line 2: .*WARN.*line 3: .*--bootstrap is ignored/s)
+      const status = yield* sealog("status", "--config", path, "--endpoint", place.listen)
+      expect(status).toMatchObject({ code: 0, stderr: expect.stringContaining("line 2: ") })
+    })
+  )
+
+  live("may empty one KEK variable in favour of another source", () =>
+    Effect.gen(function* () {
+      const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+      const environment = {
+        SEALOG_BEGIN_IN_PLAINTEXT: "",
+        SEALOG_KEK_FILE: "",
+        SEALOG_KEK_COMMAND: `echo ${"1f".repeat(32)}`
+      }
+      yield* (yield* ProcessCluster.serveAt(place, [], { environment })).said(/FoundedSealed/)
+    })
+  )
+
   live("is refused with a name that is none, or when it is not there", () =>
     Effect.gen(function* () {
       const path = join(yield* temporaryDirectory, "sealog.env")

@@ -88,6 +88,13 @@ const parseAndRun = Effect.gen(function* () {
 export const run: Effect.Effect<void, unknown, Command.Environment> = Effect.gen(function* () {
   yield* Arguments.arrived
   const usage = Usage.of(sealog, yield* Arguments.typed)
-  yield* CommandConfig.applied
-  yield* Absence.explain(parseAndRun).pipe(Effect.provide(environmentOf(usage)))
+  const findings = yield* CommandConfig.applied
+  // A node reports the findings in its own log format.
+  for (const finding of usage.command.name === "serve" ? [] : findings) {
+    if (finding.kind !== "noKek") yield* Output.complain(CommandConfig.warningOf(finding))
+  }
+  yield* Absence.explain(parseAndRun).pipe(
+    Effect.provide(environmentOf(usage)),
+    Effect.provideService(CommandConfig.Findings, findings)
+  )
 }).pipe(Failure.report)

@@ -11,6 +11,7 @@ import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 import * as Snapshot from "./Snapshot.ts"
+import * as ConfigFile from "./serve/ConfigFile.ts"
 
 export const command = Command.make(
   "recover",
@@ -28,6 +29,7 @@ export const command = Command.make(
     keepsAccess: Snapshot.keepsAccess
   },
   Effect.fnUntraced(function* ({ directory, into, keepsAccess, ...flags }) {
+    yield* ConfigFile.requireComplete(flags)
     const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
     const result = yield* Effect.provide(
       Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess }))),

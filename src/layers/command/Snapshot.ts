@@ -19,6 +19,7 @@ import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
+import * as ConfigFile from "./serve/ConfigFile.ts"
 
 const file = Argument.String("FILE").pipe(
   Argument.withDescription("File from `snapshot save`; - is stdin")
@@ -167,6 +168,7 @@ const restore = Command.make(
   },
   Effect.fnUntraced(function* ({ file: path, ...flags }) {
     const { directory, keepsAccess, nodeName } = flags
+    yield* ConfigFile.requireComplete(flags)
     const SnapshotRestore = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
     const input = yield* SnapshotReading.opened(path)
     const result = yield* Effect.provide(

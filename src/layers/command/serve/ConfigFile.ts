@@ -4,16 +4,19 @@
  *
  * A misspelt `SEALOG_…` name is an error, and is never silently ignored. Proof: `test/e2e/Config.test.ts`.
  */
-import { readFileSync } from "node:fs"
-import { parseEnv } from "node:util"
+import { closeSync, openSync, readSync } from "node:fs"
+import * as Context from "effect/Context"
 import * as Flag from "effect/cli/Flag"
 import * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as SavedText from "../../../domain/bytes/SavedText.ts"
+import * as Limits from "../../../domain/Limits.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Flags from "../Flags.ts"
+import * as KekSource from "../KekSource.ts"
 import { CommandProcess } from "../Process.ts"
+import * as ConfigLines from "./ConfigLines.ts"
 import * as UnknownSettings from "./UnknownSettings.ts"
 
 const variable = "SEALOG_CONFIG"
@@ -50,21 +53,39 @@ const configPath: Effect.Effect<string | undefined> = Effect.gen(function* () {
 
 export const hasFile: Effect.Effect<boolean> = Effect.map(configPath, (path) => path !== undefined)
 
+const bytesMax = Limits.mebibyte
+
+/** Reads a file or a pipe. Throws as soon as it exceeds `bytesMax`. */
+function readBytes(path: string): Buffer {
+  const descriptor = openSync(path, "r")
+  try {
+    const bytes = Buffer.alloc(bytesMax + 1)
+    for (let length = 0; length <= bytesMax; ) {
+      const count = readSync(descriptor, bytes.subarray(length))
+      if (count === 0) return bytes.subarray(0, length)
+      length += count
+    }
+    throw new Error(`it has more than ${bytesMax} bytes; check the path`)
+  } finally {
+    closeSync(descriptor)
+  }
+}
+
 const read = (path: string) =>
   Effect.gen(function* () {
     const invalid = (reason: string) => new ConfigFileInvalid({ path, reason })
     const bytes = yield* Effect.try({
-      try: () => readFileSync(path),
+      try: () => readBytes(path),
       catch: (cause) => invalid((cause as Error).message)
     })
     const text = yield* Effect.mapError(Effect.fromResult(SavedText.decode(bytes)), ({ message }) =>
       invalid(message)
     )
-    const values = parseEnv(text)
-    const unknownName = Object.keys(values).find(
+    const lines = ConfigLines.of(text)
+    const unknownName = [...lines.values.keys()].find(
       (name) => name.startsWith("SEALOG_") && !Flags.variables.has(name)
     )
-    if (unknownName === undefined) return values
+    if (unknownName === undefined) return lines
     return yield* invalid(UnknownSettings.sentenceOf(unknownName))
   })
 
@@ -72,13 +93,51 @@ const read = (path: string) =>
  * Copies the variables from the `--config` file into the environment. The parser then uses them as defaults
  * for the flags. A variable that is already set keeps its value.
  */
-export const applied: Effect.Effect<void, ConfigFileInvalid> = Effect.gen(function* () {
-  const path = yield* configPath
-  if (path === undefined) return
-  const values = yield* read(path)
-  const { env } = yield* CommandProcess
-  for (const [name, value] of Object.entries(values)) env[name] ??= value
-})
+export const applied: Effect.Effect<ReadonlyArray<Finding>, ConfigFileInvalid> = Effect.gen(
+  function* () {
+    const { env } = yield* CommandProcess
+    const emptyKeks = ConfigLines.kekVariables
+      .filter((name) => env[name] === "")
+      .map(
+        (name): Finding => ({
+          path: "the environment",
+          kind: "noKek",
+          reason: ConfigLines.emptyKekOf(name)
+        })
+      )
+    const path = yield* configPath
+    if (path === undefined) return emptyKeks
+    const { findings, values } = yield* read(path)
+    for (const [name, value] of values) env[name] ??= value
+    return [...findings.map((finding) => ({ ...finding, path })), ...emptyKeks]
+  }
+)
+
+export interface Finding extends ConfigLines.Finding {
+  readonly path: string
+}
+
+/** The result of {@link applied}. */
+export const Findings: Context.Reference<ReadonlyArray<Finding>> = Context.Reference(
+  "sealog/ConfigFindings",
+  { defaultValue: (): ReadonlyArray<Finding> => [] }
+)
+
+/** Returns the findings that matter for a command with these KEK flags. */
+export const findingsFor = (flags: KekSource.Given): Effect.Effect<ReadonlyArray<Finding>> =>
+  Effect.map(Findings, (findings) =>
+    findings.filter(({ kind }) => kind !== "noKek" || !KekSource.isGiven(flags))
+  )
+
+export const warningOf = ({ path, reason }: Finding): string =>
+  `check the configuration in ${path}: ${reason}`
+
+/** Fails if a setting might be lost. Run it before a data directory is created. */
+export const requireComplete = (flags: KekSource.Given): Effect.Effect<void, ConfigFileInvalid> =>
+  Effect.flatMap(findingsFor(flags), (findings) => {
+    const finding = findings.find(({ kind }) => kind !== "cut")
+    return finding === undefined ? Effect.void : Effect.fail(new ConfigFileInvalid(finding))
+  })
 
 /** Rereads the log level from the file. Returns `undefined` if there is no file, or no level in the file. */
 export const logLevel: Effect.Effect<string | undefined, ConfigFileInvalid> = Effect.flatMap(
@@ -86,5 +145,5 @@ export const logLevel: Effect.Effect<string | undefined, ConfigFileInvalid> = Ef
   (path) =>
     path === undefined
       ? Effect.undefined
-      : Effect.map(read(path), (values) => values[Flags.logLevelVariable])
+      : Effect.map(read(path), ({ values }) => values.get(Flags.logLevelVariable))
 )

@@ -30,7 +30,7 @@ export class LogLevelUnknown extends Data.TaggedError("LogLevelUnknown")<{
 const levelOf = (
   name: string | undefined
 ): Effect.Effect<LogLevel.LogLevel | undefined, LogLevelUnknown> => {
-  if (name === undefined) return Effect.undefined
+  if (name === undefined || name === "") return Effect.undefined
   const match = LogLevel.values.find((level) => level.toLowerCase() === name.toLowerCase())
   return match === undefined
     ? Effect.fail(new LogLevelUnknown({ given: name }))

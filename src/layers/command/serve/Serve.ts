@@ -17,6 +17,7 @@ import * as References from "effect/References"
 import * as Endpoint from "../../../domain/Endpoint.ts"
 import type { NodeName } from "../../../domain/Ids.ts"
 import type * as BootstrapList from "../../../domain/peer/BootstrapList.ts"
+import { AdmissionRefused } from "../../../domain/peer/Errors.ts"
 import type { Join } from "../../../domain/peer/Join.ts"
 import { PeerAddress } from "../../../services/admission/PeerAddress.ts"
 import { RaftEngine } from "../../../services/engine/RaftEngine.ts"
@@ -33,6 +34,7 @@ import * as TraceExport from "../../telemetry/TraceExport.ts"
 import { ofStart, TlsFileMissing } from "../Failure.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Output from "../Output.ts"
+import * as ConfigFile from "./ConfigFile.ts"
 import * as KekWait from "./KekWait.ts"
 import * as LogLevel from "./LogLevel.ts"
 import * as LogOutput from "./LogOutput.ts"
@@ -74,6 +76,7 @@ export interface ServeOptions extends KekSource.Given, Metrics.Options {
 /** Runs the node. Log messages are buffered until it is ready, so a failed start prints only the error. */
 export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
   const unknownSettings = yield* UnknownSettings.checked(options)
+  if (!UnknownSettings.hasData(options.directory)) yield* ConfigFile.requireComplete(options)
   const isLogged = yield* LogLevel.watched
   const { layer, release } = LogOutput.make({
     format: options.logFormat,
@@ -113,6 +116,9 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   yield* StopDeadline.ofProcess(stopMillisMax)
   yield* NodeGarbage.ofProcess
   const { advertise, directory, nodeName } = options
+  for (const finding of yield* ConfigFile.findingsFor(options)) {
+    yield* LogOutput.warnAtOnce(ConfigFile.warningOf(finding))
+  }
   const hasKek = KekSource.isGiven(options)
   const listen = yield* Serving.listenOf({ ...options, hasKek })
   const kek = Layer.provide(KekWait.layer, yield* KekSource.layerOf(options))
@@ -123,8 +129,17 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   const clientAddress = yield* Deferred.make<string | undefined>()
   const clientEndpoint = Deferred.await(clientAddress)
   const { health, metrics, opened } = yield* Metrics.make(options)
+  let wasMember = true
   const admission = AdmissionWatched.layer(peers.admission, {
-    begin: Effect.asVoid(metrics),
+    begin: Effect.gen(function* () {
+      wasMember = false
+      // A failed first start can leave a directory that exists, but has no cluster yet.
+      yield* Effect.mapError(
+        ConfigFile.requireComplete(options),
+        ({ path, reason }) => new AdmissionRefused({ by: `the configuration in ${path}`, reason })
+      )
+      yield* metrics
+    }),
     waitsFor: (detail) => health.waiting(detail)
   })
   // Build the node before its client socket. Shutdown runs in reverse order, so the socket closes first.
@@ -134,6 +149,11 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
       beginSealed: !options.beginInPlaintext
     }).pipe(Layer.provide(kek))
   ).pipe(Effect.mapError(ofStart))
+  if (wasMember && (options.bootstrap ?? options.join) !== undefined) {
+    yield* Effect.logInfo(
+      `${options.join === undefined ? "--bootstrap" : "--join"} is ignored, because ${directory} already belongs to a cluster`
+    )
+  }
   yield* Effect.provideContext(opened, node)
   const metricsServer = yield* metrics
   const front = Context.merge(

@@ -39,6 +39,9 @@ const otherVariables = new Set(["SEALOG_FENCING", "SEALOG_CONFIG"])
 const kubernetesPattern =
   /^SEALOG(_\w+)?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)?)$/
 
+export const hasData = (directory: string): boolean =>
+  existsSync(join(directory, "log", "data.mdb"))
+
 const isSetting = (name: string): boolean =>
   Flags.variables.has(name) || otherVariables.has(name) || name.startsWith("SEALOG_TEST_")
 
@@ -63,8 +66,7 @@ export const checked = ({
         !kubernetesPattern.test(name)
     )
     const [first] = unknownNames
-    const hasData = existsSync(join(directory, "log", "data.mdb"))
-    return first === undefined || hasData
+    return first === undefined || hasData(directory)
       ? unknownNames
       : yield* new SettingUnknown({ name: first })
   })

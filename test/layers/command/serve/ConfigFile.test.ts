@@ -1,0 +1,92 @@
+/** No slip in the configuration creates a plaintext cluster, or separates a node from its data. */
+import { existsSync, mkdirSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { parseEnv } from "node:util"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as ConfigLines from "../../../../src/layers/command/serve/ConfigLines.ts"
+import * as CommandInProcess from "../../../support/CommandInProcess.ts"
+import { assertRefused, sealog, temporaryDirectory } from "../../../support/ProcessSealog.ts"
+
+it.live.each([
+  "SEALOG_KEK_FILE: zqzq",
+  "SEALOG_KEK_FILE zqzq",
+  "--kek-file=zqzq",
+  "Environment=SEALOG_KEK_FILE=zqzq",
+  'Environment="SEALOG_KEK_FILE=zqzq"',
+  "SEALOG_NAME=n1 SEALOG_KEK_FILE=zqzq",
+  "sealog_join=zqzq",
+  "KEK_FILE=zqzq",
+  'SEALOG_KEK_FILE="zqzq',
+  "SEALOG_KEK_FILE=",
+  "SEALOG_KEK_FILE= # zqzq",
+  'SEALOG_KEK_COMMAND=""',
+  "SEALOG_KEK_ENV=",
+  "SEALOG_KEK_PKCS11="
+])("creates no directory after %j", (slip) =>
+  Effect.gen(function* () {
+    const folder = yield* temporaryDirectory
+    const [path, directory] = [join(folder, "env"), join(folder, "data")]
+    writeFileSync(path, `# first\r${slip}\rSEALOG_NAME=n1\r`)
+    for (const line of [
+      ["serve", "--listen", "127.0.0.1:0", "--data-dir"],
+      ["snapshot", "restore", path, "--data-dir"],
+      ["recover", "--data-dir", folder, "--into"]
+    ]) {
+      const { code, stderr } = yield* CommandInProcess.run([...line, directory, "--config", path])
+      expect(stderr).toMatch(/line 2: .*\(ConfigFileInvalid\)/)
+      expect(stderr).not.toContain("zqzq")
+      expect([code, existsSync(directory)]).toEqual([1, false])
+    }
+  })
+)
+
+it.live("refuses an empty KEK variable in the environment, and a file without an end", () =>
+  Effect.gen(function* () {
+    const line = [
+      "serve",
+      "--name=n1",
+      "--listen=127.0.0.1:0",
+      "--data-dir",
+      yield* temporaryDirectory
+    ]
+    assertRefused(
+      yield* CommandInProcess.run(line, { environment: { SEALOG_KEK_FILE: "" } }),
+      /the environment.*SEALOG_KEK_FILE is empty/
+    )
+    assertRefused(yield* sealog("status", "--config", "/dev/zero"), /more than 1048576 bytes/)
+  })
+)
+
+it.each([
+  "A = 1 # c",
+  "export A='x # y'",
+  'A="x\\ny\\t"',
+  'A="x\ny"\nB=`z`',
+  'A="x" y',
+  'A="x\nB=1',
+  "A=1\nA=2",
+  "SEALOG_NAME=n1#first",
+  "A=\nB=x=y",
+  "SEALOG_KEK_COMMAND=cat 'x y' | tool"
+])("reads %j as Node.js does", (text) => {
+  expect(Object.fromEntries(ConfigLines.of(text).values)).toEqual({ ...parseEnv(text) })
+})
+
+it.live("reads # in a path, unless the shorter path is in use", () =>
+  Effect.gen(function* () {
+    const folder = yield* temporaryDirectory
+    const [data, kek] = [join(folder, "data"), join(folder, "kek")]
+    const read = () => {
+      const { findings, values } = ConfigLines.of(
+        `SEALOG_DATA_DIR=${data}#1 # c\nSEALOG_KEK_FILE=${kek}#1\nSEALOG_KEK_COMMAND=cat ${kek}#1`
+      )
+      return [...values.values(), findings.length]
+    }
+    mkdirSync(join(data, "log"), { recursive: true })
+    writeFileSync(`${kek}#1`, "")
+    expect(read()).toEqual([`${data}#1`, `${kek}#1`, `cat ${kek}#1`, 0])
+    for (const file of [kek, join(data, "log/data.mdb")]) writeFileSync(file, "")
+    expect(read()).toEqual([data, kek, `cat ${kek}`, 3])
+  })
+)
