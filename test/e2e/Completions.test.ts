@@ -30,7 +30,7 @@ it.live("bash completes files, directories, commands and choices", () =>
       ["serve --data-dir da", "database"],
       ["status --endpoint database/S", "database/SOCKET"],
       ["kv get da", ""],
-      ["kv import --format c", "csv"],
+      ["kv import --format c", "csv consul"],
       ["kv imp", "import"]
     ] as const) {
       expect(offered(line).trim(), line).toBe(expected)

@@ -251,7 +251,7 @@ const escapes: Readonly<Record<string, string>> = { n: "\n", r: "\r", '"': '"', 
 
 /** Each variable becomes a key, with `prefix` before its name. */
 export function env(prefix: string): Reader {
-  const bytes = Buffer.allocUnsafe(envBytesMax)
+  const pieces: Array<Uint8Array> = []
   let length = 0
   let referenceCount = 0
   const entryOf = ({
@@ -279,12 +279,12 @@ export function env(prefix: string): Reader {
       if (length + piece.length > envBytesMax) {
         return refuse(topOf("env"), `the input has more than ${envBytesMax} bytes; split it`)
       }
-      bytes.set(piece, length)
+      pieces.push(Buffer.from(piece))
       length += piece.length
       return Result.succeed([])
     },
     end: () =>
-      Result.flatMap(SavedText.decode(bytes.subarray(0, length)), (text) =>
+      Result.flatMap(SavedText.decode(Buffer.concat(pieces)), (text) =>
         collect(EnvFile.parse(text, { escapesQuotes: true }), entryOf)
       ),
     warning: () =>

@@ -33,9 +33,14 @@ const notJson = "the input is not one complete JSON document"
 
 /** The bytes of one part. */
 class PartBytes {
-  readonly bytes: Buffer = Buffer.allocUnsafe(partBytesMax)
+  bytes: Buffer = Buffer.alloc(256)
   length = 0
   line = 1
+
+  add(byte: number): void {
+    if (this.length === this.bytes.length) this.bytes = Buffer.concat([this.bytes], 2 * this.length)
+    this.bytes[this.length++] = byte
+  }
 }
 
 /** A mutable reader for one document. Do not use it after a failure. */
@@ -98,7 +103,7 @@ export class JsonPartReader {
     }
     const part = this.listDepth === undefined ? this.rest : this.item
     if (part.length === partBytesMax) return `an object has more than ${partBytesMax} bytes`
-    part.bytes[part.length++] = byte
+    part.add(byte)
     this.track(character)
     return this.depth > depthMax
       ? `the input is nested more than ${depthMax} levels deep`
