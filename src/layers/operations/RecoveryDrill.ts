@@ -1,14 +1,19 @@
 /** Checks that a KEK decrypts a data directory or a snapshot, for `encryption recovery verify` (SPEC §18). */
 
+import { access, constants, cp, mkdtemp, rm } from "node:fs/promises"
+import { tmpdir } from "node:os"
+import { basename, join } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import type * as Scope from "effect/Scope"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped, KekMismatch } from "../../domain/encryption/Errors.ts"
 import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
-import { EncryptionStateMissing } from "../../domain/state/Errors.ts"
+import { DataDirectoryFailure, EncryptionStateMissing } from "../../domain/state/Errors.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { groupId } from "../node/Node.ts"
@@ -52,6 +57,43 @@ const openKeys = Effect.fnUntraced(function* (
   return keys.length
 })
 
+/**
+ * Returns the directory, or a private temporary copy if its volume is read-only. Opening the stores needs to
+ * write: it takes locks, and adds the tables that an earlier release did not have.
+ */
+const writable = (directory: string): Effect.Effect<string, DataDirectoryFailure, Scope.Scope> =>
+  Effect.gen(function* () {
+    const isReadOnly = yield* Effect.promise(() =>
+      access(join(directory, "log"), constants.W_OK).then(
+        () => false,
+        ({ code }: NodeJS.ErrnoException) => code === "EROFS"
+      )
+    )
+    if (!isReadOnly) return directory
+    const attempt = <A>(work: () => Promise<A>): Effect.Effect<A, DataDirectoryFailure> =>
+      Effect.tryPromise({
+        try: work,
+        catch: (cause) =>
+          new DataDirectoryFailure({ directory, operation: "copy to TMPDIR", cause })
+      })
+    const copy = yield* Effect.acquireRelease(
+      attempt(() => mkdtemp(join(tmpdir(), "sealog-drill-"))),
+      (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
+    )
+    const options = {
+      recursive: true,
+      dereference: true,
+      filter: (path: string) => basename(path) !== "lost+found"
+    }
+    for (const name of ["log", "state"]) {
+      // `cp` cannot be cancelled, and must end before the copy is removed.
+      yield* Effect.uninterruptible(
+        attempt(() => cp(join(directory, name), join(copy, name), options))
+      )
+    }
+    return copy
+  })
+
 export const ofDirectory = (directory: string, kek: KeyEncryptionKey) =>
   Effect.gen(function* () {
     const { reader } = yield* StateStore
@@ -59,7 +101,14 @@ export const ofDirectory = (directory: string, kek: KeyEncryptionKey) =>
     if (state === undefined) return yield* new EncryptionStateMissing({ directory })
     const { clusterId, keys } = state.sidecar
     return { clusterId, dataKeys: yield* openKeys(directory, keys, kek) }
-  }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
+  }).pipe(
+    Effect.provide(
+      Layer.unwrap(
+        Effect.map(writable(directory), (path) => StoppedNode.stores({ directory: path }))
+      )
+    ),
+    Effect.scoped
+  )
 
 /**
  * Checks that the KEK decrypts a snapshot's data keys and values. Accepts a file of unproven origin, because

@@ -2,11 +2,24 @@
  * A Unix socket in a directory. File permissions ensure that only the user that owns the node can ever
  * connect.
  *
- * A socket path is limited to 107 bytes, so a longer path is reached through `/proc/self/fd`.
+ * A socket path is limited to 107 bytes, so a longer path is reached through `/proc/self/fd`. Without
+ * `/proc`, it is reached through a temporary link.
  * Proof: `test/layers/socket/LocalSocket.test.ts`.
  */
-import { chmodSync, closeSync, mkdirSync, openSync, renameSync, rmSync } from "node:fs"
-import { basename, dirname, join } from "node:path"
+import {
+  chmodSync,
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync
+} from "node:fs"
+import { basename, dirname, join, resolve } from "node:path"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { ListenFailure } from "../../domain/api/Errors.ts"
@@ -18,6 +31,8 @@ export const fileName = "SOCKET"
  * room for a temporary suffix.
  */
 const pathBytesMax = 100
+/** The limit on a system without `/proc`. macOS allows 4 bytes less than Linux. */
+const otherPathBytesMax = 96
 const ownerOnly = 0o600
 
 /**
@@ -25,15 +40,36 @@ const ownerOnly = 0o600
  * closes.
  */
 const shortPathOf = (path: string): Effect.Effect<string, Error, Scope.Scope> =>
-  Buffer.byteLength(path) <= pathBytesMax
-    ? Effect.succeed(path)
-    : Effect.map(
-        Effect.acquireRelease(
-          attempt(() => openSync(dirname(path), "r")),
-          (handle) => Effect.sync(() => closeSync(handle))
-        ),
-        (handle) => join(`/proc/self/fd/${handle}`, basename(path))
-      )
+  Effect.gen(function* () {
+    const hasProc = existsSync("/proc/self/fd")
+    if (Buffer.byteLength(path) <= (hasProc ? pathBytesMax : otherPathBytesMax)) return path
+    const directory = yield* hasProc ? descriptorOf(dirname(path)) : linkTo(dirname(path))
+    return join(directory, basename(path))
+  })
+
+const descriptorOf = (directory: string): Effect.Effect<string, Error, Scope.Scope> =>
+  Effect.map(
+    Effect.acquireRelease(
+      attempt(() => openSync(directory, "r")),
+      (handle) => Effect.sync(() => closeSync(handle))
+    ),
+    (handle) => `/proc/self/fd/${handle}`
+  )
+
+/** The link is in a private folder, so other users cannot redirect it. `TMPDIR` could itself be too long. */
+const linkTo = (directory: string): Effect.Effect<string, Error, Scope.Scope> =>
+  Effect.gen(function* () {
+    const folder = yield* Effect.acquireRelease(
+      attempt(() => mkdtempSync("/tmp/sealog-")),
+      (path) => Effect.ignore(attempt(() => rmdirSync(path)))
+    )
+    const link = join(folder, "d")
+    yield* Effect.acquireRelease(
+      attempt(() => symlinkSync(resolve(directory), link)),
+      () => Effect.ignore(attempt(() => unlinkSync(link)))
+    )
+    return link
+  })
 
 const attempt = <A>(work: () => A): Effect.Effect<A, Error> =>
   Effect.try({ try: work, catch: (cause) => cause as Error })

@@ -7,6 +7,7 @@
  * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and the contract suites of the stores.
  */
 import { existsSync } from "node:fs"
+import { constants } from "node:os"
 import { dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -54,11 +55,20 @@ export const acquire = <Name extends string>(
         new DataDirectoryFailure({
           directory: options.directory,
           operation: `open ${options.environment}`,
-          cause
+          cause: explainMapping(cause, options.mapSizeBytes)
         })
     }),
     ({ root }) => flushAndClose(options.environment, root)
   )
+
+/** LMDB reports a limit on the address space as if memory were short. */
+const explainMapping = (cause: unknown, mapSizeBytes: number): unknown =>
+  cause instanceof Error && "code" in cause && cause.code === constants.errno.ENOMEM
+    ? new Error(
+        `${cause.message}: each database file needs ${mapSizeBytes / 2 ** 30} GiB of address space, though not of memory; remove any limit set by \`ulimit -v\` or LimitAS=`,
+        { cause }
+      )
+    : cause
 
 const flushAndClose = (environment: string, root: RootDatabase<Uint8Array, Uint8Array>) =>
   sync(root).pipe(
