@@ -79,6 +79,8 @@ it.live.each([
   ["snapshot save --out file -v", /argument 5/],
   ["lease grant 1h", /a number of seconds/],
   ["lease grant 1e308", /a number of seconds/],
+  ["kv watch --revision -1", /Expected a revision/],
+  ["kv watch --revision 9007199254740991", /Expected a revision/],
   ["kv history 65537", /a number of mebibytes/],
   [`access add a --role read --out a --prefix ${"é".repeat(513)}`, /at most 1024 bytes/]
 ] as const)("explains mistake %#", ([line, sentence]) =>

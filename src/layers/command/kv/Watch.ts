@@ -9,9 +9,10 @@ import * as Flag from "effect/cli/Flag"
 import type * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { Revision } from "../../../domain/Ids.ts"
+import { Revision } from "../../../domain/Ids.ts"
 import * as Span from "../../../domain/kv/Span.ts"
 import type { Change, ChangeSet } from "../../../domain/watch/Change.ts"
 import { Watch } from "../../../services/requests/Watch.ts"
@@ -53,6 +54,7 @@ export const command = Command.make(
     key: Argument.optional(Key.key),
     revision: Flag.Int("revision").pipe(
       Flag.withDescription("First revision to print; default: only new changes"),
+      Flag.filter(Schema.is(Revision), () => "Expected a revision of the store, 0 or more"),
       Flag.optional
     ),
     ...Range.spanFlags
