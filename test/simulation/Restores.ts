@@ -19,7 +19,6 @@ import * as SnapshotRestore from "../../src/layers/operations/SnapshotRestore.ts
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import { SnapshotSaver } from "../../src/services/engine/SnapshotSaver.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
-import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
 import { csprng, kek, memoryNode } from "../support/MemoryNode.ts"
 import { put, ready } from "../support/NodeCalls.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
@@ -70,11 +69,14 @@ export const restores = Effect.fnUntraced(function* ({ disk, left: survivor, see
   }).pipe(Effect.provide(Layer.fresh(cutOff)), Effect.scoped)
 
   const input = { name: "a snapshot", bytes: Stream.fromIterable(saved.file), isRepeatable: true }
-  const own = Layer.mergeAll(KeystoreLive.layer, Layer.succeed(NodeIdentity, identityOf(9)))
+  const createNodeKey = () => Effect.succeed(identityOf(9).pin)
   const restoreWith = (value: number) =>
-    SnapshotRestore.restoreHere({ input, nodeName: "new" as NodeName, keepsAccess: false }).pipe(
+    SnapshotRestore.restoreHere(
+      { input, nodeName: "new" as NodeName, keepsAccess: false },
+      createNodeKey
+    ).pipe(
       Effect.provide(
-        Layer.fresh(own).pipe(
+        Layer.fresh(KeystoreLive.layer).pipe(
           Layer.provideMerge(NodeMemory.stores({ disk })),
           Layer.provideMerge(kek(value)),
           Layer.provideMerge(parts)

@@ -22,6 +22,7 @@ import type {
   NodeName
 } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as Level from "../../domain/level/Level.ts"
 import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
@@ -32,7 +33,6 @@ import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
-import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
 import * as KeystoreLive from "../encryption/KeystoreLive.ts"
@@ -40,8 +40,8 @@ import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
 import * as NodeOptions from "../node/NodeOptions.ts"
+import * as FirstNodeKey from "../storage/FirstNodeKey.ts"
 import * as LmdbFile from "../storage/LmdbFile.ts"
-import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as InputFile from "./InputFile.ts"
 import * as Procedure from "./Procedure.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
@@ -177,7 +177,7 @@ export const restore = Effect.fnUntraced(function* (
     renameSync(temporary, target)
     LmdbFile.syncDirectory(dirname(target))
   })
-  return yield* restoreHere(options, report).pipe(
+  return yield* restoreHere(options, FirstNodeKey.createIn(temporary), report).pipe(
     // Build fresh layers. The calling program may run its own node, whose keystore and stores must not be
     // reused here.
     Effect.provide(partsIn(temporary), { local: true }),
@@ -189,8 +189,7 @@ export const restore = Effect.fnUntraced(function* (
 })
 
 const partsIn = (directory: string) =>
-  NodeIdentityFile.layer({ directory }).pipe(
-    Layer.provideMerge(KeystoreLive.layer),
+  KeystoreLive.layer.pipe(
     Layer.provideMerge(Node.stores({ directory })),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer()))
   )
@@ -203,19 +202,19 @@ export const restoreHere = Effect.fnUntraced(function* (
     keepsAccess,
     nodeName
   }: Omit<Options, "directory">,
+  createNodeKey: FirstNodeKey.Create,
   report: Report = ignoreEvents
 ) {
   const csprng = yield* Csprng
-  const { pin } = yield* NodeIdentity
   const clusterId = csprng.bytes(16).toString("hex") as ClusterId
   const incarnation = csprng.bytes(16).toString("hex") as Incarnation
-  const member = { nodeName, incarnation, address: undefined, pin }
+  const member = { nodeName, incarnation, address: undefined }
   const staging = yield* Effect.flatMap(StateStore, (store) => store.stage)
   const old = new SnapshotState.SnapshotState()
   let origin: Pick<Restored, "head" | "isAuthenticated"> | undefined
   let keyCount = 0
   const life = { clusterId, member, keepsAccess, level: yield* LevelLimit }
-  const begin = yield* Effect.cached(writeState(staging, old, life))
+  const begin = yield* Effect.cached(writeState(staging, old, life, createNodeKey))
   yield* report({ _tag: "Step", step: "copy" })
   const of = yield* SnapshotReading.read(InputFile.reporting(input, report), {
     authentication,
@@ -250,12 +249,16 @@ export const restoreHere = Effect.fnUntraced(function* (
 const writeState = Effect.fnUntraced(function* (
   staging: Staging,
   snapshot: SnapshotState.SnapshotState,
-  life: Omit<SnapshotState.NewLife, "keys">
+  life: Omit<SnapshotState.NewLife, "keys">,
+  createNodeKey: FirstNodeKey.Create
 ) {
   const old = yield* Effect.fromResult(snapshot.load(Node.groupId))
   invariant(old !== undefined, "a snapshot has a state")
   const keys = yield* generateKeys(life.clusterId, old.sidecar.keys, old.applied.index)
-  const state = SnapshotState.begun(old, { ...life, keys })
+  const level = Math.max(life.level, old.members.level)
+  const sealsNodeKey = level >= Level.sealedKeys && old.sidecar.storageEnvelopeIndex !== 0
+  const pin = yield* createNodeKey(sealsNodeKey ? keys?.storage : undefined)
+  const state = SnapshotState.begun(old, { ...life, keys, member: { ...life.member, pin } })
   if (keys !== undefined) {
     // Load the new storage data key. The restored state needs it to encrypt the names of the stored keys.
     const keystore = yield* Keystore

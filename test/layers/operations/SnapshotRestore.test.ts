@@ -1,5 +1,5 @@
 /** `restoreSnapshot`, as a program calls it. */
-import { readdirSync, writeFileSync } from "node:fs"
+import { readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -46,6 +46,8 @@ describe("restoreSnapshot", () => {
       const last = events.at(-1)
       assert(last?._tag === "Done")
       expect(last.result).toMatchObject({ keyCount: 1, isAuthenticated: true })
+      const nodeKey = readFileSync(join(options.directory, "NODE-KEY"), "latin1")
+      expect(nodeKey).not.toContain("PRIVATE KEY")
       const stored = yield* Effect.gen(function* () {
         yield* (yield* Replica).caughtUp
         return yield* (yield* KvStore).get(bytes)
