@@ -47,6 +47,7 @@ describe("a new cluster with a KEK", () => {
       const enabled = json(yield* sealog("encryption", "enable", "--json", ...at))
       assert.containSubset(enabled, {
         isClean: true,
+        audit: { members: [{ nodeKey: { isSealed: true, isSealable: true } }] },
         rewrite: { wasAlreadyBegun: true },
         scrub: { members: [{ wasClean: true }] }
       })

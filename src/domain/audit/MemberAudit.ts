@@ -51,6 +51,13 @@ export const MemberAudit = Schema.Struct({
    * if this field is true.
    */
   sealsNames: Schema.optionalKey(Schema.Boolean),
+  /**
+   * The state of the file `NODE-KEY`. A plaintext key is a finding only if the cluster's level makes it
+   * sealable. Earlier releases omit this field, and so does a node without that file.
+   */
+  nodeKey: Schema.optionalKey(
+    Schema.Struct({ isSealed: Schema.Boolean, isSealable: Schema.Boolean })
+  ),
   /** Why the file's free pages might hold plaintext. The field is absent if the file is clean. */
   logMayKeep: MayKeep,
   stateMayKeep: MayKeep,
@@ -62,19 +69,20 @@ export type MemberAudit = typeof MemberAudit.Type
 /** An audit finding: data that is plaintext or might be plaintext. */
 export type Left =
   | { readonly what: "entries" | "values" | "results" | "names"; readonly count: number }
-  | { readonly what: "unreadable"; readonly count: number }
+  | { readonly what: "nodeKey" | "unreadable"; readonly count: number }
   | { readonly what: "logFile" | "stateFile"; readonly reason: FileHistory.Reason }
   | { readonly what: Remain["kind"]; readonly path: string }
 
 /** Lists the findings. The member is clean only if the list is empty. */
 export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
-  const { entries, logMayKeep, remains, results, stateMayKeep, values } = audit
+  const { entries, logMayKeep, nodeKey, remains, results, stateMayKeep, values } = audit
   const names = audit.sealsNames === true ? audit.names : undefined
   const counts: ReadonlyArray<Left & { readonly count: number }> = [
     { what: "entries", count: entries.clearCount },
     { what: "values", count: values.clearCount },
     { what: "results", count: results.clearCount },
     { what: "names", count: names?.clearCount ?? 0 },
+    { what: "nodeKey", count: nodeKey?.isSealable === true && !nodeKey.isSealed ? 1 : 0 },
     {
       what: "unreadable",
       count:

@@ -29,6 +29,7 @@ import { Opening } from "../../services/admission/Opening.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { Remains } from "../../services/storage/Remains.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -54,6 +55,8 @@ const make = Effect.gen(function* () {
   const store = yield* StateStore
   const { passes } = (yield* Telemetry).counters
   const thread = yield* ThreadTurns.make
+  const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
+  const isPlaintext = identity?.sealing?.isPlaintext
   // While an audit reads the state file, LMDB cannot reuse old pages, so new writes make the file grow. To
   // limit that growth, run only one audit at a time.
   const turn = yield* Semaphore.make(1)
@@ -117,6 +120,7 @@ const make = Effect.gen(function* () {
       ...counts,
       sealsNames: state.members.level >= Level.sealedNames,
       ...filesMayKeep(state, counts, { logWrittenAnew: log.writtenAnew(), stateFile }),
+      ...(isPlaintext && { nodeKey: yield* auditNodeKey(isPlaintext, state) }),
       remains: yield* remains.read
     } satisfies MemberAudit
   })
@@ -170,6 +174,25 @@ function filesMayKeep(
     ...(logMayKeep === undefined ? {} : { logMayKeep }),
     ...(stateMayKeep === undefined ? {} : { stateMayKeep })
   }
+}
+
+const sealPollMillis = 100
+const sealPollsMax = 20
+
+/** A node seals its key in the background once encryption is on, so the audit briefly waits for that. */
+function auditNodeKey(
+  isPlaintext: () => boolean,
+  { members, sidecar }: ReplicatedState.ReplicatedState
+): Effect.Effect<NonNullable<MemberAudit["nodeKey"]>> {
+  const isSealable = members.level >= Level.sealedKeys
+  return Effect.repeat(
+    Effect.sync(() => ({ isSealed: !isPlaintext(), isSealable })),
+    {
+      while: ({ isSealed }) => !isSealed && isSealable && sidecar.storageEnvelopeIndex !== 0,
+      schedule: Schedule.spaced(sealPollMillis),
+      times: sealPollsMax
+    }
+  )
 }
 
 const unsealedCount = ({ clearCount, unreadableCount }: SealCount): number =>

@@ -118,7 +118,7 @@ const afterFailure = ({ steps }: Run, error: unknown): Run => ({
 const verdictOf = ({ audit, isClean }: EncryptEverything.Result): NonNullable<Run["result"]> => ({
   isClean,
   text: isClean
-    ? `The audit found no plaintext on ${audit.members.map(({ nodeName }) => nodeName).join(", ")}${EncryptionAudit.sealsNames(audit) ? "" : ", apart from the names of keys"}.`
+    ? `The audit found no plaintext on ${audit.members.map(({ nodeName }) => nodeName).join(", ")}${EncryptionAudit.exceptionOf(audit)}.`
     : "The audit could not prove that everything is encrypted.",
   notes: [
     ...EncryptionAudit.reasonsOf(audit),

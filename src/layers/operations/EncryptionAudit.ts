@@ -96,6 +96,10 @@ const whyOf = (finding: MemberAudit.Left, audit: MemberAudit.MemberAudit): strin
       return audit.storageEnvelopeIndex === 0
         ? "the names of keys are plaintext, because `encryption enable` has not been run"
         : "the names of keys are still plaintext; run `encryption scrub` to seal them"
+    case "nodeKey":
+      return audit.storageEnvelopeIndex === 0
+        ? "the private key in NODE-KEY is plaintext, because `encryption enable` has not been run"
+        : "the private key in NODE-KEY is still plaintext; check the member's log, and that the member can replace this file"
     case "unreadable":
       return "some data cannot be checked, because it is damaged or needs a key that the cluster does not have"
     case "logFile":
@@ -131,6 +135,16 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
 export const sealsNames = ({ members }: Pick<ClusterAudit, "members">): boolean =>
   members.some(({ audit }) => audit?.sealsNames === true)
 
+/** Whether a member's `NODE-KEY` is plaintext because the cluster's level cannot seal it. */
+const hasUnsealableKey = ({ members }: ClusterAudit): boolean =>
+  members.some(({ audit }) => audit?.nodeKey?.isSealable === false && !audit.nodeKey.isSealed)
+
+/** Returns the clause that names the plaintext that a clean audit allows at the cluster's level, if any. */
+export const exceptionOf = (audit: ClusterAudit): string => {
+  if (sealsNames(audit)) return ""
+  return `, apart from the names of keys${hasUnsealableKey(audit) ? " and the private key in NODE-KEY" : ""}`
+}
+
 const alwaysClear =
   "the number of keys, the length of each name and value, revisions, and the names and addresses of nodes and clients"
 
@@ -138,7 +152,7 @@ const alwaysClear =
 export const notesOf = (audit: ClusterAudit) => ({
   clearByDesign: sealsNames(audit)
     ? alwaysClear
-    : `key names (until \`upgrade finish\` and \`encryption scrub\`), ${alwaysClear}`,
+    : `key names (until \`upgrade finish\` and \`encryption scrub\`), ${hasUnsealableKey(audit) ? "the private key in NODE-KEY (until `upgrade finish`), " : ""}${alwaysClear}`,
   outOfReach:
     "backups, snapshots, exports, copies of a data directory, directories of removed members, and old blocks that a file system or an SSD retains"
 })

@@ -139,6 +139,12 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
   const sealing: KeySealing = {
     isSealedFor: (wrappedDek) =>
       keys.sealed === undefined || kekChange(keys.sealed, wrappedDek)._tag === "None",
+    isPlaintext: () =>
+      keys.sealed === undefined ||
+      Result.getOrElse(
+        Result.try(() => isPlain(readFileSync(path))),
+        () => false
+      ),
     newestPin: () => keys.pairs[0].pin,
     knownBy: (pin) => {
       keys.memberPin = pin

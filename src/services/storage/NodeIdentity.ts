@@ -25,6 +25,8 @@ export interface KeySealing {
    * true if the node's key is stored in plaintext.
    */
   readonly isSealedFor: (wrappedDek: Uint8Array) => boolean
+  /** Returns whether the stored key is plaintext. Without this method, an audit does not cover the key. */
+  readonly isPlaintext?: () => boolean
   /**
    * Returns the pin (public key hash) of the newest key. The member list should hold this pin for this node.
    */

@@ -67,7 +67,7 @@ export const textOf = (clusterAudit: ClusterAudit, isClean: boolean): string => 
       ...members.map(({ audit }) => (audit === undefined ? "no answer" : cell(audit)))
     ])
   ])
-  const exception = EncryptionAudit.sealsNames(clusterAudit) ? "" : ", apart from the names of keys"
+  const exception = EncryptionAudit.exceptionOf(clusterAudit)
   const verdict = isClean
     ? `no plaintext is left on any member${exception}`
     : "not everything is proven to be encrypted"

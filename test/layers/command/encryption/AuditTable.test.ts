@@ -57,6 +57,18 @@ describe("an audit for people", () => {
     expect(told(lagging)).toContain("n2: has not applied `upgrade finish` yet")
   })
 
+  it("names a plaintext node key, which is a finding only at a level that seals it", () => {
+    const withKey = (nodeKey: NonNullable<MemberAudit["nodeKey"]>) =>
+      clusterOf(member("n1", { nodeKey }))
+    const early = withKey({ isSealed: false, isSealable: false })
+    const late = withKey({ isSealed: false, isSealable: true })
+    const sealed = withKey({ isSealed: true, isSealable: true })
+    expect([early, late, sealed].map(isClean)).toEqual([true, false, true])
+    expect(linesOf(early).at(-1)).toContain("NODE-KEY")
+    expect(told(late)).toContain("n1: the private key in NODE-KEY is still plaintext")
+    expect(told(sealed)).not.toContain("NODE-KEY")
+  })
+
   it("tells each reason once, with the members that it is about", () => {
     const clearCount = 2
     const lines = linesOf(
