@@ -25,6 +25,7 @@ export class SlotNeeded extends Schema.TaggedError<SlotNeeded>()("SlotNeeded", {
 }) {
   override get message() {
     const details = this.nodes.map(({ nodeName, reason }) => {
+      if (reason._tag === "KekMissing") return `${nodeName}: its KEK source failed; see its log`
       const problem =
         reason._tag === "KeyNotHeld"
           ? "it has none of the KEKs that you are keeping"

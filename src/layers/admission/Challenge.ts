@@ -6,10 +6,12 @@
  * closes before the transport binds the same port. The node never keeps a data key from a challenge.
  * Proof: `test/layers/admission/Admission.test.ts`, `test/e2e/JoinEncrypted.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as CapabilityAnswer from "../../domain/capability/CapabilityAnswer.ts"
 import * as Challenge from "../../domain/capability/Challenge.ts"
+import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
 import type { Endpoint } from "../../domain/Endpoint.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -24,13 +26,16 @@ export const listen = Effect.fnUntraced(function* (address: Endpoint, node: Writ
   const { peerConnectTimeoutMillis } = yield* NodeConfig
   const accept = (socket: PeerSocket) =>
     Effect.gen(function* () {
-      const frame = yield* socket.first
+      const frame = yield* socket.first.pipe(RunningClock.timeout(peerConnectTimeoutMillis))
       if (frame?.type !== "challenge") return
       const challenge = Challenge.decode(frame.body)
       if (Result.isFailure(challenge)) return
-      const answer = yield* capability.answer(challenge.success)
+      const millisMax = peerConnectTimeoutMillis + SourceProbe.extraMillisOf(challenge.success)
+      const answer = yield* capability
+        .answer(challenge.success)
+        .pipe(RunningClock.timeout(millisMax))
       socket.endWith("capability", CapabilityAnswer.encode(answer))
-      yield* socket.closed
-    }).pipe(RunningClock.timeout(peerConnectTimeoutMillis), Effect.ignore)
+      yield* socket.closed.pipe(RunningClock.timeout(peerConnectTimeoutMillis))
+    }).pipe(Effect.ignore)
   yield* PeerListener.listen(address, accept)
 })

@@ -6,12 +6,15 @@
  * Proof: `test/layers/encryption/CapabilityGate.test.ts`, the simulator (`invariants/GateKeepsOut.ts`), and
  * with real nodes `test/e2e/CapabilityGate.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import type { CapabilityAnswer } from "../../domain/capability/CapabilityAnswer.ts"
 import type { Challenge } from "../../domain/capability/Challenge.ts"
 import * as Challenges from "../../domain/capability/Challenge.ts"
 import type { UnreachableDetail } from "../../domain/capability/Reason.ts"
+import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
 import * as Verdict from "../../domain/capability/Verdict.ts"
 import * as WriterRegistry from "../../domain/encryption/WriterRegistry.ts"
 import type { ClusterId, Pin } from "../../domain/Ids.ts"
@@ -71,13 +74,31 @@ const make = Effect.gen(function* () {
   })
   const challengeFor = (keys: Challenge["keys"]) => createChallenge(csprng, clusterId, keys)
   const challenge = Effect.map(keysToProve, challengeFor)
+  const reportOf = (
+    node: Candidate,
+    question: Challenge,
+    reply: Result.Result<CapabilityAnswer, UnreachableDetail>
+  ): Effect.Effect<Verdict.Report> =>
+    Result.isFailure(reply)
+      ? Effect.succeed(Verdict.unreachable(node, reply.failure))
+      : judge(node, question, reply.success)
   const report = (node: Candidate, question: Challenge) =>
-    Effect.matchEffect(ask(node, question), {
-      onFailure: (detail) => Effect.succeed(Verdict.unreachable(node, detail)),
-      onSuccess: (answer) => judge(node, question, answer)
-    })
+    Effect.flatMap(Effect.result(ask(node, question)), (reply) => reportOf(node, question, reply))
+  /**
+   * Returns a reason if the source of a joining node now returns a KEK that has no slot. A failing source
+   * does not keep the node out, because some sources, such as pipes, can be read only once.
+   */
+  const sourceReason = Effect.fnUntraced(function* (node: Candidate) {
+    const { keys, rewrappedIndex } = sidecar.state()
+    const { slots } = keystore
+    if (node.memberId !== undefined || slots === undefined || rewrappedIndex === 0) return undefined
+    const keyIds = keys.map(({ id }) => id)
+    const probe = slots.probe(clusterId, new Set(keyIds), slots.of(keys[0]!.wrapped).slots)
+    const { reason } = yield* report(node, challengeFor([probe]))
+    return reason?._tag === "KeyNotHeld" ? { ...reason, keyIds } : undefined
+  })
   const checkNode = Effect.fnUntraced(function* (node: Candidate) {
-    const { reason } = yield* report(node, yield* challenge)
+    const reason = (yield* report(node, yield* challenge)).reason ?? (yield* sourceReason(node))
     const { nodeName } = node
     if (reason !== undefined) return yield* new PeerNotEncryptionCapable({ nodeName, reason })
   })
@@ -85,9 +106,21 @@ const make = Effect.gen(function* () {
     yield* latestApplied
     const members = applied.members.byId.values()
     const candidates = [...members].map((member) => ({ ...member, memberId: member.id }))
-    const reports = yield* Effect.forEach(candidates, (member) => report(member, question), {
-      concurrency: concurrencyMax
-    })
+    const replies = yield* Effect.forEach(
+      candidates,
+      (member) => Effect.result(ask(member, question)),
+      {
+        concurrency: concurrencyMax
+      }
+    )
+    // Judge after all replies, because this node's own answer may load the KEK that verifies the others.
+    const reports = yield* Effect.forEach(
+      candidates,
+      (member, at) => reportOf(member, question, replies[at]!),
+      {
+        concurrency: concurrencyMax
+      }
+    )
     return reports.map(toSurveyed)
   })
   const survey = Effect.flatMap(challenge, surveyMembers)
@@ -183,15 +216,27 @@ const makeAsk = Effect.gen(function* () {
   const challenges = yield* MemberChallenge
   const { capabilityTimeoutMillis } = yield* NodeConfig
   const { memberId: self } = yield* Opening
+  const csprng = yield* Csprng
+  const askWithin = (duration: number, node: Candidate, challenge: Challenge) =>
+    RunningClock.timeoutOrElse(challenges.ask(node, challenge), {
+      duration,
+      orElse: () => Effect.fail("silent" as const)
+    })
   return (
     node: Candidate,
     challenge: Challenge
   ): Effect.Effect<CapabilityAnswer, UnreachableDetail> => {
     if (node.memberId === self) return capability.answer(challenge)
-    return RunningClock.timeoutOrElse(challenges.ask(node, challenge), {
-      duration: capabilityTimeoutMillis,
-      orElse: () => Effect.fail("silent" as const)
-    })
+    if (!SourceProbe.isProbe(challenge.keys))
+      return askWithin(capabilityTimeoutMillis, node, challenge)
+    // A probe may wait long for the KEK source. Empty challenges show meanwhile that the node still runs.
+    const ping = Effect.suspend(() =>
+      askWithin(capabilityTimeoutMillis, node, createChallenge(csprng, challenge.clusterId, []))
+    )
+    return Effect.raceFirst(
+      askWithin(SourceProbe.sourceMillisMax + capabilityTimeoutMillis, node, challenge),
+      Effect.forever(Effect.delay(ping, capabilityTimeoutMillis))
+    )
   }
 })
 

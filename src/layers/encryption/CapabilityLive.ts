@@ -5,11 +5,15 @@
  *
  * Proof: `test/contracts/MemberChallenge.ts`, `test/e2e/CapabilityGate.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { CapabilityAnswer } from "../../domain/capability/CapabilityAnswer.ts"
+import type { Challenge } from "../../domain/capability/Challenge.ts"
 import * as Formats from "../../domain/capability/Formats.ts"
+import type { Subject } from "../../domain/capability/Proof.ts"
+import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
@@ -17,6 +21,7 @@ import { Opening } from "../../services/admission/Opening.ts"
 import { Capability } from "../../services/encryption/Capability.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 /** The node that answers. */
 interface Responder extends WriterIdentity {
@@ -32,20 +37,50 @@ export const answering = (
   { incarnation, member, newestEpoch, nodeName, pin }: Responder
 ): Capability["Service"] => ({
   answer: ({ asksPin, keys, requestId, ...question }) =>
-    Effect.map(keystore.prove({ ...question, nodeName, incarnation }, keys), (proofs) => {
-      const raft = keys.find(({ purpose }) => purpose === "raft")
-      const { epoch, takenBy } = raft ? newestEpoch(raft.id) : noEpoch
-      const reportedPin = asksPin === true ? pin() : undefined
-      return {
-        ...{ requestId, nodeName, incarnation, member, epoch, proofs },
-        encryption: keystore.encryption,
-        epochTakenBy: takenBy,
-        softwareVersion: version,
-        formats: Formats.own,
-        ...(reportedPin === undefined ? {} : { pin: reportedPin })
+    Effect.map(
+      prove(keystore, { ...question, nodeName, incarnation }, keys),
+      ({ encryption, proofs }) => {
+        const raft = keys.find(({ purpose }) => purpose === "raft")
+        const { epoch, takenBy } = raft ? newestEpoch(raft.id) : noEpoch
+        const reportedPin = asksPin === true ? pin() : undefined
+        return {
+          ...{ requestId, nodeName, incarnation, member, epoch, proofs },
+          encryption,
+          epochTakenBy: takenBy,
+          softwareVersion: version,
+          formats: Formats.own,
+          ...(reportedPin === undefined ? {} : { pin: reportedPin })
+        }
       }
-    })
+    )
 })
+
+type Evidence = Pick<CapabilityAnswer, "encryption" | "proofs">
+
+/** Proves the keys of a challenge. If the KEK source fails during a probe, the node reports `withoutKek`. */
+const prove = (
+  keystore: Keystore["Service"],
+  subject: Subject,
+  keys: Challenge["keys"]
+): Effect.Effect<Evidence> => {
+  const evidenceOf = (proofs: Evidence["proofs"]): Evidence => ({
+    encryption: keystore.encryption,
+    proofs
+  })
+  if (!keystore.hasKek || keystore.proveFromSource === undefined || !SourceProbe.isProbe(keys)) {
+    return Effect.map(keystore.prove(subject, keys), evidenceOf)
+  }
+  return RunningClock.timeoutOrElse(keystore.proveFromSource(subject, keys), {
+    duration: SourceProbe.sourceMillisMax,
+    orElse: () => Effect.fail({ message: `no answer within ${SourceProbe.sourceMillisMax} ms` })
+  }).pipe(
+    Effect.map(evidenceOf),
+    Effect.tapError(({ message }) =>
+      Effect.logWarning(`could not read the KEK source: ${message}`)
+    ),
+    Effect.orElseSucceed((): Evidence => ({ encryption: "withoutKek", proofs: [] }))
+  )
+}
 
 const noEpoch = { epoch: 0, takenBy: undefined }
 

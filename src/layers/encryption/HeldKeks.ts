@@ -33,6 +33,10 @@ export interface HeldKeks {
    */
   readonly all: () => ReadonlyArray<KeyEncryptionKey>
   readonly unwrap: (rows: ReadonlyArray<AskedKey>) => Effect.Effect<Unwrapped>
+  /** Reads the KEK source, and unwraps with that KEK alone, as a restart would. */
+  readonly unwrapFromSource: (
+    rows: ReadonlyArray<AskedKey>
+  ) => Effect.Effect<Unwrapped, KekUnavailable>
   /**
    * Returns the KEKs that can unwrap the data key `wrapped`. During a KEK rotation, the data key may be
    * wrapped for a new KEK that this node has not loaded yet. In that case, this function first reads the KEK
@@ -46,16 +50,21 @@ export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"
   const initialKeks = first === undefined ? [] : [first]
   let keks = initialKeks
 
+  const readSource = Effect.map(loadKek(provider), (kek) => {
+    if (kek === undefined || keks.some((other) => other.slotKey === kek.slotKey)) return kek
+    const later = keks.slice(0, keks.length - initialKeks.length)
+    keks = [kek, ...later].slice(0, laterMax).concat(initialKeks)
+    return kek
+  })
   /** Reads the KEK source again. If the read fails, the node keeps the KEKs that it already has. */
-  const reload = Effect.map(
-    Effect.orElseSucceed(loadKek(provider), () => undefined),
-    (kek) => {
-      if (kek === undefined || keks.some((other) => other.slotKey === kek.slotKey)) return
-      const later = keks.slice(0, keks.length - initialKeks.length)
-      keks = [kek, ...later].slice(0, laterMax).concat(initialKeks)
-    }
-  )
+  const reload = Effect.ignore(readSource)
   const held: HeldKeks = {
+    unwrapFromSource: (rows) =>
+      Effect.flatMap(provider.isFixed === true ? Effect.succeed(first) : readSource, (kek) =>
+        kek === undefined
+          ? Effect.fail(new KekUnavailable({ source: provider.source, reason: "notConfigured" }))
+          : Effect.succeed(unwrapAll([kek], rows))
+      ),
     all: () => keks,
     opening: (wrapped) =>
       Effect.gen(function* () {
@@ -87,7 +96,8 @@ const loadKek = ({ load, source }: KekProvider["Service"]) =>
       : Effect.die(defect)
   )
 
-function unwrapAll(
+/** Unwraps each data key with any of `keks`, without reading the source. */
+export function unwrapAll(
   keks: ReadonlyArray<KeyEncryptionKey>,
   rows: ReadonlyArray<AskedKey>
 ): Unwrapped {

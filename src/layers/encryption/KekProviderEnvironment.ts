@@ -46,6 +46,7 @@ export const layer = (options: Options): Layer.Layer<KekProvider> => {
   const source = `environment variable ${options.variable}`
   return Layer.succeed(KekProvider, {
     source,
+    isFixed: true,
     load: Effect.suspend(() => Effect.fromResult(readVariable(options))).pipe(
       Effect.mapError((problem) => new KekUnavailable({ source, ...problem }))
     )

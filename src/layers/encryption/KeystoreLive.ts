@@ -5,10 +5,12 @@
  * keystore generates a key, it discards the plaintext bytes once the key is wrapped.
  * Proof: `test/layers/encryption/Keystore.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { AskedKey } from "../../domain/capability/Challenge.ts"
 import * as Proof from "../../domain/capability/Proof.ts"
+import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
 import { DataKey, type KeyPurpose, keyBytes } from "../../domain/encryption/DataKey.ts"
 import { KekMismatch, KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
@@ -47,6 +49,11 @@ const make = Effect.gen(function* () {
     if (others.length === 0) return Effect.succeed(held)
     return Effect.map(keks.unwrap(others), ({ unwrapped }) => [...held, ...unwrapped])
   }
+  /** The leader has just answered its own probe, so it does not wait for the source a second time. */
+  const verifyingKeys: typeof usableKeys = (requested) =>
+    SourceProbe.isProbe(requested)
+      ? Effect.sync(() => HeldKeks.unwrapAll(keks.all(), requested).unwrapped)
+      : usableKeys(requested)
   const draw = yield* makeDraw
   const drawWrapped = ({ beside, ...drawing }: Drawing) =>
     Effect.suspend((): Effect.Effect<FileKey, KekUnavailable> => {
@@ -78,8 +85,12 @@ const make = Effect.gen(function* () {
       Effect.map(usableKeys(requested), (dataKeys) =>
         dataKeys.map((key) => ({ keyId: key.id, proof: Proof.prove(key, subject) }))
       ),
+    proveFromSource: (subject, requested) =>
+      Effect.map(keks.unwrapFromSource(requested), ({ unwrapped }) =>
+        unwrapped.map((key) => ({ keyId: key.id, proof: Proof.prove(key, subject) }))
+      ),
     proven: (subject, requested, proofs) =>
-      Effect.map(usableKeys(requested), (dataKeys) => {
+      Effect.map(verifyingKeys(requested), (dataKeys) => {
         const isProven = (key: DataKey) =>
           proofs.some(({ keyId, proof }) => keyId === key.id && Proof.isProof(key, subject, proof))
         return new Set(dataKeys.filter(isProven).map(({ id }) => id))

@@ -6,11 +6,13 @@
  * Such a peer gets one answer, and the connection is closed. Any other connection is closed at once.
  * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as CapabilityAnswer from "../../domain/capability/CapabilityAnswer.ts"
 import * as Challenge from "../../domain/capability/Challenge.ts"
+import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
@@ -89,7 +91,7 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
       case "proven":
         return Effect.sync(() => answerIntroduction(socket, frame))
       case "challenge":
-        return answerChallenge(socket, frame.body)
+        return Effect.succeed(answerChallenge(socket, frame.body))
       default:
         return Effect.succeed(undefined)
     }
@@ -160,10 +162,14 @@ const makeAnswerChallenge = Effect.fnUntraced(function* (table: PeerTable) {
   return Effect.fnUntraced(function* (socket: PeerSocket, body: Buffer) {
     const challenge = Challenge.decode(body)
     const isKnown = !table.isPinned || table.pins().some((pin) => pin === socket.pin)
-    if (!isKnown || Option.isNone(capability) || Result.isFailure(challenge)) return undefined
-    const answer = yield* capability.value.answer(challenge.success)
-    socket.endWith("capability", CapabilityAnswer.encode(answer))
-    return awaitClose(socket, peerConnectTimeoutMillis)
+    if (!isKnown || Option.isNone(capability) || Result.isFailure(challenge)) return
+    const answer = yield* RunningClock.timeoutOption(
+      capability.value.answer(challenge.success),
+      peerConnectTimeoutMillis + SourceProbe.extraMillisOf(challenge.success)
+    )
+    if (Option.isNone(answer)) return
+    socket.endWith("capability", CapabilityAnswer.encode(answer.value))
+    yield* awaitClose(socket, peerConnectTimeoutMillis)
   })
 })
 

@@ -25,6 +25,11 @@ export class KekProvider extends Context.Service<
     /** True if no KEK source is configured, so that encryption is off on this node. */
     readonly isOff?: boolean
     /**
+     * True if the KEK cannot change while the process runs. Before a KEK is removed, the node then checks the
+     * KEK that it started with, and does not run `load` again.
+     */
+    readonly isFixed?: boolean
+    /**
      * Loads the KEK. The node calls this at start-up, and later only during a change of the cluster's KEKs.
      * Returns `undefined` if the node has no KEK. Such a node can work only with unencrypted data.
      */

@@ -120,6 +120,14 @@ export class Keystore extends Context.Service<
       subject: Subject,
       keys: ReadonlyArray<AskedKey>
     ) => Effect.Effect<ReadonlyArray<KeyProof>>
+    /**
+     * Like `prove`, but reads the KEK source and uses that KEK alone. A proof then shows that the node could
+     * restart. If a keystore omits this method, the node uses `prove` instead.
+     */
+    readonly proveFromSource?: (
+      subject: Subject,
+      keys: ReadonlyArray<AskedKey>
+    ) => Effect.Effect<ReadonlyArray<KeyProof>, KekUnavailable>
     /** Verifies another node's proofs, and returns the ids of the keys that have a valid proof. */
     readonly proven: (
       subject: Subject,

@@ -1,10 +1,15 @@
 /** SPEC §18: changes the KEKs of a cluster of one node, and restarts the node with each KEK. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as TestClock from "effect/testing/TestClock"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
+import { KekUnavailable } from "../../../src/domain/encryption/Errors.ts"
 import * as SlottedDek from "../../../src/domain/encryption/SlottedDek.ts"
 import type { ClusterId, KeyId } from "../../../src/domain/Ids.ts"
+import * as KekProviderEnvironment from "../../../src/layers/encryption/KekProviderEnvironment.ts"
 import * as KeystoreSlots from "../../../src/layers/encryption/KeystoreSlots.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
@@ -22,14 +27,16 @@ const slotOf = (name: string, byte: number, kind: "node" | "recovery" = "node") 
 class Place {
   asked = 0
   byte: number
+  /** Runs at each read, to delay it or to make it fail. */
+  onRead: Effect.Effect<void, KekUnavailable> = Effect.void
   constructor(byte: number) {
     this.byte = byte
   }
   readonly layer = Layer.succeed(KekProvider, {
     source: "a place",
-    load: Effect.sync(() => {
+    load: Effect.suspend(() => {
       this.asked += 1
-      return kekOf(this.byte)
+      return Effect.as(this.onRead, kekOf(this.byte))
     })
   })
 }
@@ -169,4 +176,39 @@ it("a node that holds the KEKs of two slots counts for the one that it read last
   const ownOf = (keks: ReadonlyArray<KeyEncryptionKey>) =>
     KeystoreSlots.make({ keks: () => keks, held: () => dek, draw: () => dek }).own(wrapped)?.name
   expect([ownOf([old]), ownOf([next, old])]).toEqual(["kek", "2027"])
+})
+
+describe("a removal reads the KEK source", () => {
+  const failure = new KekUnavailable({ source: "a place", reason: "unreachable" })
+  for (const [title, byte, onRead, reason] of [
+    ["returns the KEK that is being removed", 2, Effect.void, "KeyNotHeld"],
+    ["fails", 1, Effect.fail(failure), "KekMissing"],
+    ["never answers", 1, Effect.never, "KekMissing"]
+  ] as const) {
+    it.effect(`and is refused if the source ${title}`, () => {
+      const place = new Place(1)
+      return Effect.gen(function* () {
+        yield* sealed
+        yield* add("next", 2)
+        place.byte = byte
+        place.onRead = onRead
+        const removal = yield* Effect.forkChild(Effect.flip(remove("next")))
+        while (removal.pollUnsafe() === undefined) yield* TestClock.adjust(1_000)
+        expect(yield* Fiber.join(removal)).toMatchObject({ nodes: [{ reason: { _tag: reason } }] })
+        expect(yield* slots).toEqual(["kek", "next"])
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: place.layer })))
+    })
+  }
+})
+
+it.effect("a KEK from the environment, which is read only once, allows a removal", () => {
+  const environment = {
+    KEK: Buffer.from(Array.from({ length: 32 }, (_, at) => 7 * at)).toString("base64")
+  }
+  const kek = KekProviderEnvironment.layer({ variable: "KEK", environment })
+  return Effect.gen(function* () {
+    yield* sealed
+    yield* add("next", 2)
+    expect(yield* remove("next")).toMatchObject({ removed: ["next"] })
+  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek })))
 })
