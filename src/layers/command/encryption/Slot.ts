@@ -162,7 +162,7 @@ const add = Command.make(
     const waitsFor = yield* awaitMembers(client, outcome.index)
     yield* Output.answer({
       json: { ...outcome, waitsFor },
-      text: `nodes can now be started with the KEK in slot ${name}${waitsText(waitsFor)}`
+      text: `${SlotTables.additionText(name, waitsFor)}${waitsText(waitsFor)}`
     })
   }, Effect.scoped)
 ).pipe(
@@ -192,10 +192,7 @@ const remove = Command.make(
     const json = yield* Progress.rendering(show, (report) =>
       ChangeKek.removeSlots(client, names, report)
     )
-    const what =
-      json.removed.length === 0
-        ? "there is no such slot; it might have been removed already"
-        : `removed: ${json.removed.join(", ")}; both data keys were rotated`
+    const what = SlotTables.removalText(names, json.removed)
     yield* Output.answer({ json, text: `${what}${adviceOf(json)}` })
   }, Effect.scoped)
 ).pipe(
@@ -224,7 +221,7 @@ export const rotateKek = Command.make(
     const json = yield* Progress.follow(ChangeKek.make(client, { name, kek, keep }), show)
     yield* Output.answer({
       json,
-      text: `the KEK in slot ${name} has replaced the previous KEKs, and both data keys were rotated${adviceOf(json)}`
+      text: `${SlotTables.replacementText(json)}${adviceOf(json)}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Replace the KEK that nodes start with; safe to run again"))

@@ -31,3 +31,32 @@ export const stillNeeded = (names: ReadonlyArray<string>): string =>
 
 const nodesOf = (nodes: ReadonlyArray<SurveyedNode>, name: string) =>
   nodes.filter(({ status }) => status?.kek?.own === name).map(({ nodeName }) => nodeName)
+
+type Names = ReadonlyArray<string>
+
+/** The closing sentence of `slot add`. A member can start with the KEK only after it has applied the slot. */
+export const additionText = (name: string, laggingMembers: Names): string =>
+  laggingMembers.length === 0
+    ? `nodes can now be started with the KEK in slot ${name}`
+    : `the cluster has the KEK in slot ${name}`
+
+/** The closing sentence of `slot remove`. */
+export const removalText = (names: Names, removed: Names): string => {
+  if (removed.length === 0) return "there is no such slot; it might have been removed already"
+  const unknownNames = names.filter((name) => !removed.includes(name))
+  const rest =
+    unknownNames.length === 0 ? "" : `\nthere is no such slot: ${unknownNames.join(", ")}`
+  return `removed: ${removed.join(", ")}; both data keys were rotated${rest}`
+}
+
+/** The closing sentence of `rotate-kek`. The data keys are rotated only when a slot is removed. */
+export const replacementText = ({
+  name,
+  removed
+}: {
+  readonly name: string
+  readonly removed: Names
+}): string =>
+  removed.length === 0
+    ? `the cluster has the KEK in slot ${name}, and no previous KEK was left to remove`
+    : `the KEK in slot ${name} has replaced the previous KEKs (${removed.join(", ")}), and both data keys were rotated`

@@ -1,0 +1,17 @@
+/** SPEC §18: the closing sentences of the slot commands follow from their results. */
+import { expect, it } from "@effect/vitest"
+import * as SlotTables from "../../../../src/layers/command/encryption/SlotTables.ts"
+
+it("rotate-kek reports a rotation only if it removed a slot", () => {
+  expect(SlotTables.replacementText({ name: "b", removed: [] })).not.toMatch(/rotated|replaced/)
+  expect(SlotTables.replacementText({ name: "b", removed: ["a"] })).toMatch(/\(a\).*rotated/)
+})
+
+it("slot remove names the slots that it did not find", () => {
+  expect(SlotTables.removalText(["a", "typo"], ["a"])).toContain("no such slot: typo")
+})
+
+it("slot add promises a start only if every member has the slot", () => {
+  expect(SlotTables.additionText("b", [])).toContain("can now be started")
+  expect(SlotTables.additionText("b", ["n3"])).not.toContain("can now be started")
+})
