@@ -10,11 +10,13 @@
  * - An attacker with a removed KEK and an old copy of the data cannot impersonate the cluster to clients:
  *   the cluster key is renewed too.
  *
- * If a call fails halfway, the next call completes it.
+ * The replicated state marks the exposed keys, so any leader completes a removal that was interrupted.
  * Proof: `test/layers/encryption/SlotChange.test.ts`, `test/e2e/RotateKek.test.ts`,
  * `test/security/OldBackup.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { SlotNeeded } from "../../domain/capability/Errors.ts"
 import * as Verdict from "../../domain/capability/Verdict.ts"
 import * as Command from "../../domain/encryption/Command.ts"
@@ -23,6 +25,7 @@ import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
 import * as KeySlot from "../../domain/encryption/KeySlot.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { SlotRefused } from "../../domain/encryption/SlotErrors.ts"
+import { LeaderLost } from "../../domain/engine/Errors.ts"
 import type { KeyId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -35,6 +38,7 @@ import { ClusterKey } from "../../services/encryption/ClusterKey.ts"
 import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
@@ -45,6 +49,11 @@ import * as NodeKeyWait from "./NodeKeyWait.ts"
 /** The maximum number of retries after a concurrent key change, such as a rotation. */
 const staleTimesMax = 8
 
+/** How often the leader looks for a removal that was interrupted. */
+const checkMillis = 2_000
+/** How long the leader waits after it has failed to complete a removal. */
+const retryMillis = 10_000
+
 type Methods = Pick<EncryptionAdmin["Service"], "addSlot" | "removeSlots">
 type Slots = ReadonlyArray<KeySlot.KeySlot>
 
@@ -54,7 +63,7 @@ interface Options {
 }
 
 export const make = Effect.fnUntraced(function* (
-  { rotateDek }: Effect.Success<typeof DekRotation.make>,
+  rotation: Effect.Success<typeof DekRotation.make>,
   options: Options
 ) {
   const applied = yield* AppliedState
@@ -65,7 +74,8 @@ export const make = Effect.fnUntraced(function* (
   const raiseLevel = yield* LevelRise.make
   const requireStarts = yield* makeRequireStarts(options, applied)
   const rewrap = yield* makeRewrap
-  const renewClusterKey = yield* makeRenewClusterKey
+  const engine = yield* RaftEngine
+  const exposure = yield* makeExposure(rotation)
 
   const currentSlots = Effect.gen(function* () {
     const [first] = sidecar.state().keys
@@ -79,14 +89,13 @@ export const make = Effect.fnUntraced(function* (
   const inTurn = <A, E, R>(change: (turn: Turn, term: Term) => Effect.Effect<A, E, R>) =>
     Effect.acquireUseRelease(
       turns.take("encryption"),
-      (turn) => Effect.flatMap(leading, (term) => change(turn, term)),
+      // A leader that is cut off must not answer from its own state, which may be outdated.
+      (turn) => Effect.flatMap(Effect.tap(leading, engine.readIndex), (term) => change(turn, term)),
       ({ end }) => Effect.sync(end)
     )
   const addSlot: Methods["addSlot"] = Effect.fnUntraced(function* (slot) {
     yield* leading
-    yield* currentSlots
-    if (applied.members.level < Level.slotted) yield* raiseLevel(Level.slotted)
-    return yield* inTurn((turn, term) =>
+    const add = inTurn((turn, term) =>
       Effect.gen(function* () {
         const before = yield* currentSlots
         const problem = problemOf(before, slot, slots !== undefined)
@@ -96,8 +105,80 @@ export const make = Effect.fnUntraced(function* (
         return { index: sidecar.state().rewrappedIndex, wasAlreadyThere }
       })
     )
+    if (applied.members.level >= Level.slotted) return yield* add
+    // Raising the level ends rollback, so refuse an invalid slot first.
+    const problem = problemOf(yield* currentSlots, slot, slots !== undefined)
+    if (problem !== undefined) return yield* problem
+    yield* raiseLevel(Level.slotted)
+    return yield* after("the level was raised", add)
   })
 
+  const removeSlots: Methods["removeSlots"] = Effect.fnUntraced(function* (names) {
+    yield* leading
+    return yield* inTurn((turn, term) =>
+      Effect.gen(function* () {
+        const before = yield* currentSlots
+        const isKept = ({ name }: KeySlot.KeySlot) => !names.includes(name)
+        const remaining = before.filter(isKept)
+        const removedNames = before.filter((slot) => !isKept(slot)).map(({ name }) => name)
+        const complete = Effect.map(exposure.end, (fingerprint) => ({
+          index: sidecar.state().rewrappedIndex,
+          removed: removedNames,
+          ...(fingerprint && { fingerprint })
+        }))
+        if (removedNames.length === 0) return yield* complete
+        if (!remaining.some(({ kind }) => kind === "node")) {
+          return yield* new SlotRefused({ slotName: removedNames[0]!, reason: "lastSlot" })
+        }
+        yield* requireStarts(remaining)
+        yield* rewrap({ turn, term }, (current) => current.filter(isKept))
+        return yield* after("the slots were removed", complete)
+      })
+    )
+  })
+
+  const resume = Effect.catch(
+    inTurn(() => exposure.end),
+    (failure) =>
+      FailureMeaning.passes(failure)
+        ? Effect.void
+        : Effect.andThen(
+            Effect.logWarning(`could not complete the removal of a KEK: ${failure.message}`),
+            Effect.sleep(retryMillis)
+          )
+  )
+  const resumeIfNeeded = Effect.suspend(() =>
+    engine.intake()._tag === "Open" && exposure.isPresent() ? resume : Effect.void
+  )
+  yield* Effect.forkScoped(Effect.forever(Effect.delay(resumeIfNeeded, checkMillis)))
+  return { addSlot, removeSlots } satisfies Methods
+})
+
+/**
+ * Runs the rest of a request that has already changed something. A refusal would claim that nothing was done,
+ * so it becomes an unknown outcome, which callers retry.
+ */
+const after = <A, E extends { readonly _tag: string; readonly message: string }>(
+  change: string,
+  rest: Effect.Effect<A, E>
+): Effect.Effect<A, E | LeaderLost> =>
+  Effect.mapError(rest, (failure) =>
+    FailureMeaning.isOpen(failure)
+      ? failure
+      : new LeaderLost({
+          leader: 0,
+          cause: `${change}, but the next step failed with ${failure._tag}`
+        })
+  )
+
+/** Finds and replaces the keys that are in use although a removed KEK has wrapped them. */
+const makeExposure = Effect.fnUntraced(function* ({
+  rotateDek
+}: Effect.Success<typeof DekRotation.make>) {
+  const applied = yield* AppliedState
+  const { slots } = yield* Keystore
+  const sidecar = yield* Sidecar
+  const renewClusterKey = yield* makeRenewClusterKey
   /** Returns true if this data key was once wrapped for a KEK that has since been removed. */
   const isExposed = (keyId: KeyId): boolean => {
     const key = SidecarState.keyOf(sidecar.state(), keyId)
@@ -107,31 +188,25 @@ export const make = Effect.fnUntraced(function* (
     const replaces = sidecar.state().active[purpose]
     if (isExposed(replaces)) yield* rotateDek({ purpose, replaces })
   })
-  const removeSlots: Methods["removeSlots"] = Effect.fnUntraced(function* (names) {
-    yield* leading
-    const removed = yield* inTurn((turn, term) =>
-      Effect.gen(function* () {
-        const before = yield* currentSlots
-        const isKept = ({ name }: KeySlot.KeySlot) => !names.includes(name)
-        const remaining = before.filter(isKept)
-        const removedNames = before.filter((slot) => !isKept(slot)).map(({ name }) => name)
-        if (removedNames.length === 0) return removedNames
-        if (!remaining.some(({ kind }) => kind === "node")) {
-          return yield* new SlotRefused({ slotName: removedNames[0]!, reason: "lastSlot" })
-        }
-        yield* requireStarts(remaining)
-        yield* rewrap({ turn, term }, (current) => current.filter(isKept))
-        return removedNames
-      })
-    )
+  const isPresent = (): boolean => {
+    const state = sidecar.state()
+    if (state.rewrappedIndex === 0) return false
+    if (isExposed(state.active.storage) || isExposed(state.active.raft)) return true
+    // Earlier releases ended a removal without renewing the cluster key. Leave that key alone while the
+    // cluster may still have such members.
+    if (applied.members.level < Level.datedKeys) return false
+    const clusterKeyId = ClusterKeyId.clusterKeyIdOf(applied.members, state)
+    return clusterKeyId !== undefined && isExposed(clusterKeyId)
+  }
+  const end = Effect.gen(function* () {
     yield* rotateIfExposed("storage")
     const fingerprint = yield* renewClusterKey(isExposed)
     // Rotate the raft key last. After that rotation, this node cannot seal entries until it has registered as
     // a writer of the new key.
     yield* rotateIfExposed("raft")
-    return { index: sidecar.state().rewrappedIndex, removed, ...(fingerprint && { fingerprint }) }
+    return fingerprint
   })
-  return { addSlot, removeSlots } satisfies Methods
+  return { isPresent, end }
 })
 
 /**

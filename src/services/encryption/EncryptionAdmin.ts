@@ -127,8 +127,8 @@ export class EncryptionAdmin extends Context.Service<
     /**
      * Removes the KEKs in these slots from the cluster, so that those KEKs cannot decrypt new data. Rewraps
      * the data keys for the remaining KEKs, rotates both active data keys, and renews the cluster key. Every
-     * member must have one of the remaining KEKs, or the call fails. After a failure, repeat the call to
-     * complete the removal.
+     * member must have one of the remaining KEKs, or the call fails. Once the slots are gone, the leader
+     * completes the removal even if the call is interrupted.
      */
     readonly removeSlots: (
       names: ReadonlyArray<string>

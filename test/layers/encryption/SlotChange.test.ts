@@ -212,3 +212,21 @@ it.effect("a KEK from the environment, which is read only once, allows a removal
     expect(yield* remove("next")).toMatchObject({ removed: ["next"] })
   }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek })))
 })
+
+it.effect("the leader completes a removal that was interrupted", () =>
+  Effect.gen(function* () {
+    yield* sealed
+    yield* add("leaked", 2)
+    const { fingerprint } = yield* status
+    const isUnfinished = Effect.map(status, ({ keys }) =>
+      keys.some((key) => key.isActive && key.isExposed)
+    )
+    const removal = yield* Effect.forkChild(remove("leaked"))
+    while ((yield* slots)?.length === 2) yield* Effect.yieldNow
+    yield* Fiber.interrupt(removal)
+    expect(yield* isUnfinished).toBe(true)
+    yield* TestClock.adjust("10 seconds")
+    expect(yield* isUnfinished).toBe(false)
+    expect((yield* status).fingerprint).not.toBe(fingerprint)
+  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: new Place(1).layer })))
+)
