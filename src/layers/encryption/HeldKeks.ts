@@ -60,11 +60,15 @@ export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"
   const reload = Effect.ignore(readSource)
   const held: HeldKeks = {
     unwrapFromSource: (rows) =>
-      Effect.flatMap(provider.isFixed === true ? Effect.succeed(first) : readSource, (kek) =>
-        kek === undefined
-          ? Effect.fail(new KekUnavailable({ source: provider.source, reason: "notConfigured" }))
-          : Effect.succeed(unwrapAll([kek], rows))
-      ),
+      provider.isFixed === true
+        ? held.unwrap(rows)
+        : Effect.flatMap(readSource, (kek) =>
+            kek === undefined
+              ? Effect.fail(
+                  new KekUnavailable({ source: provider.source, reason: "notConfigured" })
+                )
+              : Effect.succeed(unwrapAll([kek], rows))
+          ),
     all: () => keks,
     opening: (wrapped) =>
       Effect.gen(function* () {

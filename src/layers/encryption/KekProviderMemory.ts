@@ -26,6 +26,7 @@ export interface Options {
 export const layer = ({ bytes }: Options): Layer.Layer<KekProvider> =>
   Layer.succeed(KekProvider, {
     source,
+    isFixed: true,
     load: Effect.suspend(() => Effect.fromResult(keyOf(bytes)))
   })
 
