@@ -1,5 +1,4 @@
 /** SPEC §9: the members keep recognising each other while they replace their node keys. */
-import { readFileSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -68,11 +67,7 @@ it.live("a KEK is removed only after the node keys of the previous removal are r
     }
     yield* cluster.said("n1", changesInPhaseOne(names.length))
 
-    const keyFileOf = (name: string) => readFileSync(`${cluster.directoryOf(name)}/NODE-KEY`, "hex")
-    const before = names.map(keyFileOf)
     yield* client.removeSlots(["a"])
-    const haveNewKeys = () => names.every((name, at) => keyFileOf(name) !== before[at])
-    yield* answered(Effect.sync(() => haveNewKeys() || undefined))
     yield* client.removeSlots(["b"])
 
     // Each removal rotates the storage key. All three new node keys must be recorded between the rotations.

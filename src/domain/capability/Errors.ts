@@ -21,9 +21,15 @@ export class CapabilityCheckFailed extends Schema.TaggedError<CapabilityCheckFai
  * These nodes might still need the slot. Nothing was proposed.
  */
 export class SlotNeeded extends Schema.TaggedError<SlotNeeded>()("SlotNeeded", {
-  nodes: Schema.Array(Schema.Struct({ nodeName: NodeName, reason: CapabilityReason }))
+  nodes: Schema.Array(Schema.Struct({ nodeName: NodeName, reason: CapabilityReason })),
+  /** True if the nodes run, but did not complete the previous change of keys in time. */
+  isKeyChangePending: Schema.optionalKey(Schema.Boolean)
 }) {
   override get message() {
+    if (this.isKeyChangePending === true) {
+      const names = this.nodes.map(({ nodeName }) => nodeName).join(", ")
+      return `no slot was removed, because the previous change of keys has not ended on ${names}. Check the logs and the disk space of these nodes and of the leader, then try again`
+    }
     const details = this.nodes.map(({ nodeName, reason }) => {
       if (reason._tag === "KekMissing") return `${nodeName}: its KEK source failed; see its log`
       const problem =

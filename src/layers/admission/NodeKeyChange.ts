@@ -79,7 +79,7 @@ export const make = Effect.gen(function* () {
 })
 
 interface Change {
-  /** Returns a value that is different after each change of the KEKs, the level or the leadership. */
+  /** Returns a value that is different after each change of the KEKs, level, leader, members or pins. */
   readonly current: () => string
   /**
    * Runs `work`, which returns a number of milliseconds, and then sleeps for that long. Wakes early if
@@ -92,9 +92,11 @@ const makeChange = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const sidecar = yield* Sidecar
+  const gate = yield* CapabilityGate
   const current = () => {
     const { role, term } = engine.status()
-    return `${role} ${term} ${applied.members.level} ${sidecar.state().rewrappedIndex}`
+    const { level, nextMemberId } = applied.members
+    return `${role} ${term} ${level} ${nextMemberId} ${sidecar.state().rewrappedIndex} ${gate.newPinCount?.()}`
   }
   const sleep = (millis: number, before: string): Effect.Effect<void> =>
     Effect.andThen(
@@ -157,7 +159,11 @@ const makeAsk = Effect.fnUntraced(function* (
       [...applied.members.byId.values()],
       (member) =>
         Effect.match(gate.pinOf({ ...member, memberId: member.id }), {
-          onFailure: () => {},
+          // A member that is away may announce a new key as soon as it returns.
+          onFailure: () => {
+            newest.delete(member.id)
+            eagerRemainingMillis = eagerMillis
+          },
           onSuccess: (pin) => void newest.set(member.id, pin)
         }),
       { concurrency: "unbounded", discard: true }

@@ -79,7 +79,7 @@ const make = Effect.gen(function* () {
   })
   return EncryptionAdmin.of({
     ...rotation,
-    ...(yield* SlotChange.make(rotation, { replacesNodeKeys: sealing !== undefined })),
+    ...(yield* SlotChange.make(rotation, { sealing })),
     rewrite: begin,
     // Check leadership before taking the `AdministrationTurn` lock, so that a follower fails with `NotLeader`
     // instead of reporting that the lock is busy.
@@ -182,6 +182,16 @@ const makeSlots = Effect.fnUntraced(function* (sealing: KeySealing | undefined) 
   const engine = yield* RaftEngine
   const { slots } = yield* Keystore
   const sidecar = yield* Sidecar
+  const applied = yield* AppliedState
+  const { memberId } = yield* Opening
+  /** Until the member list has the new node key, peers accept a key that a removed KEK can decrypt. */
+  const isPinPending = (): boolean => {
+    const { byId } = applied.members
+    const pin = byId.get(memberId)?.pin
+    return (
+      sealing !== undefined && byId.size > 1 && pin !== undefined && pin !== sealing.newestPin()
+    )
+  }
   return {
     isExposed: (wrapped: Uint8Array): true | undefined =>
       slots?.of(wrapped).isExposed === true ? true : undefined,
@@ -193,7 +203,8 @@ const makeSlots = Effect.fnUntraced(function* (sealing: KeySealing | undefined) 
       // The KEKs protect this node's private key as well as the data keys. So a change of KEKs is complete
       // only after the private key has been encrypted again for the current KEKs.
       const isOwnKeyPast = sealing?.isSealedFor(first.wrapped) ?? true
-      const isPast = engine.status().firstIndex > index && isOwnKeyPast
+      const isPast =
+        engine.status().firstIndex > index && isOwnKeyPast && (index === 0 || !isPinPending())
       return { slots: slots.of(first.wrapped).slots, index, isPast, ...definedFields({ own }) }
     }
   }

@@ -41,6 +41,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
+import type { KeySealing } from "../../services/storage/NodeIdentity.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelRise from "../administration/LevelRise.ts"
 import type * as DekRotation from "./DekRotation.ts"
@@ -58,8 +59,8 @@ type Methods = Pick<EncryptionAdmin["Service"], "addSlot" | "removeSlots">
 type Slots = ReadonlyArray<KeySlot.KeySlot>
 
 interface Options {
-  /** Whether members replace their node keys when a KEK is removed. In-memory nodes do not. */
-  readonly replacesNodeKeys: boolean
+  /** Seals the node key. In-memory nodes have none, and keep their node keys when a KEK is removed. */
+  readonly sealing: KeySealing | undefined
 }
 
 export const make = Effect.fnUntraced(function* (
@@ -74,8 +75,10 @@ export const make = Effect.fnUntraced(function* (
   const raiseLevel = yield* LevelRise.make
   const requireStarts = yield* makeRequireStarts(options, applied)
   const rewrap = yield* makeRewrap
+  const sealIfAlone = yield* makeSealIfAlone(options)
   const engine = yield* RaftEngine
   const exposure = yield* makeExposure(rotation)
+  const finish = Effect.andThen(sealIfAlone, exposure.end)
 
   const currentSlots = Effect.gen(function* () {
     const [first] = sidecar.state().keys
@@ -102,6 +105,7 @@ export const make = Effect.fnUntraced(function* (
         if (problem !== undefined) return yield* problem
         const wasAlreadyThere = before.some(({ name }) => name === slot.name)
         if (!wasAlreadyThere) yield* rewrap({ turn, term }, (current) => [...current, slot])
+        yield* sealIfAlone
         return { index: sidecar.state().rewrappedIndex, wasAlreadyThere }
       })
     )
@@ -121,7 +125,7 @@ export const make = Effect.fnUntraced(function* (
         const isKept = ({ name }: KeySlot.KeySlot) => !names.includes(name)
         const remaining = before.filter(isKept)
         const removedNames = before.filter((slot) => !isKept(slot)).map(({ name }) => name)
-        const complete = Effect.map(exposure.end, (fingerprint) => ({
+        const complete = Effect.map(finish, (fingerprint) => ({
           index: sidecar.state().rewrappedIndex,
           removed: removedNames,
           ...(fingerprint && { fingerprint })
@@ -130,6 +134,7 @@ export const make = Effect.fnUntraced(function* (
         if (!remaining.some(({ kind }) => kind === "node")) {
           return yield* new SlotRefused({ slotName: removedNames[0]!, reason: "lastSlot" })
         }
+        yield* sealIfAlone
         yield* requireStarts(remaining)
         yield* rewrap({ turn, term }, (current) => current.filter(isKept))
         return yield* after("the slots were removed", complete)
@@ -138,7 +143,7 @@ export const make = Effect.fnUntraced(function* (
   })
 
   const resume = Effect.catch(
-    inTurn(() => exposure.end),
+    inTurn(() => finish),
     (failure) =>
       FailureMeaning.passes(failure)
         ? Effect.void
@@ -170,6 +175,26 @@ const after = <A, E extends { readonly _tag: string; readonly message: string }>
           cause: `${change}, but the next step failed with ${failure._tag}`
         })
   )
+
+/**
+ * Seals the node key of a sole member for the current KEKs. A node without a peer port runs no
+ * `NodeKeyChange`, but its directory may hold a sealed key, which it needs at the next start.
+ */
+const makeSealIfAlone = Effect.fnUntraced(function* ({ sealing }: Options) {
+  const applied = yield* AppliedState
+  const sidecar = yield* Sidecar
+  return Effect.suspend(() => {
+    const { clusterId, keys } = sidecar.state()
+    const { wrapped } = keys[0]!
+    if (sealing === undefined || applied.members.byId.size > 1 || sealing.isSealedFor(wrapped))
+      return Effect.void
+    // No peer expects an older key.
+    sealing.knownBy(sealing.newestPin())
+    return Effect.catch(sealing.seal(clusterId, wrapped), ({ message }) =>
+      Effect.logWarning(`could not seal this node's key: ${message}`)
+    )
+  })
+})
 
 /** Finds and replaces the keys that are in use although a removed KEK has wrapped them. */
 const makeExposure = Effect.fnUntraced(function* ({
@@ -254,7 +279,7 @@ const problemOf = (
  * Then fails unless every member, including this node, can load the KEK of a remaining slot.
  */
 const makeRequireStarts = Effect.fnUntraced(function* (
-  { replacesNodeKeys }: Options,
+  { sealing }: Options,
   applied: AppliedState["Service"]
 ) {
   const gate = yield* CapabilityGate
@@ -262,10 +287,21 @@ const makeRequireStarts = Effect.fnUntraced(function* (
   const sidecar = yield* Sidecar
   const { nodeName: self } = yield* Opening
   return Effect.fnUntraced(function* (remaining: Slots) {
-    if (replacesNodeKeys && applied.members.level >= Level.sealedKeys) {
-      yield* NodeKeyWait.untilRecorded(gate, () => applied.members.byId.values())
+    if (
+      sealing !== undefined &&
+      applied.members.level >= Level.sealedKeys &&
+      applied.members.byId.size > 1
+    ) {
+      yield* NodeKeyWait.untilApplied(gate, () => ({
+        members: [...applied.members.byId.values()],
+        appliedIndex: applied.position.index,
+        rewrappedIndex: sidecar.state().rewrappedIndex
+      }))
     }
     const { clusterId, keys } = sidecar.state()
+    if (sealing?.isSealedFor(keys[0]!.wrapped) === false) {
+      return yield* NodeKeyWait.refusalFor([{ nodeName: self }])
+    }
     invariant(keystore.slots !== undefined, "the keystore supports slots")
     const probe = keystore.slots.probe(clusterId, new Set(keys.map(({ id }) => id)), remaining)
     const failures = Verdict.refused(yield* gate.surveyOf([probe]))

@@ -5,15 +5,18 @@
  * An idempotent change is retried until its outcome is known. A retried rotation still replaces only one DEK.
  * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/front/ForwardingLeftOpen.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import { RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
-import type { MemberConnection } from "../../services/front/MemberConnection.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { MemberKeyStatus, type StatusOf } from "../../services/encryption/MemberKeyStatus.ts"
+import { MemberConnection } from "../../services/front/MemberConnection.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as Patience from "./Patience.ts"
 import * as Routes from "./Routes.ts"
 
@@ -22,6 +25,19 @@ const make = Effect.gen(function* () {
   const { leader } = yield* Routes.make
   const { duringElection } = yield* Patience.make
   const activeDek = (purpose: KeyPurpose) => duringElection(admin.activeDek(purpose))
+  const connection = yield* MemberConnection
+  const { surveyTimeoutMillis } = yield* NodeConfig
+  const statusOf: StatusOf = (member) =>
+    Effect.suspend(() => {
+      const own = admin.status()
+      if (member === own.memberId) return Effect.succeed(own)
+      return connection
+        .ask(member, (node) => node.EncryptionStatus())
+        .pipe(
+          RunningClock.timeout(surveyTimeoutMillis),
+          Effect.orElseSucceed(() => undefined)
+        )
+    })
   return EncryptionAdmin.of({
     status: admin.status,
     readStatus: admin.readStatus,
@@ -29,7 +45,12 @@ const make = Effect.gen(function* () {
     enableStorageEnvelope: leader("EnableStorageEnvelope", undefined, admin.enableStorageEnvelope),
     rewrite: leader("Rewrite", undefined, admin.rewrite),
     addSlot: (slot) => leader("SlotAdd", { slot }, admin.addSlot(slot)),
-    removeSlots: (names) => leader("SlotsRemove", { names }, admin.removeSlots(names)),
+    removeSlots: (names) =>
+      leader(
+        "SlotsRemove",
+        { names },
+        Effect.provideService(admin.removeSlots(names), MemberKeyStatus, statusOf)
+      ),
     rotateDek: Effect.fnUntraced(function* ({ purpose, ...options }) {
       // Choose the key to replace once, before the first attempt. Otherwise a retry could rotate a second
       // time, and replace the key that the first attempt created.

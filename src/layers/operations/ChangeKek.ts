@@ -157,9 +157,13 @@ export const awaitMembers = Effect.fnUntraced(function* (
   const fromMillis = nowMillis()
   const hasWaited = (millis: number) => nowMillis() - fromMillis >= millis
   let isReported = false
+  let endIndex: number | undefined
   for (;;) {
     const nodes = yield* client.encryptionSurvey
-    const nodeNames = waitsFor(nodes, index)
+    const changing = waitsFor(nodes, index)
+    // Once each member has applied its own new pin, the most advanced member has applied all of them.
+    if (changing.length === 0) endIndex ??= Math.max(...nodes.map(appliedIndexOf))
+    const nodeNames = changing.length > 0 ? changing : behind(nodes, endIndex ?? 0)
     if (nodeNames.length === 0 || (isReported && hasWaited(waitMillisMax))) return nodeNames
     const unreachable = nodes.flatMap(({ nodeName, status }) =>
       status === undefined ? [nodeName] : []
@@ -171,6 +175,11 @@ export const awaitMembers = Effect.fnUntraced(function* (
     yield* Effect.sleep(pollMillis)
   }
 })
+
+const appliedIndexOf = ({ status }: SurveyedNode): number => status?.appliedIndex ?? 0
+
+const behind = (nodes: ReadonlyArray<SurveyedNode>, index: number): ReadonlyArray<NodeName> =>
+  nodes.filter((node) => appliedIndexOf(node) < index).map(({ nodeName }) => nodeName)
 
 /** Returns the KEK slots according to the most up-to-date member. */
 export const newestOf = (nodes: ReadonlyArray<SurveyedNode>) =>

@@ -21,6 +21,7 @@ it.effect(
   () =>
     Effect.gen(function* () {
       let askedCount = 0
+      let newPinCount = 0
       let [rewrappedIndex, term] = [5, 1]
       const sidecar = SidecarState.initial("ab".repeat(16) as ClusterId)
       const services = Layer.mergeAll(
@@ -37,6 +38,7 @@ it.effect(
           state: () => ({ ...sidecar, storageEnvelopeIndex: 3, rewrappedIndex })
         } as never),
         Layer.mock(CapabilityGate, {
+          newPinCount: () => newPinCount,
           pinOf: () =>
             Effect.sync(() => {
               askedCount++
@@ -55,6 +57,9 @@ it.effect(
         assert.isAtMost(yield* countIn(60), 2)
         assert.strictEqual(yield* countIn(10), 0)
         rewrappedIndex = 9
+        assert.isAtLeast(yield* countIn(30), 29)
+        assert.isAtMost(yield* countIn(65), 2)
+        newPinCount = 1
         assert.isAtLeast(yield* countIn(30), 29)
         assert.isAtMost(yield* countIn(65), 2)
         term = 3
