@@ -27,6 +27,7 @@ import { Capability } from "../../services/encryption/Capability.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as RunningClock from "../RunningClock.ts"
+import * as OpenRequests from "../socket/OpenRequests.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import type { PeerIdentity } from "./Identity.ts"
 import * as Introduced from "./Introduced.ts"
@@ -183,10 +184,17 @@ const makeServeRequests = Effect.fnUntraced(function* (table: PeerTable, identit
     // list yet, so it can send Raft messages but no requests.
     const isPinned = table.rowOf(from)?.pin !== undefined
     if (Option.isNone(requests) || !isPinned) return
-    const unregister = table.requests(from, socket)
+    const openRequests = OpenRequests.make()
+    const unregister = table.requests(from, socket, openRequests.retire)
     socket.trust()
     socket.send("welcome", identity.welcomeOf(greeting, node, socket))
-    yield* Effect.ensuring(requests.value.accept(socket.release()), Effect.sync(unregister))
+    yield* requests.value
+      .accept(socket.release())
+      .pipe(
+        Effect.provideService(OpenRequests.Current, openRequests),
+        Effect.raceFirst(Effect.map(openRequests.ended, () => socket.destroy())),
+        Effect.ensuring(Effect.sync(unregister))
+      )
   })
 })
 

@@ -46,12 +46,6 @@ const newcomersMax = 8
  * this. After that, such newcomers use the entry that all unknown nodes share.
  */
 const reportedPeersMax = 64
-/**
- * After a peer's key has changed, the connections that carry its requests stay open this long, so that
- * pending requests can finish. The delay is short, because an attacker who stole the old key could use those
- * connections until they close.
- */
-const answersMillisMax = 2_000
 
 /** Formats an address so that `localhost` and its numeric form compare equal. */
 const textOf = (address: Endpoint.Endpoint): string => Endpoint.format(Endpoint.toBind(address))
@@ -77,7 +71,7 @@ export class PeerTable {
    */
   private readonly reportedRefusals = new Map<MemberId | undefined, Set<PeerRefused["reason"]>>()
   /** The connections on which each peer sends requests to this node. */
-  private readonly requestSockets = new Map<MemberId, Set<PeerSocket>>()
+  private readonly requestSockets = new Map<MemberId, Map<PeerSocket, () => void>>()
   /** The new address of each authenticated member whose greeting announced that it has moved. */
   private readonly newAddresses = new Map<MemberId, Endpoint.Endpoint>()
   private nextMemberId: number | undefined = undefined
@@ -232,10 +226,13 @@ export class PeerTable {
     this.inbound.get(peer)?.destroy()
   }
 
-  /** Registers a connection on which the peer sends requests. Returns a function that unregisters it. */
-  requests(peer: MemberId, socket: PeerSocket): () => void {
-    const sockets = this.requestSockets.get(peer) ?? new Set()
-    this.requestSockets.set(peer, sockets.add(socket))
+  /**
+   * Registers a connection on which the peer sends requests. Returns a function that unregisters it.
+   * `retire` is called when the peer's key changes.
+   */
+  requests(peer: MemberId, socket: PeerSocket, retire: () => void): () => void {
+    const sockets = this.requestSockets.get(peer) ?? new Map()
+    this.requestSockets.set(peer, sockets.set(socket, retire))
     return () => void sockets.delete(socket)
   }
 
@@ -280,11 +277,11 @@ export class PeerTable {
     this.entries.get(peer)?.stop()
     this.entries.delete(peer)
     this.inbound.get(peer)?.destroy()
-    for (const socket of this.requestSockets.get(peer) ?? []) {
-      if (hasNewKey) setTimeout(() => socket.destroy(), answersMillisMax).unref()
+    for (const [socket, retire] of this.requestSockets.get(peer) ?? []) {
+      if (hasNewKey) retire()
       else socket.destroy()
     }
-    this.requestSockets.delete(peer)
+    if (!hasNewKey) this.requestSockets.delete(peer)
     this.reportedRefusals.delete(peer)
     this.receivedBefore.delete(peer)
     this.keepAliveOpenings.delete(peer)

@@ -23,6 +23,7 @@ import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as OpenRequests from "../socket/OpenRequests.ts"
 import * as AdministeredReport from "./AdministeredReport.ts"
 import { CallJudge } from "./CallJudge.ts"
 import type { ClientShares } from "./ClientShares.ts"
@@ -89,8 +90,9 @@ const make = Effect.gen(function* () {
     )
   const withReport = makeReporter(report)
 
-  return Judged.of((handler, { headers, payload, rpc }) =>
+  return Judged.of((work, { headers, payload, rpc }) =>
     Effect.withFiber((fiber) => {
+      const handler = fiber.getRef(OpenRequests.Current)?.track(work) ?? work
       const request = rpc._tag
       const isFromMember = fiber.getRef(ConnectionKind) === "member"
       const identity = isFromMember

@@ -89,6 +89,8 @@ describe("requests on the peer port", () => {
       yield* Deferred.await(started)
       const { pin } = identityOf(3)
       two.post.transport.setPeers([{ ...peerOf(1, one.address.port), pin }], allKnown)
+      // The write outlasts the time in which the old key may send requests.
+      yield* Effect.sleep(3_500)
       yield* Deferred.succeed(goesOn, undefined)
       assert.hasAnyKeys(yield* Fiber.join(writing), ["revision"])
     })
