@@ -73,26 +73,19 @@ describe("the capability gate of a cluster", () => {
       assert.deepStrictEqual(answers, ["ok", "ok", "Unreachable"])
       third.kill("SIGCONT")
 
-      const able = yield* answered(
-        Effect.map(
-          Process.sealog(
-            "encryption",
-            "enable-raft-envelope",
-            "--dry-run",
-            "--endpoint",
-            two.listen
-          ),
-          (result) => (result.code === 0 ? result : undefined)
-        )
+      const able = yield* Process.sealog(
+        "encryption",
+        "enable-raft-envelope",
+        "--dry-run",
+        "--endpoint",
+        two.listen
       )
+      assert.strictEqual(able.code, 0, able.stderr)
       assert.match(able.stdout, /^n1 +\S+ +ok\nn2 +\S+ +ok\nn3 +\S+ +ok$/m)
       const untouched = Process.json(yield* sealog("encryption", "status", "--json"))
       assert.deepInclude(untouched as object, { phase: 1, cutoverIndex: 0 })
-      yield* answered(
-        Effect.map(sealog("encryption", "enable-raft-envelope"), ({ code }) =>
-          code === 0 ? true : undefined
-        )
-      )
+      const cutover = yield* sealog("encryption", "enable-raft-envelope")
+      assert.strictEqual(cutover.code, 0, cutover.stderr)
       const done = yield* sealog("encryption", "enable-raft-envelope", "--dry-run")
       assert.strictEqual(done.code, 0)
       assert.match(done.stdout, /is enabled already/)

@@ -25,7 +25,8 @@ describe("joining a cluster whose log is sealed", () => {
       const done = (...given: ReadonlyArray<string>) =>
         answered(Effect.map(sealog(...given), ({ code }) => (code === 0 ? true : undefined)))
       yield* done("encryption", "enable-storage-envelope")
-      yield* done("encryption", "enable-raft-envelope")
+      const cutover = yield* sealog("encryption", "enable-raft-envelope")
+      assert.strictEqual(cutover.code, 0, cutover.stderr)
       yield* ProcessCluster.put(members, "k", "sealed")
 
       const add = ["member", "add", `n4=${newcomer.peer}`, "--learner"]
@@ -51,6 +52,16 @@ describe("joining a cluster whose log is sealed", () => {
       )
       yield* refusedWith(
         /n4 cannot take part in this cluster: it has no key-encryption key; restart it/
+      )
+
+      // This source returns the right KEK at the start, and the wrong KEK from then on.
+      const { kekFile: spare } = yield* Process.fresh
+      const slot = yield* sealog("encryption", "slot", "add", "spare", "--kek-file", spare)
+      assert.strictEqual(slot.code, 0, slot.stderr)
+      yield* refusedWith(
+        /its KEK cannot decrypt/,
+        "--kek-command",
+        `sh -c 'cat ${spare} && cp ${wrong} ${spare}'`
       )
 
       const joined = yield* ProcessCluster.startAt(newcomer, [

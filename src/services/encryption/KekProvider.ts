@@ -25,12 +25,13 @@ export class KekProvider extends Context.Service<
     /** True if no KEK source is configured, so that encryption is off on this node. */
     readonly isOff?: boolean
     /**
-     * True if the process receives its KEK once, and may erase the source afterwards. Before a KEK is removed,
+     * True if the process receives its KEK once, and may erase the source later. Before a KEK is removed,
      * the node then checks the KEKs that it has loaded, instead of the source alone.
      */
     readonly isFixed?: boolean
     /**
-     * Loads the KEK. The node calls this at start-up, and later only during a change of the cluster's KEKs.
+     * Loads the KEK. The node calls this at start-up, and later only during a change of the cluster's KEKs,
+     * or when it joins a cluster whose KEKs have changed.
      * Returns `undefined` if the node has no KEK. Such a node can work only with unencrypted data.
      */
     readonly load: Effect.Effect<KeyEncryptionKey | undefined, KekUnavailable>
