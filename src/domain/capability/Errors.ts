@@ -3,16 +3,24 @@ import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
 import { CapabilityReason, sentenceOf } from "./Reason.ts"
 
-/** A node failed the capability check, or did not answer in time. Nothing was proposed. */
+/** A node failed the capability check, or did not answer in time. The change was not made. */
 export class CapabilityCheckFailed extends Schema.TaggedError<CapabilityCheckFailed>()(
   "CapabilityCheckFailed",
-  { nodes: Schema.Array(Schema.Struct({ nodeName: NodeName, reason: CapabilityReason })) }
+  {
+    nodes: Schema.Array(Schema.Struct({ nodeName: NodeName, reason: CapabilityReason })),
+    /** If the level was to rise: the level at which it stopped, which can be higher than before. */
+    level: Schema.optionalKey(Schema.Int)
+  }
 ) {
   override get message() {
     const details = this.nodes
       .map(({ nodeName, reason }) => `${nodeName}: ${sentenceOf(reason)}`)
       .join("; ")
-    return `nothing was proposed, because some nodes failed the capability check (${details}); fix these nodes and try again`
+    const outcome =
+      this.level === undefined
+        ? "nothing was proposed"
+        : `the cluster is at level ${this.level}, and releases without that level cannot open its data. The level did not rise further`
+    return `${outcome}, because some nodes failed the capability check (${details}); fix these nodes and try again`
   }
 }
 

@@ -7,12 +7,14 @@
  */
 
 import * as Effect from "effect/Effect"
+import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
+import * as PartlyDone from "./PartlyDone.ts"
 
 /** The operation gives up after this many collisions with a concurrent change. */
 const staleTimesMax = 8
@@ -32,13 +34,31 @@ export const make = Effect.gen(function* () {
       // the members. During that wait, another caller might raise the cluster to `targetLevel`. A `level`
       // computed afterwards would then exceed `targetLevel`.
       const level = applied.members.level + 1
-      const pins = yield* gate.pins(targetLevel)
+      const pins = yield* Effect.catchTag(
+        gate.pins(targetLevel),
+        "CapabilityCheckFailed",
+        ({ nodes }) =>
+          Effect.fail(new CapabilityCheckFailed({ nodes, level: applied.members.level }))
+      )
       return yield* coordinator.raiseLevel({ level, pins }, { term, keep: turn.keep })
     })
-    for (let staleCount = 0; staleCount < staleTimesMax && applied.members.level < targetLevel; ) {
-      if ((yield* raiseOnce)._tag === "Stale") staleCount += 1
-    }
-    if (applied.members.level < targetLevel) return yield* new MembershipChangeInProgress()
+    const raise = Effect.gen(function* () {
+      for (
+        let staleCount = 0;
+        staleCount < staleTimesMax && applied.members.level < targetLevel;
+      ) {
+        if ((yield* raiseOnce)._tag === "Stale") staleCount += 1
+      }
+      if (applied.members.level < targetLevel) return yield* new MembershipChangeInProgress()
+    })
+    yield* Effect.catch(raise, (failure) =>
+      applied.members.level === initialLevel || failure._tag === "CapabilityCheckFailed"
+        ? Effect.fail(failure)
+        : PartlyDone.after<never, Effect.Error<typeof raise>>(
+            `the level rose to ${applied.members.level}`,
+            Effect.fail(failure)
+          )
+    )
     return { level: applied.members.level, wasAlreadyActive: initialLevel >= targetLevel }
   })
   return (targetLevel: number) =>

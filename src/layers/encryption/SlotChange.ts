@@ -25,7 +25,6 @@ import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
 import * as KeySlot from "../../domain/encryption/KeySlot.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { SlotRefused } from "../../domain/encryption/SlotErrors.ts"
-import { LeaderLost } from "../../domain/engine/Errors.ts"
 import type { KeyId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -44,6 +43,7 @@ import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { KeySealing } from "../../services/storage/NodeIdentity.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelRise from "../administration/LevelRise.ts"
+import * as PartlyDone from "../administration/PartlyDone.ts"
 import type * as DekRotation from "./DekRotation.ts"
 import * as NodeKeyWait from "./NodeKeyWait.ts"
 
@@ -114,7 +114,7 @@ export const make = Effect.fnUntraced(function* (
     const problem = problemOf(yield* currentSlots, slot, slots !== undefined)
     if (problem !== undefined) return yield* problem
     yield* raiseLevel(Level.slotted)
-    return yield* after("the level was raised", add)
+    return yield* PartlyDone.after("the level was raised", add)
   })
 
   const removeSlots: Methods["removeSlots"] = Effect.fnUntraced(function* (names) {
@@ -137,7 +137,7 @@ export const make = Effect.fnUntraced(function* (
         yield* sealIfAlone
         yield* requireStarts(remaining)
         yield* rewrap({ turn, term }, (current) => current.filter(isKept))
-        return yield* after("the slots were removed", complete)
+        return yield* PartlyDone.after("the slots were removed", complete)
       })
     )
   })
@@ -158,23 +158,6 @@ export const make = Effect.fnUntraced(function* (
   yield* Effect.forkScoped(Effect.forever(Effect.delay(resumeIfNeeded, checkMillis)))
   return { addSlot, removeSlots } satisfies Methods
 })
-
-/**
- * Runs the rest of a request that has already changed something. A refusal would claim that nothing was done,
- * so it becomes an unknown outcome, which callers retry.
- */
-const after = <A, E extends { readonly _tag: string; readonly message: string }>(
-  change: string,
-  rest: Effect.Effect<A, E>
-): Effect.Effect<A, E | LeaderLost> =>
-  Effect.mapError(rest, (failure) =>
-    FailureMeaning.isOpen(failure)
-      ? failure
-      : new LeaderLost({
-          leader: 0,
-          cause: `${change}, but the next step failed with ${failure._tag}`
-        })
-  )
 
 /**
  * Seals the node key of a sole member for the current KEKs. A node without a peer port runs no

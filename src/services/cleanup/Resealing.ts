@@ -9,6 +9,7 @@ import type * as Effect from "effect/Effect"
 import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
 import type { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import type { StorageEnvelopeNotEnabled } from "../../domain/encryption/Errors.ts"
+import type { LeaderLost } from "../../domain/engine/Errors.ts"
 import type { KeyId, LogIndex } from "../../domain/Ids.ts"
 import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import type { ProposeFailure } from "../requests/Coordinator.ts"
@@ -25,6 +26,7 @@ export interface RewriteBegun {
 
 /** Why a rewrite could not be started. */
 export type RewriteFailure =
+  | LeaderLost
   | ProposeFailure
   | CapabilityCheckFailed
   | MembershipChangeInProgress

@@ -86,6 +86,24 @@ it.effect("fails instead of reporting a lower level, if the members keep changin
   })
 )
 
+it.effect("a rise that stops halfway names the level that it has reached", () =>
+  Effect.gen(function* () {
+    const refused = new Leader()
+    refused.meanwhile = () => {
+      refused.isAble = refused.members.level === 1
+    }
+    expect((yield* Effect.flip(refused.raised)).message).toMatch(/^the cluster is at level 2,/)
+    const deposed = new Leader()
+    deposed.meanwhile = () => {
+      deposed.intake = { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }
+    }
+    expect(yield* Effect.flip(deposed.raised)).toMatchObject({
+      _tag: "LeaderLost",
+      cause: expect.stringContaining("rose to 2")
+    })
+  })
+)
+
 it.effect("no level above the wanted one is proposed, whatever is applied meanwhile", () =>
   Effect.gen(function* () {
     const leader = new Leader()
