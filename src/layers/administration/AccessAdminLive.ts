@@ -81,7 +81,9 @@ const make = Effect.gen(function* () {
       if (dek?.purpose !== "storage") return yield* dekUnknown
       if (applied.members.level < Level.renewable) yield* raiseLevel(Level.renewable)
       const term = yield* leadingTerm
-      yield* coordinator.changeAccess({ _tag: "RenewClusterKey", keyId }, { term })
+      // A late request can name a key that a removed member holds. The active key is never older.
+      const { storage } = sidecar.state().active
+      yield* coordinator.changeAccess({ _tag: "RenewClusterKey", keyId: storage }, { term })
       const key = cluster.current()
       return key === undefined ? yield* dekUnknown : NodeKey.pinOf(key)
     }),
@@ -98,6 +100,8 @@ const make = Effect.gen(function* () {
     }),
     open: Effect.gen(function* () {
       const term = yield* leadingTerm
+      // A leader that is cut off must not answer from its own state, which may be outdated.
+      yield* engine.readIndex
       const { access, isClosed } = applied.members
       if (access.size > 0) return yield* new AccessRefused({ reason: "clientsLeft" })
       if (!isClosed) return { wasAlready: true }

@@ -82,8 +82,8 @@ export class AccessAdmin extends Context.Service<
       | ProposeFailure
     >
     /**
-     * Derives a new cluster key from this storage DEK, and returns the new fingerprint. If necessary, first
-     * raises the cluster's level.
+     * Derives a new cluster key from the active storage DEK, which is this DEK or a newer one. Returns the
+     * new fingerprint. If necessary, first raises the cluster's level.
      */
     readonly renewKey: (
       keyId: KeyId
