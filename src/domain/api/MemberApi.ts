@@ -129,8 +129,10 @@ export class MemberApi extends RpcGroup.make(
     error: Schema.Union([...changeFailures, ...promoteRefusals, ...capabilityRefusals])
   }),
   Rpc.make("MemberRemove", {
-    payload: byName,
-    success: MemberId,
+    /** With `absentId`, the member must have this id and be out of the leader's reach. */
+    payload: { ...byName, absentId: Schema.optionalKey(Ids.MemberId) },
+    /** `isThere` means that the condition of `absentId` was not met, and that no member was removed. */
+    success: Schema.Struct({ ...MemberId.fields, isThere: Schema.optionalKey(Schema.Boolean) }),
     error: Schema.Union([
       ...changeFailures,
       Members.MemberUnknown,

@@ -92,10 +92,18 @@ const make = Effect.gen(function* () {
       )
     )
   }
-  const remove = Effect.fnUntraced(function* (nodeName: NodeName) {
+  const gate = yield* CapabilityGate
+  const answers = (member: Member) =>
+    member.id === facts().self || facts().isReachable(member.id)
+      ? Effect.succeed(true)
+      : Effect.isSuccess(gate.pinOf({ ...member, memberId: member.id }))
+  const remove = Effect.fnUntraced(function* (nodeName: NodeName, absentId?: MemberId) {
     const term = yield* leading
+    const suspect = absentId === undefined ? undefined : facts().members.byId.get(absentId)
+    if (suspect !== undefined && (yield* answers(suspect))) return { id: suspect.id, isThere: true }
     yield* awaitLatestConfiguration
     const { change, member } = yield* Effect.fromResult(Administration.remove(facts(), nodeName))
+    if (absentId !== undefined && member.id !== absentId) return { id: member.id, isThere: true }
     yield* propose(change, { term })
     introductions.forget(nodeName)
     return { id: member.id }
@@ -126,6 +134,8 @@ const make = Effect.gen(function* () {
         ({ member }) => answerOf(member, false)
       ),
     remove: (nodeName) => retryAfterOtherChange(retryWhileReconnecting(remove(nodeName))),
+    removeAbsent: (id, nodeName) =>
+      retryAfterOtherChange(retryWhileReconnecting(remove(nodeName, id))),
     raiseLevel: (yield* LevelRise.make)(yield* LevelLimit),
     transferLeadership: Effect.fnUntraced(function* (nodeName) {
       yield* leading

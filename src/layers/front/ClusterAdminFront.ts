@@ -33,7 +33,7 @@ const make = Effect.gen(function* () {
     const nodeName =
       admin.members().find(({ isLeader }) => isLeader)?.nodeName ?? ("leader" as NodeName)
     const reason = { _tag: "FormatTooOld", format, needed, understood: level } as const
-    return Effect.fail(new CapabilityCheckFailed({ nodes: [{ nodeName, reason }] }))
+    return Effect.fail(new CapabilityCheckFailed({ nodes: [{ nodeName, reason }], level }))
   }
   return ClusterAdmin.of({
     members: admin.members,
@@ -41,6 +41,12 @@ const make = Effect.gen(function* () {
     add: (request) => leader("MemberAdd", payloadOf(request), admin.add(request)),
     promote: (nodeName) => leader("MemberPromote", { nodeName }, admin.promote(nodeName)),
     remove: (nodeName) => leader("MemberRemove", { nodeName }, admin.remove(nodeName)),
+    removeAbsent: (absentId, nodeName) =>
+      leader(
+        "MemberRemove",
+        { nodeName, absentId },
+        admin.removeAbsent?.(absentId, nodeName) ?? admin.remove(nodeName)
+      ),
     raiseLevel: Effect.tap(leader("UpgradeFinish", undefined, admin.raiseLevel), requireOwnLevel),
     transferLeadership: (nodeName) =>
       leader("LeaderTransfer", { nodeName }, admin.transferLeadership(nodeName))

@@ -56,7 +56,9 @@ const replace = Effect.fnUntraced(function* (
   if (isRunning || member?.isConnected === true) return yield* new MemberIsThere({ nodeName })
   if (member !== undefined) {
     yield* report({ _tag: "Step", step: "remove" })
-    yield* client.removeMember(nodeName)
+    // The leader checks again, because it may reach the member. A leader of an earlier release does not.
+    const { isThere } = yield* client.call("MemberRemove", { nodeName, absentId: member.id })
+    if (isThere === true) return yield* new MemberIsThere({ nodeName })
   }
   yield* report({ _tag: "Step", step: "invite" })
   const { join, validMillis } = yield* client.inviteMember

@@ -82,7 +82,13 @@ export const layer = MemberApi.toLayer(
             : serve(request, admin.add({ nodeName, learner, address: endpoint, introduction }))
         }),
       MemberPromote: ({ nodeName }, request) => serve(request, admin.promote(nodeName)),
-      MemberRemove: ({ nodeName }, request) => serve(request, admin.remove(nodeName)),
+      MemberRemove: ({ absentId, nodeName }, request) =>
+        serve(
+          request,
+          absentId === undefined || admin.removeAbsent === undefined
+            ? admin.remove(nodeName)
+            : admin.removeAbsent(absentId, nodeName)
+        ),
       LeaderTransfer: ({ nodeName }, request) => serve(request, admin.transferLeadership(nodeName))
     })
   })

@@ -143,6 +143,17 @@ export class ClusterAdmin extends Context.Service<
       nodeName: NodeName
     ) => Effect.Effect<{ readonly id: MemberId }, ChangeFailure | Administration.RemoveRefusal>
     /**
+     * Like `remove`, for `replaceMember`. Removes nothing, and sets `isThere`, if the leader reaches the
+     * member, or if the name now belongs to another id. A client does not have this method.
+     */
+    readonly removeAbsent?: (
+      id: MemberId,
+      nodeName: NodeName
+    ) => Effect.Effect<
+      { readonly id: MemberId; readonly isThere?: boolean },
+      ChangeFailure | Administration.RemoveRefusal
+    >
+    /**
      * Raises the cluster's level (the version of its data formats) to the newest level of this release. Every
      * member must support that level. This is irreversible: earlier releases refuse to open the data
      * directories afterwards.
