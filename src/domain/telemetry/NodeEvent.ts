@@ -285,8 +285,7 @@ const lines: Record<NodeEventTag, Line> = {
   },
   Scrubbed: {
     severity: "Info",
-    message:
-      "scrub finished: the log and the state were copied to new files that hold no deleted data"
+    message: "scrub finished: the log and the state were copied to new files"
   },
   SnapshotInstalled: {
     severity: "Info",

@@ -73,11 +73,16 @@ export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
   }
 }
 
-/** The slot name is invalid. No request was sent to the cluster. */
+/** The name of the new slot is invalid, or a slot to keep does not exist. No slot was removed. */
 export class SlotNameInvalid extends Data.TaggedError("SlotNameInvalid")<{
   readonly slotName: string
+  /** The cluster's slots, if `slotName` was to be kept and is not among them. */
+  readonly slotNames?: ReadonlyArray<string>
 }> {
   override get message() {
+    if (this.slotNames !== undefined) {
+      return `no slot was removed, because there is no slot ${JSON.stringify(this.slotName)} to keep; the slots are ${this.slotNames.join(", ")}`
+    }
     return `${JSON.stringify(this.slotName)} is not a valid slot name; use 1 to 24 characters of A-Z a-z 0-9 _ . -`
   }
 }
@@ -106,6 +111,9 @@ const change = Effect.fnUntraced(function* (
   const lagging = yield* awaitMembers(client, index, report)
   if (lagging.length > 0) return yield* new KekNotTakenIn({ nodes: lagging })
   const status = yield* client.encryptionStatus
+  const slotNames = (status.kek?.slots ?? []).map((slot) => slot.name)
+  const slotName = [keep].flat().find((kept) => !slotNames.includes(kept))
+  if (slotName !== undefined) return yield* new SlotNameInvalid({ slotName, slotNames })
   const oldNames = (status.kek?.slots ?? [])
     .filter((slot) => slot.kind === "node" && slot.name !== name && !keep.includes(slot.name))
     .map((slot) => slot.name)

@@ -27,6 +27,7 @@ import type { Watch } from "../../services/requests/Watch.ts"
 import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { FaultReport } from "../../services/telemetry/FaultReport.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as ServiceSpans from "../ServiceSpans.ts"
 import type * as RpcConnection from "../wire/Connection.ts"
 import * as AccessHandlers from "./AccessHandlers.ts"
 import * as AdminHandlers from "./AdminHandlers.ts"
@@ -88,6 +89,7 @@ export const clientInProcess = (
       Layer.provideMerge(
         Layer.mergeAll(RpcDrain.layer, ClientShares.layer, Layer.succeed(ConnectionKind, kind))
       ),
+      Layer.provideMerge(ServiceSpans.serverTracer),
       Layer.fresh,
       Layer.build
     )

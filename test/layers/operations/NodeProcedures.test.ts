@@ -228,6 +228,11 @@ describe("the keys of an embedded node", () => {
       yield* Effect.gen(function* () {
         yield* Kv.put("a", "1")
         expect((yield* Effect.flip(runProcedure(change)))._tag).toBe("SlotNeeded")
+        const mistyped = NodeProcedures.changeKek({ name: "new", kek: keyOf(9), keep: ["kk"] })
+        expect(yield* Effect.flip(runProcedure(mistyped))).toMatchObject({
+          slotName: "kk",
+          slotNames: ["kek", "new"]
+        })
         const { waitsFor } = yield* runProcedure(change, (event) =>
           Effect.sync(() => {
             if (event._tag === "Step" && event.step === "removeSlots") current = 9

@@ -58,7 +58,7 @@ export const textOf = ({ cutoverIndex, members }: RollingScrub.Result): string =
   const newCount = members.filter(({ wasClean }) => !wasClean).length
   return newCount === 0
     ? `none of the ${members.length} members needs a scrub; to scrub them anyway, pass --again`
-    : `${newCount} of ${members.length} members have new files; deleted data is gone from them, and so are the log entries up to index ${cutoverIndex}`
+    : `${newCount} of ${members.length} members have new files; the free pages and the log entries up to index ${cutoverIndex} are gone; deleted values can stay in the watch history and in later entries`
 }
 
 export const command = Command.make(
