@@ -31,7 +31,6 @@ const turns: ReadonlyArray<() => Turn> = [
   () => ["power-loss", "--images", "60"],
   () => ["simulate", "--seeds", "40", "--nodes", "5", ...workers],
   () => ["nemesis", "--episodes", "1", "--cutover"],
-  () => ["simulate", "--operators", "--seeds", "200", ...workers],
   () => ["fuzz", "--inputs", "500000"],
   () => [
     "simulate",

@@ -10,7 +10,7 @@ import type { Stage } from "./Tasks.ts"
 const endMillisMax = 45_000
 
 /** The work that the cluster must finish without an operator. */
-function pendingOf({ history, joiners, world }: Stage): ReadonlyArray<string> {
+function pendingOf({ history, world }: Stage): ReadonlyArray<string> {
   const state = history.now
   const { members, resealing, sidecar } = state
   const pending: Array<string> = []
@@ -25,8 +25,6 @@ function pendingOf({ history, joiners, world }: Stage): ReadonlyArray<string> {
       pending.push(`${name} has not caught up`)
       continue
     }
-    if (joiners.get(name) === "voter" && !votersOf(state).includes(name))
-      pending.push(`${name} stays a learner`)
     if (members.level < Level.sealedKeys || sidecar.storageEnvelopeIndex === 0) continue
     const sealing = Context.get(world.cluster.services(name), NodeIdentity).sealing!
     const isSealed =
@@ -48,6 +46,13 @@ const settle = Effect.fnUntraced(function* (stage: Stage, invariant: string) {
 export const check = Effect.fnUntraced(function* (stage: Stage) {
   const { history, joiners, world } = stage
   yield* settle(stage, "unfinished")
+  const learners = () =>
+    namesOf(history.now).filter(
+      (name) => joiners.get(name) === "voter" && !votersOf(history.now).includes(name)
+    )
+  for (let millis = 0; learners().length > 0 && millis < endMillisMax; millis += 200)
+    yield* Effect.sleep(200)
+  const unpromoted = learners()
   world.log("every node loses power")
   const names = namesOf(history.now)
   yield* world.crash(names, 0)
@@ -70,4 +75,6 @@ export const check = Effect.fnUntraced(function* (stage: Stage) {
       )
     }
   }
+  // A violation ends the run, so this known fault comes last and hides no other.
+  for (const name of unpromoted) world.findings.violated("learner", `${name} stays a learner`)
 }, Effect.scoped)

@@ -114,7 +114,7 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
     touches: ({ members }) => members.level
   },
   MemberInvite: {
-    // `OperatorRun` checks that the invited node becomes a voter.
+    // `Ending` checks that the invited node becomes a voter.
     holds: (state, { result }) =>
       Invitation.parse(result.join) !== undefined && state.members.level >= Level.pinned
   },
@@ -127,9 +127,11 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
   MemberPromote: { holds: (state, { payload }) => votersOf(state).includes(payload.nodeName) },
   MemberRemove: {
     holds: (state, { hasRun, result }) =>
-      result.id < state.members.nextMemberId &&
-      !state.members.byId.has(result.id) &&
-      2 * votersOf(state).filter(hasRun).length > votersOf(state).length,
+      result.isThere
+        ? state.members.byId.has(result.id)
+        : result.id < state.members.nextMemberId &&
+          !state.members.byId.has(result.id) &&
+          2 * votersOf(state).filter(hasRun).length > votersOf(state).length,
     touches: (state, { nodeName }) => memberOf(state, nodeName)?.id
   },
   MemberAccept: { holds: ({ members }, { result }) => result.id < members.nextMemberId },

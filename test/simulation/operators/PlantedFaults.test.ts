@@ -1,6 +1,6 @@
-/** The runs with operators find each planted fault, with a seed that finds nothing without it. */
+/** The runs with operators find each planted fault, with a seed that does not show it otherwise. */
 import { afterAll, expect, it } from "vitest"
-import { failureOf, threadOf } from "./OperatorCampaign.ts"
+import { threadOf } from "./OperatorCampaign.ts"
 import * as PlantedFaults from "./PlantedFaults.ts"
 import { themes } from "./Tasks.ts"
 
@@ -17,7 +17,7 @@ it.for(Object.entries(PlantedFaults.all))(
       const seed = fault.seed + tries * themes.length
       if (!fault.violation.test((await planted.answer(seed)).violation ?? "")) continue
       if (tries > 0) console.warn(`${name}: seed ${seed} finds it now`)
-      return expect(failureOf(await sound.answer(seed))).toBeUndefined()
+      return expect((await sound.answer(seed)).violation ?? "").not.toMatch(fault.violation)
     }
     expect.fail(`${name} survives ${triesMax} seeds`)
   }

@@ -18,11 +18,44 @@ export interface PlantedFault {
 }
 
 export const all: Readonly<Record<string, PlantedFault>> = {
+  kekCheckedInMemory: {
+    edits: [{ file: "layers/encryption/KeystoreLive.ts", from: "proveFromSource:", to: "unused:" }],
+    violation: /^restart: .* removes the KEK/,
+    seed: 12
+  },
+  levelRisesUnreported: {
+    edits: [
+      {
+        file: "layers/administration/LevelRise.ts",
+        from: "{ nodes, level: applied.members.level }",
+        to: "{ nodes }"
+      }
+    ],
+    violation: /^refusal: UpgradeFinish/,
+    seed: 372
+  },
+  removalNotResumed: {
+    edits: [{ file: "layers/encryption/SlotChange.ts", from: "exposure.isPresent()", to: "false" }],
+    violation: /^unfinished: a removed KEK/,
+    seed: 22
+  },
+  fingerprintGoesBack: {
+    edits: [
+      { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
+    ],
+    violation: /^fingerprint/,
+    seed: 64
+  },
+  connectedMemberReplaced: {
+    edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
+    violation: /was replaced, although/,
+    seed: 58
+  },
   scrubWithoutCatchUp: {
     edits: [
       { file: "layers/cleanup/ScrubLive.ts", from: "yield* catchUp(readIndex, nodeName)", to: "" }
     ],
     violation: /^success: ScrubMember/,
-    seed: 1
+    seed: 56
   }
 }
