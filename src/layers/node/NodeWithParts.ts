@@ -9,6 +9,7 @@
 import * as Layer from "effect/Layer"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import * as AdmissionAlone from "../admission/AdmissionAlone.ts"
+import * as SoleNodeKey from "../cleanup/SoleNodeKey.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
@@ -100,7 +101,7 @@ export const alone = Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())
 /** A node without peers, on its own log. */
 const single = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, options: Options) =>
   ownNode.pipe(
-    Layer.provide(kind.missingStore),
+    Layer.provide(Layer.merge(kind.missingStore, SoleNodeKey.layer)),
     Layer.provideMerge(ProgramNode.withoutServer(kind, options, Node.ownLog))
   )
 

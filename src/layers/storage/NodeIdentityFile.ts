@@ -142,7 +142,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
     isPlaintext: () =>
       keys.sealed === undefined ||
       Result.getOrElse(
-        Result.try(() => isPlain(readFileSync(path))),
+        Result.try(() => isPlain(keyFile.read()!)),
         () => false
       ),
     newestPin: () => keys.pairs[0].pin,

@@ -89,6 +89,7 @@ describe("encryptEverything", () => {
         while (encrypting.pollUnsafe() === undefined) yield* Effect.delay(write, 2)
         expect((yield* Fiber.join(encrypting)).isClean).toBe(true)
         expect(search()).toEqual(new Set())
+        expect(readFileSync(join(directory, "NODE-KEY"), "latin1")).not.toContain("PRIVATE KEY")
         expect(yield* encrypt).toMatchObject({ isClean: true, cutover: { wasAlreadyActive: true } })
       }).pipe(Effect.provide(node))
       yield* Effect.gen(function* () {

@@ -1,0 +1,40 @@
+/**
+ * Makes the scrub of a node without peers replace a plaintext `NODE-KEY` too. A member does that by itself
+ * (`NodeKeyChange`). Proof: `test/layers/operations/NodeProcedures.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Level from "../../domain/level/Level.ts"
+import { ScrubNotDone } from "../../domain/scrub/Errors.ts"
+import { Opening } from "../../services/admission/Opening.ts"
+import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
+
+export const layer: Layer.Layer<
+  ClusterScrub,
+  never,
+  AppliedState | ClusterScrub | NodeIdentity | Opening | Sidecar
+> = Layer.effect(
+  ClusterScrub,
+  Effect.gen(function* () {
+    const applied = yield* AppliedState
+    const scrub = yield* ClusterScrub
+    const sidecar = yield* Sidecar
+    const { nodeName } = yield* Opening
+    const { sealing } = yield* NodeIdentity
+    const seal = Effect.suspend(() => {
+      if (sealing === undefined || applied.members.level < Level.sealedKeys) return Effect.void
+      const { clusterId, keys } = sidecar.state()
+      return Effect.mapError(
+        sealing.seal(clusterId, keys[0]!.wrapped),
+        ({ message: detail }) => new ScrubNotDone({ nodeName, reason: "disk", detail })
+      )
+    })
+    return ClusterScrub.of({
+      ...scrub,
+      member: (id, options) => Effect.tap(scrub.member(id, options), seal)
+    })
+  })
+)
