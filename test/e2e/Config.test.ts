@@ -123,6 +123,11 @@ describe("a configuration file", () => {
       yield* again.said(/WARN.*line 2: .*WARN.*line 3: .*--bootstrap is ignored/s)
       const status = yield* sealog("status", "--config", path, "--endpoint", place.listen)
       expect(status).toMatchObject({ code: 0, stderr: expect.stringContaining("line 2: ") })
+      const guessing = yield* sealog("status", "--config", path)
+      expect(guessing).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining("ConfigFileInvalid")
+      })
     })
   )
 

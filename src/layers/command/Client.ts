@@ -29,6 +29,7 @@ import * as SecretFile from "../encryption/SecretFile.ts"
 import * as Absence from "./Absence.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
+import * as ConfigFile from "./serve/ConfigFile.ts"
 
 /** The environment variable that is used if `--access` is omitted. */
 const accessVariable = Flags.variableOf("access")
@@ -116,6 +117,10 @@ const withDefaultHint = ({ cause, endpoint }: EndpointUnreachable) =>
 const openConnection = Effect.fnUntraced(function* ({ access, endpoint }: Given) {
   const file = access === undefined ? undefined : yield* read(access)
   const named = endpoint ?? file?.endpoints
+  // An unreadable line might name the cluster, and the default address might belong to another.
+  const unreadable = (yield* ConfigFile.Findings).find(({ kind }) => kind === "unreadable")
+  if (named === undefined && unreadable !== undefined)
+    return yield* new ConfigFile.ConfigFileInvalid(unreadable)
   const targets = named ?? [yield* DefaultTarget]
   if (access !== undefined) yield* warnOfSocket(access, targets)
   const open = RpcEndpoints.make(targets, { credentials: file })
