@@ -33,6 +33,30 @@ export function* fieldsOf(json: string): Generator<readonly [name: string, sourc
   }
 }
 
+/** Whether an object has a field twice, of which `JSON.parse` would drop the first. Accepts any text. */
+export function hasRepeatedField(json: string): boolean {
+  const objects: Array<Set<string>> = []
+  let text = ""
+  for (let at = 0; at < json.length; at++) {
+    const character = json[at]
+    if (character === '"') {
+      const from = at + 1
+      at = closingQuoteAt(json, at)
+      text = json.slice(from, at)
+    } else if (character === "{") objects.push(new Set())
+    else if (character === "}") objects.pop()
+    else if (character === ":") {
+      const name = text.replace(/\\u([0-9a-f]{4})/gi, (_, hex) =>
+        String.fromCharCode(Number.parseInt(hex, 16))
+      )
+      if (objects.at(-1)?.has(name)) return true
+      objects.at(-1)?.add(name)
+      text = ""
+    }
+  }
+  return false
+}
+
 /** Removes the white space between the tokens of valid JSON. */
 export function compact(json: string): string {
   const parts: Array<string> = []

@@ -18,6 +18,7 @@ import type * as SchemaIssue from "effect/SchemaIssue"
 import { LeaseId, Revision } from "../Ids.ts"
 import * as DescribedBytes from "./DescribedBytes.ts"
 import { TxnDescriptionInvalid } from "./Errors.ts"
+import * as JsonSource from "./JsonSource.ts"
 import type { Compare, Operation, Operator, Txn } from "./Txn.ts"
 
 /** Requires exactly one of these properties. */
@@ -81,6 +82,10 @@ export function parse(json: string): Result.Result<Txn, TxnDescriptionInvalid> {
   }
   const description = decode(content.success)
   if (Result.isFailure(description)) return Result.fail(errorOf(description.failure.issue))
+  if (JsonSource.hasRepeatedField(json)) {
+    const reason = "an object has the same field twice"
+    return Result.fail(new TxnDescriptionInvalid({ path: "syntax", reason }))
+  }
   return Result.succeed(txnOf(description.success))
 }
 

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as HttpIncomingMessage from "effect/http/HttpIncomingMessage"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Layer from "effect/Layer"
+import * as JsonSource from "../../domain/kv/JsonSource.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as Preconditions from "./Preconditions.ts"
@@ -66,8 +67,8 @@ function readBody(
   )
 }
 
-const [quote, backslash, comma, openList, closeList, openObject, closeObject] =
-  Buffer.from('"\\,[]{}')
+const [quote, backslash, colon, comma, openList, closeList, openObject, closeObject] =
+  Buffer.from('"\\:,[]{}')
 
 function checkJson(body: Uint8Array, isTxn: boolean): Effect.Effect<void, KvHttpApi.Refused> {
   // The decoder would replace invalid bytes, and store a value that the caller did not send.
@@ -76,6 +77,7 @@ function checkJson(body: Uint8Array, isTxn: boolean): Effect.Effect<void, KvHttp
   }
   let depth = 0
   let itemCount = 0
+  let fieldCount = 0
   for (let at = 0; at < body.length && depth <= depthMax && itemCount <= itemsMax; at++) {
     const byte = body[at]
     if (byte === quote) {
@@ -85,11 +87,16 @@ function checkJson(body: Uint8Array, isTxn: boolean): Effect.Effect<void, KvHttp
       itemCount += 1
     } else if (byte === closeList || byte === closeObject) depth -= 1
     else if (byte === comma) itemCount += 1
+    else if (byte === colon) itemCount = Math.max(itemCount, ++fieldCount)
   }
   if (depth > depthMax) {
     return KvHttpApi.invalid(`the body is nested more than ${depthMax} deep; send a value as text`)
   }
-  if (itemCount <= itemsMax) return Effect.void
+  if (itemCount <= itemsMax) {
+    return JsonSource.hasRepeatedField(new TextDecoder().decode(body))
+      ? KvHttpApi.invalid("an object in the body has the same field twice")
+      : Effect.void
+  }
   const problem = `the body has more than ${itemsMax} fields and list items`
   if (!isTxn) return KvHttpApi.invalid(`${problem}; send a value as text`)
   const message = `${problem}; a transaction has at most ${Limits.transactionOperationsMax} items in each list`

@@ -7,6 +7,13 @@ const bytes = (text: string) => new TextEncoder().encode(text)
 const { parse } = TxnDescription
 
 describe("the description of a transaction", () => {
+  it.each([
+    '{"compare":[{"key":"a","exists":true}],"compare":[]}',
+    '{"then":[{"get":{"key":"a","\\u006bey":"b"}}]}'
+  ])("is refused if a field occurs twice: %s", (text) => {
+    expect(failureOf(parse(text))).toMatchObject({ reason: expect.stringContaining("twice") })
+  })
+
   it("is read into compares and branches, with text or base64", () => {
     const described = parse(`{
       "compare": [

@@ -148,6 +148,7 @@ describe("names and limits over HTTP", () => {
     for (const [expected, ...request] of cases) {
       expect.soft(refusalOf(await ask(...request)), request[0].slice(0, 40)).toBe(expected)
     }
+    expect((await ask(put, '{"value":"1","value":"2"}')).body.message).toMatch(/twice/)
     // These bodies are not JSON, so the messages show that no decoder has seen them.
     expect((await ask(put, "[".repeat(99))).body.message).toMatch(/nested/)
     expect((await ask(put, `{${'"a":1,'.repeat(9_000)}`)).body.message).toMatch(/fields/)
