@@ -66,6 +66,17 @@ export function of<Options extends object>(
 export const ofLayer = <Options extends object>(input: Options): Options =>
   of("the layer", input, { options: { prefix: ["keyPrefix"] } })
 
+/** Like {@link of}, for a procedure with these options. */
+export const ofProcedure = <Options extends object>(
+  call: string,
+  input: Options,
+  ...names: ReadonlyArray<string>
+): Options =>
+  of(call, input, {
+    options: Object.fromEntries(names.map((name) => [name, []])),
+    unsupported: [rehearsal]
+  })
+
 const listNames = ["compares", "onSuccess", "onFailure"]
 
 /** Like {@link of}, but also refuses a list of compares or operations under any other name. */

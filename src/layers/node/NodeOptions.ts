@@ -22,11 +22,32 @@ interface Options extends NodeParts.Options {
   readonly routineLogLevel?: RoutineEvents.Level | undefined
 }
 
+const memberNames = [
+  "bootstrap",
+  "bootstrapSecret",
+  "join",
+  "peerListen",
+  "peerAdvertise",
+  "listen",
+  "advertise",
+  "tls"
+]
+
+/** Warns if a single node is given an option that only a `Member` obeys. */
+export const warnOfMemberOptions = (options: Options): Effect.Effect<void> => {
+  const ignored = memberNames.filter((name) => Reflect.get(options, name) !== undefined)
+  return ignored.length === 0
+    ? Effect.void
+    : Effect.logWarning(
+        `node ${options.nodeName} runs alone and opens no port, so it ignores ${ignored.join(", ")}; use a layer of Member`
+      )
+}
+
 /** The names of all options, across all kinds of node. Any other name causes a warning. */
 const names = new Set([
   ...["nodeName", "settings", "beginSealed", "directory", "disk", "cluster", "csprng"],
-  ...["bootstrap", "bootstrapSecret", "join", "peerListen", "peerAdvertise"],
-  ...["listen", "advertise", "tls", "routineLogLevel", "machinePrefixes", "parts"]
+  ...memberNames,
+  ...["routineLogLevel", "machinePrefixes", "parts"]
 ])
 
 /** Whether the node has no source of keys. A keystore of the program can have a source of its own. */

@@ -101,6 +101,7 @@ export const alone = Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())
 /** A node without peers, on its own log. */
 const single = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, options: Options) =>
   ownNode.pipe(
+    Layer.tap(() => NodeOptions.warnOfMemberOptions(options)),
     Layer.provide(Layer.merge(kind.missingStore, SoleNodeKey.layer)),
     Layer.provideMerge(ProgramNode.withoutServer(kind, options, Node.ownLog))
   )

@@ -10,6 +10,7 @@ import type { NodeName } from "../../domain/Ids.ts"
 import type * as KeyValueCsv from "../../domain/kv/KeyValueCsv.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import type { ClientWay } from "../client/ClientWay.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import * as ChangeKek from "./ChangeKek.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
 import * as InputFile from "./InputFile.ts"
@@ -43,7 +44,9 @@ export const encryptEverything: Procedure<
 export const changeKek = (
   options: ChangeKek.Options
 ): Procedure<ChangeKek.Result, ChangeKek.Event, ChangeKek.Failure, ClientWay> =>
-  inProgram((client) => ChangeKek.make(client, options))
+  inProgram((client) =>
+    ChangeKek.make(client, GivenOptions.ofProcedure("changeKek", options, "name", "kek", "keep"))
+  )
 
 /**
  * Removes a dead member, and returns an invitation for its replacement, like `sealog member replace`. Fails
@@ -79,13 +82,16 @@ export interface ImportOptions {
  * Imports keys and values in batches, like `sealog kv import`. It works on the `KvStore` of a client or of an
  * embedded node. A failed import is not rolled back, but it is safe to run again.
  */
-export const importKeys = ({
-  csv = {},
-  format = "export",
-  from
-}: ImportOptions): Procedure<KvImport.Imported, KvImport.Event, KvImport.Failure, KvStore> =>
+export const importKeys = (
+  options: ImportOptions
+): Procedure<KvImport.Imported, KvImport.Event, KvImport.Failure, KvStore> =>
   Stream.unwrap(
     Effect.gen(function* () {
+      const {
+        csv = {},
+        format = "export",
+        from
+      } = GivenOptions.ofProcedure("importKeys", options, "from", "format", "csv")
       const input = yield* Effect.mapError(
         InputFile.openSource(from),
         KvImport.readFailure(String(from))

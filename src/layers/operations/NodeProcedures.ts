@@ -149,11 +149,7 @@ const checked = <Options extends object>(
   call: string,
   options: Options,
   ...names: ReadonlyArray<string>
-): Options =>
-  GivenOptions.of(call, options, {
-    options: Object.fromEntries([...names, "raiseLevel"].map((name) => [name, []])),
-    unsupported: [GivenOptions.rehearsal]
-  })
+): Options => GivenOptions.ofProcedure(call, options, ...names, "raiseLevel")
 
 const withoutSteps = <A, E>(work: Effect.Effect<A, E>): Procedure.Procedure<A, never, E> =>
   Procedure.make<A, never, E, never>(() => work)

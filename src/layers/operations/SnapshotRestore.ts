@@ -36,6 +36,7 @@ import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
 import * as KeystoreLive from "../encryption/KeystoreLive.ts"
+import * as GivenOptions from "../GivenOptions.ts"
 import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
@@ -139,7 +140,25 @@ export interface ProgramOptions {
  * Creates the data directory of a new cluster from a snapshot, like `sealog snapshot restore`. The node in
  * that directory is the only member at first. Run the procedure with `runProcedure`.
  */
-export const restoreSnapshot = ({
+export const restoreSnapshot = (
+  options: ProgramOptions
+): Procedure.Procedure<Restored, Event, Failure, KekProvider> =>
+  Stream.suspend(() =>
+    fromProgram(
+      GivenOptions.ofProcedure(
+        "restoreSnapshot",
+        options,
+        "from",
+        "directory",
+        "nodeName",
+        "fingerprint",
+        "keepsAccess",
+        "allowsUnauthenticated"
+      )
+    )
+  )
+
+const fromProgram = ({
   allowsUnauthenticated = false,
   fingerprint,
   from,

@@ -111,6 +111,16 @@ describe.each(Object.entries(nodes))("a node of %s", (_, nodeOf) => {
   )
 })
 
+it.effect("a single node warns of the options of a member", () =>
+  Effect.gen(function* () {
+    const options = { beginSealed: false, listen: "127.0.0.1:0" }
+    const lines = yield* inTime(linesOf(nodes.Sealog!(options)))
+    expect(lines.filter(({ level }) => level === "Warn")).toMatchObject([
+      { message: expect.stringContaining("ignores listen") }
+    ])
+  })
+)
+
 it.live("a member with a server and a movable node are quiet too", () =>
   Effect.gen(function* () {
     const parent = yield* temporaryDirectory

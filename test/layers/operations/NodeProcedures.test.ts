@@ -262,6 +262,10 @@ it.live("a backup of an embedded node restores, and overwrites no file", () =>
       expect((yield* Effect.flip(save))._tag).toBe("SnapshotNotWritten")
       expect(readFileSync(to)).toHaveLength(bytes)
     }).pipe(Effect.provide(nodeAt("first")))
+    const misspelt = { from: to, directory: join(parent, "second"), nodeName, fingerprnt: "a" }
+    expect(String(yield* Effect.exit(runProcedure(restoreSnapshot(misspelt))))).toContain(
+      "use `fingerprint`"
+    )
     yield* runProcedure(restoreSnapshot({ from: to, directory: join(parent, "second"), nodeName }))
     expect(yield* Effect.provide(byMachine.getText("a"), nodeAt("second"))).toBe("1")
   }).pipe(Effect.provide([kek(), machine, quiet]))
