@@ -248,7 +248,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
       false,
       Effect.gen(function* () {
         const outcome = yield* Effect.exit(install(sealingRows(1), named))
-        expect(String(outcome)).toContain("unlocked before it must seal names")
+        expect(String(outcome)).toContain("does not return data key 1")
       })
     )
 

@@ -132,7 +132,7 @@ describe("the decision to seal a file", () => {
 
   it("a file without the data key throws instead of staying plaintext", () => {
     const store = new FakeStore(new FakeDisk(), keysOf())
-    expect(() => store.commit([...sealingRows(1), put(1)])).toThrow("unlocked")
+    expect(() => store.commit([...sealingRows(1), put(1)])).toThrow("does not return data key 1")
   })
 })
 

@@ -44,6 +44,6 @@ it.effect("a key that is unwrapped and not held stops the node", () =>
     expect(unwrapped).toBe(1)
     const end = yield* Fiber.join(stopping)
     if (!Exit.isFailure(end)) return expect(end._tag).toBe("Failure")
-    expect(Cause.pretty(end.cause)).toContain("the keystore keeps the unwrapped keys")
+    expect(Cause.pretty(end.cause)).toContain("EncryptionApplyFailed: the keystore does not return")
   })
 )
