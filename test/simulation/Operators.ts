@@ -149,6 +149,15 @@ export class Operators {
         if (isMember || world.network.idOf(name) === undefined)
           world.disk(name).kekSource.value = value!
       }
+      if (world.program.losesPowerAtNewKek && !world.findings.reached.has("kekPlaced")) {
+        const names = members.map(({ nodeName }) => nodeName)
+        world.outside.fork(
+          Effect.andThen(
+            world.crash(names, 0),
+            Effect.forEach(names, (name) => world.revive(name))
+          )
+        )
+      }
       world.findings.reach("kekPlaced")
     })
     const change = ChangeKek.make(client, { name: "next", kek: Keks.kekOf(value!) })

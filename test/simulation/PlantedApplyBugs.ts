@@ -291,36 +291,42 @@ const applyBugs = {
     }))
   })),
   /** A rewrite counts as finished as soon as it starts, so a key is retired while values still use it. */
-  rewriteEndsAtOnce: together(
-    auditTrustsRewrite,
-    patched<Method>(
-      Applier,
-      "dispatch",
-      (original) =>
-        function (this: unknown, entry: Entry, state: ReplicatedState, ...rest: Array<unknown>) {
-          const dispatch = original as (...args: ReadonlyArray<unknown>) => unknown
-          const outcome = dispatch.call(this, entry, state, ...rest)
-          const { resealing } = state
-          if (resealing?.endedIndex === 0) {
-            state.resealing = { ...resealing, endedIndex: entry.index, clearUntil: entry.index }
-          }
-          return outcome
-        } as Method
-    )
-  ),
+  rewriteEndsAtOnce: {
+    ...together(
+      auditTrustsRewrite,
+      patched<Method>(
+        Applier,
+        "dispatch",
+        (original) =>
+          function (this: unknown, entry: Entry, state: ReplicatedState, ...rest: Array<unknown>) {
+            const dispatch = original as (...args: ReadonlyArray<unknown>) => unknown
+            const outcome = dispatch.call(this, entry, state, ...rest)
+            const { resealing } = state
+            if (resealing?.endedIndex === 0) {
+              state.resealing = { ...resealing, endedIndex: entry.index, clearUntil: entry.index }
+            }
+            return outcome
+          } as Method
+      )
+    ),
+    program: PlantedPrograms.calm
+  },
   /** A lagging member reports that it has applied the current KEK slots. */
-  kekPlacedTooEarly: swapped(() => [
-    swap(EncryptionAdmin, (admin) => ({
-      ...admin,
-      status: () => {
-        const status = admin.status()
-        const index = Number.MAX_SAFE_INTEGER as LogIndex
-        return status.kek === undefined
-          ? status
-          : { ...status, kek: { ...status.kek, index, isPast: true } }
-      }
-    }))
-  ]),
+  kekPlacedTooEarly: {
+    ...swapped(() => [
+      swap(EncryptionAdmin, (admin) => ({
+        ...admin,
+        status: () => {
+          const status = admin.status()
+          const index = Number.MAX_SAFE_INTEGER as LogIndex
+          return status.kek === undefined
+            ? status
+            : { ...status, kek: { ...status.kek, index, isPast: true } }
+        }
+      }))
+    ]),
+    program: (drawn) => ({ ...PlantedPrograms.calm(drawn), losesPowerAtNewKek: true })
+  },
   /** A value is sealed before it is committed, with the nonce of a revision that it may not get. */
   sealsBeforeCommitted: together(noncesOfCounters, both(sealedAtPropose, openedAtApply))
 } satisfies Readonly<Record<string, Planted.Planted>>

@@ -283,3 +283,12 @@ export const slowDisks = narrow({
   }),
   adds: () => []
 })
+
+/** No faults, so that procedures which need every member reach their end. */
+export const calm = (drawn: Program): Program => ({
+  ...drawn,
+  mode: "safety",
+  faults: [],
+  isCopied: false,
+  pace: { ...drawn.pace, horizonMillis: 2_500, operatorMillis: 0 }
+})

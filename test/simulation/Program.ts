@@ -120,6 +120,8 @@ export interface Program {
   readonly faults: ReadonlyArray<TimedFault>
   /** Whether all disks are copied, and the copies run as clusters too. */
   readonly isCopied: boolean
+  /** Whether all nodes lose power at the moment when a new KEK is first installed. */
+  readonly losesPowerAtNewKek?: boolean
   /** Present in a run with operators. Its nodes have the shipped time limits, and change their node keys. */
   readonly founding?: {
     readonly level: number
