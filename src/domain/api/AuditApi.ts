@@ -36,10 +36,13 @@ export const AuditedMember = Schema.Struct({
 })
 export type AuditedMember = typeof AuditedMember.Type
 
+/** What the members of a cluster found in their data directories. */
 export const ClusterAudit = Schema.Struct({
+  /** The cluster that was audited. */
   clusterId: Ids.ClusterId,
   /** True if a leader confirmed that the list of members is complete. */
   isConfirmed: Schema.Boolean,
+  /** The audit of each member, or the reason why it is missing. */
   members: Schema.Array(AuditedMember)
 })
 export type ClusterAudit = typeof ClusterAudit.Type
