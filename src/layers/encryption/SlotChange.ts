@@ -52,6 +52,8 @@ const staleTimesMax = 8
 
 /** How often the leader looks for a removal that was interrupted. */
 const checkMillis = 2_000
+/** A sole member inherits a removal only when it starts, so its pause doubles up to this limit. */
+const checkMillisMax = 120_000
 /** How long the leader waits after it has failed to complete a removal. */
 const retryMillis = 10_000
 
@@ -155,8 +157,21 @@ export const make = Effect.fnUntraced(function* (
   const resumeIfNeeded = Effect.suspend(() =>
     engine.intake()._tag === "Open" && exposure.isPresent() ? resume : Effect.void
   )
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(resumeIfNeeded, checkMillis)))
+  const isQuiet = () => applied.members.byId.size <= 1 && !exposure.isPresent()
+  yield* Effect.forkScoped(keepChecking(resumeIfNeeded, isQuiet))
   return { addSlot, removeSlots } satisfies Methods
+})
+
+/** Repeats `check`, less and less often while `isQuiet`, so that an idle node sets few timers. */
+const keepChecking = Effect.fnUntraced(function* (
+  check: Effect.Effect<unknown>,
+  isQuiet: () => boolean
+) {
+  let pauseMillis = checkMillis
+  while (true) {
+    yield* Effect.delay(check, pauseMillis)
+    pauseMillis = isQuiet() ? Math.min(2 * pauseMillis, checkMillisMax) : checkMillis
+  }
 })
 
 /**
