@@ -6,7 +6,6 @@
  */
 import * as Effect from "effect/Effect"
 import * as Span from "../domain/kv/Span.ts"
-import * as Limits from "../domain/Limits.ts"
 import type { StoredValue } from "../domain/machine/ValueStore.ts"
 import type { RangeOptions, RangePage, ReadOptions } from "../services/requests/KvStore.ts"
 
@@ -15,9 +14,7 @@ export function getWithLease<E>(
   key: Uint8Array,
   options: ReadOptions
 ): Effect.Effect<StoredValue | undefined, E> {
-  // The bound behind a longest key would be too long, but such a key is a prefix only of itself.
-  const span: Span.Span =
-    key.length < Limits.keyBytesMax ? Span.only(key) : { _tag: "Prefix", prefix: key }
+  const span = Span.only(key)
   return Effect.map(range({ ...options, span, limit: 1 }), ({ entries: [entry] }) => {
     if (entry === undefined) return undefined
     const { key: _, ...stored } = entry

@@ -8,6 +8,7 @@
 
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import type { KeyProof } from "../../domain/capability/CapabilityAnswer.ts"
 import type { AskedKey } from "../../domain/capability/Challenge.ts"
 import * as Proof from "../../domain/capability/Proof.ts"
 import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
@@ -23,6 +24,9 @@ import { Csprng } from "../../services/node/Csprng.ts"
 import { OwnName } from "../../services/node/OwnName.ts"
 import * as HeldKeks from "./HeldKeks.ts"
 import * as KeystoreSlots from "./KeystoreSlots.ts"
+
+const proofsOf = (keys: ReadonlyArray<DataKey>, subject: Proof.Subject): ReadonlyArray<KeyProof> =>
+  keys.map((key) => ({ keyId: key.id, proof: Proof.prove(key, subject) }))
 
 const make = Effect.gen(function* () {
   const provider = yield* KekProvider
@@ -82,13 +86,9 @@ const make = Effect.gen(function* () {
     forget: (keyId) => void keys.delete(keyId),
     slots: KeystoreSlots.make({ keks: keks.all, held: (id) => keys.get(id), draw }),
     prove: (subject, requested) =>
-      Effect.map(usableKeys(requested), (dataKeys) =>
-        dataKeys.map((key) => ({ keyId: key.id, proof: Proof.prove(key, subject) }))
-      ),
+      Effect.map(usableKeys(requested), (dataKeys) => proofsOf(dataKeys, subject)),
     proveFromSource: (subject, requested) =>
-      Effect.map(keks.unwrapFromSource(requested), ({ unwrapped }) =>
-        unwrapped.map((key) => ({ keyId: key.id, proof: Proof.prove(key, subject) }))
-      ),
+      Effect.map(keks.unwrapFromSource(requested), ({ unwrapped }) => proofsOf(unwrapped, subject)),
     proven: (subject, requested, proofs) =>
       Effect.map(verifyingKeys(requested), (dataKeys) => {
         const isProven = (key: DataKey) =>

@@ -111,10 +111,11 @@ const change = Effect.fnUntraced(function* (
   const lagging = yield* awaitMembers(client, index, report)
   if (lagging.length > 0) return yield* new KekNotTakenIn({ nodes: lagging })
   const status = yield* client.encryptionStatus
-  const slotNames = (status.kek?.slots ?? []).map((slot) => slot.name)
+  const slots = status.kek?.slots ?? []
+  const slotNames = slots.map((slot) => slot.name)
   const slotName = [keep].flat().find((kept) => !slotNames.includes(kept))
   if (slotName !== undefined) return yield* new SlotNameInvalid({ slotName, slotNames })
-  const oldNames = (status.kek?.slots ?? [])
+  const oldNames = slots
     .filter((slot) => slot.kind === "node" && slot.name !== name && !keep.includes(slot.name))
     .map((slot) => slot.name)
   const result: Result = { name, ...(yield* removeSlots(client, oldNames, report)) }
