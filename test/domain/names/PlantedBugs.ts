@@ -24,9 +24,12 @@ function patch<A extends Record<K, Method>, K extends keyof A>(
   replace: (real: A[K]) => (this: A, ...parameters: Parameters<A[K]>) => ReturnType<A[K]>
 ): void {
   const real = prototype[key]
+  const isInherited = !Object.hasOwn(prototype, key)
   prototype[key] = replace(real) as Method as A[K]
   onTestFinished(() => {
-    prototype[key] = real
+    // A copy of an inherited method would hide a later patch of the base class.
+    if (isInherited) Reflect.deleteProperty(prototype, key)
+    else prototype[key] = real
   })
 }
 
