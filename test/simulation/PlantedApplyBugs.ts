@@ -321,7 +321,7 @@ const applyBugs = {
           const index = Number.MAX_SAFE_INTEGER as LogIndex
           return status.kek === undefined
             ? status
-            : { ...status, kek: { ...status.kek, index, isPast: true } }
+            : { ...status, appliedIndex: index, kek: { ...status.kek, index, isPast: true } }
         }
       }))
     ]),

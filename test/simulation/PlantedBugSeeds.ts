@@ -26,13 +26,9 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 46, nodes: 3, invariant: "I4" },
     { seed: 54, nodes: 3, invariant: "I4" }
   ],
-  commitsEarlierTerms: [{ seed: 50, nodes: 3, invariant: "I3" }],
+  commitsEarlierTerms: [{ seed: 10, nodes: 3, invariant: "I3" }],
   ignoresOutgoingVoters: [{ seed: 20, nodes: 3, invariant: "I4" }],
-  refusesWithoutCommitted: [
-    { seed: 7, nodes: 3, invariant: "liveness" },
-    { seed: 10, nodes: 3, invariant: "liveness" },
-    { seed: 1, nodes: 3, invariant: "liveness" }
-  ],
+  refusesWithoutCommitted: [{ seed: 3, nodes: 3, invariant: "liveness" }],
   learnsCommittedOfAnyTerm: [
     { seed: 119, nodes: 3, invariant: "I5" },
     { seed: 60, nodes: 3, invariant: "I5" },
@@ -70,12 +66,8 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 35, nodes: 3, invariant: "I7" }
   ],
   intakeBeforeNoop: [{ seed: 20, nodes: 3, invariant: "I12" }],
-  proposalNotBoundToTerm: [
-    { seed: 3, nodes: 3, invariant: "I12" },
-    { seed: 10, nodes: 3, invariant: "I12" },
-    { seed: 9, nodes: 3, invariant: "I12" }
-  ],
-  drainNotAwaited: [{ seed: 10, nodes: 3, invariant: "I7" }],
+  proposalNotBoundToTerm: [{ seed: 1, nodes: 3, invariant: "I12" }],
+  drainNotAwaited: [{ seed: 16, nodes: 3, invariant: "I12" }],
   barrierLetsUsersIn: [{ seed: 5, nodes: 3, invariant: "I12" }],
   barrierOpensOnTimeOut: [
     { seed: 18, nodes: 3, invariant: "I12" },
@@ -120,10 +112,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 38, nodes: 3, invariant: "halt" },
     { seed: 35, nodes: 3, invariant: "halt" }
   ],
-  cutoverReadPerBatch: [
-    { seed: 86, nodes: 3, invariant: "halt" },
-    { seed: 66, nodes: 3, invariant: "halt" }
-  ],
+  cutoverReadPerBatch: [{ seed: 55, nodes: 3, invariant: "halt" }],
   skipsFailedEntry: [
     { seed: 19, nodes: 3, invariant: "I6" },
     { seed: 31, nodes: 3, invariant: "I6" }
@@ -142,10 +131,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 30, nodes: 3, invariant: "I13" },
     { seed: 6, nodes: 3, invariant: "I13" }
   ],
-  kekPlacedTooEarly: [
-    { seed: 28, nodes: 3, invariant: "liveness" },
-    { seed: 46, nodes: 3, invariant: "liveness" }
-  ],
+  kekPlacedTooEarly: [{ seed: 5, nodes: 3, invariant: "liveness" }],
   sealsBeforeCommitted: [
     { seed: 11, nodes: 3, invariant: "I9" },
     { seed: 21, nodes: 3, invariant: "I9" },
@@ -176,7 +162,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 11, nodes: 3, invariant: "epochs" },
     { seed: 38, nodes: 3, invariant: "epochs" }
   ],
-  reusedProposalId: [{ seed: 1, nodes: 3, invariant: "I10" }],
+  reusedProposalId: [{ seed: 12, nodes: 3, invariant: "linearizable" }],
   wakesNobody: [
     { seed: 7, nodes: 3, invariant: "watch" },
     { seed: 31, nodes: 3, invariant: "watch" }
@@ -190,13 +176,13 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 35, nodes: 3, invariant: "I6" },
     { seed: 39, nodes: 3, invariant: "I6" }
   ],
-  newLeaderEndsLeases: [{ seed: 33, nodes: 3, invariant: "lease" }],
+  newLeaderEndsLeases: [{ seed: 25, nodes: 3, invariant: "lease" }],
   leasesNeverEnd: [
     { seed: 35, nodes: 3, invariant: "lease" },
     { seed: 22, nodes: 3, invariant: "lease" }
   ],
   keepAliveForgotten: [{ seed: 33, nodes: 3, invariant: "lease" }],
-  readsLineStale: [{ seed: 7, nodes: 3, invariant: "lock" }],
+  readsLineStale: [{ seed: 22, nodes: 3, invariant: "lock" }],
   nameFollowsRow: [
     { seed: 19, nodes: 3, invariant: "names" },
     { seed: 6, nodes: 3, invariant: "names" }
@@ -213,7 +199,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 19, nodes: 3, invariant: "names" },
     { seed: 6, nodes: 3, invariant: "names" }
   ],
-  sweepEndsAtOnce: [{ seed: 13, nodes: 3, invariant: "names" }],
+  sweepEndsAtOnce: [{ seed: 7, nodes: 3, invariant: "names" }],
   hearsAnyKey: [
     { seed: 23, nodes: 3, invariant: "I5" },
     { seed: 10, nodes: 3, invariant: "I3" },
@@ -224,7 +210,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 23, nodes: 3, invariant: "I5" },
     { seed: 10, nodes: 3, invariant: "I3" }
   ],
-  acceptsOldCopy: [{ seed: 4, nodes: 3, invariant: "I4" }],
+  acceptsOldCopy: [{ seed: 26, nodes: 3, invariant: "I4" }],
   hearsAnyNewcomer: [
     { seed: 19, nodes: 3, invariant: "I3" },
     { seed: 6, nodes: 3, invariant: "I5" }
@@ -234,7 +220,10 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 22, nodes: 3, invariant: "I3" },
     { seed: 31, nodes: 3, invariant: "I3" }
   ],
-  forgetsVote: [{ seed: 1, nodes: 3, invariant: "I1" }],
+  forgetsVote: [
+    { seed: 47, nodes: 3, invariant: "I1" },
+    { seed: 58, nodes: 3, invariant: "I1" }
+  ],
   answersBeforeSync: [
     { seed: 5, nodes: 3, invariant: "I4" },
     { seed: 29, nodes: 3, invariant: "I4" },
@@ -295,7 +284,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 19, nodes: 3, invariant: "linearizable" },
     { seed: 36, nodes: 3, invariant: "linearizable" }
   ],
-  deletesAnotherKey: [{ seed: 8, nodes: 3, invariant: "linearizable" }],
+  deletesAnotherKey: [{ seed: 2, nodes: 3, invariant: "linearizable" }],
   snapshotWithoutSessions: [
     { seed: 21, nodes: 3, invariant: "I6" },
     { seed: 3, nodes: 3, invariant: "I6" },

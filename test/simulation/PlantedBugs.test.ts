@@ -7,6 +7,7 @@
  * other seeds and prints the command that records them. It fails only if the bug survives the search.
  * `TEST_TIER=usual` skips the bug instead of searching, and gives that command as the reason.
  */
+import { setImmediate } from "node:timers/promises"
 import { describe, expect, it } from "vitest"
 import { isSearching } from "../support/SeedSearch.ts"
 import * as Catching from "./Catching.ts"
@@ -20,8 +21,10 @@ const seedsMax = 400
 
 const commandOf = (bug: string) => `npm run -s simulate -- --planted --bug ${bug}`
 
-function searchSeeds(bug: string): Catching.Measured | undefined {
+async function searchSeeds(bug: string): Promise<Catching.Measured | undefined> {
   for (let seed = 1; seed <= seedsMax; seed++) {
+    // The memory of a finished run is freed only after a turn of the event loop.
+    await setImmediate()
     const caught = Catching.caughtBy(bug, { seed, nodes })
     if (caught === undefined) continue
     console.warn(`${bug}: seed ${seed} catches it now, ${caught.invariant}; ${commandOf(bug)}`)
@@ -31,11 +34,11 @@ function searchSeeds(bug: string): Catching.Measured | undefined {
 }
 
 describe("a planted bug is caught", () => {
-  it.for(Object.keys(PlantedBugs.all))("%s", (bug, context) => {
+  it.for(Object.keys(PlantedBugs.all))("%s", async (bug, context) => {
     const recorded = seeds[bug] ?? []
     if (recorded.some((seed) => Catching.caughtBy(bug, seed) !== undefined)) return
     context.skip(!isSearching, `no recorded seed catches it any more; run ${commandOf(bug)}`)
-    expect(searchSeeds(bug), `${bug} survives ${seedsMax} seeds`).toBeDefined()
+    expect(await searchSeeds(bug), `${bug} survives ${seedsMax} seeds`).toBeDefined()
   })
 
   it("by what is said of each, as the seeds that are recorded", () => {
