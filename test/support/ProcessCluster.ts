@@ -48,9 +48,7 @@ export const bootstrapFlags = (all: ReadonlyArray<Place>): ReadonlyArray<string>
   all.map(({ nodeName, peer }) => `${nodeName}=${peer}`).join(",")
 ]
 
-/** For a test that checks a time limit of a node. Other nodes get three times as long. */
-export const shippedTimeouts: Launch = { environment: { SEALOG_TEST_TIMEOUT_FACTOR: "1" } }
-
+/** Triples a node's short time limits, unless `launch` sets its own factor. */
 const generous = (launch: Launch): Launch => ({
   ...launch,
   environment: { SEALOG_TEST_TIMEOUT_FACTOR: "3", ...launch.environment }
