@@ -1,4 +1,4 @@
-# Prometheus alerts for Sealog. The annotation `do` says how to respond; docs/TROUBLESHOOTING.md has details.
+# Prometheus alerts for Sealog. The annotation `do` says how to respond; docs/operate/troubleshooting.md has details.
 # Check the rules with `promtool check rules deploy/alerts.yaml`.
 #
 # The scrape job must be called `sealog`. The nodes of one cluster share the label `job`.

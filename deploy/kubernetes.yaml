@@ -1,4 +1,4 @@
-# A three-node Sealog cluster. For its secrets and the next steps, see docs/OPERATIONS.md, "On Kubernetes".
+# A three-node Sealog cluster. For its secrets and the next steps, see docs/operate/kubernetes.md.
 # Each setting is the environment variable for a flag of `sealog serve`.
 apiVersion: v1
 kind: Service

@@ -1,5 +1,5 @@
 /**
- * `npm run proof`: tries each of Sealog's main claims, and ends with one table (docs/PROOF.md).
+ * `npm run proof`: tries each of Sealog's main claims, and ends with one table (docs/internals/proof.md).
  *
  * Progress goes to stderr and the table to stdout. The exit code is 0 if every claim holds, 1 if a claim
  * failed, and 2 if this machine could not try a claim. Proof: `test/proof/Proof.test.ts`.

@@ -9,6 +9,7 @@ import { join } from "node:path"
 import { describe, expect, it } from "vitest"
 import { anchorsOf, glossary, linksLead, sectionsExist } from "./support/DocRules.ts"
 import type { Rule } from "./support/ImportRules.ts"
+import * as Manual from "./support/Manual.ts"
 
 const root = join(import.meta.dirname, "..")
 
@@ -26,11 +27,16 @@ const paths = globSync("**/*.{md,ts,mjs,qnt}", {
 const findings = (rule: Rule, path: string, text: string): ReadonlyArray<string> =>
   rule.appliesTo.test(path) ? rule.report(path, text).map((finding) => `${path}: ${finding}`) : []
 
-const rules = [linksLead(read), sectionsExist(read("docs/SPEC.md")!), glossary]
+const rules = [linksLead(read), sectionsExist(Manual.folder("spec")), glossary]
 
 describe("the documentation", () => {
   it("is looked at", () => {
-    const some = ["README.md", "docs/GLOSSARY.md", "examples/embedded/README.md", "src/main.ts"]
+    const some = [
+      "README.md",
+      "docs/internals/glossary.md",
+      "examples/embedded/README.md",
+      "src/main.ts"
+    ]
     expect(paths).toEqual(expect.arrayContaining(some))
   })
 
@@ -67,9 +73,9 @@ describe("the rules have teeth", () => {
     [sections, "src/main.ts", "/** Opens it (SPEC §1, §2). */"],
     [sections, "test/a.test.ts", "/**\n * Opens it (SPEC\n * §2).\n */"],
     [sections, page, "[SPEC §13](SPEC.md)"],
-    [glossary, "docs/GLOSSARY.md", table("batch", "AAD")],
-    [glossary, "docs/GLOSSARY.md", table("batch", "batch")],
-    [glossary, "docs/GLOSSARY.md", `${table("AAD")}| batch | … | F |\n`]
+    [glossary, "docs/internals/glossary.md", table("batch", "AAD")],
+    [glossary, "docs/internals/glossary.md", table("batch", "batch")],
+    [glossary, "docs/internals/glossary.md", `${table("AAD")}| batch | … | F |\n`]
   ]
   it.each(named(bad))("$rule.name: $text", ({ path, rule, text }) => {
     expect(findings(rule, path, text)).toHaveLength(1)
@@ -84,7 +90,7 @@ describe("the rules have teeth", () => {
       "src/main.ts",
       "/** Opens it (SPEC §1, §12.3), as the Raft thesis has it in §3.6. */"
     ],
-    [glossary, "docs/GLOSSARY.md", table("AAD", "batch", "KEK", "key id")]
+    [glossary, "docs/internals/glossary.md", table("AAD", "batch", "KEK", "key id")]
   ]
   it.each(named(good))("$rule.name, nothing: $text", ({ path, rule, text }) => {
     expect(findings(rule, path, text)).toEqual([])

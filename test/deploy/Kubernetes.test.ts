@@ -1,6 +1,6 @@
 /**
  * `deploy/kubernetes.yaml` passes the Kubernetes schemas, and its resources refer to each other correctly.
- * Nodes started with its settings, on hosts named like its pods, behave as OPERATIONS describes.
+ * Nodes started with its settings, on hosts named like its pods, behave as the manual describes.
  */
 import { readFileSync, rmSync } from "node:fs"
 import { join } from "node:path"

@@ -57,7 +57,7 @@ describe("the units of deploy/", () => {
       const copies = units.map((name) => join(directory, name))
       for (const copy of copies) {
         const text = readFileSync(join(deploy, basename(copy)), "utf8")
-        // The unit names the path where OPERATIONS installs the program, so use a program that exists here.
+        // The unit names the path where the manual installs the program, so use a program that exists here.
         writeFileSync(copy, text.replace(/^(ExecStart=)\/opt\S+/m, "$1/bin/true"))
       }
       const verified = yield* Effect.promise(() => run("systemd-analyze", ["verify", ...copies]))

@@ -10,7 +10,7 @@ const read = (path: string) => readFileSync(join(root, path), "utf8")
 /** `Documented.test.ts` checks that these are the metrics that nodes export. */
 const documentedMetrics = new Set(
   Array.from(
-    read("docs/REFERENCE.md").matchAll(/`((?:sealog|process|nodejs)_\w+)/g),
+    read("docs/reference/metrics.md").matchAll(/`((?:sealog|process|nodejs)_\w+)/g),
     ([, name]) => name!
   )
 )

@@ -1,4 +1,4 @@
-/** `sealog http`: curl prints what docs/OPERATIONS.md shows, and a request without a token is refused. */
+/** `sealog http`: curl prints what docs/operate/http.md shows, and a request without a token is refused. */
 import { spawnSync } from "node:child_process"
 import { chmodSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -7,10 +7,9 @@ import * as Effect from "effect/Effect"
 import * as Process from "../support/ProcessSealog.ts"
 import * as SharedNode from "../support/SharedNode.ts"
 
-const page = readFileSync(join(import.meta.dirname, "../../docs/OPERATIONS.md"), "utf8")
-const section = page.slice(page.indexOf("### From any language"), page.indexOf("## Back up"))
+const page = readFileSync(join(import.meta.dirname, "../../docs/operate/http.md"), "utf8")
 /** Each documented command, with its expected output. */
-const examples = [...section.matchAll(/^```console\n(.*?)^```$/gms)]
+const examples = [...page.matchAll(/^```console\n(.*?)^```$/gms)]
   .flatMap(([, block]) => block!.split(/^\$ /m).slice(1))
   .map((text) => {
     const [command, ...printed] = text.trimEnd().split("\n")

@@ -1,11 +1,11 @@
 /**
- * The `ts` blocks of docs/REFERENCE.md describe what the commands print with `--json`.
+ * The `ts` blocks of docs/reference describe what the commands print with `--json`.
  *
  * The test runs the commands against a real cluster, and assigns each line of output to its documented type.
  * The compiler then reports missing fields, extra fields, wrong values and types that no sample uses.
  * A healthy cluster omits some optional fields, so the status types are also compared with the API's schemas.
  */
-import { readFileSync, writeFileSync } from "node:fs"
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -14,9 +14,10 @@ import { MemberStatus } from "../../src/domain/api/MemberApi.ts"
 import * as Consumer from "../package/Consumer.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
 import { serveArguments } from "../processes/NodeProcess.ts"
+import * as Manual from "../support/Manual.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-const reference = readFileSync(join(Consumer.root, "docs/REFERENCE.md"), "utf8")
+const reference = Manual.folder("reference")
 const types = Array.from(reference.matchAll(/^```ts\n(.*?)^```$/gms), ([, code]) => code).join("\n")
 
 const schemas = {
@@ -180,7 +181,7 @@ const compile = (directory: string, statements: ReadonlyArray<string>) => {
   return Effect.promise(() => Consumer.tsc(directory, "tsconfig.json"))
 }
 
-it.live("the output of --json has the types that REFERENCE gives", () =>
+it.live("the output of --json has the types that the reference gives", () =>
   Effect.gen(function* () {
     const directory = yield* Process.temporaryDirectory
     const samples = makeSamples(directory)

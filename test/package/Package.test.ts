@@ -11,6 +11,7 @@ import { tmpdir } from "node:os"
 import { basename, dirname, join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import * as ProgramRun from "../processes/ProgramRun.ts"
+import * as Manual from "../support/Manual.ts"
 import * as Consumer from "./Consumer.ts"
 import * as GitInstall from "./GitInstall.ts"
 import * as Tarball from "./Tarball.ts"
@@ -82,8 +83,8 @@ const readmeProgram = /^```ts\n(.*?)^```$/ms.exec(
   readFileSync(join(root, "README.md"), "utf8")
 )![1]!
 
-/** The programs of docs/EMBEDDING.md, and the lines that it says they print: one without any is not run. */
-const page = readFileSync(join(root, "docs/EMBEDDING.md"), "utf8")
+/** The programs of docs/embed, and the lines that it says they print: one without any is not run. */
+const page = Manual.folder("embed")
 const pagePrograms = Array.from(
   page.matchAll(/^```ts\n(.*?)^```$(?:\n\n```text\n(.*?)\n```$)?/gms),
   ([, text, printed], at) => ({
@@ -131,7 +132,7 @@ describe("the package", () => {
     const manifest = manifestOf(installed)
     expect(manifest).not.toHaveProperty("private")
     expect(manifest.version).toMatch(/^[1-9]\d*\.\d+\.\d+$/)
-    // As docs/OPERATIONS.md installs them; an image is made in a checkout.
+    // As docs/operate/systemd.md installs them; an image is made in a checkout.
     const units = ["sealog-backup.service", "sealog-backup.timer", "sealog.service"]
     const deploy = units.map((name) => `deploy/${name}`)
     const expected = ["LICENSE", "README.md", ...deploy, "package.json"]
@@ -337,7 +338,7 @@ describe("the package in use", () => {
     expect((await runReadme()).stdout).toContain(/^hello.*$/m.exec(first.stdout)![0])
   })
 
-  it.each(embedding)("runs what docs/EMBEDDING.md shows: $printed.0", async ({ name, printed }) => {
+  it.each(embedding)("runs what docs/embed shows: $printed.0", async ({ name, printed }) => {
     const { code, stderr, stdout } = await node(name)
     const lines = [...stdout.split("\n"), `exit code ${code}`]
     const expected = printed.some((line) => line.startsWith("exit code"))
@@ -347,7 +348,7 @@ describe("the package in use", () => {
   })
 
   it.for(clients)(
-    "serves a client of docs/EMBEDDING.md: $printed.0",
+    "serves a client of docs/embed: $printed.0",
     async ({ name, printed }, { onTestFinished }) => {
       const data = join(folder, `served-${name}`)
       const flags = ["--data-dir", data, "--name", "n1", "--listen", "127.0.0.1:0"]

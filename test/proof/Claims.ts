@@ -1,5 +1,5 @@
 /**
- * The claims of `npm run proof`, and the command that tries each of them (docs/PROOF.md).
+ * The claims of `npm run proof`, and the command that tries each of them (docs/internals/proof.md).
  *
  * A control runs the same judge with a planted bug. If the judge misses that bug, the claim does not hold.
  */

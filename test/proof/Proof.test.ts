@@ -53,7 +53,7 @@ describe("the proof", () => {
 
   it("names only scripts and tests that exist, and its page has every claim", () => {
     const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
-    const page = readFileSync(join(root, "docs/PROOF.md"), "utf8")
+    const page = readFileSync(join(root, "docs/internals/proof.md"), "utf8")
     for (const { control, lineOf, name } of Claims.all) {
       const [script, ...flags] = lineOf(1, "folder")
       expect(scripts).toHaveProperty([script])

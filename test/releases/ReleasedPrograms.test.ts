@@ -1,7 +1,7 @@
 /**
  * Programs written for earlier releases compile against the current public module and behave as before.
  *
- * Each folder `programs-COMMIT` holds the programs that README.md, docs/EMBEDDING.md and examples/embedded
+ * Each folder `programs-COMMIT` holds the programs that README.md, the manual and examples/embedded
  * showed at that commit. Only their import path and the formatting of that line have changed. The client
  * program is not included, because it imported internal modules.
  */

@@ -13,7 +13,7 @@ export type Decision =
   | { readonly _tag: "Again"; readonly afterMillis: number; readonly because: string }
   | { readonly _tag: "Leave"; readonly because: string }
 
-/** Exit codes of `serve` (docs/REFERENCE.md). */
+/** Exit codes of `serve` (docs/reference/exit-codes.md). */
 const refusedCode = 1
 const haltedCode = 70
 

@@ -51,7 +51,7 @@ export const linksLead = (read: (path: string) => string | undefined): Rule => (
 /** Matches "SPEC" followed by one or more sections, which may be on the next line of a comment. */
 const citations = /\bSPEC(?:\s+(?:\*|\/\/)?\s*)((?:§\d+(?:\.\d+)*(?:,\s+|\s+and\s+|–|-)?)+)/g
 
-/** `specification` is the text of `docs/SPEC.md`. */
+/** `specification` is the text of `docs/spec`. */
 export const sectionsExist = (specification: string): Rule => {
   const sections = new Set(
     [...specification.matchAll(/^#+ +§(\d+)\b/gm)].map(([, section]) => section)
@@ -70,7 +70,7 @@ export const sectionsExist = (specification: string): Rule => {
 /** The glossary is one table. Its terms are unique, sorted alphabetically, and each has a link. */
 export const glossary: Rule = {
   name: "glossary",
-  appliesTo: /^docs\/GLOSSARY\.md$/,
+  appliesTo: /^docs\/internals\/glossary\.md$/,
   report: (_path, text) => {
     const rows = [...text.matchAll(/^\| (.+?) \|(.*)$/gm)].slice(1)
     const terms = rows.map(([, term]) => term!.toLowerCase())

@@ -1,5 +1,5 @@
 /**
- * Calls a workflow again if a stopping runner interrupts the call, as `docs/EMBEDDING.md` advises.
+ * Calls a workflow again if a stopping runner interrupts the call, as `docs/embed/effect-cluster.md` advises.
  *
  * A stopping runner's RPC server answers its open calls with an interruption, and Effect passes that on to
  * the caller. Proof: `test/workflow-rounds/Reattaching.test.ts`.

@@ -93,7 +93,7 @@ const ofStatus = ({ candidacyRenounced, halted, nodeName, unready }: NodeStatus)
     problems.push({
       isUrgent: true,
       what,
-      do: "read the node's log, and look up the reason in docs/TROUBLESHOOTING.md"
+      do: "read the node's log, and look up the reason in docs/operate/troubleshooting.md"
     })
   } else if (unready !== undefined) {
     const isUrgent = false

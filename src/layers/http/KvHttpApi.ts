@@ -25,7 +25,7 @@ import { version } from "../../domain/Version.ts"
 import type * as HttpMethods from "../socket/HttpMethods.ts"
 import type { Rights } from "./Tickets.ts"
 
-/** The body of every error response. docs/REFERENCE.md explains each value of `error`. */
+/** The body of every error response. docs/reference/http.md explains each value of `error`. */
 const errorFields = { error: Schema.String, message: Schema.String }
 
 /** The request is invalid. Nothing was done. */

@@ -26,7 +26,7 @@ const warnOfPlaintext = Effect.fnUntraced(function* ({ beginSealed, nodeName }: 
   // A node that has just joined has applied nothing, so it does not know the encryption phase yet.
   if (status.appliedIndex === 0 || status.phase === 2) return
   yield* Effect.logWarning(
-    `node ${nodeName} writes plaintext although beginSealed is set. The option affects only new clusters, and this cluster is in phase ${status.phase} of encryption. Encrypt the cluster as docs/EMBEDDING.md describes, or use a new directory`
+    `node ${nodeName} writes plaintext although beginSealed is set. The option affects only new clusters, and this cluster is in phase ${status.phase} of encryption. Encrypt the cluster as docs/embed/encryption.md describes, or use a new directory`
   )
 })
 
@@ -42,7 +42,7 @@ const warnOfUnusedKek = Effect.fnUntraced(function* ({ beginSealed, nodeName }: 
     read().phase === 2
       ? Effect.void
       : Effect.logWarning(
-          `node ${nodeName} has a KEK, but writes plaintext. To encrypt a new cluster, pass beginSealed: true. To encrypt this cluster, see docs/EMBEDDING.md. To begin in plaintext without this warning, pass beginSealed: false`
+          `node ${nodeName} has a KEK, but writes plaintext. To encrypt a new cluster, pass beginSealed: true. To encrypt this cluster, see docs/embed/encryption.md. To begin in plaintext without this warning, pass beginSealed: false`
         )
   )
   const { appliedIndex, lastIndex, role } = read()

@@ -1,5 +1,5 @@
 /**
- * The metrics of one node. Each metric is defined by its `help` string, and docs/REFERENCE.md says what to
+ * The metrics of one node. Each metric is defined by its `help` string, and docs/reference/metrics.md says what to
  * monitor.
  *
  * Every series has the labels `node` and `group`, to distinguish the nodes in one process. A label never

@@ -1,8 +1,8 @@
 /** The table of operations in SPEC §9 matches the code. Operations with equal rows share a line. */
-import { readFileSync } from "node:fs"
-import { join } from "node:path"
+
 import { expect, it } from "vitest"
 import { find, operations } from "../../../src/domain/api/Operations.ts"
+import * as Manual from "../../support/Manual.ts"
 
 const roles = { call: "checked per call", operator: "node operator" }
 const places = { here: "the node", leader: "the leader", member: "the named member" }
@@ -38,7 +38,7 @@ function table(): string {
 }
 
 it("is the table of operations in SPEC", () => {
-  const spec = readFileSync(join(import.meta.dirname, "../../../docs/SPEC.md"), "utf8")
+  const spec = Manual.page("spec/09-requests-and-connections")
   const from = spec.indexOf(head)
   expect(spec.slice(from, spec.indexOf("\n\n", from))).toBe(table())
 })

@@ -61,8 +61,8 @@ describe("an admission", () => {
     expect(golden).toHaveLength(5 + AdmissionAnswer.reasons.length)
   })
 
-  it("is refused in words that REFERENCE has", () => {
-    const reference = readFileSync("docs/REFERENCE.md", "utf8").replaceAll("`", "")
+  it("is refused in words that the reference has", () => {
+    const reference = readFileSync("docs/reference/node-errors.md", "utf8").replaceAll("`", "")
     const texts = [
       ...Object.values(AdmissionAnswer.refusals).map((text) => text.split(";")[0]!),
       AdmissionAnswer.invitationNotKnownYet

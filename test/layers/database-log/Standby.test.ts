@@ -162,7 +162,7 @@ describe("an old primary that has a spare standby", () => {
     ["ANY 1 (a, b)", "quorum"],
     ["*", "sync"]
   ] as const) {
-    live(`confirms a write that its successor lacks with ${names}, as EMBEDDING warns`, (log) =>
+    live(`confirms a write that its successor lacks with ${names}, as the manual warns`, (log) =>
       Effect.gen(function* () {
         yield* setStandbys(names, state)
         const stale = yield* lead(yield* open(log, layerOf(servers.client)), "one")

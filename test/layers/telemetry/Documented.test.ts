@@ -1,4 +1,4 @@
-/** docs/REFERENCE.md names every metric, event of the log and flag, and only errors there are. */
+/** docs/reference names every metric, event of the log and flag, and only errors there are. */
 import { globSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
@@ -34,18 +34,19 @@ import {
   type Certificate,
   ServerCertificate
 } from "../../../src/services/encryption/ServerCertificate.ts"
+import * as Manual from "../../support/Manual.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { scrape, withRegistry } from "../../support/Scraping.ts"
 
-const reference = readFileSync(join(import.meta.dirname, "../../../docs/REFERENCE.md"), "utf8")
 const sourceFiles = globSync(join(import.meta.dirname, "../../../src/**/*.ts"))
 const sources = sourceFiles.map((path) => readFileSync(path, "utf8")).join("\n")
-const section = (title: string): string =>
-  reference.split(`\n## ${title}\n`)[1]?.split("\n## ")[0] ?? ""
+const errors = ["errors", "admin-errors", "node-errors"]
+  .map((name) => Manual.page(`reference/${name}`))
+  .join("\n")
 
 /** The names in backticks in the first column of a table, without labels. */
-const named = (title: string, columnTitle: string): ReadonlyArray<string> => {
-  const text = section(title)
+const named = (page: string, columnTitle: string): ReadonlyArray<string> => {
+  const text = Manual.page(`reference/${page}`)
   const table = text.slice(text.indexOf(`| ${columnTitle} |`)).split("\n\n")[0]!
   const firstCells = table.split("\n").map((row) => row.split("|")[1] ?? "")
   return firstCells
@@ -63,7 +64,7 @@ it.effect("every metric is in the table of metrics", () =>
   withRegistry(
     Effect.gen(function* () {
       const ofPeers = PeerMetrics.families(() => undefined).map(({ name }) => name)
-      expect(named("Metrics", "metric")).toEqual([...(yield* scrape).keys(), ...ofPeers].sort())
+      expect(named("metrics", "metric")).toEqual([...(yield* scrape).keys(), ...ofPeers].sort())
     }).pipe(
       Effect.provide(Layer.mergeAll(memoryNode({ disk: new MemoryDisk() }), ProcessMetrics.layer)),
       Effect.provideService(ServerCertificate, { current: () => certificate })
@@ -72,19 +73,19 @@ it.effect("every metric is in the table of metrics", () =>
 )
 
 it("every event is in the table of events", () => {
-  expect(named("Events", "event")).toEqual([...eventTags].sort())
+  expect(named("events", "event")).toEqual([...eventTags].sort())
 })
 
 it("what the tables of errors name is what a command prints", () => {
-  const names = Array.from(section("Errors").matchAll(/^\| `[^|]*/gm), ([cell]) => cell).flatMap(
-    (cell) => Array.from(cell.matchAll(/`(\w+)`/g), ([, name]) => name!)
+  const names = Array.from(errors.matchAll(/^\| `[^|]*/gm), ([cell]) => cell).flatMap((cell) =>
+    Array.from(cell.matchAll(/`(\w+)`/g), ([, name]) => name!)
   )
   expect(names).toContain("LeaderLost")
   expect(names.filter((name) => !sources.includes(`"${name}"`))).toEqual([])
 })
 
 it("the tables of errors have every answer, with what it means for a write", () => {
-  const lines = section("Errors").split("\n")
+  const lines = errors.split("\n")
   const rows = lines.filter((line) => line.startsWith("| `")).map((line) => line.split("|"))
   const words = {
     none: /^(not sent|not applied|no write)$/,
@@ -132,8 +133,11 @@ const flagsOf = (
 }
 
 it.each(commands)("every flag of $name is in its section", (command) => {
-  const [shared = "", ...sections] = section("Commands").split("\n### ")
-  const own = sections.find((text) => text.split("\n")[0]!.includes(`\`sealog ${command.name}\``))
+  const shared = Manual.page("reference/commands")
+  const heading = new RegExp(`^#+ .*\`sealog ${command.name}\``, "m")
+  const own = Manual.folder("reference")
+    .split(/^(?=# )/m)
+    .find((text) => heading.test(text))
   expect(own).toBeDefined()
   const isNamed = (flag: string) => new RegExp(`${flag}(?![\\w-])`).test(shared + own)
   expect(flagsOf(command, [command.name]).filter((flag) => !isNamed(flag))).toEqual([])

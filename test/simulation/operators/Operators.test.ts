@@ -13,7 +13,7 @@ it("every administrative operation that changes something has a claim", () => {
   expect(Object.keys(claims).toSorted()).toEqual(changing.toSorted())
 })
 
-// An interrupted promotion is not resumed: see ARCHITECTURE, "What is not handled yet".
+// An interrupted promotion is not resumed: see docs/internals/architecture.md, "What is not handled yet".
 it("two operators get true answers under faults, but a new member can stay a learner", async ({
   onTestFinished
 }) => {

@@ -7,7 +7,7 @@
  * This module relaxes the two V8 limits that trigger those collections. The first limit lets a small heap
  * grow only a little between collections. To save memory, that limit is relaxed only while the heap is small.
  * The second limit applies to buffers, of which a busy leader allocates 64 MiB in half a second.
- * Proof: `NodeGarbage.test.ts`; PERFORMANCE has the measurements.
+ * Proof: `NodeGarbage.test.ts`; docs/reference/performance.md has the measurements.
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import * as Effect from "effect/Effect"
