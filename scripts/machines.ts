@@ -1,8 +1,8 @@
 /**
- * `npm run -s machines`: founds three nodes on separate hosts, 20 ms apart, by following docs/operate/deploy.md.
- * The cluster goes through the demo, a partitioned host, hosts that change address, and a removed member that
- * keeps running. Then clients write from their own hosts, and one client loses its access. Every packet
- * between the hosts is recorded and searched for plaintext.
+ * `npm run -s machines`: founds three nodes on separate hosts, 20 ms apart, by following
+ * docs/operate/deploy.md. The cluster goes through the demo, a partitioned host, hosts that change address,
+ * and a removed member that keeps running. Then clients write from their own hosts, and one client loses its
+ * access. Every packet between the hosts is recorded and searched for plaintext.
  *
  * The script needs root, `ip` and `socat`, and prints that it is skipped without them. The last line has the
  * counts. The exit code is 0 only if no check fails. `--record FILE` keeps the packets.

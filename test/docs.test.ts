@@ -7,7 +7,15 @@
 import { existsSync, globSync, readFileSync, statSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "vitest"
-import { anchorsOf, glossary, linksLead, sectionsExist } from "./support/DocRules.ts"
+import {
+  anchorsOf,
+  glossary,
+  linksLead,
+  namedPagesExist,
+  pageLength,
+  sectionsExist,
+  wordsForUsers
+} from "./support/DocRules.ts"
 import type { Rule } from "./support/ImportRules.ts"
 import * as Manual from "./support/Manual.ts"
 
@@ -19,7 +27,7 @@ const read = (path: string): string | undefined => {
   return statSync(full).isDirectory() ? "" : readFileSync(full, "utf8")
 }
 
-const paths = globSync("**/*.{md,ts,mjs,qnt}", {
+const paths = globSync(["**/*.{md,ts,mjs,qnt}", "deploy/*"], {
   cwd: root,
   exclude: (name) => /^(node_modules|dist|data)$/.test(name)
 })
@@ -27,7 +35,14 @@ const paths = globSync("**/*.{md,ts,mjs,qnt}", {
 const findings = (rule: Rule, path: string, text: string): ReadonlyArray<string> =>
   rule.appliesTo.test(path) ? rule.report(path, text).map((finding) => `${path}: ${finding}`) : []
 
-const rules = [linksLead(read), sectionsExist(Manual.folder("spec")), glossary]
+const rules = [
+  linksLead(read),
+  sectionsExist(Manual.folder("spec")),
+  glossary,
+  namedPagesExist(read),
+  pageLength,
+  wordsForUsers
+]
 
 describe("the documentation", () => {
   it("is looked at", () => {
@@ -51,8 +66,13 @@ describe("the documentation", () => {
 
 describe("the rules have teeth", () => {
   const page = "docs/PAGE.md"
-  const files: Record<string, string> = { "README.md": "# It\n\n## First steps\n", docs: "" }
+  const files: Record<string, string> = {
+    "README.md": "# It\n\n## First steps\n",
+    docs: "",
+    "docs/a/b.md": ""
+  }
   const links = linksLead((path) => files[path])
+  const namedPages = namedPagesExist((path) => files[path])
   const sections = sectionsExist("# Specification\n\n## §1 Words\n\n## §12 The cutover\n")
   const table = (...terms: ReadonlyArray<string>) =>
     ["term", ...terms].map((term) => `| ${term} | … | [F](F.ts) |\n`).join("")
@@ -73,6 +93,10 @@ describe("the rules have teeth", () => {
     [sections, "src/main.ts", "/** Opens it (SPEC §1, §2). */"],
     [sections, "test/a.test.ts", "/**\n * Opens it (SPEC\n * §2).\n */"],
     [sections, page, "[SPEC §13](SPEC.md)"],
+    [namedPages, "deploy/a.yaml", "# See docs/a/gone.md."],
+    [pageLength, page, "a ".repeat(3_001)],
+    [wordsForUsers, "docs/operate/a.md", "Values are sealed."],
+    [wordsForUsers, "docs/embed/a.md", "Rotate the DEK."],
     [glossary, "docs/internals/glossary.md", table("batch", "AAD")],
     [glossary, "docs/internals/glossary.md", table("batch", "batch")],
     [glossary, "docs/internals/glossary.md", `${table("AAD")}| batch | … | F |\n`]
@@ -82,6 +106,8 @@ describe("the rules have teeth", () => {
   })
 
   const good: ReadonlyArray<Sample> = [
+    [namedPages, "deploy/a.yaml", "# See docs/a/b.md."],
+    [wordsForUsers, "docs/operate/a.md", "Sealog prints `sealed` for [it](#sealed)."],
     [links, page, "[it](../README.md), [how](../README.md#first-steps), [all](.)"],
     [links, page, "# Here\n\n[here](#here), [elsewhere](https://example.com/GONE.md#there)"],
     [links, page, "`[gone](GONE.md)` and\n\n```md\n[gone](GONE.md)\n```\n"],

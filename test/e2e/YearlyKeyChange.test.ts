@@ -1,6 +1,6 @@
 /**
- * SPEC §18, §21: follows the yearly change of the data keys in docs/operate/data-keys.md while a client writes and
- * a scraper reads the metrics of every node. Neither is ever refused.
+ * SPEC §18, §21: follows the yearly change of the data keys in docs/operate/data-keys.md while a client
+ * writes and a scraper reads the metrics of every node. Neither is ever refused.
  */
 
 import { readFileSync, renameSync, writeFileSync } from "node:fs"

@@ -6,7 +6,7 @@
  */
 import { spawn } from "node:child_process"
 import { once } from "node:events"
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { basename, dirname, join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
@@ -135,7 +135,13 @@ describe("the package", () => {
     // As docs/operate/systemd.md installs them; an image is made in a checkout.
     const units = ["sealog-backup.service", "sealog-backup.timer", "sealog.service"]
     const deploy = units.map((name) => `deploy/${name}`)
-    const expected = ["LICENSE", "README.md", ...deploy, "package.json"]
+    const pages = [
+      "CONTRIBUTING.md",
+      "README.md",
+      "SECURITY.md",
+      ...globSync("docs/**/*.*", { cwd: root })
+    ]
+    const expected = ["LICENSE", ...pages, ...deploy, "package.json"].toSorted()
     expect(packed.filter((path) => !path.startsWith("dist/")).toSorted()).toEqual(expected)
     const modules = packed.flatMap((path) => /^dist\/(.*)\.d\.ts$/.exec(path)?.[1] ?? [])
     const others = packed.filter((path) => /^dist\/(?!command\/|examples\/|.*\.d\.ts$)/.test(path))

@@ -12,7 +12,8 @@ export interface Tarball {
 
 const inputs = [
   ...["package.json", "package-lock.json", "tsconfig.json", "tsconfig.build.json"],
-  ...["README.md", "LICENSE", "src", "examples", "deploy", "scripts/build.ts", "scripts/build"]
+  ...["README.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "docs"],
+  ...["src", "examples", "deploy", "scripts/build.ts", "scripts/build"]
 ]
 
 /** Copies the build's inputs to the new folder `source`, and builds there. */

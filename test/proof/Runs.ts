@@ -12,7 +12,9 @@ const root = join(import.meta.dirname, "../..")
 /** This is longer than every limit inside a command, because those limits report what is hanging. */
 const runMillisMax = 4 * hangMillis
 
-/** The variables that select or weaken tests (docs/internals/testing.md) must not reach the proof's commands. */
+/**
+ * The variables that select or weaken tests (docs/internals/testing.md) must not reach the proof's commands.
+ */
 const environment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !/^(SEALOG_|TEST_|VITEST)/.test(name))
 )

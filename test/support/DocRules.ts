@@ -84,3 +84,38 @@ export const glossary: Rule = {
     ]
   }
 }
+
+/** A message, a comment or a file of `deploy/` may name a page by its path from the root. */
+export const namedPagesExist = (read: (path: string) => string | undefined): Rule => ({
+  name: "named pages",
+  appliesTo: /^(?!test\/releases\/programs-)/,
+  report: (_path, text) =>
+    (text.match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [])
+      .filter((page) => read(page) === undefined)
+      .map((page) => `names ${page}, which is not there`)
+})
+
+const pageWordsMax = 3_000
+
+export const pageLength: Rule = {
+  name: "length",
+  appliesTo: /^docs\/(?!spec\/).*\.md$/,
+  report: (_path, text) => {
+    const count = text.match(/\S*\w\S*/g)?.length ?? 0
+    return count > pageWordsMax
+      ? [`has ${count} words; split it, or cut it to ${pageWordsMax}`]
+      : []
+  }
+}
+
+/** Code, quoted output and the targets of links may keep the words of the specification. */
+export const wordsForUsers: Rule = {
+  name: "words for users",
+  appliesTo: /^(README|SECURITY|docs\/(README|concepts|(operate|embed|reference)\/.*))\.md$/,
+  report: (_path, text) =>
+    (
+      withoutBlocks(text)
+        .replace(/`[^`]*`|\]\([^)]*\)/g, "")
+        .match(/\b(seal(s|ed|ing)?|DEKs?)\b/gi) ?? []
+    ).map((word) => `says "${word}"; write "encrypt" or "data key"`)
+}

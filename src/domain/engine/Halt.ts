@@ -6,7 +6,10 @@ export const exitCode = 70
 
 /** Why a node halted, as shown in the node's status. A halted node rejects writes until you restart it. */
 export const Halt = Schema.Struct({
-  /** The tag of the error, as listed in docs/reference/node-errors.md. If a defect caused the halt, the tag is `Bug`. */
+  /**
+   * The tag of the error, as listed in docs/reference/node-errors.md. If a defect caused the halt, the tag is
+   * `Bug`.
+   */
   error: Schema.String,
   /** The message of the error. */
   reason: Schema.String,

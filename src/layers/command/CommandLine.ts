@@ -38,7 +38,7 @@ import * as Ui from "./Ui.ts"
 import * as Upgrade from "./Upgrade.ts"
 import * as Usage from "./Usage.ts"
 
-const sealog = Command.make("sealog").pipe(
+export const sealog = Command.make("sealog").pipe(
   Command.withDescription("Replicated, encrypted log and key-value store"),
   Command.withSubcommands([
     CommandServeFlags.command,

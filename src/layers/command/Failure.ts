@@ -2,8 +2,9 @@
  * Reports a failed command: one sentence on stderr and an exit code, never a stack trace or a help page. With
  * `--json`, stdout also gets one line, `{"error":NAME,"message":SENTENCE}`.
  *
- * The sentence ends with the error's name in brackets. Operators look the name up in docs/reference/errors.md, and
- * scripts use it to distinguish "nothing happened" from "the outcome is unknown".
+ * The sentence ends with the error's name in brackets. Operators look the name up in
+ * docs/reference/errors.md, and scripts use it to distinguish "nothing happened" from "the outcome is
+ * unknown".
  *
  * The exit codes are:
  * - 0: success.

@@ -206,7 +206,7 @@ export const kekPkcs11 = textFlag("kek-pkcs11").pipe(
     (text) => Option.fromUndefinedOr(Pkcs11Uri.parse(text)),
     () => "Expected pkcs11:token=TOKEN;object=KEY?module-path=LIBRARY&pin-source=FILE"
   ),
-  Flag.withDescription("URI of a KEK in a PKCS#11 token; the key never leaves the token"),
+  Flag.withDescription("URI of a key in a PKCS#11 token, from which the KEK is derived"),
   Flag.optional
 )
 

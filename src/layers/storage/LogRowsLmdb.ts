@@ -4,7 +4,8 @@
  *
  * LMDB puts a value larger than half a page into contiguous overflow pages. Once compaction has freed some
  * pages, LMDB must search them for a contiguous run. That search gets slower as the log grows, and it delays
- * writes (see docs/internals/decisions-storage.md). A piece takes only half a page, so it fits into any free page.
+ * writes (see docs/internals/decisions-storage.md). A piece takes only half a page, so it fits into any free
+ * page.
  *
  * If any piece cannot be written, the failure is reported. Removing an entry also removes all its pieces.
  * Proof: `test/layers/storage/LogRowsLmdb.test.ts`, `test/contracts/RaftLogStore.ts`.

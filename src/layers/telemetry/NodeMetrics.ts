@@ -1,6 +1,6 @@
 /**
- * The metrics of one node. Each metric is defined by its `help` string, and docs/reference/metrics.md says what to
- * monitor.
+ * The metrics of one node. Each metric is defined by its `help` string, and docs/reference/metrics.md says
+ * what to monitor.
  *
  * Every series has the labels `node` and `group`, to distinguish the nodes in one process. A label never
  * holds a user's key or value, or any key material. Reading a metric changes nothing.

@@ -84,10 +84,11 @@ export interface NodeSettings {
   /** The watch history is deleted if no client watches for this long. Default: 86,400,000. */
   readonly historyIdleMillis: number
   /**
-   * The leader rotates a DEK after the key has been used for this many encryptions. Default: 4,294,967,296.
+   * The leader rotates a data key after the key has been used for this many encryptions. Default:
+   * 4,294,967,296.
    */
   readonly keySealsMax: number
-  /** The leader rotates a DEK once the key is this old. 0 means never. Default: 0. */
+  /** The leader rotates a data key once the key is this old. 0 means never. Default: 0. */
   readonly keyAgeMaxMillis: number
   /** A learner can be promoted only if it lags by at most this many committed entries. Default: 1,000. */
   readonly learnerLagMax: number

@@ -1,32 +1,16 @@
-/** docs/reference names every metric, event of the log and flag, and only errors there are. */
+/**
+ * docs/reference agrees with the code. `npm test -- test/layers/telemetry/Documented.test.ts --update` writes
+ * its generated parts again.
+ */
 import { globSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
-import type * as Command from "effect/cli/Command"
-import * as CommandSpec from "effect/cli/CommandSpec"
+import type * as CommandSpec from "effect/cli/CommandSpec"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import { meanings } from "../../../src/domain/api/FailureMeaning.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import { eventTags } from "../../../src/domain/telemetry/NodeEvent.ts"
-import * as CommandAccess from "../../../src/layers/command/Access.ts"
-import * as CommandDump from "../../../src/layers/command/Dump.ts"
-import * as CommandEncryption from "../../../src/layers/command/encryption/Encryption.ts"
-import * as CommandHttp from "../../../src/layers/command/Http.ts"
-import * as CommandKek from "../../../src/layers/command/Kek.ts"
-import * as CommandKv from "../../../src/layers/command/kv/Kv.ts"
-import * as CommandLeader from "../../../src/layers/command/Leader.ts"
-import * as CommandLease from "../../../src/layers/command/Lease.ts"
-import * as CommandLock from "../../../src/layers/command/Lock.ts"
-import * as CommandMember from "../../../src/layers/command/Member.ts"
-import * as CommandRecover from "../../../src/layers/command/Recover.ts"
-import * as CommandReport from "../../../src/layers/command/Report.ts"
-import * as CommandSnapshot from "../../../src/layers/command/Snapshot.ts"
-import * as CommandStatus from "../../../src/layers/command/Status.ts"
-import * as CommandServeFlags from "../../../src/layers/command/serve/Definition.ts"
-import * as CommandUi from "../../../src/layers/command/Ui.ts"
-import * as CommandUpgrade from "../../../src/layers/command/Upgrade.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as PeerMetrics from "../../../src/layers/telemetry/PeerMetrics.ts"
 import * as ProcessMetrics from "../../../src/layers/telemetry/ProcessMetrics.ts"
@@ -34,6 +18,7 @@ import {
   type Certificate,
   ServerCertificate
 } from "../../../src/services/encryption/ServerCertificate.ts"
+import * as GeneratedReference from "../../support/GeneratedReference.ts"
 import * as Manual from "../../support/Manual.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { scrape, withRegistry } from "../../support/Scraping.ts"
@@ -60,11 +45,27 @@ const certificate: Certificate = {
   endsAtMillis: 0
 }
 
-it.effect("every metric is in the table of metrics", () =>
+/** Every series has these labels, or they belong to the format. */
+const commonLabels = ["node", "group", "le"]
+
+it.effect("the generated parts are up to date", () =>
   withRegistry(
     Effect.gen(function* () {
-      const ofPeers = PeerMetrics.families(() => undefined).map(({ name }) => name)
-      expect(named("metrics", "metric")).toEqual([...(yield* scrape).keys(), ...ofPeers].sort())
+      const ofNode = Array.from((yield* scrape).values(), (family) => {
+        const labels = new Set(family.samples.flatMap((sample) => Object.keys(sample.labels)))
+        return { ...family, labels: [...labels].filter((label) => !commonLabels.includes(label)) }
+      })
+      const ofPeers = PeerMetrics.families(() => undefined).map((family) => ({
+        ...family,
+        labels: ["peer"]
+      }))
+      const metrics = [...ofNode, ...ofPeers].toSorted((one, other) =>
+        one.name < other.name ? -1 : 1
+      )
+      for (const path of globSync(Manual.pathOf("reference/*"))) {
+        const page = GeneratedReference.fill(readFileSync(path, "utf8"), metrics)
+        yield* Effect.promise(() => expect(page).toMatchFileSnapshot(path))
+      }
     }).pipe(
       Effect.provide(Layer.mergeAll(memoryNode({ disk: new MemoryDisk() }), ProcessMetrics.layer)),
       Effect.provideService(ServerCertificate, { current: () => certificate })
@@ -101,44 +102,17 @@ it("the tables of errors have every answer, with what it means for a write", () 
   }
 })
 
-const commands: ReadonlyArray<Command.Command.Any> = [
-  CommandServeFlags.command,
-  CommandKv.command,
-  CommandStatus.command,
-  CommandMember.command,
-  CommandAccess.command,
-  CommandSnapshot.command,
-  CommandRecover.command,
-  CommandReport.command,
-  CommandUpgrade.command,
-  CommandLeader.command,
-  CommandLease.command,
-  CommandLock.command,
-  CommandHttp.command,
-  CommandUi.command,
-  CommandEncryption.command,
-  CommandKek.command,
-  CommandDump.log,
-  CommandDump.sidecar
-]
+it("an error has one row, or one for each of its reasons", () => {
+  const cells = Array.from(errors.matchAll(/^\| (`[^|]*)/gm), ([, cell]) => cell!)
+  const names = cells
+    .filter((cell) => !cell.includes("reason"))
+    .flatMap((cell) => cell.match(/`\w+`/g) ?? [])
+  expect(names.filter((name, at) => names.indexOf(name) !== at)).toEqual([])
+})
 
-/** Of a command and of those below it. */
-const flagsOf = (
-  command: Command.Command.Any,
-  path: ReadonlyArray<string>
-): ReadonlyArray<string> => {
-  const spec = Option.getOrThrow(CommandSpec.resolve(command, path, { builtIns: [] }))
-  const below = spec.subcommands.flatMap(({ name }) => flagsOf(command, [...path, name]))
-  return [...spec.flags.map(({ name }) => `--${name}`), ...below]
-}
-
-it.each(commands)("every flag of $name is in its section", (command) => {
-  const shared = Manual.page("reference/commands")
-  const heading = new RegExp(`^#+ .*\`sealog ${command.name}\``, "m")
-  const own = Manual.folder("reference")
-    .split(/^(?=# )/m)
-    .find((text) => heading.test(text))
-  expect(own).toBeDefined()
-  const isNamed = (flag: string) => new RegExp(`${flag}(?![\\w-])`).test(shared + own)
-  expect(flagsOf(command, [command.name]).filter((flag) => !isNamed(flag))).toEqual([])
+it("every command is in a generated part", () => {
+  const markers = Manual.folder("reference").matchAll(/^<!-- generated: commands (.+) -->$/gm)
+  const listed = [...markers].flatMap(([, names]) => names!.split(" "))
+  const [{ subcommands }] = GeneratedReference.commandsAt([]) as [CommandSpec.Spec]
+  expect(listed.toSorted()).toEqual(subcommands.map(({ name }) => name).toSorted())
 })

@@ -68,7 +68,7 @@ const enableStorageEnvelope = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Go from phase 0 to phase 1: seal all values that are written from now on"
+    "Go from phase 0 to phase 1: encrypt all values that are written from now on"
   )
 )
 
@@ -99,13 +99,13 @@ const enableRaftEnvelope = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Go from phase 1 to phase 2 (the cutover): seal new log entries, without stopping the cluster"
+    "Go from phase 1 to phase 2 (the cutover): encrypt new log entries, without stopping the cluster"
   )
 )
 
 const purpose = Flag.Literals("purpose", ["storage", "raft"]).pipe(
   Flag.withDescription(
-    "Which data key to rotate: the storage key seals values, and the raft key seals log entries"
+    "Which data key to rotate: the storage key encrypts values, and the raft key encrypts log entries"
   )
 )
 const replaces = Flag.optional(
