@@ -4,6 +4,7 @@
  */
 import type { Decoder } from "./Decoder.ts"
 import * as CapabilityDecoders from "./decoders/CapabilityDecoders.ts"
+import * as DirectDecoders from "./decoders/DirectDecoders.ts"
 import * as FileDecoders from "./decoders/FileDecoders.ts"
 import * as KekDecoders from "./decoders/KekDecoders.ts"
 import * as KvDecoders from "./decoders/KvDecoders.ts"
@@ -24,6 +25,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   ...NameDecoders.decoders,
   ...KekDecoders.decoders,
   ...KvDecoders.decoders,
+  ...DirectDecoders.decoders,
   ...FileDecoders.decoders,
   ...TextDecoders.decoders,
   ...WatchDecoders.decoders

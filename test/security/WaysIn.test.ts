@@ -14,6 +14,7 @@ import * as Stream from "effect/Stream"
 import * as SocketServer from "effect/socket/SocketServer"
 import * as CallerHeader from "../../src/domain/access/CallerHeader.ts"
 import type { Caller } from "../../src/domain/access/Judgement.ts"
+import * as DirectMessage from "../../src/domain/api/DirectMessage.ts"
 import type { PayloadOf, Tag } from "../../src/domain/api/Operations.ts"
 import { type Grant, type Role, roles } from "../../src/domain/grants/Access.ts"
 import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
@@ -25,8 +26,10 @@ import * as PeerRequests from "../../src/layers/socket/PeerRequests.ts"
 import * as ClientTls from "../../src/layers/wire/ClientTls.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import { ClusterKey } from "../../src/services/encryption/ClusterKey.ts"
+import * as DirectFrames from "../support/DirectFrames.ts"
 import { temporaryDirectory } from "../support/ProcessSealog.ts"
 import * as Stub from "../support/ProcessStubServices.ts"
+import * as Sockets from "../support/Sockets.ts"
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 const key = bytes("own/a")
@@ -125,7 +128,7 @@ const mayClient = (role: Role, tag: Tag) =>
 const cluster = NodeKey.ofSeed(Buffer.alloc(32, 200))
 const keyOf = (seed: number) => NodeKey.ofSeed(Buffer.alloc(32, seed))
 
-const startServer = Effect.gen(function* () {
+const startServerWith = Effect.fnUntraced(function* (script: Partial<Stub.Script>) {
   const access = new Map<string, Grant>()
   const socketPath = join(yield* temporaryDirectory, "SOCKET")
   const context = yield* Layer.build(
@@ -133,7 +136,7 @@ const startServer = Effect.gen(function* () {
       Layer.provide(NodeFront.layer),
       Layer.provide(
         Stub.layer({
-          script: { beforeWrite: Effect.void, access: () => access },
+          script: { beforeWrite: Effect.void, access: () => access, ...script },
           proposalTimeoutMillis: 50
         })
       ),
@@ -176,6 +179,7 @@ const startServer = Effect.gen(function* () {
       const credentials = { key: keyOf(seed), fingerprint: NodeKey.pinOf(cluster) }
       return RpcConnection.open("client", ClientTls.dialled(credentials, at))
     },
+    memberAt: { host: "127.0.0.1", port: memberPort.port },
     inClear: RpcConnection.open("clear", SocketDial.inClear(at)),
     atSocket: RpcConnection.open("socket", LocalSocket.dialled(socketPath)),
     asMember: RpcConnection.open(
@@ -184,6 +188,8 @@ const startServer = Effect.gen(function* () {
     )
   }
 })
+
+const startServer = startServerWith({})
 
 /** The operations that the node does not reject as forbidden. */
 const allowed = Effect.fnUntraced(function* (
@@ -268,6 +274,74 @@ describe("every operation", () => {
         operator,
         where((tag) => tag !== "MemberAccept")
       )
+    })
+  )
+})
+
+describe("a call on the direct path", () => {
+  const { outcomesOf, putOf } = DirectFrames
+  const [done, denied] = ["done", "AccessDenied"]
+  const startWithFrames = startServerWith({ together: Stub.framesAccepted })
+  /** Returns a probe that writes and then reads a key below `own/`, and a key below `other/`. */
+  const probeOf = Effect.fnUntraced(function* (connection: RpcConnection.RpcConnection) {
+    const { get, write } = yield* DirectFrames.on(connection)
+    return Effect.map(
+      Effect.all([write(putOf("own/a"), putOf("other/a")), get("own/a", "other/a")]),
+      (answers) => outcomesOf(answers.flat())
+    )
+  })
+
+  it.live("needs its role, and a prefix that covers its key", () =>
+    Effect.gen(function* () {
+      const { asClient, grant } = yield* startWithFrames
+      for (const [at, role] of roles.entries()) {
+        grant(role, at + 1, role)
+        const expected = (["KvPut", "KvPut", "KvGet", "KvGet"] as const).map((tag) =>
+          mayClient(role, tag) ? done : denied
+        )
+        assert.deepStrictEqual(yield* yield* probeOf(yield* asClient(at + 1)), expected, role)
+      }
+      grant("own", 9, "write", "own/")
+      assert.deepStrictEqual(yield* yield* probeOf(yield* asClient(9)), [
+        done,
+        denied,
+        done,
+        denied
+      ])
+    })
+  )
+
+  it.live("is refused on an open connection once its caller has lost access", () =>
+    Effect.gen(function* () {
+      const { access, asClient, atSocket, grant, inClear } = yield* startWithFrames
+      const [allDone, allDenied] = [Array(4).fill(done), Array(4).fill(denied)]
+      const local = yield* probeOf(yield* inClear)
+      assert.deepStrictEqual(yield* local, allDone)
+      grant("app", 1, "write")
+      grant("other", 2, "write")
+      const app = yield* probeOf(yield* asClient(1))
+      assert.deepStrictEqual([yield* local, yield* app], [allDenied, allDone])
+      access.delete("app")
+      assert.deepStrictEqual(yield* app, allDenied)
+      assert.deepStrictEqual(yield* yield* probeOf(yield* asClient(9)), allDenied)
+      assert.deepStrictEqual(yield* yield* probeOf(yield* atSocket), allDone)
+    })
+  )
+
+  it.live("is not served to a member, which must name the caller", () =>
+    Effect.gen(function* () {
+      let writeCount = 0
+      const writeAll = () => Effect.sync(() => (writeCount += 1)).pipe(Effect.as([]))
+      const { asMember, memberAt } = yield* startServerWith({
+        together: { ...Stub.framesAccepted, writeAll }
+      })
+      const response = yield* (yield* asMember).ask((rpc) => rpc.KvGetAll(payloads.KvGetAll))
+      assert.isUndefined(response.hasDirectPath)
+      const { socket } = yield* Sockets.connecting(memberAt)
+      socket.write(DirectMessage.encode({ _tag: "Writes", id: 1, writes: [putOf("own/a")] }))
+      // The RPC parser rejects the bytes.
+      yield* Sockets.until(() => socket.bytesRead > 0)
+      assert.strictEqual(writeCount, 0)
     })
   )
 })

@@ -5,16 +5,23 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import * as DirectMessage from "../../src/domain/api/DirectMessage.ts"
 import { ConnectionLost, EndpointUnreachable } from "../../src/domain/api/Errors.ts"
+import type { PayloadOf } from "../../src/domain/api/Operations.ts"
 import type { MemberId } from "../../src/domain/Ids.ts"
+import { invariant } from "../../src/domain/Invariant.ts"
 import * as InvitationsLive from "../../src/layers/admission/InvitationsLive.ts"
 import * as PeerAddressUpdate from "../../src/layers/admission/PeerAddressUpdate.ts"
 import * as Endpoints from "../../src/layers/client/Endpoints.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as InvitedMembers from "../../src/layers/front/InvitedMembers.ts"
 import * as NodeFront from "../../src/layers/front/NodeFront.ts"
+import * as DirectServer from "../../src/layers/rpc/DirectServer.ts"
 import * as Handlers from "../../src/layers/rpc/Handlers.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
+import { DirectClient } from "../../src/layers/wire/DirectClient.ts"
+import type { Receive } from "../../src/layers/wire/DirectReader.ts"
 import { Invitations } from "../../src/services/admission/Invitations.ts"
 import { PeerAddress } from "../../src/services/admission/PeerAddress.ts"
 import {
@@ -74,7 +81,9 @@ export class SimulatedRpc {
     const { life } = this.world.node(name)
     const address = addressOf(Number(name.slice(1)))
     const serving = Effect.gen({ self: this }, function* () {
-      const client = yield* Handlers.clientInProcess("client")
+      const handlers = yield* Handlers.buildInProcess("client")
+      const rpc = yield* Handlers.clientOver(handlers)
+      const client = yield* Effect.provideContext(withDirectPath(rpc), handlers)
       const member = yield* Handlers.clientInProcess("member")
       this.servers.set(name, { life, client, member, invitations: yield* Invitations })
     })
@@ -188,6 +197,28 @@ export class SimulatedRpc {
       return yield* lost
     })
     return Effect.raceFirst(exchange, watchdog)
+  }
+}
+
+/** Adds the shipped direct path to a client, with its offer and its bytes. `carry` delays the whole call. */
+const withDirectPath = Effect.fnUntraced(function* (rpc: RpcConnection.Rpc) {
+  const open = yield* DirectServer.make
+  const client: DirectClient = new DirectClient((bytes) => deliver(bytes, receive))
+  const connection = open((bytes) => Effect.sync(() => deliver(bytes, client.receive)))
+  const receive = connection.receiverWith(yield* Effect.context<never>())
+  yield* Effect.addFinalizer(() => connection.close)
+  const offering = Effect.provideService(DirectServer.Current, connection)
+  return client.over({
+    ...rpc,
+    KvWriteAll: (payload: PayloadOf<"KvWriteAll">) => offering(rpc.KvWriteAll(payload)),
+    KvGetAll: (payload: PayloadOf<"KvGetAll">) => offering(rpc.KvGetAll(payload))
+  } as RpcConnection.Rpc)
+})
+
+function deliver(bytes: Uint8Array, receive: Receive): void {
+  for (const part of new DirectMessage.Splitter().split(bytes)) {
+    const message = Result.getOrThrow(DirectMessage.decode(part.bytes))
+    invariant(part.isDirect && receive(message), "both ends follow the protocol of the direct path")
   }
 }
 

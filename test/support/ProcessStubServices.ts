@@ -49,7 +49,7 @@ import { EncryptionSurvey } from "../../src/services/encryption/EncryptionSurvey
 import { SnapshotSaver } from "../../src/services/engine/SnapshotSaver.ts"
 import { NodeStatus } from "../../src/services/node/NodeStatus.ts"
 import { Transport } from "../../src/services/peer/Transport.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { KvStore, type Together } from "../../src/services/requests/KvStore.ts"
 import { Leases } from "../../src/services/requests/Leases.ts"
 import { Replica } from "../../src/services/requests/Replica.ts"
 import { Watch } from "../../src/services/requests/Watch.ts"
@@ -71,6 +71,8 @@ export interface Script {
   readonly clusterId?: string
   /** Runs before each write is stored. A failure rejects the write. */
   readonly beforeWrite: Effect.Effect<void, Refusal>
+  /** Serves frames. By default the node does not know them, like an early release. */
+  readonly together?: Together
   /** Runs before each value is read. */
   readonly beforeRead?: Effect.Effect<void>
   /** The cutover's result. By default it dies, like a bug in a handler. */
@@ -97,6 +99,12 @@ export interface Script {
   readonly peers?: () => ReadonlyArray<{ readonly peer: number; readonly endpoint: string }>
 }
 
+/** Answers each call of a frame with an empty result. */
+export const framesAccepted: Together = {
+  writeAll: (writes) => Effect.succeed(writes.map(() => new Uint8Array())),
+  getAll: (keys) => Effect.succeed(keys.map(() => new Uint8Array()))
+}
+
 const kvStore = (script: Script) =>
   Layer.sync(KvStore, () => {
     const values = new Map<string, StoredValue>()
@@ -120,7 +128,8 @@ const kvStore = (script: Script) =>
       range: () => Effect.die("ranges are tested against a node"),
       txn: () => Effect.die("transactions are tested against a node"),
       openSession: () => script.beforeWrite,
-      closeSession: () => script.beforeWrite
+      closeSession: () => script.beforeWrite,
+      together: script.together
     })
   })
 

@@ -16,7 +16,7 @@ const headerBytesMax = 6
 const none = new Uint8Array(0)
 
 /** Returns the size of the frame at `from`, header included, or `undefined` if the header is incomplete. */
-function frameBytesOf(bytes: Uint8Array, from: number): number | undefined {
+export function frameBytesOf(bytes: Uint8Array, from: number): number | undefined {
   let length = 0
   let scale = 1
   const until = Math.min(bytes.length, from + headerBytesMax)

@@ -145,6 +145,9 @@ const Writes = framed({ encode: KvFrame.encodeWrites, decode: KvFrame.decodeWrit
 const Keys = framed({ encode: KvFrame.encodeKeys, decode: KvFrame.decodeKeys })
 const Answers = framed({ encode: KvFrame.encodeAnswers, decode: KvFrame.decodeAnswers })
 
+/** True if the node accepts a `DirectMessage` on this connection. Earlier releases lack this field. */
+const hasDirectPath = Schema.optionalKey(Schema.Boolean)
+
 /** The failures that reject a whole `KvFrame`. None of the calls in the frame was started. */
 const FrameFailure = Schema.Union([NotLeader, NodeStopped, TooManyProposals])
 
@@ -208,7 +211,7 @@ export class KvApi extends RpcGroup.make(
   /** Returns one answer for each write, in order. Earlier releases do not support this request. */
   Rpc.make("KvWriteAll", {
     payload: { writes: Writes },
-    success: Schema.Struct({ answers: Answers }),
+    success: Schema.Struct({ answers: Answers, hasDirectPath }),
     error: FrameFailure
   }),
   /**
@@ -217,7 +220,7 @@ export class KvApi extends RpcGroup.make(
    */
   Rpc.make("KvGetAll", {
     payload: { keys: Keys, stale: Schema.Boolean },
-    success: Schema.Struct({ answers: Answers }),
+    success: Schema.Struct({ answers: Answers, hasDirectPath }),
     error: FrameFailure
   })
 ) {}

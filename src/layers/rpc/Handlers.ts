@@ -79,21 +79,30 @@ export const layer = Layer.mergeAll(
   LeaseHandlers.layer
 )
 
-/** Returns a client that calls the handlers directly, until the scope closes. Each call is authorized. */
-export const clientInProcess = (
-  kind: "client" | "member"
-): Effect.Effect<RpcConnection.Rpc, never, Scope.Scope | Services> =>
+/** Builds the handlers and their middleware for callers in this process, until the scope closes. */
+export const buildInProcess = (kind: "client" | "member") =>
+  Layer.merge(layer, Authorization.layer).pipe(
+    // The handlers look up these services once, at construction, and not on each call.
+    Layer.provideMerge(
+      Layer.mergeAll(RpcDrain.layer, ClientShares.layer, Layer.succeed(ConnectionKind, kind))
+    ),
+    Layer.provideMerge(ServiceSpans.serverTracer),
+    Layer.fresh,
+    Layer.build
+  )
+
+/** Returns a client that calls these handlers. */
+export const clientOver = (
+  handlers: Effect.Success<ReturnType<typeof buildInProcess>>
+): Effect.Effect<RpcConnection.Rpc, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const handlers = yield* Layer.merge(layer, Authorization.layer).pipe(
-      // The handlers look up these services once, at construction, and not on each call.
-      Layer.provideMerge(
-        Layer.mergeAll(RpcDrain.layer, ClientShares.layer, Layer.succeed(ConnectionKind, kind))
-      ),
-      Layer.provideMerge(ServiceSpans.serverTracer),
-      Layer.fresh,
-      Layer.build
-    )
     const client = RpcTest.makeClient(SealogApi, { disableFatalDefects: true })
     // The cast is safe: `Rpc` only adds `RpcClientError`, which an in-memory call never produces.
     return (yield* Effect.provideContext(client, handlers)) as unknown as RpcConnection.Rpc
   })
+
+/** Returns a client that calls the handlers directly, until the scope closes. Each call is authorized. */
+export const clientInProcess = (
+  kind: "client" | "member"
+): Effect.Effect<RpcConnection.Rpc, never, Scope.Scope | Services> =>
+  Effect.flatMap(buildInProcess(kind), clientOver)

@@ -9,16 +9,39 @@ import * as Effect from "effect/Effect"
 import * as Judgement from "../../domain/access/Judgement.ts"
 import * as OwnedSession from "../../domain/access/OwnedSession.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
+import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { SessionId } from "../../domain/log/Request.ts"
-import type { KvStore } from "../../services/requests/KvStore.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { AnswerRoom } from "./AnswerRoom.ts"
 import { CallJudge, type CallJudging } from "./CallJudge.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
+import type { RpcDrain } from "./Drain.ts"
+import * as Requests from "./Requests.ts"
 
 type Answers = ReadonlyArray<KvFrame.Answer>
 type Served = Effect.Effect<{ readonly answers: Answers }>
+
+/** The handlers of frames. RPC and the direct path both call them, inside the middleware `Judged`. */
+export type Handlers = {
+  readonly [T in "KvWriteAll" | "KvGetAll"]: (
+    payload: PayloadOf<T>,
+    request: Requests.RequestMetadata
+  ) => Effect.Effect<SuccessOf<T>, Exclude<FailureOf<T>, AccessDenied>>
+}
+
+export const make: Effect.Effect<Handlers, never, KvStore | NodeStatus | RpcDrain> = Effect.gen(
+  function* () {
+    const store = yield* KvStore
+    const { serve } = yield* Requests.make
+    return {
+      KvWriteAll: ({ writes }, request) => serve(request, write(store, writes)),
+      KvGetAll: (query, request) => serve(request, get(store, query))
+    } satisfies Handlers
+  }
+)
 
 /**
  * The response to a frame if this node's `KvStore` does not support frames. Old releases without frames

@@ -16,6 +16,7 @@ import { KvStore } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { AnswerRoom } from "./AnswerRoom.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
+import * as DirectServer from "./DirectServer.ts"
 import * as KvFrames from "./KvFrames.ts"
 import * as Requests from "./Requests.ts"
 
@@ -23,6 +24,7 @@ export const layer = KvApi.toLayer(
   Effect.gen(function* () {
     const store = yield* KvStore
     const { serve } = yield* Requests.make
+    const frames = yield* KvFrames.make
 
     return KvApi.of({
       KvPut: ({ key, lease, session: requestSession, value }, request) =>
@@ -59,11 +61,19 @@ export const layer = KvApi.toLayer(
         Effect.flatMap(ownSessionId(sessionId), (id) => serve(request, store.openSession(id))),
       KvCloseSession: ({ sessionId }, request) =>
         Effect.flatMap(ownSessionId(sessionId), (id) => serve(request, store.closeSession(id))),
-      KvWriteAll: ({ writes }, request) => serve(request, KvFrames.write(store, writes)),
-      KvGetAll: (query, request) => serve(request, KvFrames.get(store, query))
+      KvWriteAll: (payload, request) => withOffer(frames.KvWriteAll(payload, request)),
+      KvGetAll: (payload, request) => withOffer(frames.KvGetAll(payload, request))
     })
   })
 )
+
+/** Offers the direct path in the response to a frame, if the connection has that path. */
+const withOffer = <A, E>(response: Effect.Effect<A, E>) =>
+  Effect.flatMap(DirectServer.Current, (connection) =>
+    connection === undefined
+      ? response
+      : Effect.map(response, (answers) => ({ ...answers, hasDirectPath: true }))
+  )
 
 const withoutSessionLimit = <A, E>(write: Effect.Effect<A, E>) =>
   Effect.mapError(write, (failure) => {

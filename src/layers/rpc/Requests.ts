@@ -18,7 +18,7 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import { RpcDrain } from "./Drain.ts"
 
-interface RequestMetadata {
+export interface RequestMetadata {
   readonly headers: Headers.Headers
 }
 

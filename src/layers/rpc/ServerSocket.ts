@@ -28,6 +28,7 @@ import * as AnswersAhead from "./AnswersAhead.ts"
 import * as Authorization from "./Authorization.ts"
 import * as ClientConnections from "./ClientConnections.ts"
 import * as ClientShares from "./ClientShares.ts"
+import * as DirectServer from "./DirectServer.ts"
 import * as Doors from "./Doors.ts"
 import * as RpcDrain from "./Drain.ts"
 import * as Handlers from "./Handlers.ts"
@@ -46,11 +47,14 @@ const listening = (options: Doors.Options) =>
     SocketServer.SocketServer,
     Effect.gen(function* () {
       const withRoom = yield* AnswerRoom.make
+      const withDirectPath = yield* DirectServer.makeOnSocket
       const { address, run } = yield* Doors.make(options)
       return {
         address,
         run: (handler) =>
-          run((socket) => Effect.catchCause(withRoom(handler(socket)), ignoreDisconnect))
+          run((socket) =>
+            Effect.catchCause(withRoom(withDirectPath(socket, handler)), ignoreDisconnect)
+          )
       }
     })
   )
@@ -97,7 +101,7 @@ const server = Layer.effectDiscard(
 ).pipe(
   Layer.provide(Layer.provide(AnswersAhead.layer, RpcServer.layerProtocolSocketServer)),
   Layer.provide(RpcSerialization.layerSchemaBinary({ maxFrameSize: frameBytesMax })),
-  Layer.provide([Handlers.layer, authorization])
+  Layer.provide(Handlers.layer)
 )
 
 /** A stopping node that knows no leader still gives its running requests this long to finish. */
@@ -132,6 +136,7 @@ export const layer = (
   drainFirst.pipe(
     Layer.provide(server),
     Layer.provideMerge(listening({ listen, ...options })),
+    Layer.provide(authorization),
     Layer.provide([RpcDrain.layer, ClientConnections.layer]),
     Layer.provide([ClientShares.layer, ServiceSpans.serverTracer])
   )

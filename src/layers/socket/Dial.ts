@@ -26,10 +26,13 @@ export interface Options {
    * The connection is closed if nothing arrives for this long. Send pings to keep an idle connection open.
    */
   readonly silenceMillisMax: number
+  /** Receives the connection's writer once the connection is open. */
+  readonly onOpen?: (writer: SocketWriter.SocketWriter) => void
 }
 
 export const layer = ({
   connect,
+  onOpen,
   openMillisMax,
   silenceMillisMax
 }: Options): Layer.Layer<Socket.Socket> =>
@@ -52,6 +55,7 @@ export const layer = ({
       ).pipe(
         Effect.flatMap((newWriter) => {
           writer = newWriter
+          onOpen?.(newWriter)
           const { socket } = newWriter
           return Effect.as(Effect.forkScoped(destroyWhenSilent(socket, silenceMillisMax)), socket)
         })

@@ -74,6 +74,15 @@ export class SocketWriter implements Socket.Writer {
       })
     })
 
+  /**
+   * Like `write`, but does not wait, and ignores a closed connection. The caller must bound what it posts.
+   */
+  post(bytes: Uint8Array): void {
+    if (!this.socket.writable) return
+    this.waiting.push({ bytes, sentBytes: 0, since: this.nowMillis(), resume: () => {} })
+    this.flush()
+  }
+
   readonly writeAll = (
     chunks: ReadonlyArray<Uint8Array | string>
   ): Effect.Effect<void, Socket.SocketError> =>

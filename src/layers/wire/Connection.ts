@@ -26,6 +26,8 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as RunningClock from "../RunningClock.ts"
 import * as SocketDial from "../socket/Dial.ts"
 import * as Silence from "../socket/Silence.ts"
+import type { SocketWriter } from "../socket/Writer.ts"
+import { DirectClient } from "./DirectClient.ts"
 import { RpcPulse } from "./Pulse.ts"
 
 /** How long a connection may take to open. */
@@ -87,9 +89,17 @@ export const open = Effect.fnUntraced(function* (
   const unreachable = (cause: string) => new EndpointUnreachable({ endpoint, cause })
 
   const pulse = new RpcPulse(yield* Clock.Clock)
+  let socketWriter: SocketWriter | undefined
+  const onOpen = (writer: SocketWriter) => {
+    socketWriter = writer
+  }
+  const direct = new DirectClient((bytes) => socketWriter?.post(bytes))
   const socket = Layer.effect(
     Socket.Socket,
-    Effect.map(Socket.Socket, (rawSocket) => pulse.heardOn(rawSocket))
+    Effect.map(Socket.Socket, (rawSocket) => {
+      const { reader, writer } = pulse.heardOn(rawSocket)
+      return Socket.make({ reader: direct.readerOf(reader), writer })
+    })
   )
 
   const hooks = Layer.succeed(RpcClient.ConnectionHooks, {
@@ -109,7 +119,7 @@ export const open = Effect.fnUntraced(function* (
       hooks,
       Layer.provide(
         socket,
-        SocketDial.layer({ connect, openMillisMax: connectMillisMax, silenceMillisMax })
+        SocketDial.layer({ connect, onOpen, openMillisMax: connectMillisMax, silenceMillisMax })
       ),
       RpcSerialization.layerSchemaBinary({ maxFrameSize: frameBytesMax })
     ])
@@ -119,6 +129,7 @@ export const open = Effect.fnUntraced(function* (
     unreachable(message)
   )
   const rpc = yield* RpcClient.make(SealogApi, { disableTracing: true }).pipe(
+    Effect.map((client) => direct.over(client)),
     Effect.provideContext(context)
   )
   yield* Deferred.await(connected).pipe((answer) =>

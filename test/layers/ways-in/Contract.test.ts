@@ -4,9 +4,11 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
+import * as RpcClient from "effect/rpc/RpcClient"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { connect, SealogClient } from "../../../src/client.ts"
+import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import {
   KvSpan,
   KvStore,
@@ -17,6 +19,11 @@ import {
   Sealog,
   Watch
 } from "../../../src/index.ts"
+import { ClientWay } from "../../../src/layers/client/ClientWay.ts"
+import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
+import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
+import * as WatchClient from "../../../src/layers/client/WatchClient.ts"
+import * as GivenBytes from "../../../src/layers/GivenBytes.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
@@ -208,6 +215,24 @@ describe("the contract of all ways in", () => {
   )
 
   it.live("holds for the Effect client", () => remote(() => ownServices))
+
+  // The other remote ways take the direct path after their first frame.
+  it.live("holds for the Effect client through RPC alone", () =>
+    remote((address) =>
+      Effect.gen(function* () {
+        const way = yield* Endpoints.make([Endpoint.parse(address)!])
+        // A request with a header always goes through RPC.
+        const ask: typeof way.ask = (repeat, call) =>
+          RpcClient.withHeaders(way.ask(repeat, call), { path: "rpc" })
+        const services = Layer.merge(KvStoreClient.layer, WatchClient.layer).pipe(
+          Layer.provide(Layer.succeed(ClientWay, { way: { ...way, ask }, deadlineMillis: 30_000 }))
+        )
+        const context = yield* Layer.build(Layer.fresh(services))
+        const [store, watch] = yield* Effect.provideContext(Effect.all([KvStore, Watch]), context)
+        return Ways.services(GivenBytes.kvStore(store), watch)
+      })
+    )
+  )
 
   it.live("holds for the promise client", () =>
     remote((address) =>

@@ -1,0 +1,150 @@
+/**
+ * Encodes the messages of the direct path, which carries frames of puts and gets without the envelope and the
+ * schemas of RPC (SPEC §9). Both kinds of message share one connection.
+ *
+ * Every RPC message is a frame (`FrameCollector`) of at least one byte. So an empty frame is free to mean
+ * that the next frame is a direct message. A client sends a direct message only after the node has offered
+ * the path.
+ * Proof: `DirectMessage.test.ts`, and the fuzz test of every decoder.
+ *
+ * A message is `0 ‖ length(LEB128) ‖ kind(1) ‖ id(4) ‖ body`, with sizes in bytes. The client chooses the id
+ * of a request, and the response repeats it. The bodies are:
+ * - 1, writes: a `KvFrame` of writes.
+ * - 2, gets: `stale(1)`, then a `KvFrame` of keys.
+ * - 3, cancellation: empty. The client no longer waits for the response.
+ * - 4, answers: a `KvFrame` of answers.
+ * - 5, refusal: a `KvFrame` with one failure. None of the calls was started.
+ * - 6, defect: text in UTF-8. The outcome of the calls is unknown.
+ */
+import * as Result from "effect/Result"
+import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
+import { ByteWriter } from "../bytes/ByteWriter.ts"
+import { frameBytesOf } from "./FrameCollector.ts"
+import * as KvFrame from "./KvFrame.ts"
+
+export type Request = { readonly id: number } & (
+  | { readonly _tag: "Writes"; readonly writes: ReadonlyArray<KvFrame.Write> }
+  | { readonly _tag: "Gets"; readonly keys: ReadonlyArray<Uint8Array>; readonly stale: boolean }
+  | { readonly _tag: "Cancellation" }
+)
+
+export type Response = { readonly id: number } & (
+  | { readonly _tag: "Answers"; readonly answers: ReadonlyArray<KvFrame.Answer> }
+  | { readonly _tag: "Refusal"; readonly failure: KvFrame.CallFailure }
+  | { readonly _tag: "Defect"; readonly cause: string }
+)
+
+export type DirectMessage = Request | Response
+
+/** The largest id. */
+export const idMax = 0xffff_ffff
+
+const kinds = { Writes: 1, Gets: 2, Cancellation: 3, Answers: 4, Refusal: 5, Defect: 6 } as const
+const headerBytes = 5
+const none = new Uint8Array(0)
+
+/** Returns the bytes to write to the connection, including the empty frame and the length. */
+export function encode(message: DirectMessage): Buffer {
+  const body = bodyOf(message)
+  let length = headerBytes + (message._tag === "Gets" ? 1 : 0) + body.length
+  const lengthBytes = Math.ceil((32 - Math.clz32(length)) / 7)
+  const writer = ByteWriter.allocate(1 + lengthBytes + length).u8(0)
+  for (; length >= 0x80; length >>>= 7) writer.u8((length & 0x7f) | 0x80)
+  writer.u8(length).u8(kinds[message._tag]).u32(message.id)
+  if (message._tag === "Gets") writer.u8(message.stale ? 1 : 0)
+  return writer.bytes(body).done()
+}
+
+function bodyOf(message: DirectMessage): Uint8Array {
+  switch (message._tag) {
+    case "Writes":
+      return KvFrame.encodeWrites(message.writes)
+    case "Gets":
+      return KvFrame.encodeKeys(message.keys)
+    case "Cancellation":
+      return none
+    case "Answers":
+      return KvFrame.encodeAnswers(message.answers)
+    case "Refusal":
+      return KvFrame.encodeAnswers([message.failure])
+    case "Defect":
+      return Buffer.from(message.cause)
+  }
+}
+
+/** Decodes a message as {@link Splitter} returns it. Keys, values and results are views of `bytes`. */
+export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
+  const reader = new ByteReader("direct message", bytes)
+  const kind = reader.choice(kinds.Writes, kinds.Defect, "unknownTag")
+  const id = reader.u32()
+  const stale = kind === kinds.Gets && reader.choice(0, 1, "unknownFlag") === 1
+  if (reader.isRefused || kind === kinds.Cancellation) {
+    return reader.end({ _tag: "Cancellation", id })
+  }
+  const body = reader.rest()
+  switch (kind) {
+    case kinds.Writes:
+      return Result.map(KvFrame.decodeWrites(body), (writes) => ({ _tag: "Writes", id, writes }))
+    case kinds.Gets:
+      return Result.map(KvFrame.decodeKeys(body), (keys) => ({ _tag: "Gets", id, keys, stale }))
+    case kinds.Answers:
+      return Result.map(KvFrame.decodeAnswers(body), (answers) => ({
+        _tag: "Answers",
+        id,
+        answers
+      }))
+    case kinds.Refusal:
+      return Result.flatMap(KvFrame.decodeAnswers(body), ([failure, ...others]) =>
+        failure instanceof Error && others.length === 0
+          ? Result.succeed({ _tag: "Refusal", id, failure })
+          : reader.refused("outOfRange")
+      )
+    default:
+      return Result.succeed({ _tag: "Defect", id, cause: body.toString() })
+  }
+}
+
+/** One direct message without its length, or a run of RPC messages with their lengths. */
+export interface Part {
+  readonly isDirect: boolean
+  readonly bytes: Uint8Array
+}
+
+/** Separates the direct messages of one connection from its RPC messages, and keeps their order. Mutable. */
+export class Splitter {
+  private isDirectNext = false
+  private isOversized = false
+
+  /**
+   * Splits whole frames, as `FrameCollector` returns them. A caller passes an incomplete frame only if that
+   * frame is too large. Its bytes and all later bytes then go to the RPC parser, which rejects them.
+   */
+  split(frames: Uint8Array): Array<Part> {
+    const parts: Array<Part> = []
+    let rpcFrom = 0
+    const endRpcAt = (until: number) => {
+      if (rpcFrom < until) parts.push({ isDirect: false, bytes: frames.subarray(rpcFrom, until) })
+    }
+    for (let from = 0; from < frames.length && !this.isOversized; ) {
+      const until = from + (frameBytesOf(frames, from) ?? Number.POSITIVE_INFINITY)
+      if (until > frames.length) this.isOversized = true
+      else if (this.isDirectNext || frames[from] === 0) {
+        endRpcAt(from)
+        rpcFrom = until
+        while (frames[from]! >= 0x80) from += 1
+        if (this.isDirectNext)
+          parts.push({ isDirect: true, bytes: detach(frames, from + 1, until) })
+        this.isDirectNext = !this.isDirectNext
+      }
+      from = until
+    }
+    endRpcAt(frames.length)
+    return parts
+  }
+}
+
+/** Copies a message that fills less than half of its buffer. A view would keep the whole buffer in memory. */
+function detach(frames: Uint8Array, from: number, until: number): Uint8Array {
+  const bytes = frames.subarray(from, until)
+  return 2 * bytes.length < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
+}

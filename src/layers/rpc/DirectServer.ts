@@ -1,0 +1,158 @@
+/**
+ * The node's end of the direct path (`DirectMessage`), which serves frames of puts and gets (SPEC §9).
+ *
+ * This module replaces only the transport. A frame passes the same middleware and the same handler as through
+ * RPC, so the same rights, shares, budgets and forwarding apply. Each frame runs in a fiber of its own. A
+ * defect therefore fails only that frame, and the end of the connection withdraws the frame's writes.
+ * Proof: `test/layers/rpc/DirectServer.test.ts`, `test/security/WaysIn.test.ts`.
+ */
+import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Headers from "effect/http/Headers"
+import * as Option from "effect/Option"
+import * as Rpc from "effect/rpc/Rpc"
+import { RequestId } from "effect/rpc/RpcMessage"
+import * as Socket from "effect/socket/Socket"
+import * as Tracer from "effect/Tracer"
+import { Judged } from "../../domain/api/AccessApi.ts"
+import * as DirectMessage from "../../domain/api/DirectMessage.ts"
+import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
+import { SealogApi } from "../../domain/api/SealogApi.ts"
+import * as DirectReader from "../wire/DirectReader.ts"
+import * as AnswerRoom from "./AnswerRoom.ts"
+import { ConnectionKind } from "./ConnectionKind.ts"
+import { RpcDrain } from "./Drain.ts"
+import * as KvFrames from "./KvFrames.ts"
+
+type Tag = keyof KvFrames.Handlers
+type Served = Effect.Effect<SuccessOf<Tag>, FailureOf<Tag>>
+
+/** Sends bytes, and returns once the connection has accepted them. */
+type Write = (bytes: Uint8Array) => Effect.Effect<void, unknown>
+
+/** The direct path of one connection. */
+export interface Connection {
+  /** Returns a receiver that serves requests with these services, which identify the caller. */
+  readonly receiverWith: (context: Context.Context<never>) => DirectReader.Receive
+  /** Interrupts the requests in progress. */
+  readonly close: Effect.Effect<void>
+}
+
+/** The direct path of the connection that the current fiber serves, or `undefined` if it has none. */
+export const Current: Context.Reference<Connection | undefined> = Context.Reference<
+  Connection | undefined
+>("sealog/DirectServer", { defaultValue: () => undefined })
+
+/** Returns a function that opens the direct path of one connection. */
+export const make = Effect.gen(function* () {
+  const handlers = yield* KvFrames.make
+  const judge = yield* Judged
+  const drain = yield* RpcDrain
+  const isTraced = (yield* Tracer.Tracer) !== Tracer.nativeTracer
+  const client = new Rpc.ServerClient(0)
+
+  const serve = <T extends Tag>(tag: T, id: number, payload: PayloadOf<T>, write: Write) => {
+    const request = {
+      rpc: SealogApi.requests.get(tag) as unknown as Rpc.AnyWithProps,
+      client,
+      requestId: RequestId(id),
+      remoteParentSpan: undefined,
+      headers: Headers.empty,
+      payload
+    }
+    const response = Effect.suspend(
+      () => judge(handlers[tag](payload, request) as never, request) as unknown as Served
+    )
+    const exchange = Effect.flatMap(Effect.exit(response), (exit) =>
+      Effect.andThen(write(encodeResponse(id, exit)), exit)
+    )
+    // As in RPC, a shutdown waits for the request, and its memory stays reserved, until the response is sent.
+    const tracked = drain.count(AnswerRoom.answering(exchange))
+    return isTraced ? withSpan(tracked, tag) : tracked
+  }
+
+  return (write: Write): Connection => {
+    const fibers = new Map<number, Fiber.Fiber<unknown, unknown>>()
+    return {
+      close: Effect.suspend(() => Fiber.interruptAll([...fibers.values()])),
+      receiverWith: (context) => {
+        const runFork = Effect.runForkWith(context)
+        const start = (id: number, exchange: Effect.Effect<unknown, unknown>): boolean => {
+          if (fibers.has(id)) return false
+          const fiber = runFork(exchange)
+          fibers.set(id, fiber)
+          fiber.addObserver(() => fibers.delete(id))
+          return true
+        }
+        return (message) => {
+          const { id } = message
+          switch (message._tag) {
+            case "Writes":
+              return start(id, serve("KvWriteAll", id, message, write))
+            case "Gets":
+              return start(id, serve("KvGetAll", id, message, write))
+            case "Cancellation":
+              fibers.get(id)?.interruptUnsafe()
+              return true
+            default:
+              return false
+          }
+        }
+      }
+    }
+  }
+})
+
+/** Adds the span that the RPC server would add. */
+const withSpan = <A, E>(exchange: Effect.Effect<A, E>, tag: Tag): Effect.Effect<A, E> =>
+  Effect.withSpan(exchange, tag, {
+    captureStackTrace: false,
+    kind: "server",
+    attributes: { "rpc.system.name": "effect_rpc", "rpc.method": tag }
+  })
+
+/**
+ * Encodes the outcome of a frame. Answers that cannot be encoded become a defect, so the client never hangs.
+ */
+function encodeResponse(id: number, exit: Exit.Exit<SuccessOf<Tag>, FailureOf<Tag>>): Uint8Array {
+  const encodeDefect = (defect: unknown) => {
+    const cause = defect instanceof Error ? defect.message : String(defect)
+    return DirectMessage.encode({ _tag: "Defect", id, cause })
+  }
+  try {
+    if (Exit.isSuccess(exit)) return DirectMessage.encode({ _tag: "Answers", id, ...exit.value })
+    const failure = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
+    return failure === undefined
+      ? encodeDefect(Cause.squash(exit.cause))
+      : DirectMessage.encode({ _tag: "Refusal", id, failure })
+  } catch (defect) {
+    return encodeDefect(defect)
+  }
+}
+
+/**
+ * Returns a function that adds the direct path to a socket, and runs `serveRpc` with the remaining messages.
+ * The socket must deliver whole frames (`FrameRoom`).
+ */
+export const makeOnSocket = Effect.map(make, (open) =>
+  Effect.fnUntraced(function* <A, E, R>(
+    socket: Socket.Socket,
+    serveRpc: (socket: Socket.Socket) => Effect.Effect<A, E, R>
+  ) {
+    // A member names the original caller in a header, and a direct message has no headers.
+    if ((yield* ConnectionKind) === "member") return yield* serveRpc(socket)
+    const { write } = yield* socket.writer
+    const connection = open(write)
+    const reader = Effect.gen(function* () {
+      const { pull, upgrade } = yield* socket.reader
+      yield* Effect.addFinalizer(() => connection.close)
+      const receive = connection.receiverWith(yield* Effect.context<never>())
+      return { pull: DirectReader.pullOf(pull, receive), upgrade }
+    })
+    const serving = serveRpc(Socket.make({ reader, writer: socket.writer }))
+    return yield* Effect.provideService(serving, Current, connection)
+  }, Effect.scoped)
+)

@@ -1,0 +1,155 @@
+/**
+ * The client's end of the direct path (`DirectMessage`) on one connection (SPEC §9).
+ *
+ * A frame goes through RPC until a response has offered the direct path. A node of an earlier release
+ * therefore never receives a direct message. A frame is sent once, by one path, and fails in the same ways on
+ * both.
+ * Proof: `test/layers/rpc/DirectServer.test.ts`, `test/releases/ReleasedClients.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Headers from "effect/http/Headers"
+import * as RpcClient from "effect/rpc/RpcClient"
+import { RpcClientError } from "effect/rpc/RpcClientError"
+import * as Socket from "effect/socket/Socket"
+import * as DirectMessage from "../../domain/api/DirectMessage.ts"
+import { FrameCollector } from "../../domain/api/FrameCollector.ts"
+import type * as Operations from "../../domain/api/Operations.ts"
+import { frameBytesMax, type SealogApi } from "../../domain/api/SealogApi.ts"
+import * as DirectReader from "./DirectReader.ts"
+
+type Rpc = RpcClient.FromGroup<typeof SealogApi, RpcClientError>
+
+type Served = Effect.Effect<
+  Operations.SuccessOf<"KvWriteAll">,
+  Operations.FailureOf<"KvWriteAll"> | RpcClientError
+>
+
+/**
+ * Queues bytes on the connection. Does nothing if the connection is closed, because its reader then fails.
+ */
+type Write = (bytes: Uint8Array) => void
+
+/** The size of the largest frame, with its header. */
+const largestBytes = frameBytesMax + 8
+
+const closed = new Socket.SocketError({ reason: new Socket.SocketCloseError({ code: 1000 }) })
+
+/** The requests of one connection that wait for their responses. Mutable. */
+export class DirectClient {
+  private readonly write: Write
+  private readonly pending = new Map<number, (response: Served) => void>()
+  private lastId = 0
+  private isOffered = false
+  /** Set when the connection has ended. */
+  private failure: Served | undefined
+
+  constructor(write: Write) {
+    this.write = write
+  }
+
+  /** Returns a client that sends frames by the direct path when it can, and all else through `rpc`. */
+  over(rpc: Rpc): Rpc {
+    const KvWriteAll = (payload: Operations.PayloadOf<"KvWriteAll">) =>
+      this.route(
+        () => rpc.KvWriteAll(payload),
+        (id) => ({ _tag: "Writes", id, writes: payload.writes })
+      )
+    const KvGetAll = (payload: Operations.PayloadOf<"KvGetAll">) =>
+      this.route(
+        () => rpc.KvGetAll(payload),
+        (id) => ({ _tag: "Gets", id, keys: payload.keys, stale: payload.stale })
+      )
+    return { ...rpc, KvWriteAll, KvGetAll } as Rpc
+  }
+
+  /** Wraps the connection's reader. When the reader fails or closes, all pending requests fail. */
+  readerOf(reader: Socket.Socket["reader"]): Socket.Socket["reader"] {
+    return Effect.gen({ self: this }, function* () {
+      const { pull, upgrade } = yield* reader
+      const collector = new FrameCollector()
+      const frames = Effect.flatMap(pull, (chunks) => {
+        const complete = chunks.map((chunk) => collector.add(chunk as Uint8Array))
+        return collector.frameBytes > largestBytes
+          ? DirectReader.malformed("the node sent a message that is too large")
+          : Effect.succeed(complete)
+      })
+      let reason = closed
+      yield* Effect.addFinalizer(() => Effect.sync(() => this.end(reason)))
+      const noteReason = (error: Socket.SocketError) => {
+        reason = error
+        return error
+      }
+      return {
+        upgrade,
+        pull: Effect.mapError(DirectReader.pullOf(frames, this.receive), noteReason)
+      }
+    })
+  }
+
+  readonly receive: DirectReader.Receive = (message) => {
+    const response = responseOf(message)
+    if (response === undefined) return false
+    // A cancelled request is no longer pending, but its response may have been on its way.
+    const resume = this.pending.get(message.id)
+    this.pending.delete(message.id)
+    resume?.(response)
+    return true
+  }
+
+  private end({ reason }: Socket.SocketError): void {
+    const failure = Effect.fail(new RpcClientError({ reason }))
+    this.failure = failure
+    const all = [...this.pending.values()]
+    this.pending.clear()
+    for (const resume of all) resume(failure)
+  }
+
+  private route(
+    throughRpc: () => Served,
+    requestOf: (id: number) => DirectMessage.Request
+  ): Served {
+    return Effect.withFiber((fiber) => {
+      // A direct message has no headers, and a forwarded request needs them.
+      if (this.isOffered && fiber.getRef(RpcClient.CurrentHeaders) === Headers.empty) {
+        return this.send(requestOf(this.nextId()))
+      }
+      return Effect.map(throughRpc(), (response) => {
+        this.isOffered = response.hasDirectPath === true
+        return response
+      })
+    })
+  }
+
+  private nextId(): number {
+    do this.lastId = (this.lastId % DirectMessage.idMax) + 1
+    while (this.pending.has(this.lastId))
+    return this.lastId
+  }
+
+  private send(request: DirectMessage.Request): Served {
+    const { id } = request
+    const bytes = DirectMessage.encode(request)
+    return Effect.callback((resume) => {
+      if (this.failure !== undefined) return resume(this.failure)
+      this.pending.set(id, resume)
+      this.write(bytes)
+      return Effect.sync(() => {
+        if (this.pending.delete(id)) this.write(DirectMessage.encode({ _tag: "Cancellation", id }))
+      })
+    })
+  }
+}
+
+/** Returns the outcome that RPC would return, or `undefined` if the message is not a response. */
+function responseOf(message: DirectMessage.DirectMessage): Served | undefined {
+  switch (message._tag) {
+    case "Answers":
+      return Effect.succeed({ answers: message.answers })
+    case "Refusal":
+      return Effect.fail(message.failure as Operations.FailureOf<"KvWriteAll">)
+    case "Defect":
+      return Effect.die(message.cause)
+    default:
+      return undefined
+  }
+}

@@ -1,0 +1,86 @@
+/** SPEC §9: the bytes of the direct path, and how they are told from RPC messages. */
+
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as RpcSerialization from "effect/rpc/RpcSerialization"
+import * as DirectMessage from "../../../src/domain/api/DirectMessage.ts"
+import { FrameCollector } from "../../../src/domain/api/FrameCollector.ts"
+import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import { putOf } from "../../support/DirectFrames.ts"
+
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex")
+
+const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
+  { _tag: "Writes", id: 1, writes: [putOf("k", Buffer.alloc(20_000, 0))] },
+  { _tag: "Gets", id: DirectMessage.idMax, keys: [Buffer.from("k")], stale: true },
+  { _tag: "Cancellation", id: 0 },
+  { _tag: "Answers", id: 2, answers: [Buffer.of(1), undefined] },
+  { _tag: "Refusal", id: 3, failure: new NotLeader({ leader: 2 }) },
+  { _tag: "Defect", id: 4, cause: "é" }
+]
+
+describe("a direct message", () => {
+  it("has these bytes", () => {
+    expect(hex(DirectMessage.encode(messages[1]!))).toBe("000c02ffffffff0101000100016b")
+    expect(hex(DirectMessage.encode(messages[2]!))).toBe("00050300000000")
+    expect(hex(DirectMessage.encode(messages[5]!))).toBe("00070600000004c3a9")
+  })
+
+  it.each([1, 2, 7, 4_096, 100_000])(
+    "keeps its place among RPC messages, in chunks of %i",
+    (size) => {
+      // This RPC message holds zeros, and its first byte is that of a direct message.
+      const rpc = Buffer.of(3, 1, 0, 0)
+      const stream = Buffer.concat(messages.flatMap((each) => [DirectMessage.encode(each), rpc]))
+      const [collector, splitter] = [new FrameCollector(), new DirectMessage.Splitter()]
+      const parts: Array<DirectMessage.Part> = []
+      for (let from = 0; from < stream.length; from += size) {
+        parts.push(...splitter.split(collector.add(stream.subarray(from, from + size))))
+      }
+      expect(parts.map(({ isDirect }) => isDirect)).toEqual(messages.flatMap(() => [true, false]))
+      const again = parts.map(({ bytes, isDirect }) =>
+        isDirect ? DirectMessage.encode(Result.getOrThrow(DirectMessage.decode(bytes))) : bytes
+      )
+      expect(Buffer.concat(again).equals(stream)).toBe(true)
+    }
+  )
+
+  it("does not keep a large chunk in memory", () => {
+    const chunk = Buffer.concat([
+      DirectMessage.encode(messages[1]!),
+      DirectMessage.encode(messages[0]!)
+    ])
+    const [small] = new DirectMessage.Splitter().split(chunk)
+    expect(small!.bytes.buffer.byteLength).toBe(small!.bytes.length)
+  })
+
+  it("is left to the RPC parser if it is too large, with all that follows", () => {
+    const splitter = new DirectMessage.Splitter()
+    expect(splitter.split(Buffer.of(0))).toEqual([])
+    for (const bytes of [
+      Buffer.of(0xff, 0xff, 0xff, 0x7f, 1),
+      DirectMessage.encode(messages[2]!)
+    ]) {
+      expect(splitter.split(bytes)).toEqual([{ isDirect: false, bytes }])
+    }
+  })
+
+  it.each([
+    "",
+    "0000000001",
+    "6300000001",
+    "030000000100",
+    "020000000102010000",
+    "0500000001010000"
+  ])("is refused if its bytes are '%s'", (text) =>
+    expect(Result.isFailure(DirectMessage.decode(Buffer.from(text, "hex")))).toBe(true)
+  )
+
+  it.effect("begins with an empty frame, which RPC does not allow", () =>
+    Effect.gen(function* () {
+      const parser = (yield* RpcSerialization.RpcSerialization).makeUnsafe()
+      expect(() => parser.decode(Buffer.of(0))).toThrow(/nonzero frame length/)
+    }).pipe(Effect.provide(RpcSerialization.layerSchemaBinary()))
+  )
+})

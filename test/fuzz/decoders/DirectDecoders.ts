@@ -1,0 +1,61 @@
+/** The messages of the direct path, and the stream in which they share a connection with RPC (SPEC §9). */
+import * as DirectMessage from "../../../src/domain/api/DirectMessage.ts"
+import { FrameCollector } from "../../../src/domain/api/FrameCollector.ts"
+import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import * as Command from "../../../src/domain/kv/Command.ts"
+import { type Decoder, piecesOf } from "../Decoder.ts"
+import { codec } from "./Codec.ts"
+
+const key = Buffer.from("k")
+const command = { _tag: "Put", key, value: Buffer.alloc(130) } as const
+const write = { command, content: Command.encode(command), session: undefined }
+
+const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
+  { _tag: "Writes", id: 1, writes: [write] },
+  { _tag: "Gets", id: 2, keys: [key, key], stale: false },
+  { _tag: "Cancellation", id: 2 },
+  { _tag: "Answers", id: 1, answers: [key, undefined] },
+  { _tag: "Refusal", id: 1, failure: new NotLeader({ leader: 2 }) },
+  { _tag: "Defect", id: 1, cause: "a bug" }
+]
+const encoded = messages.map(DirectMessage.encode)
+
+/**
+ * Returns the parts of a stream as text. Adjacent RPC messages are joined, because chunks may divide them.
+ */
+function partsOf(chunks: ReadonlyArray<Uint8Array>): Array<string> {
+  const [collector, splitter] = [new FrameCollector(), new DirectMessage.Splitter()]
+  const texts = [""]
+  for (const { bytes, isDirect } of chunks.flatMap((chunk) =>
+    splitter.split(collector.add(chunk))
+  )) {
+    const text = Buffer.from(bytes).toString("hex")
+    if (isDirect) texts.push(text, "")
+    else texts[texts.length - 1] += text
+  }
+  return texts
+}
+
+export const decoders: ReadonlyArray<Decoder> = [
+  codec({
+    name: "direct-message",
+    modules: ["domain/api/DirectMessage.ts"],
+    seeds: encoded.map((bytes) => new DirectMessage.Splitter().split(bytes)[0]!.bytes),
+    refusals: ["Malformed"],
+    // A failure has several JSON encodings.
+    decode: DirectMessage.decode
+  }),
+  {
+    name: "direct-stream",
+    modules: ["domain/api/DirectMessage.ts"],
+    seeds: [Buffer.concat(encoded.flatMap((bytes) => [bytes, Buffer.of(2, 0x21, 0)]))],
+    extremes: () => [Buffer.alloc(20_000), Buffer.alloc(20_000, 0x80)],
+    refusals: [],
+    run: (bytes, random) => {
+      const whole = partsOf([bytes])
+      return whole.join() === partsOf(piecesOf(bytes, random)).join()
+        ? { _tag: "Accepted", kind: `${Math.min(whole.length, 16)}`, spelling: undefined }
+        : { _tag: "Contradiction", says: "the parts depend on how the bytes arrive" }
+    }
+  }
+]

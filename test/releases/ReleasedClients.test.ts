@@ -1,0 +1,55 @@
+/** SPEC §9: clients and nodes of the last release work with those of this one, which has the direct path. */
+import { assert, describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { KvSpan, KvStore, SealogClient, Watch } from "../../src/client.ts"
+import type { Revision } from "../../src/domain/Ids.ts"
+import * as NodeProcess from "../processes/NodeProcess.ts"
+import * as ReleasedPrograms from "../processes/ReleasedPrograms.ts"
+import { fresh } from "../support/ProcessSealog.ts"
+import { servedNode } from "../support/ServedNode.ts"
+
+const commit = "0986e36b"
+const program = await ReleasedPrograms.commandOf(commit)
+const missing = `no history here, reason: ${commit} is not in it`
+
+describe(`the release ${commit}`, () => {
+  it.live("serves a client of this release, frame after frame", (context) =>
+    Effect.gen(function* () {
+      if (program === undefined) return context.skip(missing)
+      const { address } = yield* NodeProcess.serve({ ...(yield* fresh), launch: { program } })
+      yield* Effect.gen(function* () {
+        const [store, watch] = yield* Effect.all([KvStore, Watch])
+        yield* watch.keep({})
+        const key = Buffer.from("k")
+        for (const value of ["1", "2", "3"]) {
+          yield* store.put(key, Buffer.from(value))
+          expect(Buffer.from((yield* store.get(key))!.value).toString()).toBe(value)
+        }
+        const changes = watch.changes({ span: KvSpan.key(key), from: 1 as Revision })
+        const sets = yield* Stream.runCollect(Stream.take(changes, 3))
+        expect(sets.map(({ revision }) => revision)).toEqual([1, 2, 3])
+      }).pipe(Effect.provide(SealogClient.layer({ endpoints: [address] })))
+    })
+  )
+
+  it.live("is served by a node of this release, whose offer it ignores", (context) =>
+    Effect.gen(function* () {
+      if (program === undefined) return context.skip(missing)
+      const { address } = yield* servedNode
+      const kv = (...line: ReadonlyArray<string>) =>
+        NodeProcess.runReleased(program, "kv", ...line, "--endpoint", address)
+      const watching = yield* NodeProcess.start(
+        ["kv", "watch", "k", "--json", "--revision", "1", "--endpoint", address],
+        { program }
+      )
+      yield* Effect.flatMap(Watch, ({ keep }) => keep({})).pipe(
+        Effect.provide(SealogClient.layer({ endpoints: [address] }))
+      )
+      const put = yield* kv("put", "k", "value")
+      assert.strictEqual(put.code, 0, put.stderr)
+      expect((yield* kv("get", "k")).stdout).toContain("value")
+      expect(JSON.parse(yield* watching.firstLine)).toMatchObject({ revision: 1 })
+    })
+  )
+})
