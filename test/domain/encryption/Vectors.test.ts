@@ -19,6 +19,7 @@ import type {
   Revision,
   Term
 } from "../../../src/domain/Ids.ts"
+import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as NameKeys from "../../../src/domain/names/NameKeys.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as SealedNodeKey from "../../../src/domain/peer/SealedNodeKey.ts"
