@@ -29,13 +29,13 @@ const redacted = "<redacted>"
 /** The base class of data keys and KEKs. It keeps the key bytes from being printed. */
 abstract class SecretKey {
   readonly #material: KeyObject
-  readonly #nonceKey: KeyObject
+  readonly #nonceKey: Nonce.NonceKey
 
   constructor(bytes: Uint8Array) {
     invariant(bytes.length === keyBytes, "a key has 32 bytes")
     this.#material = createSecretKey(bytes)
     bytes.fill(0)
-    this.#nonceKey = Nonce.keyOf(this.#material)
+    this.#nonceKey = new Nonce.NonceKey(this.#material)
   }
 
   /** The key as a `KeyObject`. Pass it only to `node:crypto`. */
@@ -45,7 +45,7 @@ abstract class SecretKey {
 
   /** Derives the AES-GCM nonce for sealing this `plaintext` and `aad` under this key. */
   nonceOf(aad: Uint8Array, plaintext: Uint8Array): Buffer {
-    return Nonce.of(this.#nonceKey, aad, plaintext)
+    return this.#nonceKey.nonceOf(aad, plaintext)
   }
 
   /** Returns `<redacted>`, so that the key never appears in a message. */

@@ -1,3 +1,5 @@
+import { createHmac, hkdfSync, type KeyObject, randomBytes } from "node:crypto"
+import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Schema from "effect/Schema"
 import * as Nonce from "../../../src/domain/encryption/Nonce.ts"
@@ -12,10 +14,27 @@ const [aad, plaintext] = [Buffer.from("aad"), Buffer.from("plaintext")]
  */
 const part = Schema.Literals(["", "a", "b", "ab", "ba", "aab"])
 
+const hmacOf = (key: KeyObject | Buffer, aad: Buffer, plaintext: Buffer) => {
+  const aadLength = Buffer.alloc(4)
+  aadLength.writeUInt32BE(aad.length)
+  const message = Buffer.concat([aadLength, aad, plaintext])
+  return createHmac("sha256", key).update(message).digest().subarray(0, Nonce.bytes)
+}
+
+/** Compares the nonce of random bytes with Node's HMAC, and checks that none of the bytes stays behind. */
+const expectHmac = (key: typeof raftKey, aadBytes: number, plaintextBytes: number) => {
+  const [aad, plaintext] = [randomBytes(aadBytes), randomBytes(plaintextBytes)]
+  const hmacKey = Buffer.from(hkdfSync("sha256", key.material, "", "sealog/nonce", 32))
+  expect(key.nonceOf(aad, plaintext)).toEqual(hmacOf(hmacKey, aad, plaintext))
+  expect(Nonce.scratch.some((byte) => byte !== 0)).toBe(false)
+}
+
+const upTo = (maximum: number) => Schema.Int.check(Schema.isBetween({ minimum: 0, maximum }))
+
 describe("Nonce", () => {
   // Made with Python's `cryptography` (HKDF) and `hmac`, from SPEC §6: key 40…5f.
   it("is the golden bytes", () => {
-    const nonce = Nonce.of(Nonce.keyOf(raftKey.material), aad, plaintext)
+    const nonce = new Nonce.NonceKey(raftKey.material).nonceOf(aad, plaintext)
     expect(nonce).toEqual(hex("55bba6ec5e9d132d0046773e"))
     expect(raftKey.nonceOf(aad, plaintext)).toEqual(nonce)
   })
@@ -42,6 +61,26 @@ describe("Nonce", () => {
   })
 
   it("is made under a key that is not the one that seals", () => {
-    expect(Nonce.keyOf(raftKey.material).equals(raftKey.material)).toBe(false)
+    expect(raftKey.nonceOf(aad, plaintext)).not.toEqual(hmacOf(raftKey.material, aad, plaintext))
+  })
+
+  it.prop(
+    "equals the result of createHmac, and leaves only zeros behind",
+    { use: upTo(20), aadBytes: upTo(300), plaintextBytes: upTo(2 * Nonce.shortBytesMax) },
+    ({ aadBytes, plaintextBytes, use }) =>
+      expectHmac(storageKey.derived(`use ${use}`), aadBytes, plaintextBytes),
+    { arbitrary: { runs: 1_000, seed: 22 } }
+  )
+
+  it("equals the result of createHmac at the edges of a block and of a short message", () => {
+    for (let bytes = 0; bytes <= 130; bytes++) {
+      expectHmac(raftKey, 0, bytes)
+      expectHmac(storageKey, bytes, 0)
+      expectHmac(raftKey, bytes, Nonce.shortBytesMax - 65)
+    }
+  })
+
+  it("has a key that prints none of its bytes", () => {
+    expect(inspect(new Nonce.NonceKey(raftKey.material), { showHidden: true })).toBe("NonceKey {}")
   })
 })
