@@ -27,10 +27,10 @@ export const isElsewhere = (error: unknown): error is NotLeader & { readonly lea
  */
 export const makeUnlessRemoved = Effect.map(
   NodeStatus,
-  ({ read }) =>
+  ({ read, unready: readUnready = () => read().unready }) =>
     <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NotLeader, R> =>
       Effect.mapError(request, (refusal) => {
-        const unready = refusal instanceof NotLeader ? read().unready : undefined
+        const unready = refusal instanceof NotLeader ? readUnready() : undefined
         return unready?.reason === "Removed"
           ? new NotLeader({ leader: undefined, detail: unready.detail })
           : refusal

@@ -34,6 +34,7 @@ const make = Effect.gen(function* () {
   const sizes = yield* makeSizes
   const { passes } = (yield* Telemetry).counters
   return NodeStatus.of({
+    unready,
     read: () => {
       const { commit, lastIndex, leader, role, term } = engine.status()
       const candidacyRenounced = engine.candidacyRenounced()

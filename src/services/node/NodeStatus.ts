@@ -9,6 +9,8 @@ export class NodeStatus extends Context.Service<
   {
     /** Returns the current status, without asking another node. It also works after the node has halted. */
     readonly read: () => Shape
+    /** Returns the field `unready` without the cost of `read`. Only a test double may omit it. */
+    readonly unready?: () => Shape["unready"]
   }
 >()("sealog/NodeStatus") {
   /** The current status of this node. */

@@ -2,7 +2,7 @@
  * SPEC §9: a frame of writes at a node that may not be the leader. Only the affected calls are retried or
  * forwarded, and the leader may not support frames.
  */
-import { describe, expect, it } from "@effect/vitest"
+import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as KvFrame from "../../../src/domain/api/KvFrame.ts"
@@ -62,7 +62,10 @@ const fronted = (script: Script, leader: object) => {
           return request(leader as never) as never
         }
       }),
-      Layer.mock(NodeStatus, { read: () => ({}) as never }),
+      Layer.mock(NodeStatus, {
+        read: () => assert.fail("forwarding must not read the whole status"),
+        unready: () => undefined
+      }),
       QuiescenceBarrierLive.layer,
       NodeConfigLive.layer({ proposalTimeoutMillis: 500 })
     ])

@@ -56,8 +56,9 @@ describe("every answer has a name", () => {
       readonly timings: Public.CutoverTimings | undefined
       readonly readTimings: Public.CutoverTimings | undefined
     }>()
-    expectTypeOf<AnswersOf<Public.NodeStatus["Service"]>>().toEqualTypeOf<{
+    expectTypeOf<AnswersOf<Required<Public.NodeStatus["Service"]>>>().toEqualTypeOf<{
       readonly read: Public.NodeStatusAnswer
+      readonly unready: Public.NodeStatusAnswer["unready"]
     }>()
   })
 
