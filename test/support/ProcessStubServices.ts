@@ -65,6 +65,8 @@ export type Refusal =
 export interface Script {
   /** The node reports that it knows no leader. */
   readonly isLeaderless?: boolean
+  /** Overrides fields of the node's status. Runs for each read of the whole status. */
+  readonly nodeStatus?: () => Partial<ReturnType<NodeStatus["Service"]["read"]>>
   /** Defaults to 2, the id that the other stubs report as their leader. */
   readonly memberId?: number
   /** Defaults to the `clusterId` that all stubs share. */
@@ -231,7 +233,8 @@ const administration = (script: Script) =>
         phase: 0,
         ...(script.removed === undefined
           ? {}
-          : { unready: { reason: "Removed" as const, detail: script.removed } })
+          : { unready: { reason: "Removed" as const, detail: script.removed } }),
+        ...script.nodeStatus?.()
       })
     })
   )

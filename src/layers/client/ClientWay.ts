@@ -5,6 +5,7 @@ import * as Layer from "effect/Layer"
 import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import type * as Target from "../../domain/api/Target.ts"
 import * as Endpoints from "./Endpoints.ts"
+import * as LeaderWay from "./LeaderWay.ts"
 
 /** Sends requests to a node, and switches to another node if the connection fails. */
 export type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
@@ -24,6 +25,8 @@ export class ClientWay extends Context.Service<
   {
     /** The connections, which all services of the client share. */
     readonly way: Way
+    /** Carries writes and linearizable gets to the leader. If it is absent, they use `way`. */
+    readonly leaderWay?: Way
     /** How long a request is retried. It is always tried at least once. */
     readonly deadlineMillis: number
   }
@@ -37,8 +40,9 @@ export const layer = ({
 }: Options): Layer.Layer<ClientWay, EndpointUnreachable> =>
   Layer.effect(
     ClientWay,
-    Effect.map(Endpoints.make(endpoints, { credentials, deadlineMillis }), (way) => ({
-      way,
-      deadlineMillis
-    }))
+    Effect.gen(function* () {
+      const way = yield* Endpoints.make(endpoints, { credentials, deadlineMillis })
+      const leaderWay = yield* LeaderWay.make(way, endpoints, { credentials })
+      return { way, leaderWay, deadlineMillis }
+    })
   )

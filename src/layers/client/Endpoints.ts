@@ -46,7 +46,7 @@ interface Failure {
 }
 
 /** Returns true if the failure is due to one node or to an election. Another node might then succeed. */
-const isNodeFailure = (failure: Failure): boolean => {
+export const isNodeFailure = (failure: Failure): boolean => {
   const { passes } = FailureMeaning.of(failure)
   return passes === "election" || passes === "node"
 }
@@ -63,7 +63,7 @@ const shouldRetry = (failure: Failure, repeat: Repeat): boolean =>
 /** While looking for a node that responds, the client waits this long before it also tries the next node. */
 const patienceMillis = 500
 /** The interval between pings, if the client has several endpoints and can switch to another node. */
-const pingMillis = 1_000
+export const pingMillis = 1_000
 
 const clientClosed = new EndpointUnreachable({
   endpoint: "the cluster",
@@ -80,7 +80,10 @@ interface ConnectionSlot {
  * Chooses the transport for a target: Unix socket, plain TCP or TLS. A Unix socket needs no credentials,
  * because file permissions protect it.
  */
-const wayTo = (target: Target.Target, credentials: Credentials | undefined): SocketDial.Connect => {
+export const wayTo = (
+  target: Target.Target,
+  credentials: Credentials | undefined
+): SocketDial.Connect => {
   if (Target.isLocalSocket(target)) return LocalSocket.dialled(target.path)
   return credentials === undefined
     ? SocketDial.inClear(target)

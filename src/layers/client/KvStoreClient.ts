@@ -23,10 +23,10 @@ import * as Idempotent from "./Idempotent.ts"
 import * as KeyWrites from "./KeyWrites.ts"
 
 const make = Effect.gen(function* () {
-  const { deadlineMillis, way } = yield* ClientWay
+  const { deadlineMillis, way, leaderWay = way } = yield* ClientWay
   const call = Calls.make(way)
-  const writes = yield* KeyWrites.make(way, { deadlineMillis, isPatient: true })
-  const getLatest = yield* Gets.make(way, { deadlineMillis, stale: false })
+  const writes = yield* KeyWrites.make(leaderWay, { deadlineMillis, isPatient: true })
+  const getLatest = yield* Gets.make(leaderWay, { deadlineMillis, stale: false })
   const getStale = yield* Gets.make(way, { deadlineMillis, stale: true })
   /** Runs a read. It changes nothing, so it is retried after any temporary failure. */
   const retryRead = <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>

@@ -1,0 +1,186 @@
+/**
+ * Moves a client's writes and linearizable gets to the leader, so that no follower has to forward them.
+ *
+ * The client finds the leader by asking its own endpoints for their status, so it never dials another
+ * address. The search runs in the background. Until it succeeds, and after any failure of the leader, calls
+ * use the node that `Endpoints` chose. Watches, leases, stale reads and all other requests always use that
+ * node. Proof: `test/layers/client/LeaderWay.test.ts`.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Latch from "effect/Latch"
+import type { RpcClientError } from "effect/rpc/RpcClientError"
+import * as Scope from "effect/Scope"
+import type { NodeStatus } from "../../domain/api/AdminApi.ts"
+import * as Target from "../../domain/api/Target.ts"
+import { invariant } from "../../domain/Invariant.ts"
+import * as RpcConnection from "../wire/Connection.ts"
+import * as Endpoints from "./Endpoints.ts"
+
+type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
+
+/** The pause between two checks of the leader. It doubles for as long as the leader is out of reach. */
+const pauseMillis = { min: 5_000, max: 80_000 }
+/** How long a node may take to report its status. */
+const statusMillisMax = 3_000
+/** How long new calls wait during a move, so that they do not overtake the calls in flight. */
+const drainMillisMax = 500
+
+/** A node to which calls are sent. */
+interface Route {
+  /** Absent on the route through the node that `Endpoints` chose. */
+  readonly connection?: RpcConnection.RpcConnection
+  readonly close: Effect.Effect<void>
+  /** Open while no call is in flight. */
+  readonly isIdle: Latch.Latch
+  callCount: number
+  hasFailed: boolean
+}
+
+const routeOf = (parts: Pick<Route, "close" | "connection">): Route => ({
+  ...parts,
+  isIdle: Latch.makeUnsafe(true),
+  callCount: 0,
+  hasFailed: false
+})
+
+/**
+ * Wraps `way`. Only calls that their sender retries itself (`never`) go to the leader. A client that has both
+ * sockets and network addresses does not move, because its rights differ between the two.
+ */
+export const make = Effect.fnUntraced(function* (
+  way: Way,
+  endpoints: ReadonlyArray<Target.Target>,
+  options: Endpoints.Options
+): Effect.fn.Return<Way, never, Scope.Scope> {
+  const isMixed = new Set(endpoints.map(Target.isLocalSocket)).size > 1
+  if (endpoints.length === 1 || isMixed) return way
+  const scope = yield* Effect.scope
+  const isUsed = yield* Latch.make(false)
+  const home = routeOf({ close: Effect.void })
+  let route = home
+  let move: Deferred.Deferred<void> | undefined
+
+  const usableRoute = () =>
+    !route.hasFailed && route.connection?.isAnswering() === true && route.connection.isOpen()
+      ? route
+      : home
+  const ask: Way["ask"] = (repeat, call) =>
+    Effect.suspend(() => {
+      if (repeat !== "never") return way.ask(repeat, call)
+      if (move !== undefined) return Effect.andThen(Deferred.await(move), ask(repeat, call))
+      isUsed.openUnsafe()
+      const taken = usableRoute()
+      const answer = taken === home ? way.ask(repeat, call) : askLeader(taken, call)
+      return counted(taken, answer)
+    })
+
+  /** Closes the previous route's connection only after its last call has ended. */
+  const moveTo = Effect.fnUntraced(function* (next: Route) {
+    const previous = route
+    const moved = Deferred.makeUnsafe<void>()
+    move = moved
+    yield* Effect.timeoutOption(usableRoute().isIdle.await, drainMillisMax).pipe(
+      Effect.ensuring(
+        Effect.suspend(() => {
+          route = next
+          move = undefined
+          return Deferred.succeed(moved, undefined)
+        })
+      )
+    )
+    if (previous === home) return
+    yield* Effect.forkIn(Effect.andThen(previous.isIdle.await, previous.close), scope)
+  })
+
+  /** Moves to the leader if necessary. Returns false if the leader is known, but is out of reach. */
+  const check = Effect.gen(function* () {
+    const { connection, hasFailed } = route
+    if (connection !== undefined) {
+      if (!hasFailed && (yield* statusAt(connection.ask(askStatus)))?.role === "Leader") return true
+      yield* moveTo(home)
+    }
+    const status = yield* statusAt(way.ask("never", askStatus))
+    if (status?.leader === undefined || status.role === "Leader") return true
+    for (const target of endpoints) {
+      if (Target.format(target) === way.endpoint()) continue
+      const leader = yield* openIfLeader(target, status, options)
+      if (leader !== undefined) return yield* Effect.as(moveTo(leader), true)
+    }
+    return false
+  })
+
+  yield* Effect.gen(function* () {
+    let millis = pauseMillis.min
+    while (true) {
+      yield* isUsed.await
+      isUsed.closeUnsafe()
+      const hadFailed = route.hasFailed
+      const isSettled = (yield* check) && !hadFailed
+      millis = isSettled ? pauseMillis.min : Math.min(2 * millis, pauseMillis.max)
+      yield* Effect.sleep(millis)
+    }
+  }).pipe(Effect.forkScoped)
+  return { ...way, ask }
+})
+
+/** Sends a call to the leader. If that node fails or goes silent, no further call uses the route. */
+const askLeader = <A, E, R>(
+  route: Route,
+  call: (rpc: RpcConnection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
+): Effect.Effect<A, Exclude<E, RpcClientError> | Endpoints.CallFailure, R> => {
+  const { connection } = route
+  invariant(connection !== undefined, "a route to the leader has a connection")
+  return Effect.tapError(Effect.raceFirst(connection.ask(call), connection.silence), (failure) => {
+    if (Endpoints.isNodeFailure(failure as { readonly _tag: string })) route.hasFailed = true
+    return Effect.void
+  })
+}
+
+/** Counts a call as in flight on a route until the call ends. */
+const counted = <A, E, R>(route: Route, call: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.acquireUseRelease(
+    Effect.sync(() => {
+      route.callCount += 1
+      route.isIdle.closeUnsafe()
+    }),
+    () => call,
+    () =>
+      Effect.sync(() => {
+        route.callCount -= 1
+        if (route.callCount === 0) route.isIdle.openUnsafe()
+      })
+  )
+
+const askStatus = (node: RpcConnection.Rpc) => node.AdminStatus()
+
+/** Returns `undefined` if the node does not report its status in time. */
+const statusAt = <E>(
+  request: Effect.Effect<NodeStatus, E>
+): Effect.Effect<NodeStatus | undefined> =>
+  Effect.catchCause(Effect.timeout(request, statusMillisMax), () => Effect.undefined)
+
+/** Returns a route if the node at `target` is the leader that `follower` reports. Otherwise disconnects. */
+const openIfLeader = Effect.fnUntraced(function* (
+  target: Target.Target,
+  follower: NodeStatus,
+  { credentials, open = RpcConnection.open }: Endpoints.Options
+): Effect.fn.Return<Route | undefined, never, Scope.Scope> {
+  const scope = yield* Scope.fork(yield* Effect.scope)
+  const close = Scope.close(scope, Exit.void)
+  const connection = yield* open(Target.format(target), Endpoints.wayTo(target, credentials), {
+    pingMillis: Endpoints.pingMillis
+  }).pipe(
+    Scope.provide(scope),
+    Effect.orElseSucceed(() => undefined)
+  )
+  const status =
+    connection && (yield* statusAt(Effect.andThen(connection.answers, connection.ask(askStatus))))
+  const isLeader =
+    status?.role === "Leader" &&
+    status.clusterId === follower.clusterId &&
+    status.memberId === follower.leader
+  if (connection !== undefined && isLeader) return routeOf({ connection, close })
+  return yield* Effect.as(close, undefined)
+})
