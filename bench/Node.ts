@@ -1,4 +1,4 @@
-/** A node to measure. It runs in this process on LMDB, in a directory that is removed with the scope. */
+/** A node to measure. It is the node that programs embed, in a directory that is removed with the scope. */
 import { randomBytes } from "node:crypto"
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
@@ -8,13 +8,11 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { NodeName } from "../src/domain/Ids.ts"
 import * as KekProviderMemory from "../src/layers/encryption/KekProviderMemory.ts"
-import * as Node from "../src/layers/node/Node.ts"
-import { Cutover } from "../src/services/cutover/Cutover.ts"
-import { EncryptionAdmin } from "../src/services/encryption/EncryptionAdmin.ts"
-import { RaftEngine } from "../src/services/engine/RaftEngine.ts"
+import * as Sealog from "../src/layers/node/Sealog.ts"
+import { NodeStatus } from "../src/services/node/NodeStatus.ts"
 import { KvStore } from "../src/services/requests/KvStore.ts"
 
-/** `plain` stays in phase 0. `sealed` enters phase 2 before the first round. */
+/** `plain` encrypts nothing. `sealed` encrypts values, key names and the log from the start. */
 export type Mode = "plain" | "sealed"
 
 export interface Measured {
@@ -30,18 +28,15 @@ const directory = Effect.acquireRelease(
 )
 
 export const open = Effect.fnUntraced(function* (mode: Mode) {
+  const node = Sealog.layerKv({
+    directory: yield* directory,
+    nodeName: "bench" as NodeName,
+    beginSealed: mode === "sealed"
+  })
   const context = yield* Layer.build(
-    Node.layer({ directory: yield* directory, nodeName: "bench" as NodeName }).pipe(
-      Layer.provide(KekProviderMemory.layer({ bytes: randomBytes(32) }))
-    )
+    Layer.provide(node, KekProviderMemory.layer({ bytes: randomBytes(32) }))
   )
-  const engine = Context.get(context, RaftEngine)
-  while (engine.intake()._tag === "Shut") yield* Effect.yieldNow
-  if (mode === "sealed") {
-    yield* Context.get(context, EncryptionAdmin).enableStorageEnvelope
-    yield* engine.sealingReady
-    yield* Context.get(context, Cutover).enableRaftEnvelope
-  }
+  const { read } = Context.get(context, NodeStatus)
   const kv = Context.get(context, KvStore)
-  return { mode, kv, entryCount: () => engine.status().commit } satisfies Measured
+  return { mode, kv, entryCount: () => read().commitIndex } satisfies Measured
 })
