@@ -1,8 +1,8 @@
 /**
  * `npm run -s bench:cluster`: compares three real nodes and a client over real sockets with etcd.
  *
- * `--scenario` selects another measurement. `events`, `watchers` and `locks` also compare with etcd, and the
- * other scenarios do not. A scenario exits with code 1 if a retrying client sees an error.
+ * `--scenario` selects another measurement. `events`, `watchers`, `spread-watchers` and `locks` also compare
+ * with etcd, and the other scenarios do not. A scenario exits with code 1 if a retrying client sees an error.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -34,6 +34,7 @@ const scenarios = {
   long: { run: Long.run, callers: 256, seconds: 0 },
   events: { run: Events.run, callers: 1, seconds: 3 },
   watchers: { run: Watchers.run, callers: 10_000, seconds: 5 },
+  "spread-watchers": { run: Watchers.runSpread, callers: 10_000, seconds: 2 },
   locks: { run: Locks.run, callers: 16, seconds: 3 },
   ways: { run: Ways.run, callers: 64, seconds: 2 }
 } as const
@@ -81,7 +82,10 @@ const flags = {
     Flag.atLeast(0),
     Flag.withDescription("Also compare nodes that run this dist/main.js of another build")
   ),
-  only: optionalFlag(Flag.Literals("only", operations), "One kind of call of the comparison"),
+  only: Flag.Literals("only", operations).pipe(
+    Flag.atLeast(0),
+    Flag.withDescription("Compare only these kinds of call; repeat the flag for each kind")
+  ),
   writes: Flag.Int("writes").pipe(
     // The scenario has ten parts, and each needs at least one write.
     atLeast(10),
@@ -107,7 +111,7 @@ const command = Command.make(
       const connections = settings["own-connections"] ? "own" : "shared"
       const options: Comparison.Compared = {
         ...{ rounds, seconds, warmSeconds: warmSeconds ?? 60 },
-        operations: only === undefined ? operations : [only],
+        operations: only.length === 0 ? operations : only,
         rows: callers === undefined ? Comparison.rowsOf(connections) : [{ callers, connections }]
       }
       const sides = yield* Sides.start(settings.side, settings.beside)

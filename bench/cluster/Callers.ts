@@ -159,8 +159,10 @@ export const begin = Effect.fnUntraced(function* (calls: Omit<Calls, "goesOn">) 
 })
 
 const numbers = seededNumbers(1)
-export const anyKey = (): Buffer => Buffer.from(`key-${numbers.below(keyCount)}`)
+export const anyKey = (count: number = keyCount): Buffer =>
+  Buffer.from(`key-${numbers.below(count)}`)
 
-export const putting = (put: Put): Call => Effect.suspend(() => put(anyKey(), value))
+export const putting = (put: Put, count?: number): Call =>
+  Effect.suspend(() => put(anyKey(count), value))
 
 export const puttingTo = (store: KvStore["Service"]): Call => putting(store.put)

@@ -60,26 +60,45 @@ const lineOf = (name: string, result: Round, reference: number): string => {
   return `  ${name}: ${perSecond.toFixed(0)}/s (${ratio}), p50 ${p50Millis.toFixed(1)} ms, p99 ${p99Millis.toFixed(1)} ms, ${cpu}, ${disk}${errorNote}`
 }
 
-export type Row = Pick<Load, "callers" | "connections">
+export type Row = Omit<Load, "operation" | "seconds">
 
 const allRows: ReadonlyArray<Row> = [
   { callers: 1, connections: "shared" },
   { callers: 64, connections: "shared" },
   { callers: 256, connections: "shared" },
-  { callers: 64, connections: "own" }
+  { callers: 64, connections: "own" },
+  { callers: 64, connections: "own", beginsAtFollower: true },
+  { callers: 256, connections: "shared", keyCount: 1_000_000 }
 ]
 
 /** Returns all rows, or only the rows in which each caller has its own connection. */
 export const rowsOf = (connections: Row["connections"]): ReadonlyArray<Row> =>
   connections === "own" ? allRows.filter((row) => row.connections === "own") : allRows
 
-export interface Compared extends Omit<Options, "callers" | "writes"> {
+export interface Compared extends Omit<Options, "beside" | "callers" | "writes"> {
   readonly operations: ReadonlyArray<Operation>
   readonly rows: ReadonlyArray<Row>
 }
 
-const titleOf = ({ callers, connections, operation }: Load): string =>
-  `${operation}, ${callers} callers${connections === "own" ? " with a connection each" : ""}`
+const titleOf = ({ beginsAtFollower, callers, connections, keyCount, operation }: Load): string =>
+  [
+    `${operation}, ${callers} callers`,
+    connections === "own" ? " with a connection each" : "",
+    beginsAtFollower === true ? ", beginning at a follower" : "",
+    keyCount === undefined ? "" : `, random keys out of ${keyCount}`
+  ].join("")
+
+/**
+ * Rows with their own number of keys come last, because they enlarge the state. They only put, because most
+ * gets would find nothing.
+ */
+const orderOf = (operations: ReadonlyArray<Operation>, rows: ReadonlyArray<Row>) => {
+  const all = operations.flatMap((operation) => rows.map((row) => ({ operation, ...row })))
+  return [
+    ...all.filter(({ keyCount }) => keyCount === undefined),
+    ...all.filter(({ keyCount, operation }) => keyCount !== undefined && operation === "put")
+  ]
+}
 
 /** Returns a result for each operation and row. The first rounds after the start are only printed. */
 export const run = Effect.fnUntraced(function* (
@@ -102,12 +121,10 @@ export const run = Effect.fnUntraced(function* (
   const coldTitle = `${titleOf(cold)}, in the first ${warmSeconds} s of load`
   yield* compare(coldTitle, cold, Math.ceil(warmSeconds / seconds))
   const answers: Array<object> = []
-  for (const operation of operations) {
-    for (const row of rows) {
-      const load = { ...row, operation, seconds }
-      for (const side of sides) yield* side.run({ ...load, seconds: seconds / 2 })
-      answers.push({ operation, ...row, sides: yield* compare(titleOf(load), load, rounds) })
-    }
+  for (const row of orderOf(operations, rows)) {
+    const load = { ...row, seconds }
+    for (const side of sides) yield* side.run(load)
+    answers.push({ ...row, sides: yield* compare(titleOf(load), load, rounds) })
   }
   return answers
 })

@@ -15,17 +15,22 @@ interface Package {
 
 const { Etcd3 }: Package = createRequire(import.meta.url)("etcd3")
 
-await CallersProcess.serve(
+await CallersProcess.serve((hosts) =>
   Effect.sync(() => {
     // By default, gRPC would send the calls of all clients in a process over one connection.
     const grpcOptions = { "grpc.use_local_subchannel_pool": 1 }
-    const { kv } = new Etcd3({ hosts: process.argv.slice(2), grpcOptions })
-    const get = (serializable: boolean) =>
-      Effect.tryPromise(() => kv.range({ key: Callers.anyKey(), serializable }))
-    return {
-      put: Callers.putting((key, value) => Effect.tryPromise(() => kv.put({ key, value }))),
-      get: get(false),
-      stale: get(true)
+    const { kv } = new Etcd3({ hosts, grpcOptions })
+    return (keyCount) => {
+      const get = (serializable: boolean) =>
+        Effect.tryPromise(() => kv.range({ key: Callers.anyKey(keyCount), serializable }))
+      return {
+        put: Callers.putting(
+          (key, value) => Effect.tryPromise(() => kv.put({ key, value })),
+          keyCount
+        ),
+        get: get(false),
+        stale: get(true)
+      }
     }
   })
 )

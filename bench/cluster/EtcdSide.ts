@@ -12,7 +12,7 @@ import type { Load, Measured, Side } from "./Side.ts"
 export const withGoClient = Effect.map(EtcdCluster.startIfThere, (cluster): Side | undefined => {
   if (cluster === undefined) return undefined
   const { ask, ...processes } = cluster
-  const run = (load: Load) => ask<Measured>({ ...load, keyCount, valueBytes })
+  const run = (load: Load) => ask<Measured>({ keyCount, valueBytes, ...load })
   return { ...processes, name: "etcd", run }
 })
 
@@ -27,10 +27,10 @@ export const withNodeClient = Effect.gen(function* () {
   const cluster = yield* EtcdCluster.startIfThere
   if (cluster === undefined) return undefined
   const { ask, nodePids, syncs } = cluster
-  const { endpoint } = yield* ask<{ readonly endpoint: string }>({ operation: "leader" })
+  const endpoints = yield* ask<ReadonlyArray<string>>({ operation: "endpoints" })
   const callers = yield* CallersProcess.start(
     join(import.meta.dirname, "Etcd3Callers.ts"),
-    endpoint
+    endpoints
   )
   const side: Side = { ...callers, name: "etcd with the Node client etcd3", nodePids, syncs }
   return side

@@ -10,6 +10,8 @@ export interface Options {
   /** The warm-up before any measurement, which lets the JIT compile the code. */
   readonly warmSeconds: number
   readonly writes: number
+  /** The `main.js` of other builds. Only the scenarios with many watchers measure them. */
+  readonly beside: ReadonlyArray<string>
 }
 
 /** Prints a line of the text report. With `--json` it does nothing. */

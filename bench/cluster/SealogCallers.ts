@@ -7,12 +7,11 @@ import { KvStore } from "../../src/services/requests/KvStore.ts"
 import * as Callers from "./Callers.ts"
 import * as CallersProcess from "./CallersProcess.ts"
 
-const client = Layer.fresh(SealogClient.layer({ endpoints: process.argv.slice(2) }))
-
-await CallersProcess.serve(
-  Effect.map(Layer.build(client), (context) => {
+await CallersProcess.serve((endpoints) =>
+  Effect.map(Layer.build(SealogClient.layer({ endpoints })), (context) => (keyCount) => {
     const store = Context.get(context, KvStore)
-    const get = (stale: boolean) => Effect.suspend(() => store.get(Callers.anyKey(), { stale }))
-    return { put: Callers.puttingTo(store), get: get(false), stale: get(true) }
+    const get = (stale: boolean) =>
+      Effect.suspend(() => store.get(Callers.anyKey(keyCount), { stale }))
+    return { put: Callers.putting(store.put, keyCount), get: get(false), stale: get(true) }
   })
 )

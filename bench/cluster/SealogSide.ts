@@ -17,10 +17,11 @@ export const make = Effect.fnUntraced(function* (
   const clients = yield* Effect.forEach(SealogCluster.names, (nodeName) =>
     RpcClientSocket.connect(cluster.endpointOf(nodeName))
   )
-  const leader = Endpoint.format(cluster.endpointOf(cluster.leaderName))
+  const followers = SealogCluster.names.filter((nodeName) => nodeName !== cluster.leaderName)
+  const endpoints = [cluster.leaderName, ...followers].map(cluster.endpointOf).map(Endpoint.format)
   const side: Side = {
     name,
-    ...(yield* CallersProcess.start(join(import.meta.dirname, "SealogCallers.ts"), leader)),
+    ...(yield* CallersProcess.start(join(import.meta.dirname, "SealogCallers.ts"), endpoints)),
     nodePids: [...cluster.nodes.values()].map(({ pid }) => pid),
     syncs: Effect.map(
       Effect.forEach(clients, ({ nodeReport }) => nodeReport),

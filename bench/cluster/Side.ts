@@ -10,6 +10,13 @@ export interface Load {
   readonly callers: number
   /** Whether the callers share one client, or each caller has its own client and connection. */
   readonly connections: "shared" | "own"
+  /**
+   * If true, each caller's own client gets all three endpoints, with a follower first. Otherwise a client
+   * gets only the leader's endpoint.
+   */
+  readonly beginsAtFollower?: boolean
+  /** The number of keys from which each call picks at random. The default is 10,000. */
+  readonly keyCount?: number
   readonly seconds: number
 }
 

@@ -1,6 +1,7 @@
 /**
- * Measures many watchers of one prefix on one connection, and compares with etcd. It reports the CPU time
- * that the nodes spend to deliver a change to all watchers, and the memory per watcher.
+ * Measures many watchers, and compares with etcd. They share one prefix and one connection, or are spread
+ * over many of both. It reports the CPU time that the nodes spend to deliver a change to all its watchers,
+ * and the memory per watcher.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -22,29 +23,46 @@ interface Side {
   readonly nodePids: ReadonlyArray<number>
   /** Starts all watchers, and returns when they are running. */
   readonly begin: Effect.Effect<unknown, { readonly message: string }>
-  /** Makes one change at a time, each after all watchers have received the previous change. */
+  /** Makes one change at a time, each after all its watchers have received the previous change. */
   readonly change: (seconds: number) => Effect.Effect<Measured>
 }
 
-const etcdSide = ({ ask, nodePids }: EtcdCluster.EtcdCluster, watchers: number): Side => ({
+interface Layout {
+  readonly watchers: number
+  readonly watchersPerKey: number
+  readonly connectionCount: number
+}
+
+const etcdSide = ({ ask, nodePids }: EtcdCluster.EtcdCluster, layout: Layout): Side => ({
   name: "etcd",
   nodePids,
-  begin: ask({ operation: "watch", callers: watchers }),
+  begin: ask({ operation: "watch", callers: layout.watchers, ...layout }),
   change: (seconds) =>
     ask({ operation: "change", callers: 1, seconds, valueBytes: Callers.valueBytes })
 })
 
-const sealogSide = Effect.fnUntraced(function* (watchers: number) {
-  const cluster = yield* SealogCluster.start("members over TLS")
+const sealogSide = Effect.fnUntraced(function* (
+  { connectionCount, watchers, watchersPerKey }: Layout,
+  program?: string
+) {
+  const cluster = yield* SealogCluster.start("members over TLS", program)
   const scope = yield* Effect.scope
-  const client = yield* SealogCluster.clientAt(cluster.endpointOf(cluster.leaderName))
-  const span = { _tag: "Prefix", prefix: Buffer.from("watched/") } as const
+  const clients = yield* Effect.replicateEffect(
+    Effect.suspend(() => SealogCluster.clientAt(cluster.endpointOf(cluster.leaderName))),
+    connectionCount
+  )
   const value = Buffer.alloc(Callers.valueBytes, 0x5a)
   let remaining = 0
+  let changeCount = 0
   let all = Deferred.makeUnsafe<void>()
-  const startWatcher = Effect.gen(function* () {
+  const startWatcher = Effect.fnUntraced(function* (at: number) {
+    const prefix = Buffer.from(`watched/${Math.floor(at / watchersPerKey)}/`)
+    const span = { _tag: "Prefix", prefix } as const
     const hasStarted = yield* Deferred.make<void>()
-    const changes = Context.get(client, Watch).changes({ span, marks: true })
+    const changes = Context.get(clients[at % connectionCount]!, Watch).changes({
+      span,
+      marks: true
+    })
     const consume = Stream.runForEach(changes, (set) =>
       Effect.sync(() => {
         Deferred.doneUnsafe(hasStarted, Effect.void)
@@ -56,19 +74,20 @@ const sealogSide = Effect.fnUntraced(function* (watchers: number) {
     yield* Deferred.await(hasStarted)
   })
   const put = Effect.suspend(() => {
-    remaining = watchers
+    remaining = watchersPerKey
+    const key = `watched/${changeCount++ % Math.floor(watchers / watchersPerKey)}/key`
     all = Deferred.makeUnsafe()
-    return cluster.store.put(Buffer.from("watched/key"), value)
+    return cluster.store.put(Buffer.from(key), value)
   })
   const call = Effect.andThen(
     put,
     Effect.suspend(() => Deferred.await(all))
   )
   const side: Side = {
-    name: "sealog",
+    name: program ?? "sealog",
     nodePids: [...cluster.nodes.values()].map(({ pid }) => pid),
     begin: Effect.all(
-      Array.from({ length: watchers }, () => startWatcher),
+      Array.from({ length: watchers }, (_, at) => startWatcher(at)),
       { concurrency: 64, discard: true }
     ),
     change: (seconds) => Callers.runFor(seconds, { callers: 1, call })
@@ -87,13 +106,16 @@ const measureChanges = (side: Side, seconds: number) =>
     return { calls, errors, p50Millis, nodeCpuMillis }
   })
 
-export const run = Effect.fnUntraced(function* (
-  { callers: watchers, rounds, seconds, warmSeconds }: Options,
+const compare = Effect.fnUntraced(function* (
+  layout: Layout,
+  { beside, callers: watchers, rounds, seconds, warmSeconds }: Options,
   say: Tell
 ) {
   const etcd = yield* EtcdCluster.startIfThere
-  const sealog = yield* sealogSide(watchers)
-  const candidates = etcd === undefined ? [sealog] : [etcdSide(etcd, watchers), sealog]
+  const sealog = yield* Effect.forEach([undefined, ...beside], (program) =>
+    sealogSide(layout, program)
+  )
+  const candidates = etcd === undefined ? sealog : [etcdSide(etcd, layout), ...sealog]
   const startedSides = yield* Effect.forEach(candidates, (side) =>
     Effect.gen(function* () {
       const before = residentBytes(side)
@@ -112,13 +134,31 @@ export const run = Effect.fnUntraced(function* (
     allToldMillis: summaryOf(rounds.map((round) => round.p50Millis)).median,
     errors: rounds.reduce((sum, { errors }) => sum + errors, 0)
   }))
-  yield* say(`${watchers} watchers of one prefix`)
+  yield* say(
+    `${watchers} watchers, ${layout.watchersPerKey} for each prefix, connections: ${layout.connectionCount}`
+  )
   for (const { allToldMillis, name, nodeCpuMillis, watcherBytes } of sides) {
+    const ratio = (nodeCpuMillis / sides[0]!.nodeCpuMillis).toFixed(2)
     const memory = `${(watcherBytes / 1_024).toFixed(1)} KiB of the nodes for each watcher`
     yield* say(
-      `  ${name}: a change takes ${nodeCpuMillis.toFixed(0)} ms of CPU, and ${allToldMillis.toFixed(0)} ms until all have heard of it; ${memory}`
+      `  ${name}: a change takes ${nodeCpuMillis.toFixed(1)} ms of CPU (${ratio}), and ${allToldMillis.toFixed(1)} ms until all have heard of it; ${memory}`
     )
   }
   const errors = sides.reduce((sum, side) => sum + side.errors, 0)
   return { sides, errors, firstFailure: errors === 0 ? undefined : "a put was not answered" }
 })
+
+/** All watchers share one prefix and one connection. */
+export const run = (options: Options, say: Tell) =>
+  compare(
+    { watchers: options.callers, watchersPerKey: options.callers, connectionCount: 1 },
+    options,
+    say
+  )
+
+/** Each prefix has ten watchers, on different connections out of a hundred. */
+export const runSpread = (options: Options, say: Tell) => {
+  const { callers: watchers } = options
+  const [watchersPerKey, connectionCount] = [Math.min(watchers, 10), Math.min(watchers, 100)]
+  return compare({ watchers, watchersPerKey, connectionCount }, options, say)
+}

@@ -82,7 +82,7 @@ func load(clients []*clientv3.Client, asked question) measured {
 	value := strings.Repeat("Z", asked.Bytes)
 	numbers := make([]*rand.Rand, asked.Callers)
 	for at := range numbers {
-		numbers[at] = rand.New(rand.NewSource(int64(at)))
+		numbers[at] = rand.New(rand.NewSource(rand.Int63()))
 	}
 	return round(asked, func(caller int) error {
 		operation := asked.Operation

@@ -26,11 +26,15 @@ type question struct {
 	KeyCount    int     `json:"keyCount"`
 	Bytes       int     `json:"valueBytes"`
 	PerSecond   int     `json:"perSecond"`
+	// BeginsAtFollower gives each caller's own client all endpoints, with a follower first.
+	BeginsAtFollower bool `json:"beginsAtFollower"`
+	ConnectionCount  int  `json:"connectionCount"`
+	WatchersPerKey   int  `json:"watchersPerKey"`
 }
 
-func connected(endpoint string) *clientv3.Client {
+func connected(endpoints ...string) *clientv3.Client {
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints:   []string{endpoint},
+		Endpoints:   endpoints,
 		DialTimeout: 3 * time.Second,
 	})
 	if err != nil {
@@ -58,11 +62,18 @@ func leaderOf(endpoints []string) string {
 }
 
 func main() {
-	endpoint := leaderOf(strings.Split(os.Args[1], ","))
+	endpoints := strings.Split(os.Args[1], ",")
+	endpoint := leaderOf(endpoints)
+	followers := []string{}
+	for _, other := range endpoints {
+		if other != endpoint {
+			followers = append(followers, other)
+		}
+	}
 	client := connected(endpoint)
 	defer client.Close()
 	watching := watchers{}
-	ownClients := []*clientv3.Client{}
+	ownClients := map[bool][]*clientv3.Client{}
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
 		var asked question
@@ -71,23 +82,28 @@ func main() {
 		}
 		var found interface{}
 		switch asked.Operation {
-		case "leader":
-			found = map[string]string{"endpoint": endpoint}
+		case "endpoints":
+			found = append([]string{endpoint}, followers...)
 		case "events":
 			found = events(endpoint, asked)
 		case "locks":
 			found = locks(endpoint, asked)
 		case "watch":
-			found = watching.begin(endpoint, asked.Callers)
+			found = watching.begin(endpoint, asked)
 		case "change":
 			found = watching.change(client, asked)
 		default:
 			clients := []*clientv3.Client{client}
 			if asked.Connections == "own" {
-				for len(ownClients) < asked.Callers {
-					ownClients = append(ownClients, connected(endpoint))
+				given := []string{endpoint}
+				if asked.BeginsAtFollower {
+					given = append(followers, endpoint)
 				}
-				clients = ownClients
+				clients = ownClients[asked.BeginsAtFollower]
+				for len(clients) < asked.Callers {
+					clients = append(clients, connected(given...))
+				}
+				ownClients[asked.BeginsAtFollower] = clients
 			}
 			found = load(clients, asked)
 		}

@@ -2,26 +2,34 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 
 	"go.etcd.io/etcd/clientv3"
 )
 
-// watchers are many watchers of one prefix that share one client. They run until the program ends.
+// watchers are many watchers that are divided among prefixes and clients. They run until the program ends.
 type watchers struct {
-	count int
-	told  sync.WaitGroup
+	count       int
+	perKey      int
+	changeCount int
+	told        sync.WaitGroup
 }
 
-func (all *watchers) begin(endpoint string, count int) int {
-	client := connected(endpoint)
-	all.count = count
+func (all *watchers) begin(endpoint string, asked question) int {
+	count := asked.Callers
+	clients := make([]*clientv3.Client, asked.ConnectionCount)
+	for at := range clients {
+		clients[at] = connected(endpoint)
+	}
+	all.count, all.perKey = count, asked.WatchersPerKey
 	begun := sync.WaitGroup{}
 	begun.Add(count)
 	for at := 0; at < count; at++ {
-		changes := client.Watch(
-			context.Background(), "watched/", clientv3.WithPrefix(), clientv3.WithCreatedNotify(),
+		prefix := fmt.Sprintf("watched/%d/", at/all.perKey)
+		changes := clients[at%len(clients)].Watch(
+			context.Background(), prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify(),
 		)
 		go func() {
 			<-changes
@@ -37,12 +45,14 @@ func (all *watchers) begin(endpoint string, count int) int {
 	return count
 }
 
-// change makes one change at a time, each after all watchers have received the previous change.
+// change makes one change at a time, each after all its watchers have received the previous change.
 func (all *watchers) change(client *clientv3.Client, asked question) measured {
 	value := strings.Repeat("Z", asked.Bytes)
 	return round(asked, func(int) error {
-		all.told.Add(all.count)
-		_, err := client.Put(context.Background(), "watched/key", value)
+		all.told.Add(all.perKey)
+		key := fmt.Sprintf("watched/%d/key", all.changeCount%(all.count/all.perKey))
+		all.changeCount++
+		_, err := client.Put(context.Background(), key, value)
 		if err == nil {
 			all.told.Wait()
 		}

@@ -172,14 +172,29 @@ describe("bench:cluster beside etcd, where that is", () => {
     })
   )
 
-  it.live("compares what a change costs that many watch", () =>
+  it.live("has rows for clients that begin at a follower, and for a million keys", () =>
+    Effect.promise(async () => {
+      const line = ["--json", ...small.slice(2), "--side", "sealog", "--only", "put"]
+      const { stderr, stdout } = await ProgramRun.runSource("bench/cluster-bench.ts", ...line)
+      assert.match(stdout, /^\[/, stderr)
+      const rows: ReadonlyArray<{ readonly sides: ReadonlyArray<Stretch> }> = JSON.parse(stdout)
+      assert.include(rows.at(-2) as object, { connections: "own", beginsAtFollower: true })
+      assert.include(rows.at(-1) as object, { keyCount: 1_000_000 })
+      for (const { calls, errors } of rows.flatMap(({ sides }) => sides)) {
+        assert.isAbove(calls, 0)
+        assert.strictEqual(errors, 0)
+      }
+    })
+  )
+
+  it.live.each(["watchers", "spread-watchers"])("compares what a change costs: %s", (scenario) =>
     Effect.gen(function* () {
       type Side = Record<"allToldMillis" | "nodeCpuMillis" | "watcherBytes", number>
       interface Found {
         readonly sides: ReadonlyArray<Side & { readonly name: string }>
         readonly errors: number
       }
-      const { errors, sides } = yield* run<Found>("--scenario", "watchers")
+      const { errors, sides } = yield* run<Found>("--scenario", scenario)
       expectSides(sides, ["sealog"])
       for (const { allToldMillis, name, nodeCpuMillis } of sides) {
         assert.isAbove(allToldMillis, 0, name)
