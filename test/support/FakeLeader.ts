@@ -16,6 +16,7 @@ import type {
   LogIndex,
   MemberId,
   NodeName,
+  Pin,
   Term
 } from "../../src/domain/Ids.ts"
 import { PeerNotEncryptionCapable } from "../../src/domain/members/Errors.ts"
@@ -30,6 +31,7 @@ import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
 import { Introductions } from "../../src/services/admission/Introductions.ts"
 import { Opening } from "../../src/services/admission/Opening.ts"
 import { type Candidate, CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
+import { Keystore } from "../../src/services/encryption/Keystore.ts"
 import { AppliedState } from "../../src/services/engine/AppliedState.ts"
 import { type Intake, RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { Sidecar } from "../../src/services/engine/Sidecar.ts"
@@ -51,6 +53,9 @@ const partialService = <Self, Shape extends object>(
   service: Context.Service<Self, Shape>,
   some: Partial<Shape>
 ): Layer.Layer<Self> => Layer.succeed(service, some as Shape)
+
+const pinOf = (id: number) => String(id).repeat(64) as Pin
+const silent = { _tag: "Unreachable", detail: "silent" } as const
 
 const clusterId = "c".repeat(32) as ClusterId
 
@@ -80,8 +85,21 @@ export class FakeLeader {
   /** If set, the engine rejects membership changes with this error. */
   refusal: MembershipChangeRefused | undefined
   readonly disconnected = new Set<number>()
+  /** These members keep their connections, but answer nothing. */
+  readonly frozen = new Set<number>()
+  private heartbeatCount = 0
+  private readonly answered = new Map<number, number>()
+  announceLeadership: () => void = () => {}
   transferred: Array<number> = []
   transferRefusal: TransferFailed | undefined
+
+  /** Sets the cluster's level, and gives each member a pin. */
+  raise(level: number) {
+    const rows = [...this.members.byId].map(
+      ([id, row]) => [id, { ...row, pin: pinOf(id) }] as const
+    )
+    this.members = { ...this.members, level, byId: new Map(rows) }
+  }
 
   /** Activates a storage DEK and a raft DEK. */
   encrypt() {
@@ -101,6 +119,10 @@ export class FakeLeader {
         }),
         this.engine,
         Layer.mock(CapabilityGate, {
+          pinOf: ({ memberId = 3, nodeName }) =>
+            this.frozen.has(memberId)
+              ? Effect.fail(new PeerNotEncryptionCapable({ nodeName, reason: silent }))
+              : Effect.succeed(pinOf(memberId)),
           checkNode: (node) =>
             Effect.suspend(() => {
               this.asked.push(node)
@@ -117,6 +139,7 @@ export class FakeLeader {
             [2, 3].map((peer) => connectionOf(peer as MemberId, !this.disconnected.has(peer)))
         }),
         Layer.mock(Coordinator, {}),
+        partialService(Keystore, {}),
         partialService(Introductions, {
           forget: () => {},
           newest: (nodeName) =>
@@ -139,8 +162,25 @@ export class FakeLeader {
     return partialService(RaftEngine, {
       intake: () => this.intake,
       isMembershipPending: () => this.isPending,
+      watchLeadership: (listener) => {
+        this.announceLeadership = listener
+        return () => {}
+      },
+      readIndex: Effect.sync(() => {
+        this.heartbeatCount += 1
+        for (const peer of [2, 3]) {
+          if (this.disconnected.has(peer) || this.frozen.has(peer)) continue
+          this.answered.set(peer, this.heartbeatCount)
+        }
+        return this.commit
+      }),
+      answersFromNow: () => {
+        const { heartbeatCount } = this
+        return (id) => (this.answered.get(id) ?? 0) > heartbeatCount
+      },
       status: () =>
         ({
+          role: this.intake._tag === "Open" ? "Leader" : "Follower",
           commit: this.commit,
           leader: 1 as MemberId,
           progress: this.progress()

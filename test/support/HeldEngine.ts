@@ -57,6 +57,7 @@ export class HeldEngine {
         }),
       watchLeadership: () => () => {},
       markerCounts: () => this.markerCounts ?? unexpectedCall(),
+      answersFromNow: () => unexpectedCall(),
       isMembershipPending: () => unexpectedCall(),
       sealingReady: Effect.void,
       status: () => unexpectedCall(),

@@ -12,6 +12,7 @@ import { RenouncedReason } from "../engine/Candidacy.ts"
 import * as Engine from "../engine/Errors.ts"
 import { Halt } from "../engine/Halt.ts"
 import { Unready } from "../engine/Readiness.ts"
+import { Unfinished } from "../engine/Unfinished.ts"
 import * as Ids from "../Ids.ts"
 import { MembershipChangeInProgress } from "../members/Errors.ts"
 import { proposeFailures, rejections } from "./ProposeFailures.ts"
@@ -80,7 +81,9 @@ export const NodeStatus = Schema.Struct({
    * The progress of a scrub that is running on this node. Only the slowest step, copying the state, is
    * measured.
    */
-  scrub: Schema.optionalKey(Pass)
+  scrub: Schema.optionalKey(Pass),
+  /** The procedures that have begun and not ended, according to this node's state and files. */
+  unfinished: Schema.optionalKey(Schema.Array(Unfinished))
 })
 export type NodeStatus = typeof NodeStatus.Type
 

@@ -130,7 +130,12 @@ export class MemberApi extends RpcGroup.make(
   }),
   Rpc.make("MemberRemove", {
     /** With `absentId`, the member must have this id and be out of the leader's reach. */
-    payload: { ...byName, absentId: Schema.optionalKey(Ids.MemberId) },
+    payload: {
+      ...byName,
+      absentId: Schema.optionalKey(Ids.MemberId),
+      /** The leader marks the data keys as exposed. A leader of an earlier release ignores this field. */
+      isCompromised: Schema.optionalKey(Schema.Boolean)
+    },
     /** `isThere` means that the condition of `absentId` was not met, and that no member was removed. */
     success: Schema.Struct({ ...MemberId.fields, isThere: Schema.optionalKey(Schema.Boolean) }),
     error: Schema.Union([

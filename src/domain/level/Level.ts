@@ -19,6 +19,7 @@
  *     Access control stays on after the last grant is removed.
  * 11. The remaining time of leases and the creation dates of data keys are stored. The names of keys are
  *     encrypted in new state files.
+ * 12. A learner's record says whether the learner is to become a voter.
  *
  * Shape of the command: `0x07 ‖ 0x01 ‖ level(1) ‖ count(2)`, then `memberId(8) ‖ pin(32)` for each member, in
  * ascending order. Numbers in parentheses are sizes in bytes. The command lists every member's pin, because
@@ -40,7 +41,7 @@ export const newest = 11
  * tests use such a level (`LevelLimit`), because later code might be unable to read data written at that
  * level.
  */
-export const open = 11
+export const open = 12
 /**
  * Every release that supports level 2 (`pinned`) also supports the levels up to this one. A cluster at
  * level 2 or above can therefore be raised to `commonToPinned` even while a member is unreachable and cannot
@@ -83,6 +84,9 @@ export const timedLeases = 11
 
 /** At this level or higher, an encrypted cluster also encrypts the names of keys in new state files. */
 export const sealedNames = 11
+
+/** At this level or higher, any leader promotes a learner that was added to become a voter. */
+export const joiningLearners = 12
 
 /** Returns the levels from `level` to `last`, inclusive. */
 export const between = (level: number, last: number): ReadonlyArray<number> =>

@@ -12,12 +12,13 @@
 import * as Result from "effect/Result"
 import * as Endpoint from "../Endpoint.ts"
 import type { Incarnation, LogIndex, MemberId, NodeName, Pin } from "../Ids.ts"
+import * as Level from "../level/Level.ts"
 import type { Introduction } from "../peer/Introduction.ts"
 import * as Membership from "../raft/Membership.ts"
 import type { MembershipChange } from "../raft/MembershipChange.ts"
 import * as Errors from "./Errors.ts"
 import * as Lag from "./Lag.ts"
-import type { Member } from "./Member.ts"
+import { type Member, withJoining } from "./Member.ts"
 import * as Members from "./Members.ts"
 
 /** The state from which the leader decides whether a membership change is allowed. */
@@ -53,6 +54,8 @@ export interface Newcomer {
   readonly nodeName: NodeName
   readonly address: Endpoint.Endpoint
   readonly introduction: Introduction | undefined
+  /** If true, the node is to stay a learner. */
+  readonly learner?: boolean | undefined
 }
 
 /** Why a node cannot be added as a learner. */
@@ -63,14 +66,26 @@ export type AddRefusal =
   | Errors.NodeAtAnotherAddress
   | Errors.PeerNotEncryptionCapable
 
-/** Builds the change that adds a learner. Returns `Done` if the node is already a member at this address. */
+/**
+ * Builds the change that adds a learner, or that records another role for a learner. Returns `Done` if the
+ * node is already a member at this address, and nothing is left to record.
+ */
 export function add(facts: Facts, newcomer: Newcomer): Result.Result<Step, AddRefusal> {
   const { introduction, nodeName } = newcomer
   const existing = Members.memberOf(facts.members, nodeName)
+  const isJoining = newcomer.learner !== true && facts.members.level >= Level.joiningLearners
   if (existing !== undefined) {
     const difference = differenceOf(existing, newcomer)
-    if (difference === undefined) return Result.succeed({ _tag: "Done", member: existing })
-    return Result.fail(new Errors.MemberNameTaken({ nodeName, memberId: existing.id, difference }))
+    if (difference !== undefined) {
+      const memberId = existing.id
+      return Result.fail(new Errors.MemberNameTaken({ nodeName, memberId, difference }))
+    }
+    const isRecorded = isJoining === (existing.isJoining === true)
+    if (isRecorded || !isLearner(facts, existing)) {
+      return Result.succeed({ _tag: "Done", member: existing })
+    }
+    const member = withJoining(existing, isJoining)
+    return Result.succeed(propose(member, "addLearner", [member]))
   }
   const address = Endpoint.format(newcomer.address)
   const neighbour = [...facts.members.byId.values()].find((member) => isAt(member, address))
@@ -92,7 +107,10 @@ export function add(facts: Facts, newcomer: Newcomer): Result.Result<Step, AddRe
   const id = facts.members.nextMemberId
   const { incarnation } = introduction
   const pin = introduction.pin ?? facts.newcomerPin
-  const member: Member = { id, nodeName, incarnation, address: newcomer.address, pin }
+  const member = withJoining(
+    { id, nodeName, incarnation, address: newcomer.address, pin },
+    isJoining
+  )
   return Result.succeed(propose(member, "addLearner", [member]))
 }
 
@@ -102,20 +120,31 @@ export type PromoteRefusal = Errors.MemberUnknown | Errors.NotALearner | Errors.
 export const promote = (facts: Facts, nodeName: NodeName): Result.Result<Step, PromoteRefusal> =>
   Result.flatMap(findMember(facts, nodeName), (member): Result.Result<Step, PromoteRefusal> => {
     if (!isLearner(facts, member)) return Result.fail(new Errors.NotALearner({ nodeName }))
-    const { lagMax } = facts
-    const lag = lagOf(facts, member)
-    if (lag > lagMax) return Result.fail(new Errors.LearnerLagging({ nodeName, lag, lagMax }))
+    if (lagOf(facts, member) > facts.lagMax) return Result.fail(lagging(facts, member))
     return Result.succeed(propose(member, "addVoter"))
   })
 
 /**
  * Builds the change that promotes the new learner, which is the last step of adding a member. Returns `Done`
- * if another caller has promoted the learner in the meantime.
+ * if another caller has promoted the learner in the meantime, or has recorded that it stays a learner.
  */
-export const promoteAdded = (facts: Facts, member: Member): Result.Result<Step, PromoteRefusal> =>
-  isLearner(facts, member)
+export function promoteAdded(facts: Facts, member: Member): Result.Result<Step, PromoteRefusal> {
+  const row = facts.members.byId.get(member.id)
+  if (row === undefined) return Result.fail(unknownMember(facts, member.nodeName))
+  const isWanted = member.isJoining === undefined || row.isJoining === true
+  return isLearner(facts, member) && isWanted
     ? promote(facts, member.nodeName)
     : Result.succeed({ _tag: "Done", member })
+}
+
+/** Returns the refusal for a learner that has not caught up. */
+export const lagging = (facts: Facts, member: Member): Errors.LearnerLagging =>
+  new Errors.LearnerLagging({
+    nodeName: member.nodeName,
+    lag: lagOf(facts, member),
+    lagMax: facts.lagMax,
+    ...(facts.members.byId.get(member.id)?.isJoining && { isJoining: true })
+  })
 
 /** Why a member cannot be removed. */
 export type RemoveRefusal = Errors.MemberUnknown | Errors.LastVoter | Errors.QuorumWouldBeLost
@@ -164,14 +193,18 @@ export const isLearner = (
 ): boolean => !Membership.isVoter(members.configuration, id)
 
 const findMember = (
-  { members }: Facts,
+  facts: Facts,
   nodeName: NodeName
 ): Result.Result<Member, Errors.MemberUnknown> => {
-  const member = Members.memberOf(members, nodeName)
-  if (member !== undefined) return Result.succeed(member)
-  const names = [...members.byId.values()].map((each) => each.nodeName)
-  return Result.fail(new Errors.MemberUnknown({ nodeName, members: names }))
+  const member = Members.memberOf(facts.members, nodeName)
+  return member === undefined ? Result.fail(unknownMember(facts, nodeName)) : Result.succeed(member)
 }
+
+const unknownMember = ({ members }: Facts, nodeName: NodeName): Errors.MemberUnknown =>
+  new Errors.MemberUnknown({
+    nodeName,
+    members: [...members.byId.values()].map((member) => member.nodeName)
+  })
 
 /**
  * Compares a joining node with the existing member of the same name. Returns what differs, or `undefined` if

@@ -112,10 +112,15 @@ export class LearnerLagging extends Schema.TaggedError<LearnerLagging>()("Learne
   nodeName: NodeName,
   /** The number of committed entries that the learner has not acknowledged. */
   lag: Schema.Int,
-  lagMax: Schema.Int
+  lagMax: Schema.Int,
+  /** Present if the leader promotes the learner by itself, once the learner has caught up. */
+  isJoining: Schema.optionalKey(Schema.Literal(true))
 }) {
   override get message() {
-    return `${this.nodeName} is a learner and is ${this.lag} log entries behind (the limit is ${this.lagMax}), so it cannot become a voter yet. Wait until \`member list\` shows that it has caught up, then run \`member promote ${this.nodeName}\``
+    const next = this.isJoining
+      ? "The leader promotes it once it has caught up; `member list` shows its progress"
+      : `Wait until \`member list\` shows that it has caught up, then run \`member promote ${this.nodeName}\``
+    return `${this.nodeName} is a learner and is ${this.lag} log entries behind (the limit is ${this.lagMax}), so it cannot become a voter yet. ${next}`
   }
 }
 

@@ -31,6 +31,11 @@ export interface Member extends WriterIdentity.WriterIdentity {
    * `Level.pinned`.
    */
   readonly pin?: Pin | undefined
+  /**
+   * Present on a learner that becomes a voter once it has caught up. Always absent below
+   * `Level.joiningLearners`.
+   */
+  readonly isJoining?: true | undefined
 }
 
 /** The maximum length of an address as text. */
@@ -59,10 +64,23 @@ export const writePinned = (writer: ByteWriter, member: Member): ByteWriter => {
   return write(writer, member).hex256(member.pin)
 }
 
-export const readPinned = (reader: ByteReader): Member => ({
+const readPinned = (reader: ByteReader): Member => ({
   ...read(reader),
   pin: reader.hex256() as Pin
 })
+
+/** The version of the enclosing record: 1 without a pin, 2 with a pin, and 3 for a joining learner. */
+export const versionOf = ({ isJoining, pin }: Member): number =>
+  pin === undefined ? 1 : isJoining ? 3 : 2
+
+/** Reads a member of a record with this version. A joining learner has the bytes of any member with a pin. */
+export function readVersion(reader: ByteReader, version: number): Member {
+  return version === 1 ? read(reader) : withJoining(readPinned(reader), version === 3)
+}
+
+/** Returns the member with or without the mark of a joining learner. */
+export const withJoining = ({ isJoining: _, ...member }: Member, isJoining: boolean): Member =>
+  isJoining ? { ...member, isJoining } : member
 
 /**
  * Reads a member. An address that {@link write} would spell differently is rejected, so that each member has
@@ -82,5 +100,6 @@ export function read(reader: ByteReader): Member {
 export const equals = (a: Member, b: Member): boolean =>
   a.id === b.id &&
   a.pin === b.pin &&
+  a.isJoining === b.isJoining &&
   WriterIdentity.equals(a, b) &&
   addressText(a) === addressText(b)

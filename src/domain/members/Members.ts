@@ -14,13 +14,14 @@ import { invariant } from "../Invariant.ts"
 import * as Level from "../level/Level.ts"
 import * as Membership from "../raft/Membership.ts"
 import * as MembershipChange from "../raft/MembershipChange.ts"
-import type { Member } from "./Member.ts"
+import { type Member, withJoining } from "./Member.ts"
 import * as MembersContext from "./MembersContext.ts"
 
 /**
  * **Invariants**
  * - `byId` has exactly the members of the configuration, in ascending order.
  * - No two members share a name, an incarnation or a public key.
+ * - Only a learner has `isJoining`.
  * - Every id that was ever assigned is below `nextMemberId`.
  */
 export interface Members {
@@ -130,7 +131,10 @@ export function apply(
     const description = descriptions.find((member) => member.id === id)
     const reason = descriptionRefusalOf(members, rows, id, description, action === "update")
     if (reason !== undefined) return refuse(reason)
-    if (description !== undefined) rows.set(id, description)
+    const row = description ?? rows.get(id)!
+    // An update keeps the stored mark, because the leader may have built the update from an older record.
+    const marked = action === "update" ? rows.get(id)! : row
+    rows.set(id, withJoining(row, action !== "addVoter" && marked.isJoining === true))
   }
   const { membership: configuration } = result
   const byId = new Map<MemberId, Member>()

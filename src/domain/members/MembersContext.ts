@@ -7,29 +7,33 @@
  *
  * Version 0x01 has no pins, and version 0x02 has pins. Below `Level.pinned`, some members might run a release
  * that cannot read version 0x02. All replicas must reach the same result, so newer releases also reject
- * version 0x02 at those levels.
+ * version 0x02 at those levels. Version 0x03 has the bytes of version 0x02, and describes joining learners.
+ * It is rejected below `Level.joiningLearners`.
  * Proof: `test/domain/members/MembersRecord.test.ts`.
  */
 import * as Result from "effect/Result"
 import { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
+import { invariant } from "../Invariant.ts"
 import * as Level from "../level/Level.ts"
 import * as Member from "./Member.ts"
 
 const plain = 0x01
 const pinned = 0x02
+const joining = 0x03
 
-/** Encodes the members. Either all of them must have a pin, or none. */
+/** Encodes the members. Either all of them must have a pin, or none. The same holds for `isJoining`. */
 export function encode(members: ReadonlyArray<Member.Member>): Uint8Array {
   if (members.length === 0) return new Uint8Array(0)
-  const isPinned = members.some(({ pin }) => pin !== undefined)
-  const [bytesOf, write] = isPinned
-    ? [Member.pinnedBytesOf, Member.writePinned]
-    : [Member.bytesOf, Member.write]
+  const version = Member.versionOf(members[0]!)
+  invariant(
+    members.every((member) => Member.versionOf(member) === version),
+    "the members of a context have one version"
+  )
+  const [bytesOf, write] =
+    version !== plain ? [Member.pinnedBytesOf, Member.writePinned] : [Member.bytesOf, Member.write]
   const size = members.reduce((bytes, member) => bytes + bytesOf(member), 3)
-  const writer = ByteWriter.allocate(size)
-    .u8(isPinned ? pinned : plain)
-    .u16(members.length)
+  const writer = ByteWriter.allocate(size).u8(version).u16(members.length)
   for (const member of members.toSorted((a, b) => a.id - b.id)) write(writer, member)
   return writer.done()
 }
@@ -41,15 +45,15 @@ export function decode(
 ): ReadonlyArray<Member.Member> | undefined {
   if (bytes.length === 0) return []
   const reader = new ByteReader("member list in a membership change", bytes)
-  const version = reader.versionUpTo(level < Level.pinned ? plain : pinned)
-  const read = version === plain ? Member.read : Member.readPinned
+  const newest = level < Level.pinned ? plain : level < Level.joiningLearners ? pinned : joining
+  const version = reader.versionUpTo(newest)
   const members: Array<Member.Member> = []
   for (
     let remaining = reader.count("u16", Member.bytesMin);
     remaining > 0 && !reader.isRefused;
     remaining--
   ) {
-    const member = read(reader)
+    const member = Member.readVersion(reader, version)
     if (member.id <= (members.at(-1)?.id ?? 0)) reader.refuse("notCanonical")
     members.push(member)
   }

@@ -10,7 +10,8 @@
  * - Key `0x00`: `version 0x01 ‖ nextMemberId(8) ‖ configuration` (`MembershipRecord`). Above the first level,
  *   `version 0x02 ‖ level(1)` replaces the version byte. More fields follow `level`: `grantCount(2)` from
  *   level 3, `clusterKeyId(4)` from level 4, and `flags(1)` from level 10.
- * - Key `0x01 ‖ memberId(8)`: `version 0x01 ‖ member` (`Member`). Version 0x02 adds the pin.
+ * - Key `0x01 ‖ memberId(8)`: `version 0x01 ‖ member` (`Member`). Version 0x02 adds the pin, and version
+ *   0x03 also marks a joining learner.
  * - Key `0x02 ‖ name`: `version 0x01 ‖ grant` (`AccessCommand`). Version 0x02 adds the cluster keys that the
  *   client has used.
  */
@@ -37,6 +38,7 @@ import * as Members from "./Members.ts"
  */
 const plain = 0x01
 const raised = 0x02
+const joining = 0x03
 const configurationKey = Buffer.from([0x00])
 const memberPrefix = 0x01
 const grantPrefix = 0x02
@@ -200,14 +202,13 @@ function memberRecord(groupId: GroupId, member: Member.Member): Buffer {
     const writer = ByteWriter.allocate(1 + Member.bytesOf(member)).u8(plain)
     return Record.encode(identity, Member.write(writer, member).done())
   }
-  const writer = ByteWriter.allocate(1 + Member.pinnedBytesOf(member)).u8(raised)
+  const writer = ByteWriter.allocate(1 + Member.pinnedBytesOf(member)).u8(Member.versionOf(member))
   return Record.encode(identity, Member.writePinned(writer, member).done())
 }
 
 function decodeMember(body: Uint8Array): Decoded<Member.Member> {
   const reader = new ByteReader("member record", body)
-  const isPlain = reader.versionUpTo(raised) === plain
-  return reader.end(isPlain ? Member.read(reader) : Member.readPinned(reader))
+  return reader.end(Member.readVersion(reader, reader.versionUpTo(joining)))
 }
 
 /** Returns the error for a record whose content does not match the table key that it is stored under. */

@@ -103,6 +103,11 @@ export function handleHeartbeatResponse(
   if (progress.match < state.log.lastIndex || progress.flow._tag === "Probe") {
     sendAppend(state, leader, message.from)
   }
+  // Repeat the order to campaign. The transferee misses it while it reconnects, and ignores it while it still
+  // has to apply a membership change.
+  if (message.from === leader.transferee && progress.match === state.log.lastIndex) {
+    sendTimeoutNow(state, message.from)
+  }
   confirmReads(state, leader, message)
 }
 

@@ -23,7 +23,7 @@ import type { Options } from "./Options.ts"
 import type { PlantedBug } from "./PlantedBug.ts"
 import { type Implausible, problemOf } from "./Plausibility.ts"
 import { type Draft, type Proposed, propose } from "./Proposing.ts"
-import { requestRead } from "./Reading.ts"
+import { answersFrom, requestRead } from "./Reading.ts"
 import type { Ready, SoftState } from "./Ready.ts"
 import { applyMembershipChange, entriesApplied, snapshotInstalled } from "./Reconfiguration.ts"
 import * as State from "./State.ts"
@@ -231,6 +231,11 @@ export class Raft {
 
   status(): Status {
     return statusOf(this.state)
+  }
+
+  /** Returns a function that says whether a member has confirmed a read that arrived after this call. */
+  answersFromNow(): (id: MemberId) => boolean {
+    return answersFrom(this.state)
   }
 
   /** Returns the leader, role and term: the part of the status that the driver reads after every step. */

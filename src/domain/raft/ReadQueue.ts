@@ -49,6 +49,11 @@ export class ReadQueue {
     this.acknowledged.set(from, Math.max(this.acknowledged.get(from) ?? 0, position))
   }
 
+  /** The number of the newest read that the member has confirmed, or 0. */
+  acknowledgedBy(id: MemberId): number {
+    return this.acknowledged.get(id) ?? 0
+  }
+
   /** Removes and returns the reads that a quorum has confirmed. */
   takeConfirmed(voters: Quorum.JointVoters): ReadonlyArray<PendingRead> {
     const confirmedPosition = Quorum.committedIndex(

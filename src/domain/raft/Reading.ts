@@ -75,6 +75,17 @@ export function confirmReads(state: State, leader: Leader, message: HeartbeatRes
   }
 }
 
+/**
+ * Starts to observe which members answer this leader. The returned function says whether a member has
+ * confirmed a read that arrived after this call. It returns false once the term has ended.
+ */
+export function answersFrom(state: State): (id: MemberId) => boolean {
+  const { role } = state
+  if (role._tag !== "Leader") return () => false
+  const { lastPosition } = role.reads
+  return (id) => state.role === role && role.reads.acknowledgedBy(id) > lastPosition
+}
+
 function answer(state: State, { requestId, requester }: ReadRequest, index: LogIndex): void {
   if (requester === state.id) {
     state.readStates.push({ index, requestId })

@@ -12,9 +12,9 @@ import * as Schema from "effect/Schema"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { MemberId, NodeName } from "../../domain/Ids.ts"
-import { MemberUnknown } from "../../domain/members/Errors.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
-import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import type * as ProcedureClient from "../operations/ProcedureClient.ts"
+import * as RemoveCompromised from "../operations/RemoveCompromised.ts"
 import * as ReplaceMember from "../operations/ReplaceMember.ts"
 import * as Client from "./Client.ts"
 import * as MemberProgress from "./MemberProgress.ts"
@@ -162,41 +162,25 @@ const promote = Command.make(
 const textOfRemoved = (nodeName: NodeName, { id }: { readonly id: number }): string =>
   `${nodeName} (member ${id}) is removed; stop it and delete its data directory`
 
-const keyReplacement =
-  "run `sealog encryption rotate-dek --purpose raft`, and then `sealog access renew-key`"
-
-/** The cluster does not keep the names of removed members, so it cannot tell a typo from a repeat. */
-class CompromisedMemberUnknown extends MemberUnknown {
-  override get message() {
-    return `${super.message}. No key was replaced; check the name. If ${this.nodeName} was already removed, finish that removal: ${keyReplacement}`
-  }
-}
-
-/**
- * Removes a member, and then replaces the encryption keys that the member knew. An unknown name is an error:
- * after a typo, the compromised node would still be a member, and would receive the new keys.
- */
-const removeCompromised = Effect.fnUntraced(function* <E>(
-  client: RpcClientSocket.Client,
-  nodeName: NodeName,
-  removal: Effect.Effect<{ readonly id: number }, E>
+const removeCompromised = Effect.fnUntraced(function* (
+  client: ProcedureClient.Client,
+  nodeName: NodeName
 ) {
-  const outcome = yield* Effect.mapError(removal, (failure): E | MemberUnknown =>
-    failure instanceof MemberUnknown
-      ? new CompromisedMemberUnknown({ nodeName, members: failure.members })
-      : failure
+  let isRemoved = false
+  const warn = Effect.suspend(() =>
+    isRemoved
+      ? Output.complain(
+          `${nodeName} is removed, but its keys might still be in use; ${RemoveCompromised.keyReplacement}`
+        )
+      : Effect.void
   )
-  const renewal = yield* client.rotateDek({ purpose: "raft" }).pipe(
-    Effect.andThen(RenewKey.renewed(client)),
-    Effect.onError(() =>
-      Output.complain(
-        `${nodeName} is removed, but its keys might still be in use; ${keyReplacement}`
-      )
-    )
-  )
+  const result = yield* Progress.follow(RemoveCompromised.make(client, nodeName), ({ step }) => {
+    isRemoved = step !== "remove"
+    return Progress.waitForAnswer
+  }).pipe(Effect.onError(() => warn))
   yield* Output.answer({
-    json: { ...outcome, ...renewal },
-    text: `${textOfRemoved(nodeName, outcome)}\nboth data keys are replaced; ${RenewKey.textOf(renewal)}`
+    json: result,
+    text: `${textOfRemoved(nodeName, result)}\nboth data keys are replaced; ${RenewKey.textOf(result)}`
   })
 })
 
@@ -214,9 +198,8 @@ const remove = Command.make(
   },
   Effect.fnUntraced(function* ({ isCompromised, name: nodeName, ...flags }) {
     const client = yield* Client.connect(flags)
-    const removal = Progress.untilAnswered(client.removeMember(nodeName))
-    if (isCompromised) return yield* removeCompromised(client, nodeName, removal)
-    const outcome = yield* removal
+    if (isCompromised) return yield* removeCompromised(client, nodeName)
+    const outcome = yield* Progress.untilAnswered(client.removeMember(nodeName))
     yield* Output.answer({ json: outcome, text: textOfRemoved(nodeName, outcome) })
   }, Effect.scoped)
 ).pipe(

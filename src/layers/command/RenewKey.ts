@@ -2,33 +2,15 @@
  * `sealog access renew-key` replaces the key that identifies the cluster to its clients. Use it if that key
  * has leaked (SPEC §21).
  *
- * The command rotates the storage data key, and derives the new cluster key from the new data key. Only
- * current members receive that data key. The command is not idempotent: each run creates another key.
  * Proof: `test/e2e/Compromised.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as RenewKey from "../operations/RenewKey.ts"
 import * as Client from "./Client.ts"
 import * as Output from "./Output.ts"
 
-/**
- * Renews the cluster key. Returns the new fingerprint, and the clients whose access files must be updated.
- */
-export const renewed = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
-  const { keyId } = yield* client.rotateDek({ purpose: "storage" })
-  const fingerprint = yield* client.renewClusterKey(keyId)
-  const clients = (yield* client.accesses).map(({ name }) => name)
-  return { fingerprint, clients }
-})
-
-export const textOf = ({
-  clients,
-  fingerprint
-}: {
-  readonly clients: ReadonlyArray<string>
-  readonly fingerprint: string
-}): string =>
+export const textOf = ({ clients, fingerprint }: RenewKey.Result): string =>
   `the cluster's new fingerprint is ${fingerprint}; ${
     clients.length === 0
       ? "there are no access files to update"
@@ -40,7 +22,7 @@ export const command = Command.make(
   Client.flags,
   Effect.fnUntraced(function* (flags) {
     const client = yield* Client.connect(flags)
-    const renewal = yield* renewed(client)
+    const renewal = yield* RenewKey.run(client)
     yield* Output.answer({ json: renewal, text: textOf(renewal) })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Replace the key that identifies the cluster to its clients"))

@@ -4,9 +4,12 @@
  * Proof: `test/e2e/Admin.test.ts`, `test/e2e/Members.test.ts`, `test/e2e/Quorum.test.ts`.
  */
 import * as Command from "effect/cli/Command"
+import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import { remedies } from "../../domain/engine/Candidacy.ts"
+import * as Unfinished from "../../domain/engine/Unfinished.ts"
+import * as Level from "../../domain/level/Level.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 import * as Absence from "./Absence.ts"
 import * as Client from "./Client.ts"
@@ -60,13 +63,37 @@ const unconfirmedOf = ({ unconfirmed = [] }: NodeStatus): ReadonlyArray<string> 
       `${nodeName} (member ${memberId}) joined while this node was offline, and no known member has confirmed its membership. Start a member that this node already knows, so that it can confirm ${nodeName}. Or, if you are sure that ${nodeName} was never removed, run: sealog member accept ${nodeName}`
   )
 
+const adviceOf = ({ command, detail }: Unfinished.Unfinished): string =>
+  `${detail}. To end this, run: ${command}`
+
+/** A procedure has begun, and has not ended. */
+class ProcedureUnfinished extends Data.TaggedError("ProcedureUnfinished")<{
+  readonly unfinished: ReadonlyArray<Unfinished.Unfinished>
+}> {
+  override get message() {
+    return this.unfinished.map(adviceOf).join("; ")
+  }
+}
+
+/** Below `Level.joiningLearners`, the cluster does not record whether a learner was meant to vote. */
+const learnersOf = (
+  { level = Level.first }: NodeStatus,
+  survey: ReadonlyArray<MemberSurvey.Surveyed>
+): ReadonlyArray<string> =>
+  survey
+    .filter(({ member }) => member.role === "learner" && level < Level.joiningLearners)
+    .map(
+      ({ member: { nodeName } }) =>
+        `${nodeName} is a learner. If it is meant to vote and its addition was interrupted, run: ${ShellCommand.of("sealog", "member", "promote", nodeName)}`
+    )
+
 export const command = Command.make(
   "status",
   {
     ...Client.flags,
     isCheck: Flags.toggle(
       "check",
-      "Exit with 0 if a majority of the voters answers, and with 1 otherwise"
+      "Exit with 0 if a majority of the voters answers and no procedure is unfinished, and with 1 otherwise"
     )
   },
   Effect.fnUntraced(function* ({ isCheck, ...flags }) {
@@ -91,22 +118,28 @@ export const command = Command.make(
     ])
     const waiting = MemberSurvey.waitingOf(survey)
     const members = Absence.presenceOf(survey)
-    const failure =
-      isCheck && !Absence.hasQuorum(members)
-        ? new Absence.QuorumMissing({ nodeName: status.nodeName, members })
+    const unfinished = Unfinished.among(survey.flatMap((member) => member.status ?? []))
+    const finding = !Absence.hasQuorum(members)
+      ? new Absence.QuorumMissing({ nodeName: status.nodeName, members })
+      : unfinished.length > 0
+        ? new ProcedureUnfinished({ unfinished })
         : undefined
+    const failure = isCheck ? finding : undefined
     yield* Output.answer({
       json: {
         ...status,
         ...(waiting.length === 0 ? {} : { waiting }),
         members: MemberSurvey.jsonOf(survey),
+        unfinished,
         ...(failure === undefined ? {} : Failure.jsonOf(failure))
       },
       text: [
         table,
         MemberSurvey.textOf(survey),
         ...waiting.map(invitationOf),
-        ...unconfirmedOf(status)
+        ...unconfirmedOf(status),
+        ...learnersOf(status, survey),
+        ...unfinished.map(adviceOf)
       ].join("\n\n")
     })
     if (failure !== undefined) return yield* new Failure.AnswerTellsFailure({ cause: failure })

@@ -46,14 +46,14 @@ export const make = ({ draw, held, keks }: Parts): KeystoreSlots => {
       }
       return undefined
     },
-    wrap: (keys, slots) =>
+    wrap: (keys, slots, options) =>
       keys.map(({ id: keyId, wrapped }) => {
         const dek = held(keyId)
         invariant(dek !== undefined, "a node has unwrapped every data key of its cluster")
         const before = of(wrapped)
         const isRemoved = ({ publicKey }: KeySlot.KeySlot) =>
           slots.every((slot) => slot.publicKey !== publicKey)
-        const isExposed = before.isExposed || before.slots.some(isRemoved)
+        const isExposed = options?.isExposed || before.isExposed || before.slots.some(isRemoved)
         return { keyId, wrapped: SlottedDek.seal({ slots, isExposed }, dek) }
       }),
     probe: (clusterId, takenIds, slots) => {

@@ -19,7 +19,6 @@ import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { SlotNeeded } from "../../domain/capability/Errors.ts"
 import * as Verdict from "../../domain/capability/Verdict.ts"
-import * as Command from "../../domain/encryption/Command.ts"
 import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
 import * as KeySlot from "../../domain/encryption/KeySlot.ts"
@@ -44,11 +43,9 @@ import type { KeySealing } from "../../services/storage/NodeIdentity.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelRise from "../administration/LevelRise.ts"
 import * as PartlyDone from "../administration/PartlyDone.ts"
+import * as Rewrap from "../administration/Rewrap.ts"
 import type * as DekRotation from "./DekRotation.ts"
 import * as NodeKeyWait from "./NodeKeyWait.ts"
-
-/** The maximum number of retries after a concurrent key change, such as a rotation. */
-const staleTimesMax = 8
 
 /** How often the leader looks for a removal that was interrupted. */
 const checkMillis = 2_000
@@ -76,7 +73,7 @@ export const make = Effect.fnUntraced(function* (
   const leading = yield* LeadingTerm.make
   const raiseLevel = yield* LevelRise.make
   const requireStarts = yield* makeRequireStarts(options, applied)
-  const rewrap = yield* makeRewrap
+  const rewrap = yield* Rewrap.make
   const sealIfAlone = yield* makeSealIfAlone(options)
   const engine = yield* RaftEngine
   const exposure = yield* makeExposure(rotation)
@@ -308,30 +305,5 @@ const makeRequireStarts = Effect.fnUntraced(function* (
     const canVerify = failures.every(({ nodeName }) => nodeName !== self)
     const nodes = failures.filter(({ reason }) => canVerify || reason._tag !== "ProofWrong")
     if (nodes.length > 0) return yield* new SlotNeeded({ nodes })
-  })
-})
-
-/** Rewraps every data key for the slots that `change` returns, and waits until the entry is applied. */
-const makeRewrap = Effect.gen(function* () {
-  const coordinator = yield* Coordinator
-  const { slots } = yield* Keystore
-  const sidecar = yield* Sidecar
-  return Effect.fnUntraced(function* (
-    { term, turn }: { readonly term: Term; readonly turn: Turn },
-    change: (current: Slots) => Slots
-  ) {
-    invariant(slots !== undefined, "the keystore supports slots")
-    const propose = Effect.suspend(() => {
-      const { keys, rewrappedIndex } = sidecar.state()
-      const since = rewrappedIndex === 0 ? {} : { since: rewrappedIndex }
-      const wrapped = slots.wrap(keys, change(slots.of(keys[0]!.wrapped).slots))
-      const body = Command.encode({ _tag: "Rewrap", ...since, keys: wrapped })
-      return coordinator.administer(body, { term, keep: turn.keep })
-    })
-    const outcome = yield* Effect.repeat(propose, {
-      while: ({ _tag }) => _tag !== "Applied",
-      times: staleTimesMax
-    })
-    invariant(outcome._tag === "Applied", `the data keys are rewrapped (outcome: ${outcome._tag})`)
   })
 })

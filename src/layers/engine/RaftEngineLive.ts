@@ -124,6 +124,7 @@ const make = Effect.gen(function* () {
     betweenRounds: (work) => moments.ask(work),
     sealingReady: ask((resume) => ({ _tag: "AwaitSealing", resume })),
     isMembershipPending: () => raft.isMembershipPending,
+    answersFromNow: () => raft.answersFromNow(),
     markerCounts: () => driver.guard.markerCounts,
     status: () => (driver.isStopped ? leaderless(raft.status()) : raft.status()),
     watchLeadership: (listener) => driver.leadership.watch(listener),

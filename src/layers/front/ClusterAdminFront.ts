@@ -41,11 +41,11 @@ const make = Effect.gen(function* () {
     add: (request) => leader("MemberAdd", payloadOf(request), admin.add(request)),
     promote: (nodeName) => leader("MemberPromote", { nodeName }, admin.promote(nodeName)),
     remove: (nodeName) => leader("MemberRemove", { nodeName }, admin.remove(nodeName)),
-    removeAbsent: (absentId, nodeName) =>
+    removeWith: (request) =>
       leader(
         "MemberRemove",
-        { nodeName, absentId },
-        admin.removeAbsent?.(absentId, nodeName) ?? admin.remove(nodeName)
+        request,
+        admin.removeWith?.(request) ?? admin.remove(request.nodeName)
       ),
     raiseLevel: Effect.tap(leader("UpgradeFinish", undefined, admin.raiseLevel), requireOwnLevel),
     transferLeadership: (nodeName) =>

@@ -20,6 +20,9 @@ import { judge, refusalFails, whileAllowed } from "../rpc/OnBehalf.ts"
 /** The maximum number of retries while the learner catches up. Each attempt waits 30 s by default. */
 const catchUpRetriesMax = 120
 
+const isLeftToLeader = (failure: { readonly _tag: string; readonly isJoining?: true }): boolean =>
+  failure._tag === "LearnerLagging" && failure.isJoining === true
+
 const make = Effect.gen(function* () {
   const admin = yield* ClusterAdmin
   const { current } = yield* AccessAdmin
@@ -38,9 +41,18 @@ const make = Effect.gen(function* () {
     const addition = Effect.retry(
       admin.add({ nodeName, address, learner: false, introduction }),
       // Retry here until the new node has caught up. Once the node is a learner, it stops asking to join, so
-      // nothing else would trigger another attempt to make it a voter.
-      { while: ({ _tag }) => _tag === "LearnerLagging", times: catchUpRetriesMax }
-    ).pipe(whileAllowed(permission), refusalFails, Effect.provideService(RequestCaller, invitedBy))
+      // nothing else would trigger another attempt to make it a voter. From `Level.joiningLearners` on, the
+      // leader does that.
+      {
+        while: (failure) => failure._tag === "LearnerLagging" && !isLeftToLeader(failure),
+        times: catchUpRetriesMax
+      }
+    ).pipe(
+      Effect.catchIf(isLeftToLeader, () => Effect.void),
+      whileAllowed(permission),
+      refusalFails,
+      Effect.provideService(RequestCaller, invitedBy)
+    )
     return Effect.matchEffect(addition, {
       onSuccess: () => Effect.sync(isIn),
       onFailure: ({ message: detail }) =>

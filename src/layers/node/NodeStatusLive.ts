@@ -9,6 +9,7 @@ import * as Option from "effect/Option"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import * as Readiness from "../../domain/engine/Readiness.ts"
+import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import * as SnapshotChunks from "../../domain/snapshot/SnapshotChunks.ts"
 import { Introductions } from "../../services/admission/Introductions.ts"
@@ -20,6 +21,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { type Newcomer, Newcomers } from "../../services/peer/Newcomers.ts"
 import { Transport } from "../../services/peer/Transport.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
@@ -31,7 +33,7 @@ const make = Effect.gen(function* () {
   const { bootCount, clusterId, incarnation, memberId, nodeName } = yield* Opening
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
   const unready = yield* makeUnready
-  const sizes = yield* makeSizes
+  const stored = yield* makeStored
   const { passes } = (yield* Telemetry).counters
   return NodeStatus.of({
     unready,
@@ -62,7 +64,7 @@ const make = Effect.gen(function* () {
         ...(reason === undefined ? {} : { unready: reason }),
         ...(waiting.length === 0 ? {} : { waiting: waiting.map(waitingOf) }),
         ...(unconfirmed.length === 0 ? {} : { unconfirmed: unconfirmed.map(unconfirmedOf) }),
-        ...sizes(),
+        ...stored(),
         ...passes
       }
     }
@@ -76,20 +78,33 @@ const waitingOf = ({ address, nodeName }: Introduction) => ({
 
 const unconfirmedOf = ({ id, nodeName }: Newcomer) => ({ nodeName, memberId: id })
 
-/** Reports the size of the state, or nothing after the store has closed. */
-const makeSizes = Effect.gen(function* () {
-  const { sizeOf } = yield* StateStore
+/** Reports the size of the state and the unfinished procedures, or nothing after the stores have closed. */
+const makeStored = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const log = yield* RaftLogStore
+  const sidecar = yield* Sidecar
+  const store = yield* StateStore
+  const { nodeName } = yield* Opening
   let isOpen = true
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       isOpen = false
     })
   )
+  const unfinished = () =>
+    Unfinished.of({
+      nodeName,
+      members: applied.members,
+      sidecar: sidecar.state(),
+      clearUntil: applied.resealing?.clearUntil ?? 0,
+      writtenAnew: () => ({ log: log.writtenAnew(), state: store.writtenAnew() })
+    })
   return () =>
     isOpen
       ? {
-          keyCount: sizeOf("kv").rowCount,
-          stateBytes: sizeOf(...SnapshotChunks.tablesOfFile).usedBytes
+          keyCount: store.sizeOf("kv").rowCount,
+          stateBytes: store.sizeOf(...SnapshotChunks.tablesOfFile).usedBytes,
+          unfinished: unfinished()
         }
       : {}
 })

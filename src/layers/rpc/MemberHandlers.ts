@@ -82,13 +82,8 @@ export const layer = MemberApi.toLayer(
             : serve(request, admin.add({ nodeName, learner, address: endpoint, introduction }))
         }),
       MemberPromote: ({ nodeName }, request) => serve(request, admin.promote(nodeName)),
-      MemberRemove: ({ absentId, nodeName }, request) =>
-        serve(
-          request,
-          absentId === undefined || admin.removeAbsent === undefined
-            ? admin.remove(nodeName)
-            : admin.removeAbsent(absentId, nodeName)
-        ),
+      MemberRemove: (removal, request) =>
+        serve(request, admin.removeWith?.(removal) ?? admin.remove(removal.nodeName)),
       LeaderTransfer: ({ nodeName }, request) => serve(request, admin.transferLeadership(nodeName))
     })
   })

@@ -70,6 +70,16 @@ export interface AddRequest {
   readonly introduction?: Introduction | undefined
 }
 
+/** The argument of `ClusterAdmin.removeWith`. */
+export interface RemoveRequest {
+  /** The name of the member to remove. */
+  readonly nodeName: NodeName
+  /** Removes nothing if the leader reaches the member, or if the name now belongs to another id. */
+  readonly absentId?: MemberId
+  /** Marks the data keys as exposed, so that the leader replaces them even if the caller does not. */
+  readonly isCompromised?: boolean
+}
+
 /** The member's id and role after a call to `add` or `promote`. */
 export interface MemberChanged {
   /** The member's number, which the cluster never reuses. */
@@ -123,7 +133,7 @@ export class ClusterAdmin extends Context.Service<
      * Adds a node that is waiting to join (`serve --join`). The node starts as a learner. By default, the
      * call then waits for the node to catch up, and promotes it to voter. Set `learner` to skip the
      * promotion. If the node does not catch up in time, the call fails with `LearnerLagging` and the node
-     * stays a learner.
+     * stays a learner. From level 12 on, the leader promotes that learner later.
      */
     readonly add: (
       request: AddRequest
@@ -143,12 +153,11 @@ export class ClusterAdmin extends Context.Service<
       nodeName: NodeName
     ) => Effect.Effect<{ readonly id: MemberId }, ChangeFailure | Administration.RemoveRefusal>
     /**
-     * Like `remove`, for `replaceMember`. Removes nothing, and sets `isThere`, if the leader reaches the
-     * member, or if the name now belongs to another id. A client does not have this method.
+     * Like `remove`, with the options of the procedures. `isThere` means that no member was removed because
+     * of `absentId`. A client does not have this method.
      */
-    readonly removeAbsent?: (
-      id: MemberId,
-      nodeName: NodeName
+    readonly removeWith?: (
+      request: RemoveRequest
     ) => Effect.Effect<
       { readonly id: MemberId; readonly isThere?: boolean },
       ChangeFailure | Administration.RemoveRefusal

@@ -49,10 +49,12 @@ export interface KeystoreSlots {
   readonly own: (wrapped: Uint8Array) => KeySlot | undefined
   /**
    * Wraps these data keys for exactly the KEKs in `slots`. The keystore must already hold all of the keys.
+   * A key is marked as exposed if it loses a slot, or if `options.isExposed` is true.
    */
   readonly wrap: (
     keys: ReadonlyArray<WrappedKey>,
-    slots: ReadonlyArray<KeySlot>
+    slots: ReadonlyArray<KeySlot>,
+    options?: { readonly isExposed: boolean }
   ) => ReadonlyArray<NewKey>
   /**
    * Generates a throwaway data key, wrapped for the KEKs in `slots`. By unwrapping this key, a node proves

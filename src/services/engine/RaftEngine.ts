@@ -135,6 +135,11 @@ export class RaftEngine extends Context.Service<
     readonly sealingReady: Effect.Effect<void, NotLeader | NodeStopped | TooManyProposals>
     /** Whether this leader's log holds a membership change that is not applied here yet. */
     readonly isMembershipPending: () => boolean
+    /**
+     * Returns a function that says whether a member has answered a heartbeat that this leader sent after the
+     * call. Only the heartbeats of a `readIndex` count, and a sole voter sends none.
+     */
+    readonly answersFromNow: () => (id: MemberId) => boolean
     /** Whether this node has applied the cutover marker, or has an unapplied marker in its log (SPEC §10). */
     readonly markerCounts: () => boolean
     /** Returns this node's Raft status. A stopped engine reports itself as a follower without a leader. */

@@ -1,7 +1,14 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Record from "../../../src/domain/bytes/Record.ts"
-import type { GroupId, Incarnation, KeyId, MemberId, NodeName } from "../../../src/domain/Ids.ts"
+import type {
+  GroupId,
+  Incarnation,
+  KeyId,
+  MemberId,
+  NodeName,
+  Pin
+} from "../../../src/domain/Ids.ts"
 import type { Member } from "../../../src/domain/members/Member.ts"
 import type { Members } from "../../../src/domain/members/Members.ts"
 import { empty } from "../../../src/domain/members/Members.ts"
@@ -144,4 +151,29 @@ describeTotalDecoder("context of a change", {
   encode: (value) => Buffer.from(MembersContext.encode(value)),
   valid: [hex(`01 0002 ${firstBytes} ${secondBytes}`)],
   failures: ["Refused"]
+})
+
+describe("a joining learner", () => {
+  const pin = "ab".repeat(32) as Pin
+  const joining: Member = { ...second, pin, isJoining: true }
+
+  it("has version 3 in a context, which no level below 12 reads", () => {
+    const bytes = hex(`03 0001 ${secondBytes} ${pin}`)
+    expect(MembersContext.encode([joining])).toEqual(bytes)
+    expect(MembersContext.decode(bytes, 12)).toEqual([joining])
+    expect(MembersContext.decode(bytes, 11)).toBeUndefined()
+  })
+
+  it("has version 3 in its record, and is stored again when it loses the mark", () => {
+    const withRow = (row: Member): Members => ({
+      ...members,
+      level: 12,
+      byId: new Map([...members.byId, [row.id, row]])
+    })
+    const rows = MembersRecord.changed(groupId, empty, withRow(joining)) as ReadonlyArray<Row>
+    expect(rows[2]!.value.subarray(0, -4)).toEqual(hex(`03 ${secondBytes} ${pin}`))
+    expect(Result.getOrThrow(tableOf(rows))).toEqual(withRow(joining))
+    const [, row] = MembersRecord.changed(groupId, withRow(joining), withRow({ ...second, pin }))
+    expect(row!.value!.subarray(0, -4)).toEqual(hex(`02 ${secondBytes} ${pin}`))
+  })
 })

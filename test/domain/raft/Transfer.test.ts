@@ -41,6 +41,15 @@ describe("transferLeadership", () => {
     expect(only("TimeoutNow", leader.acknowledge(2, 2))).toMatchObject([{ to: slow.id }])
   })
 
+  it("repeats the order to campaign if the voter has missed it", () => {
+    const nodes = ledCluster()
+    nodes[0].raft.transferLeadership(member(2))
+    expect(only("TimeoutNow", nodes[0].work())).toHaveLength(1)
+    nodes[0].raft.tick()
+    settle(nodes)
+    expect(nodes[1].status.role).toBe("Leader")
+  })
+
   it("ends after an election time-out, and the leader goes on", () => {
     const node = new Node().lead()
     node.raft.transferLeadership(member(2))

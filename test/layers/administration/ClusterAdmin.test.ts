@@ -164,6 +164,22 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
+  it.effect("is not worn out by many changes that members make of their own", () =>
+    withLeader((leader, admin) =>
+      Effect.gen(function* () {
+        leader.until = Effect.sync(() => {
+          const isOvertaken = leader.changes <= 6
+          leader.refusal = isOvertaken
+            ? new MembershipChangeRefused({ reason: "pending" })
+            : undefined
+          leader.members = { ...leader.members, byId: new Map(leader.members.byId) }
+        })
+        assert.deepStrictEqual(yield* admin.remove(name(2)), { id: 2 as MemberId })
+        assert.strictEqual(leader.changes, 7)
+      })
+    )
+  )
+
   it.effect("lets nobody in, and promotes nobody, while encryption has the turn", () =>
     withLeader((leader, admin, turns) =>
       Effect.gen(function* () {
@@ -299,31 +315,23 @@ describe("a leader that is not connected to a voter", () => {
     )
   )
 
+  it.effect("refuses the removal if the remaining voter is connected, but has just frozen", () =>
+    withLeader((leader, admin) =>
+      Effect.gen(function* () {
+        leader.frozen.add(2)
+        const removing = yield* start(Effect.flip(admin.remove(name(1))))
+        yield* TestClock.adjust(3_000)
+        assert.strictEqual((yield* Fiber.join(removing))._tag, "QuorumWouldBeLost")
+        assert.strictEqual(leader.changes, 0)
+      })
+    )
+  )
+
   it.effect("removes the disconnected voter without waiting", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         leader.disconnected.add(2)
         assert.deepStrictEqual(yield* admin.remove(name(2)), { id: 2 as MemberId })
-      })
-    )
-  )
-})
-
-describe("a transfer of the leadership that fails", () => {
-  it.effect.each([
-    { reason: "timedOut", isConnected: true, attempts: 2 },
-    { reason: "timedOut", isConnected: false, attempts: 1 },
-    { reason: "inProgress", isConnected: true, attempts: 1 },
-    { reason: "anotherLeads", isConnected: true, attempts: 1 }
-  ] as const)("makes $attempts attempts for $reason (connected: $isConnected)", (example) =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        const { attempts, isConnected, reason } = example
-        if (!isConnected) leader.disconnected.add(2)
-        leader.transferRefusal = new TransferFailed({ to: 2, reason })
-        const failure = yield* Effect.flip(admin.transferLeadership(name(2)))
-        assert.deepInclude(failure, { _tag: "LeadershipTransferFailed", reason })
-        assert.lengthOf(leader.transferred, attempts)
       })
     )
   )

@@ -59,9 +59,12 @@ export async function run({ bug, seed, seeds, workers }: Options): Promise<boole
     for (const thread of threads) thread.end()
   }
   const aimedCount = [...reached.keys()].filter((what) => what.includes(" at ")).length
-  const counts = [...Object.keys(tasks), "clean audit", "nothing was done"].map(
-    (name) => `${name} ${reached.get(name) ?? 0}`
-  )
+  const counts = [
+    ...Object.keys(tasks),
+    "clean audit",
+    "nothing was done",
+    "status names a command"
+  ].map((name) => `${name} ${reached.get(name) ?? 0}`)
   console.log(`seeds that reached: ${counts.join(", ")}`)
   console.log(
     `seeds ${count}, violations ${violations}, replay mismatches ${mismatches}, pairs of step and fault ${aimedCount}`

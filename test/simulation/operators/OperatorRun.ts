@@ -99,7 +99,9 @@ const run = Effect.fnUntraced(function* (world: World) {
     history,
     claims: new ClaimsHold(world, history),
     faults: new StepFaults(world, history),
-    joiners: new Map()
+    joiners: new Map(),
+    compromised: new Map(),
+    removedPlainly: new Set()
   }
   const writing = yield* Effect.forkChild(writer(world))
   yield* Effect.sleep(200)

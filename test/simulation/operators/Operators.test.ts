@@ -13,20 +13,14 @@ it("every administrative operation that changes something has a claim", () => {
   expect(Object.keys(claims).toSorted()).toEqual(changing.toSorted())
 })
 
-// An interrupted promotion is not resumed: see docs/internals/architecture.md, "What is not handled yet".
-it("two operators get true answers under faults, but a new member can stay a learner", async ({
-  onTestFinished
-}) => {
+it("two operators get true answers under faults", async ({ onTestFinished }) => {
   const thread = threadOf()
   onTestFinished(() => thread.end())
   const findings = await findingsOf(
     Array.from({ length: 25 }, (_, at) => at + 1),
     [thread]
   )
-  const others = findings.filter(
-    ({ isMismatch, violation }) => isMismatch || !violation?.startsWith("learner:")
-  )
-  expect(others.flatMap((finding) => failureOf(finding) ?? [])).toEqual([])
+  expect(findings.flatMap((finding) => failureOf(finding) ?? [])).toEqual([])
   expect(findings.flatMap(({ reached }) => reached)).toEqual(
     expect.arrayContaining([
       "encrypt",

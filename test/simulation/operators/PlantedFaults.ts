@@ -51,6 +51,51 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     violation: /was replaced, although/,
     seed: 58
   },
+  learnerNotResumed: {
+    edits: [
+      {
+        file: "layers/administration/MemberAddition.ts",
+        from: "if (mayHaveWork())",
+        to: "if (false)"
+      }
+    ],
+    violation: /^unfinished: .*stays a learner/,
+    seed: 3
+  },
+  wantedLearnerPromoted: {
+    edits: [
+      { file: "domain/members/Administration.ts", from: "newcomer.learner !== true &&", to: "" }
+    ],
+    violation: /was to stay a learner/,
+    seed: 3
+  },
+  removalWithoutProbe: {
+    edits: [
+      {
+        file: "layers/administration/MemberRemoval.ts",
+        from: "engine.answersFromNow()",
+        to: "facts().isReachable"
+      }
+    ],
+    violation: /^success: MemberRemove/,
+    seed: 3
+  },
+  compromisedKeysNotMarked: {
+    edits: [
+      {
+        file: "layers/administration/MemberRemoval.ts",
+        from: "isExposed: true",
+        to: "isExposed: false"
+      }
+    ],
+    violation: /^unfinished: .*removed as compromised/,
+    seed: 3
+  },
+  statusHidesEncryption: {
+    edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
+    violation: /^status: it passes/,
+    seed: 1
+  },
   scrubWithoutCatchUp: {
     edits: [
       { file: "layers/cleanup/ScrubLive.ts", from: "yield* catchUp(readIndex, nodeName)", to: "" }

@@ -24,7 +24,9 @@ const worstAt: Readonly<Record<string, Kind>> = {
   Rewrite: "lateMessages",
   UpgradeFinish: "pause",
   AccessRenewKey: "slowRequest",
-  SlotsRemove: "interruption"
+  SlotsRemove: "interruption",
+  MemberAdd: "interruption",
+  MemberRemove: "pause"
 }
 
 export class StepFaults {

@@ -5,15 +5,17 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { NodeName } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import * as Invitation from "../../../src/domain/peer/Invitation.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import { version } from "../../../src/domain/Version.ts"
-import * as RenewKey from "../../../src/layers/command/RenewKey.ts"
 import * as ChangeKek from "../../../src/layers/operations/ChangeKek.ts"
 import * as EncryptEverything from "../../../src/layers/operations/EncryptEverything.ts"
 import * as EncryptionAudit from "../../../src/layers/operations/EncryptionAudit.ts"
 import * as Procedure from "../../../src/layers/operations/Procedure.ts"
 import { type Client, untilKnown } from "../../../src/layers/operations/ProcedureClient.ts"
+import * as RemoveCompromised from "../../../src/layers/operations/RemoveCompromised.ts"
+import * as RenewKey from "../../../src/layers/operations/RenewKey.ts"
 import * as ReplaceMember from "../../../src/layers/operations/ReplaceMember.ts"
 import * as RetireDek from "../../../src/layers/operations/RetireDek.ts"
 import * as RollingScrub from "../../../src/layers/operations/RollingScrub.ts"
@@ -27,6 +29,7 @@ import {
   type ClusterHistory,
   clusterKeyOf,
   fingerprintOf,
+  keysInUse,
   namesOf,
   type State,
   slotOf,
@@ -44,6 +47,10 @@ export interface Stage {
   readonly faults: StepFaults
   /** The nodes that were started to join, and the role that each must end with. */
   readonly joiners: Map<string, "voter" | "learner" | "either">
+  /** For each member that a request has called compromised, the ids of the keys in use then. */
+  readonly compromised: Map<string, ReadonlyArray<number>>
+  /** The members for which an ordinary removal was sent. Such a removal replaces no key. */
+  readonly removedPlainly: Set<string>
 }
 
 /** `entry` is the first node that the client tries. */
@@ -102,13 +109,15 @@ const changeKek = (goesOn: boolean): Task =>
 
 /** Starts a spare node, which asks to join until it is admitted. Fails if no spare is left. */
 const startJoiner = Effect.fnUntraced(function* (
-  { joiners, world }: Stage,
+  { history, joiners, world }: Stage,
   role: "voter" | "learner" | "either",
   join?: string
 ) {
   const nodeName = world.names[world.program.founders + joiners.size] as NodeName | undefined
   if (nodeName === undefined) return yield* Effect.fail("no spare node")
-  joiners.set(nodeName, role)
+  // Below that level, an interrupted addition leaves a learner, and `status` can only suggest the promotion.
+  const isRecorded = history.now.members.level >= Level.joiningLearners
+  joiners.set(nodeName, role === "voter" && !isRecorded ? "either" : role)
   world.start(nodeName)
   const { cluster } = world
   const invitation = join === undefined ? undefined : Invitation.parse(join)!
@@ -150,9 +159,32 @@ const removable = ({ history, world }: Stage) =>
     ? Effect.succeed(world.pick(namesOf(history.now))!)
     : Effect.fail("too few voters")
 
+const removeCompromised: Task = Effect.fnUntraced(function* (stage, client) {
+  const name = yield* removable(stage)
+  const { now } = stage.history
+  const knownKeys = keysInUse(now).map(({ id }) => id)
+  if (now.members.level >= Level.datedKeys && !stage.compromised.has(name))
+    stage.compromised.set(name, knownKeys)
+  yield* claiming(
+    stage,
+    `${name} is removed, and knows no key that is in use`,
+    Procedure.run(RemoveCompromised.make(client, name)),
+    (state, { fingerprint }) => {
+      const lastAsMember = stage.history.states.findLast((each) => namesOf(each).includes(name))!
+      const known = lastAsMember.sidecar.keys.map(({ id }) => id)
+      return (
+        !namesOf(state).includes(name) &&
+        fingerprintOf(state) === fingerprint &&
+        keysInUse(state).every(({ id }) => !known.includes(id))
+      )
+    }
+  )
+})
+
 const replace: Task = Effect.fnUntraced(function* (stage, client, entry) {
   const { faults, history, world } = stage
   const name = yield* removable(stage)
+  stage.removedPlainly.add(name)
   if (world.sim.numbers.below(2) === 0) faults.strike("crash", name, 8_000)
   else faults.cut(entry, name, 8_000)
   yield* Effect.sleep(1_500)
@@ -222,7 +254,7 @@ export const tasks = {
     claiming(
       stage,
       "the fingerprint is a new one",
-      RenewKey.renewed(client),
+      RenewKey.run(client),
       (state, { fingerprint }, initial) =>
         fingerprintOf(state) === fingerprint &&
         clusterKeyOf(state)!.createdIndex > initial.applied.index
@@ -254,7 +286,12 @@ export const tasks = {
     joiners.set(name, "either")
     return client.promoteMember(name)
   },
-  remove: (stage, client) => Effect.flatMap(removable(stage), client.removeMember),
+  remove: (stage, client) =>
+    Effect.flatMap(removable(stage), (name) => {
+      stage.removedPlainly.add(name)
+      return client.removeMember(name)
+    }),
+  removeCompromised,
   replace,
   transfer: ({ history, world }, client) =>
     client.transferLeadership(world.pick(votersOf(history.now))!)
@@ -267,7 +304,7 @@ export const themes: ReadonlyArray<ReadonlyArray<Name>> = [
   Object.keys(tasks) as ReadonlyArray<Name>,
   ["encrypt", "encrypt", "scrub", "audit", "upgrade", "rotateDek", "retireDek", "invite"],
   ["changeKek", "changeKek", "callOffKek", "removeSlot", "renewKey", "upgrade", "invite"],
-  ["invite", "addMember", "promote", "remove", "replace", "transfer"],
+  ["invite", "addMember", "promote", "remove", "removeCompromised", "replace", "transfer"],
   [
     "renewKey",
     "renewKey",

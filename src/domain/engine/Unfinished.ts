@@ -1,0 +1,110 @@
+/**
+ * The procedures that have begun in a cluster and have not ended, and the commands that end them (SPEC §18).
+ *
+ * The list follows from the replicated state and from the history of a node's files. So it does not depend on
+ * the command that began a procedure, and it also has the procedures that are still running.
+ * Proof: `Unfinished.test.ts`, `test/simulation/operators/`, `test/e2e/Unfinished.test.ts`.
+ */
+import * as Schema from "effect/Schema"
+import type * as SidecarState from "../encryption/SidecarState.ts"
+import * as SlottedDek from "../encryption/SlottedDek.ts"
+import type { LogIndex, NodeName } from "../Ids.ts"
+import * as Level from "../level/Level.ts"
+import * as ClusterKeyId from "../members/ClusterKeyId.ts"
+import type { Members } from "../members/Members.ts"
+import * as ShellCommand from "../ShellCommand.ts"
+import * as ScrubPlan from "../scrub/ScrubPlan.ts"
+
+/** A procedure that has not ended. */
+export const Unfinished = Schema.Struct({
+  /** The missing step: `cutover`, `rewrite`, `scrub`, `keyReplacement` or `promotion`. More may follow. */
+  step: Schema.String,
+  /** What is missing, as a sentence. */
+  detail: Schema.String,
+  /** The command that ends the procedure. */
+  command: Schema.String
+})
+export type Unfinished = typeof Unfinished.Type
+
+export interface Facts {
+  readonly nodeName: NodeName
+  readonly members: Members
+  readonly sidecar: SidecarState.SidecarState
+  /** The index at which the first rewrite ended, or 0. */
+  readonly clearUntil: LogIndex | 0
+  /** Reads the disk, so it is called only when the answer matters. */
+  readonly writtenAnew: () => ScrubPlan.WrittenAnew
+}
+
+/** Returns the unfinished procedures, as one node sees them. */
+export const of = (facts: Facts): ReadonlyArray<Unfinished> => [
+  ...encryptionOf(facts),
+  ...keyReplacementOf(facts),
+  ...promotionsOf(facts)
+]
+
+/**
+ * Combines the lists of several members. Only a scrub concerns one member's files. The other steps come from
+ * the member that has applied the most entries, because a lagging member would list steps that have ended.
+ */
+export function among(
+  statuses: ReadonlyArray<{
+    readonly appliedIndex: number
+    readonly unfinished?: ReadonlyArray<Unfinished>
+  }>
+): ReadonlyArray<Unfinished> {
+  // An earlier release reports no list, not even an empty one.
+  const lists = statuses
+    .toSorted((a, b) => b.appliedIndex - a.appliedIndex)
+    .flatMap(({ unfinished }) => (unfinished === undefined ? [] : [unfinished]))
+  const [newest = [], ...others] = lists
+  return [...newest, ...others.flat().filter(({ step }) => step === "scrub")]
+}
+
+function encryptionOf(facts: Facts): ReadonlyArray<Unfinished> {
+  const { clearUntil, members, nodeName, sidecar } = facts
+  const { raftEnvelopeCutoverIndex: cutoverIndex, storageEnvelopeIndex } = sidecar
+  // Below `Level.resealable`, the command would raise the level, and so end the way back to an older release.
+  if (storageEnvelopeIndex === 0 || members.isSealedFromStart || members.level < Level.resealable) {
+    return []
+  }
+  const missing = (step: string, what: string) => [
+    { step, detail: `encryption is unfinished: ${what}`, command: "sealog encryption enable" }
+  ]
+  if (cutoverIndex === 0) return missing("cutover", "the log is still written in plaintext")
+  if (clearUntil === 0) return missing("rewrite", "older values may still be in plaintext")
+  return ScrubPlan.isClean(facts.writtenAnew(), { cutoverIndex, sealedSince: clearUntil })
+    ? []
+    : missing("scrub", `the files of ${nodeName} may still hold plaintext`)
+}
+
+function keyReplacementOf({ members, sidecar }: Facts): ReadonlyArray<Unfinished> {
+  if (sidecar.rewrappedIndex === 0) return []
+  const isExposed = (id: number | undefined) =>
+    sidecar.keys.some((key) => key.id === id && SlottedDek.read(key.wrapped)?.isExposed === true)
+  const exposed = (what: string, command: string) => ({
+    step: "keyReplacement",
+    detail: `a removed KEK or a compromised member exposes ${what}, which is still in use`,
+    command
+  })
+  const hasClusterKey = members.level >= Level.datedKeys
+  return [
+    ...(["storage", "raft"] as const)
+      .filter((purpose) => isExposed(sidecar.active[purpose]))
+      .map((purpose) =>
+        exposed(`the ${purpose} data key`, `sealog encryption rotate-dek --purpose ${purpose}`)
+      ),
+    ...(hasClusterKey && isExposed(ClusterKeyId.clusterKeyIdOf(members, sidecar))
+      ? [exposed("the key of the cluster's fingerprint", "sealog access renew-key")]
+      : [])
+  ]
+}
+
+const promotionsOf = ({ members }: Facts): ReadonlyArray<Unfinished> =>
+  [...members.byId.values()]
+    .filter(({ isJoining }) => isJoining)
+    .map(({ nodeName }) => ({
+      step: "promotion",
+      detail: `${nodeName} is still a learner, and becomes a voter once it runs and has caught up; remove it only if it is lost`,
+      command: ShellCommand.of("sealog", "member", "remove", nodeName)
+    }))

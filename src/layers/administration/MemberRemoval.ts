@@ -1,0 +1,134 @@
+/**
+ * Removes a member, on the leader (SPEC §15).
+ *
+ * A majority of the remaining voters must answer a heartbeat that was sent after the request arrived. An open
+ * connection is not enough, because a frozen node keeps its connections.
+ * Proof: `test/layers/administration/ClusterAdmin.test.ts`, `test/simulation/operators/`.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import { NotLeader } from "../../domain/engine/Errors.ts"
+import type { NodeName, Term } from "../../domain/Ids.ts"
+import * as Level from "../../domain/level/Level.ts"
+import * as Administration from "../../domain/members/Administration.ts"
+import type { Member } from "../../domain/members/Member.ts"
+import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
+import type { RemoveRequest } from "../../services/administration/ClusterAdmin.ts"
+import { Introductions } from "../../services/admission/Introductions.ts"
+import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import * as RunningClock from "../RunningClock.ts"
+import * as LatestConfiguration from "./LatestConfiguration.ts"
+import * as LeadingTerm from "./LeadingTerm.ts"
+import * as MembershipProposal from "./MembershipProposal.ts"
+import * as PartlyDone from "./PartlyDone.ts"
+import * as Rewrap from "./Rewrap.ts"
+
+export const make = Effect.gen(function* () {
+  const gate = yield* CapabilityGate
+  const introductions = yield* Introductions
+  const facts = yield* MembershipProposal.makeFacts
+  const propose = yield* MembershipProposal.makePropose
+  const afterOthers = yield* MembershipProposal.makeAfterOthers
+  const leading = yield* LeadingTerm.make
+  const awaitLatestConfiguration = yield* LatestConfiguration.makeApplied
+  const probe = yield* makeProbe(facts)
+  const exposure = yield* makeExposure(facts)
+
+  const answers = (member: Member) =>
+    member.id === facts().self || facts().isReachable(member.id)
+      ? Effect.succeed(true)
+      : Effect.isSuccess(gate.pinOf({ ...member, memberId: member.id }))
+  const remove = Effect.fnUntraced(function* ({
+    absentId,
+    isCompromised,
+    nodeName
+  }: RemoveRequest) {
+    const term = yield* leading
+    const suspect = absentId === undefined ? undefined : facts().members.byId.get(absentId)
+    if (suspect !== undefined && (yield* answers(suspect))) return { id: suspect.id, isThere: true }
+    yield* awaitLatestConfiguration
+    const hasAnswered = yield* probe(nodeName)
+    // Nothing pauses between the wait and the decision, so the decision is about the current members.
+    const decide = Effect.flatMap(Effect.andThen(awaitLatestConfiguration, leading), () =>
+      Effect.fromResult(Administration.remove({ ...facts(), isReachable: hasAnswered }, nodeName))
+    )
+    const { change, member } = yield* decide
+    if (absentId !== undefined && (member.id !== absentId || hasAnswered(absentId))) {
+      return { id: member.id, isThere: true }
+    }
+    const removeInTurn = ({ keep }: Turn) =>
+      Effect.flatMap(decide, ({ change }) => propose(change, { term, keep }))
+    yield* isCompromised && exposure.isPossible()
+      ? exposure.before(removeInTurn, term)
+      : propose(change, { term })
+    introductions.forget(nodeName)
+    return { id: member.id }
+  })
+  return (request: RemoveRequest) => afterOthers(remove(request))
+})
+
+/**
+ * Sends heartbeats until enough voters have answered for the removal of `nodeName`, or until the time is up.
+ * Returns a function that says whether a member has answered.
+ */
+const makeProbe = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
+  const engine = yield* RaftEngine
+  const leading = yield* LeadingTerm.make
+  const { capabilityTimeoutMillis, tickMillis } = yield* NodeConfig
+  // A read makes the leader send heartbeats. The read may end before the slower members have answered.
+  const heartbeats = Effect.ignore(Effect.timeout(engine.readIndex, tickMillis))
+  return Effect.fnUntraced(function* (nodeName: NodeName) {
+    const isReachable = engine.answersFromNow()
+    const lacksAnswers = () => {
+      const decision = Administration.remove({ ...facts(), isReachable }, nodeName)
+      return Result.isFailure(decision) && decision.failure._tag === "QuorumWouldBeLost"
+    }
+    const deadline = (yield* RunningClock.nowMillis) + capabilityTimeoutMillis
+    while (lacksAnswers() && (yield* RunningClock.nowMillis) < deadline) {
+      yield* Effect.andThen(leading, heartbeats)
+      if (lacksAnswers()) yield* Effect.sleep(tickMillis)
+    }
+    return isReachable
+  })
+})
+
+/**
+ * Marks the data keys as exposed, and then makes the removal. If the caller leaves after the removal, any
+ * leader replaces the keys. The lock keeps this leader from replacing them while the member would still
+ * receive the new keys.
+ */
+const makeExposure = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
+  const { slots } = yield* Keystore
+  const turns = yield* AdministrationTurn
+  const rewrap = yield* Rewrap.make
+  const mark = (turn: Turn, term: Term) =>
+    Effect.catchTags(
+      rewrap({ term, turn, isExposed: true }, (current) => current),
+      {
+        ProposalSuperseded: () => Effect.fail(new NotLeader({ leader: undefined })),
+        // A full disk must not keep a compromised member in the cluster.
+        SpaceLow: () => Effect.void
+      }
+    )
+  return {
+    /** Below `Level.datedKeys`, a leader does not renew the cluster key by itself. */
+    isPossible: (): boolean =>
+      facts().isEncrypted && slots !== undefined && facts().members.level >= Level.datedKeys,
+    before: <E extends Error & { readonly _tag: string }>(
+      remove: (turn: Turn) => Effect.Effect<void, E>,
+      term: Term
+    ) =>
+      Effect.acquireUseRelease(
+        turns.take("membership"),
+        (turn) =>
+          Effect.andThen(
+            mark(turn, term),
+            PartlyDone.after("the data keys were marked for replacement", remove(turn))
+          ),
+        ({ end }) => Effect.sync(end)
+      )
+  }
+})

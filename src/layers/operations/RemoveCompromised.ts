@@ -1,0 +1,55 @@
+/**
+ * Removes a member, and then replaces the keys that the member knew (SPEC §15, §21).
+ *
+ * An unknown name is an error: after a typo, the compromised node would still be a member, and would receive
+ * the new keys. If the procedure is interrupted after the removal, the leader replaces the keys.
+ * Proof: `test/e2e/Compromised.test.ts`, `test/simulation/operators/`.
+ */
+import * as Effect from "effect/Effect"
+import type { MemberId, NodeName } from "../../domain/Ids.ts"
+import { MemberUnknown } from "../../domain/members/Errors.ts"
+import * as Procedure from "./Procedure.ts"
+import type { Client } from "./ProcedureClient.ts"
+import * as RenewKey from "./RenewKey.ts"
+
+export type Event = Procedure.Step<"remove" | "replaceKeys">
+
+/** The id of the removed member, and the cluster's new fingerprint. */
+export type Result = { readonly id: MemberId } & RenewKey.Result
+
+export type Failure = Effect.Error<ReturnType<typeof remove>>
+
+/** How an operator replaces the keys by hand. */
+export const keyReplacement =
+  "run `sealog encryption rotate-dek --purpose raft`, and then `sealog access renew-key`"
+
+/** The cluster does not keep the names of removed members, so it cannot tell a typo from a repeat. */
+class CompromisedMemberUnknown extends MemberUnknown {
+  override get message() {
+    return `${super.message}. No key was replaced; check the name. If ${this.nodeName} was already removed, finish that removal: ${keyReplacement}`
+  }
+}
+
+export const make = (
+  client: Client,
+  nodeName: NodeName
+): Procedure.Procedure<Result, Event, Failure> =>
+  Procedure.make((report: Procedure.Report<Event>) => remove(client, nodeName, report))
+
+const remove = Effect.fnUntraced(function* (
+  client: Client,
+  nodeName: NodeName,
+  report: Procedure.Report<Event>
+) {
+  yield* report({ _tag: "Step", step: "remove" })
+  const { id } = yield* Effect.catchTag(
+    client.call("MemberRemove", { nodeName, isCompromised: true }),
+    "MemberUnknown",
+    ({ members }) => Effect.fail<MemberUnknown>(new CompromisedMemberUnknown({ nodeName, members }))
+  )
+  yield* report({ _tag: "Step", step: "replaceKeys" })
+  // Do not rely on the leader here: it may run an earlier release, or the cluster's level may be too low.
+  yield* client.rotateDek({ purpose: "raft" })
+  const result: Result = { id, ...(yield* RenewKey.run(client)) }
+  return result
+})

@@ -1,0 +1,115 @@
+/** SPEC §15: any leader completes the addition of a voter, and leaves a wanted learner alone. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
+import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import type { MemberId, Term } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
+import * as Members from "../../../src/domain/members/Members.ts"
+import type { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
+import {
+  address,
+  type FakeLeader,
+  newcomer,
+  rolesOf,
+  withLeader
+} from "../../support/FakeLeader.ts"
+import { start } from "../../support/Fibers.ts"
+
+type Admin = ClusterAdmin["Service"]
+const id = 3 as MemberId
+
+/** Runs the test after an addition that was interrupted while the learner was catching up. */
+const afterInterruption = <E>(
+  test: (leader: FakeLeader, admin: Admin) => Effect.Effect<void, E>,
+  level: number = Level.joiningLearners
+) =>
+  withLeader((leader, admin) =>
+    Effect.gen(function* () {
+      leader.raise(level)
+      const adding = yield* start(admin.add(newcomer))
+      yield* TestClock.adjust(300)
+      yield* Fiber.interrupt(adding)
+      assert.strictEqual(yield* roleLater(admin), "n3 learner")
+      yield* test(leader, admin)
+    })
+  )
+
+const roleLater = (admin: Admin) =>
+  Effect.map(TestClock.adjust("10 seconds"), () => rolesOf(admin).at(-1))
+
+describe("a learner whose addition was interrupted", () => {
+  it.effect("becomes a voter once it has caught up, and loses its mark", () =>
+    afterInterruption((leader, admin) =>
+      Effect.gen(function* () {
+        leader.matches[3] = 500
+        assert.strictEqual(yield* roleLater(admin), "n3 voter")
+        assert.isUndefined(leader.members.byId.get(id)!.isJoining)
+      })
+    )
+  )
+
+  it.effect("is promoted by a later leader", () =>
+    afterInterruption((leader, admin) =>
+      Effect.gen(function* () {
+        leader.intake = { _tag: "Shut", reason: new NotLeader({ leader: 2 }) }
+        leader.matches[3] = 500
+        assert.strictEqual(yield* roleLater(admin), "n3 learner")
+        leader.intake = { _tag: "Open", term: 3 as Term }
+        leader.announceLeadership()
+        assert.strictEqual(yield* roleLater(admin), "n3 voter")
+      })
+    )
+  )
+
+  it.effect("gets no vote while it does not answer, although it has the whole log", () =>
+    afterInterruption((leader, admin) =>
+      Effect.gen(function* () {
+        leader.frozen.add(3)
+        leader.matches[3] = 500
+        assert.strictEqual(yield* roleLater(admin), "n3 learner")
+        leader.frozen.clear()
+        assert.strictEqual(yield* roleLater(admin), "n3 voter")
+      })
+    )
+  )
+
+  it.effect("stays a learner if the operator then asks for that, even after it has moved", () =>
+    afterInterruption((leader, admin) =>
+      Effect.gen(function* () {
+        const outdated = { ...leader.members.byId.get(id)!, address: address(7009) }
+        yield* admin.add({ ...newcomer, learner: true })
+        const steps = [{ action: "update", member: id }] as const
+        const move = Members.changeOf({ transition: "auto", steps }, [outdated])
+        leader.members = Members.apply(leader.members, move).members
+        assert.deepStrictEqual(leader.members.byId.get(id)!.address, address(7009))
+        leader.matches[3] = 500
+        assert.strictEqual(yield* roleLater(admin), "n3 learner")
+      })
+    )
+  )
+
+  it.effect("stays a learner at level 11, whose entries have no mark", () =>
+    afterInterruption(
+      (leader, admin) =>
+        Effect.gen(function* () {
+          leader.matches[3] = 500
+          assert.strictEqual(yield* roleLater(admin), "n3 learner")
+          assert.isUndefined(leader.members.byId.get(id)!.isJoining)
+        }),
+      11
+    )
+  )
+})
+
+it.effect("a slow learner's addition says that the leader promotes the learner later", () =>
+  withLeader((leader, admin) =>
+    Effect.gen(function* () {
+      leader.raise(Level.joiningLearners)
+      const adding = yield* start(Effect.flip(admin.add(newcomer)))
+      yield* TestClock.adjust("6 seconds")
+      assert.match((yield* Fiber.join(adding)).message, /The leader promotes it once/)
+    })
+  )
+)
