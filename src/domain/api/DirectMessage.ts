@@ -15,6 +15,10 @@
  * - 4, answers: a `KvFrame` of answers.
  * - 5, refusal: a `KvFrame` with one failure. None of the calls was started.
  * - 6, defect: text in UTF-8. The outcome of the calls is unknown.
+ *
+ * The messages of watches (SPEC §22) have a count instead of the id, and then that many ids of watches:
+ * - 7, changes: the ids, then one `ChangeFrame` for all these watches.
+ * - 8, acknowledgement: only the ids. Each id acknowledges one frame.
  */
 import * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
@@ -34,23 +38,53 @@ export type Response = { readonly id: number } & (
   | { readonly _tag: "Defect"; readonly cause: string }
 )
 
-export type DirectMessage = Request | Response
+export interface Changes {
+  readonly _tag: "Changes"
+  readonly ids: ReadonlyArray<number>
+  readonly frame: Uint8Array
+}
+
+export interface Acknowledgement {
+  readonly _tag: "Acknowledgement"
+  readonly ids: ReadonlyArray<number>
+}
+
+export type DirectMessage = Request | Response | Changes | Acknowledgement
+
+/** The maximum number of ids in one message. */
+export const idsMax = 1_024
+/** The maximum number of unacknowledged frames of one watch. */
+export const unacknowledgedMax = 8
 
 /** The largest id. */
 export const idMax = 0xffff_ffff
 
-const kinds = { Writes: 1, Gets: 2, Cancellation: 3, Answers: 4, Refusal: 5, Defect: 6 } as const
+const kinds = {
+  Writes: 1,
+  Gets: 2,
+  Cancellation: 3,
+  Answers: 4,
+  Refusal: 5,
+  Defect: 6,
+  Changes: 7,
+  Acknowledgement: 8
+} as const
 const headerBytes = 5
 const none = new Uint8Array(0)
 
 /** Returns the bytes to write to the connection, including the empty frame and the length. */
 export function encode(message: DirectMessage): Buffer {
   const body = bodyOf(message)
-  let length = headerBytes + (message._tag === "Gets" ? 1 : 0) + body.length
+  const ids = "ids" in message ? message.ids : []
+  let length = headerBytes + (message._tag === "Gets" ? 1 : 4 * ids.length) + body.length
   const lengthBytes = Math.ceil((32 - Math.clz32(length)) / 7)
   const writer = ByteWriter.allocate(1 + lengthBytes + length).u8(0)
   for (; length >= 0x80; length >>>= 7) writer.u8((length & 0x7f) | 0x80)
-  writer.u8(length).u8(kinds[message._tag]).u32(message.id)
+  writer
+    .u8(length)
+    .u8(kinds[message._tag])
+    .u32("ids" in message ? ids.length : message.id)
+  for (const id of ids) writer.u32(id)
   if (message._tag === "Gets") writer.u8(message.stale ? 1 : 0)
   return writer.bytes(body).done()
 }
@@ -62,7 +96,10 @@ function bodyOf(message: DirectMessage): Uint8Array {
     case "Gets":
       return KvFrame.encodeKeys(message.keys)
     case "Cancellation":
+    case "Acknowledgement":
       return none
+    case "Changes":
+      return message.frame
     case "Answers":
       return KvFrame.encodeAnswers(message.answers)
     case "Refusal":
@@ -75,7 +112,15 @@ function bodyOf(message: DirectMessage): Uint8Array {
 /** Decodes a message as {@link Splitter} returns it. Keys, values and results are views of `bytes`. */
 export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
   const reader = new ByteReader("direct message", bytes)
-  const kind = reader.choice(kinds.Writes, kinds.Defect, "unknownTag")
+  const kind = reader.choice(kinds.Writes, kinds.Acknowledgement, "unknownTag")
+  if (kind >= kinds.Changes) {
+    const ids = Array.from({ length: reader.within("u32", 1, idsMax) }, () => reader.u32())
+    return reader.end(
+      kind === kinds.Changes
+        ? { _tag: "Changes", ids, frame: reader.rest() }
+        : { _tag: "Acknowledgement", ids }
+    )
+  }
   const id = reader.u32()
   const stale = kind === kinds.Gets && reader.choice(0, 1, "unknownFlag") === 1
   if (reader.isRefused || kind === kinds.Cancellation) {

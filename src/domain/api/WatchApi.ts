@@ -6,6 +6,7 @@ import { Revision } from "../Ids.ts"
 import * as Kv from "../kv/Errors.ts"
 import { Compacted, HistoryBytesOutOfRange, UpgradeUnfinished } from "../watch/Errors.ts"
 import * as ChangeFrame from "./ChangeFrame.ts"
+import { idMax } from "./DirectMessage.ts"
 import { framed, Span } from "./KvApi.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
@@ -18,7 +19,17 @@ export class WatchApi extends RpcGroup.make(
    * shows which revision the watch has reached.
    */
   Rpc.make("Watch", {
-    payload: { span: Span, from: Schema.optionalKey(Revision) },
+    payload: {
+      span: Span,
+      from: Schema.optionalKey(Revision),
+      /**
+       * Asks for the changes as `DirectMessage`s with this id, instead of as responses. Earlier releases
+       * ignore this field.
+       */
+      directId: Schema.optionalKey(
+        Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: idMax }))
+      )
+    },
     success: framed({ encode: ChangeFrame.encode, decode: ChangeFrame.decode }),
     error: Schema.Union([
       ...proposeFailures,

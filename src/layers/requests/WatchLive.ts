@@ -7,6 +7,7 @@
  * Proof: `test/contracts/Watch.ts`, `test/layers/requests/Watch.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -26,11 +27,13 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
+import { WatchSink } from "../../services/requests/WatchSink.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as ThreadTurns from "../ThreadTurns.ts"
 import * as WorkTurn from "../WorkTurn.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
 import * as WatchableLevel from "./WatchableLevel.ts"
+import { WatchGroups } from "./WatchGroups.ts"
 
 /**
  * How many watchers are woken immediately when an entry is applied, before the writing client gets its
@@ -86,11 +89,28 @@ const make = Effect.gen(function* () {
       })
     )
   }
-  /** Waits until a key in the span changes. Returns the revision at which to continue. */
-  const nextChange = ({ span }: WatchOptions, from: Revision) =>
+  const groups = new WatchGroups({
+    feed: applied.feed,
+    revision: () => applied.revision,
+    read: (span, from) => {
+      if (from < applied.feed.since) return undefined
+      const exit = Effect.runSyncExit(page({ span }, from))
+      return Exit.isSuccess(exit) ? exit.value : undefined
+    },
+    later: wakeSoon,
+    atOnceMax
+  })
+  /**
+   * Waits until a key in the span changes. Returns the revision at which to continue. A watcher with a sink
+   * keeps waiting for as long as that sink accepts the changes.
+   */
+  const nextChange = ({ span }: WatchOptions, from: Revision, sink: WatchSink | undefined) =>
     Effect.callback<Revision>((resume) => {
       // Do not wait if this node has already applied revision `from`.
       if (applied.revision >= from) return resume(Effect.succeed(from))
+      if (sink !== undefined && from === applied.revision + 1) {
+        return Effect.sync(groups.join(span, sink, resume))
+      }
       const withdraw = applied.feed.wait(span, (revision, place) => {
         const next = Effect.succeed(Math.max(revision ?? from, from) as Revision)
         if (revision !== undefined && place < atOnceMax) resume(next)
@@ -116,7 +136,7 @@ const make = Effect.gen(function* () {
           return [[], Option.some({ ...onwards, isMarkDue })] as const
         }
         if (isMarkDue) return [mark(result.next), Option.some(onwards)] as const
-        const resumeAt = yield* nextChange(options, result.next)
+        const resumeAt = yield* nextChange(options, result.next, yield* WatchSink)
         return [[], Option.some({ next: resumeAt, isMarkDue: resumeAt > result.next })] as const
       }).pipe(Effect.catchTag("Malformed", Effect.die))
     )

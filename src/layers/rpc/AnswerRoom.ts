@@ -57,6 +57,11 @@ export interface RequestRooms {
    * it once the response is sent.
    */
   readonly streamed: Room
+  /**
+   * Reserves bytes from the budget of `read` without waiting, for a response that several requests share.
+   * Returns the function that releases the bytes, or `undefined` if the budget has no room.
+   */
+  readonly reserveNow: (bytes: number) => (() => void) | undefined
 }
 
 const unlimited: Room = { take: () => Effect.void, settle: () => {} }
@@ -67,7 +72,8 @@ const unlimited: Room = { take: () => Effect.void, settle: () => {} }
 export const endlessRooms: RequestRooms = {
   read: unlimited,
   written: unlimited,
-  streamed: unlimited
+  streamed: unlimited,
+  reserveNow: () => () => {}
 }
 
 /** The reservations of the request that the current fiber serves. */
@@ -100,13 +106,27 @@ export const make = Effect.gen(function* () {
         new ConnectionBudget(client),
         new ConnectionBudget(client)
       ]
+      const reserveNow = (bytes: number) => {
+        if (bytes > answerBytesMax.connection) return undefined
+        let isGranted = false
+        const granted = () => {
+          isGranted = true
+        }
+        const reservation = { bytes, granted }
+        if (reads.take(connectionReads, reservation) || isGranted) {
+          return () => reads.giveBack(connectionReads, bytes)
+        }
+        reads.withdraw(connectionReads, reservation)
+        return undefined
+      }
       const inRoom: Answering = (request) =>
         Effect.suspend(() => {
           const rooms = {
             read: new RequestRoom(reads, connectionReads),
             written: new RequestRoom(writes, connectionWrites),
             // Thousands of watches can wait for room. Resuming them all in one turn would block the thread.
-            streamed: new RequestRoom(reads, connectionReads, Effect.yieldNow)
+            streamed: new RequestRoom(reads, connectionReads, Effect.yieldNow),
+            reserveNow
           }
           const release = Effect.sync(() => {
             rooms.read.settle(0)

@@ -24,17 +24,16 @@ import { SealogApi } from "../../domain/api/SealogApi.ts"
 import * as DirectReader from "../wire/DirectReader.ts"
 import * as AnswerRoom from "./AnswerRoom.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
+import { DirectWatchers, type Write } from "./DirectWatchers.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as KvFrames from "./KvFrames.ts"
 
 type Tag = keyof KvFrames.Handlers
 type Served = Effect.Effect<SuccessOf<Tag>, FailureOf<Tag>>
 
-/** Sends bytes, and returns once the connection has accepted them. */
-type Write = (bytes: Uint8Array) => Effect.Effect<void, unknown>
-
 /** The direct path of one connection. */
 export interface Connection {
+  readonly watchers: DirectWatchers
   /** Returns a receiver that serves requests with these services, which identify the caller. */
   readonly receiverWith: (context: Context.Context<never>) => DirectReader.Receive
   /** Interrupts the requests in progress. */
@@ -76,7 +75,9 @@ export const make = Effect.gen(function* () {
 
   return (write: Write): Connection => {
     const fibers = new Map<number, Fiber.Fiber<unknown, unknown>>()
+    const watchers = new DirectWatchers(write)
     return {
+      watchers,
       close: Effect.suspend(() => Fiber.interruptAll([...fibers.values()])),
       receiverWith: (context) => {
         const runFork = Effect.runForkWith(context)
@@ -88,14 +89,16 @@ export const make = Effect.gen(function* () {
           return true
         }
         return (message) => {
-          const { id } = message
           switch (message._tag) {
             case "Writes":
-              return start(id, serve("KvWriteAll", id, message, write))
+              return start(message.id, serve("KvWriteAll", message.id, message, write))
             case "Gets":
-              return start(id, serve("KvGetAll", id, message, write))
+              return start(message.id, serve("KvGetAll", message.id, message, write))
             case "Cancellation":
-              fibers.get(id)?.interruptUnsafe()
+              fibers.get(message.id)?.interruptUnsafe()
+              return true
+            case "Acknowledgement":
+              watchers.acknowledge(message.ids)
               return true
             default:
               return false

@@ -8,14 +8,19 @@
 import * as Effect from "effect/Effect"
 import type * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
+import * as ChangeFrame from "../../domain/api/ChangeFrame.ts"
+import type { PayloadOf } from "../../domain/api/Operations.ts"
 import { WatchApi } from "../../domain/api/WatchApi.ts"
 import { type NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
-import { Watch } from "../../services/requests/Watch.ts"
+import type { Room } from "../../services/requests/KvStore.ts"
+import { Watch, type WatchOptions } from "../../services/requests/Watch.ts"
+import { WatchSink } from "../../services/requests/WatchSink.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 import { AnswerRoom } from "./AnswerRoom.ts"
+import * as DirectServer from "./DirectServer.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
 
@@ -35,18 +40,23 @@ export const layer = WatchApi.toLayer(
         // `Authorization` turns this defect back into a failure.
         Effect.catchIf((failure) => failure instanceof AccessDenied, Effect.die)
       )
+    const responses = (options: WatchOptions, room: Room) =>
+      Stream.transformPull(changes({ ...options, marks: true, room }), (pull) =>
+        Effect.succeed(untilEnd(pull))
+      )
+    /** If the client asks for the direct path, the stream carries only the end of the watch. */
+    const open = Effect.fnUntraced(function* ({ directId, ...options }: PayloadOf<"Watch">) {
+      const connection = yield* DirectServer.Current
+      if (directId === undefined || connection === undefined) {
+        return responses(options, (yield* AnswerRoom).streamed)
+      }
+      const { room, send, sink } = yield* connection.watchers.open(directId)
+      return Stream.runForEach(responses(options, room), (sets) =>
+        send(ChangeFrame.encode(sets))
+      ).pipe(Effect.provideService(WatchSink, sink), Stream.fromEffectDrain)
+    })
     return WatchApi.of({
-      Watch: (options, request) =>
-        Stream.unwrap(
-          serve(
-            request,
-            Effect.map(AnswerRoom, ({ streamed: room }) =>
-              Stream.transformPull(changes({ ...options, marks: true, room }), (pull) =>
-                Effect.succeed(untilEnd(pull))
-              )
-            )
-          )
-        ),
+      Watch: (payload, request) => Stream.unwrap(serve(request, open(payload))),
       WatchKeep: (options, request) => serve(request, keep(options)),
       WatchLimit: ({ bytes }, request) => serve(request, keep({ bytes }))
     })

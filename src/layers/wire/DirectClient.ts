@@ -16,6 +16,7 @@ import { FrameCollector } from "../../domain/api/FrameCollector.ts"
 import type * as Operations from "../../domain/api/Operations.ts"
 import { frameBytesMax, type SealogApi } from "../../domain/api/SealogApi.ts"
 import * as DirectReader from "./DirectReader.ts"
+import { DirectWatches } from "./DirectWatches.ts"
 
 type Rpc = RpcClient.FromGroup<typeof SealogApi, RpcClientError>
 
@@ -38,6 +39,7 @@ const closed = new Socket.SocketError({ reason: new Socket.SocketCloseError({ co
 export class DirectClient {
   private readonly write: Write
   private readonly pending = new Map<number, (response: Served) => void>()
+  private readonly watches: DirectWatches
   private lastId = 0
   private isOffered = false
   /** Set when the connection has ended. */
@@ -45,9 +47,12 @@ export class DirectClient {
 
   constructor(write: Write) {
     this.write = write
+    this.watches = new DirectWatches(write)
   }
 
-  /** Returns a client that sends frames by the direct path when it can, and all else through `rpc`. */
+  /**
+   * Returns a client that uses the direct path for frames and changes when it can, and `rpc` for all else.
+   */
   over(rpc: Rpc): Rpc {
     const KvWriteAll = (payload: Operations.PayloadOf<"KvWriteAll">) =>
       this.route(
@@ -59,7 +64,9 @@ export class DirectClient {
         () => rpc.KvGetAll(payload),
         (id) => ({ _tag: "Gets", id, keys: payload.keys, stale: payload.stale })
       )
-    return { ...rpc, KvWriteAll, KvGetAll } as Rpc
+    const Watch = (payload: Operations.PayloadOf<"Watch">) =>
+      this.watches.watch((directId) => rpc.Watch({ ...payload, directId }))
+    return { ...rpc, KvWriteAll, KvGetAll, Watch } as Rpc
   }
 
   /** Wraps the connection's reader. When the reader fails or closes, all pending requests fail. */
@@ -87,6 +94,8 @@ export class DirectClient {
   }
 
   readonly receive: DirectReader.Receive = (message) => {
+    if (message._tag === "Changes") return this.watches.receive(message)
+    if (message._tag === "Acknowledgement") return false
     const response = responseOf(message)
     if (response === undefined) return false
     // A cancelled request is no longer pending, but its response may have been on its way.

@@ -17,7 +17,9 @@ const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
   { _tag: "Cancellation", id: 0 },
   { _tag: "Answers", id: 2, answers: [Buffer.of(1), undefined] },
   { _tag: "Refusal", id: 3, failure: new NotLeader({ leader: 2 }) },
-  { _tag: "Defect", id: 4, cause: "é" }
+  { _tag: "Defect", id: 4, cause: "é" },
+  { _tag: "Changes", ids: [1, 2], frame: Buffer.of(9) },
+  { _tag: "Acknowledgement", ids: [2] }
 ]
 
 describe("a direct message", () => {
@@ -25,6 +27,8 @@ describe("a direct message", () => {
     expect(hex(DirectMessage.encode(messages[1]!))).toBe("000c02ffffffff0101000100016b")
     expect(hex(DirectMessage.encode(messages[2]!))).toBe("00050300000000")
     expect(hex(DirectMessage.encode(messages[5]!))).toBe("00070600000004c3a9")
+    expect(hex(DirectMessage.encode(messages[6]!))).toBe("000e0700000002000000010000000209")
+    expect(hex(DirectMessage.encode(messages[7]!))).toBe("0009080000000100000002")
   })
 
   it.each([1, 2, 7, 4_096, 100_000])(
@@ -70,6 +74,9 @@ describe("a direct message", () => {
     "",
     "0000000001",
     "6300000001",
+    "0700000000",
+    "07ffffffff",
+    "080000000200000001",
     "030000000100",
     "020000000102010000",
     "0500000001010000"

@@ -16,7 +16,9 @@ const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
   { _tag: "Cancellation", id: 2 },
   { _tag: "Answers", id: 1, answers: [key, undefined] },
   { _tag: "Refusal", id: 1, failure: new NotLeader({ leader: 2 }) },
-  { _tag: "Defect", id: 1, cause: "a bug" }
+  { _tag: "Defect", id: 1, cause: "a bug" },
+  { _tag: "Changes", ids: [1, 2], frame: Buffer.of(1) },
+  { _tag: "Acknowledgement", ids: [2] }
 ]
 const encoded = messages.map(DirectMessage.encode)
 

@@ -1,0 +1,171 @@
+/** SPEC §22: watchers on the direct path share messages, but not rights, acknowledgements or bytes. */
+import { assert, describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import * as Stream from "effect/Stream"
+import * as SocketServer from "effect/socket/SocketServer"
+import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
+import * as DirectMessage from "../../../src/domain/api/DirectMessage.ts"
+import { FrameCollector } from "../../../src/domain/api/FrameCollector.ts"
+import type { Grant } from "../../../src/domain/grants/Access.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
+import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
+import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
+import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
+import * as SocketDial from "../../../src/layers/socket/Dial.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import * as ClientTls from "../../../src/layers/wire/ClientTls.ts"
+import * as RpcConnection from "../../../src/layers/wire/Connection.ts"
+import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts"
+import { ClusterKey } from "../../../src/services/encryption/ClusterKey.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Watch } from "../../../src/services/requests/Watch.ts"
+import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
+import { memoryNode } from "../../support/MemoryNode.ts"
+import { ready } from "../../support/NodeCalls.ts"
+import * as Sockets from "../../support/Sockets.ts"
+import * as UnreadingClient from "../../support/UnreadingClient.ts"
+
+const key = Buffer.from("k")
+const span = { _tag: "Prefix", prefix: key } as const
+const keyOf = (seed: number) => NodeKey.ofSeed(Buffer.alloc(32, seed))
+const cluster = keyOf(9)
+
+/** The test changes the grants in place, so only a check before each frame can notice a change. */
+const served = Effect.gen(function* () {
+  const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
+  yield* Effect.provideContext(ready, node)
+  yield* Context.get(node, Watch).keep({})
+  const access = new Map<string, Grant>()
+  const server = RpcServerSocket.layer({ host: "127.0.0.1", port: 0 }).pipe(
+    Layer.provide(NodeFront.layer),
+    Layer.provide([
+      Layer.succeed(AccessAdmin, { ...Context.get(node, AccessAdmin), current: () => access }),
+      Layer.succeed(ClusterKey, {
+        current: () => cluster,
+        all: () => [cluster],
+        keyIdOf: () => undefined
+      })
+    ])
+  )
+  const context = yield* Effect.provideContext(Layer.build(server), node)
+  const { address } = Context.get(context, SocketServer.SocketServer)
+  assert(address._tag === "InetAddressV4")
+  const to = { host: "127.0.0.1", port: address.port }
+  return {
+    access,
+    to,
+    depths: Context.get(node, Telemetry).depths,
+    put: (value: Uint8Array = key) => Context.get(node, KvStore).put(key, value),
+    asClient: (name: string, seed: number) => {
+      access.set(name, { name, role: "read", prefix: key, pin: NodeKey.pinOf(keyOf(seed)) })
+      const credentials = { key: keyOf(seed), fingerprint: NodeKey.pinOf(cluster) }
+      return RpcConnection.open(name, ClientTls.dialled(credentials, to))
+    }
+  }
+})
+
+/** Opens a watch, takes its first mark, and returns an effect that takes the next response. */
+const watching = Effect.fnUntraced(function* ({ ask }: RpcConnection.RpcConnection) {
+  const pull = yield* ask((rpc) => Stream.toPull(rpc.Watch({ span })))
+  yield* pull
+  return Effect.map(pull, (responses) => responses.flat())
+})
+
+/** Opens watches on a bare socket, and collects the messages that arrive after their first marks. */
+const bareWatchers = Effect.fnUntraced(function* (
+  to: Effect.Success<typeof served>["to"],
+  count: number
+) {
+  const client = yield* UnreadingClient.connecting(to)
+  const [collector, splitter] = [new FrameCollector(), new DirectMessage.Splitter()]
+  const messages: Array<{ ids: ReadonlyArray<number>; revisions: Array<number> }> = []
+  client.socket.on("data", (chunk: Buffer) => {
+    for (const { bytes } of splitter.split(collector.add(chunk))) {
+      const message = Result.getOrThrow(DirectMessage.decode(bytes))
+      assert(message._tag === "Changes")
+      const sets = Result.getOrThrow(ChangeFrame.decode(message.frame))
+      messages.push({ ids: message.ids, revisions: sets.map(({ revision }) => revision) })
+    }
+  })
+  client.socket.resume()
+  for (let directId = 1; directId <= count; directId++)
+    client.request("Watch", { span, directId }, 1)
+  yield* Sockets.until(() => messages.length === count)
+  messages.length = 0
+  const acknowledge = (...ids: ReadonlyArray<number>) =>
+    client.socket.write(DirectMessage.encode({ _tag: "Acknowledgement", ids }))
+  return { acknowledge, client, messages }
+})
+
+describe("watchers on the direct path", () => {
+  it.live("share one message, and each waits for its own acknowledgements", () =>
+    Effect.gen(function* () {
+      const { put, to } = yield* served
+      const { acknowledge, messages } = yield* bareWatchers(to, 2)
+      // The mark was the first of eight frames.
+      for (let count = 0; count < 10; count++) yield* put()
+      yield* Sockets.until(() => messages.length === 7)
+      acknowledge(2)
+      yield* Sockets.until(() => messages.length === 8)
+      expect(messages).toEqual([
+        ...[1, 2, 3, 4, 5, 6, 7].map((revision) => ({ ids: [1, 2], revisions: [revision] })),
+        { ids: [2], revisions: [8, 9, 10] }
+      ])
+    })
+  )
+
+  it.live("are each checked for their rights before a change is sent", () =>
+    Effect.gen(function* () {
+      const { access, asClient, put } = yield* served
+      const kept = yield* watching(yield* asClient("kept", 1))
+      const removed = yield* watching(yield* asClient("removed", 2))
+      yield* put()
+      expect([yield* kept, yield* removed]).toMatchObject([[{ revision: 1 }], [{ revision: 1 }]])
+      access.delete("removed")
+      yield* put()
+      expect(yield* kept).toMatchObject([{ revision: 2 }])
+      expect(yield* Effect.flip(removed)).toMatchObject({ _tag: "AccessDenied" })
+    })
+  )
+
+  it.live("get their own bytes, and a slow one misses nothing and delays no other", () =>
+    Effect.gen(function* () {
+      const { put, to } = yield* served
+      const connection = yield* RpcConnection.open("node", SocketDial.inClear(to))
+      const [quick, slow] = [yield* watching(connection), yield* watching(connection)]
+      const revisions = Array.from({ length: 40 }, (_, at) => at + 1)
+      for (const revision of revisions) {
+        yield* put()
+        const sets = yield* quick
+        expect(sets).toMatchObject([{ revision }])
+        sets[0]!.changes[0]!.key.fill(0)
+      }
+      const received: Array<Effect.Success<typeof slow>[number]> = []
+      while (received.length < revisions.length) received.push(...(yield* slow))
+      expect(received.map(({ changes, revision }) => [revision, changes[0]!.key[0]])).toEqual(
+        revisions.map((revision) => [revision, key[0]])
+      )
+    })
+  )
+
+  it.live("stay within the budget of a connection that does not read, and free it", () =>
+    Effect.gen(function* () {
+      const { depths, put, to } = yield* served
+      const { client } = yield* bareWatchers(to, 300)
+      client.socket.pause()
+      // Each watcher that the group serves needs only one frame more to fill its window.
+      yield* put(new Uint8Array(Limits.valueBytesMax))
+      yield* put(new Uint8Array(Limits.valueBytesMax))
+      for (let id = 1; id <= 300; id++) {
+        client.socket.write(DirectMessage.encode({ _tag: "Acknowledgement", ids: [id, id] }))
+      }
+      yield* Sockets.until(() => depths.answerBytes() > 4 * Limits.mebibyte)
+      assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
+      client.kill()
+      yield* Sockets.until(() => depths.answerBytes() === 0)
+    })
+  )
+})
