@@ -82,6 +82,7 @@ describe("sealog encryption scrub", () => {
       assert.strictEqual(Buffer.from(found!.value).toString(), "sealed, as key-7")
       const clean = yield* scrub(restarted.endpoint)
       assert.match(clean.stdout, /none of the \d+ members needs a scrub/)
+      assert.match(clean.stdout, /values from before encryption can stay in plaintext/)
     })
   )
 
@@ -135,7 +136,10 @@ describe("sealog encryption scrub", () => {
       const [asked] = cluster.othersThan(away) as unknown as [string]
       yield* cluster.end(away, "SIGKILL")
       const heldUp = yield* scrub(cluster.endpointOf(asked))
-      Process.assertRefused(heldUp, new RegExp(`${away} does not answer.*\\(ScrubHeldUp\\)`))
+      assert.strictEqual(heldUp.code, 1)
+      assert.include(heldUp.stderr, `waiting for an answer from ${away}\n`)
+      assert.match(heldUp.stderr, new RegExp(`${away} does not answer.*\\(ScrubHeldUp\\)`))
+      assert.notInclude(heldUp.stderr, '"listen" address')
       yield* cluster.restart(away)
       yield* writers.more(20, "its return")
 

@@ -149,6 +149,8 @@ describe("sealog ui", () => {
           /found no plaintext on n\d, n\d, n\d\./
         )
         await page.getByText("All is well").waitFor()
+        await page.getByText("Key names sealed ✓").waitFor()
+        await page.getByRole("button", { name: "Encrypt everything…" }).waitFor({ state: "hidden" })
         const picture = process.env.PICTURE
         if (picture === undefined) return
         await page.waitForTimeout(10_000)

@@ -61,6 +61,7 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   MemberList: undefined,
   EncryptionSurvey: undefined,
   StatusSurvey: undefined,
+  CatchUp: undefined,
   NodeReport: undefined,
   MemberAudit: undefined,
   ClusterAudit: undefined,
@@ -103,7 +104,7 @@ const tags = Object.keys(payloads) as ReadonlyArray<Tag>
 const requiredRoles: Readonly<Partial<Record<Tag, Role | "call" | "members" | "operator">>> = {
   ...{ AdminStatus: "metrics", CutoverProgress: "metrics", EncryptionStatus: "metrics" },
   ...{ EncryptionSurvey: "metrics", ClusterAudit: "metrics", MemberAudit: "metrics" },
-  ...{ MemberList: "metrics", StatusSurvey: "metrics", SnapshotSave: "backup" },
+  ...{ MemberList: "metrics", StatusSurvey: "metrics", CatchUp: "metrics", SnapshotSave: "backup" },
   ...{ KvGet: "read", KvRange: "read", Watch: "read", WatchKeep: "read" },
   ...{ KvCloseSession: "write", KvDelete: "write", KvOpenSession: "write", KvPut: "write" },
   ...{ KvTxn: "write", LeaseGrant: "write", LeaseList: "write" },

@@ -90,6 +90,8 @@ export interface Script {
   /** The members that this node knows. Defaults to none. */
   readonly members?: ClusterAdmin["Service"]["members"]
   readonly audit?: Audit["Service"]["read"]
+  /** Whether a leader confirms that the node is up to date. Defaults to true. */
+  readonly confirmed?: Audit["Service"]["confirmed"]
   readonly dryRun?: Cutover["Service"]["dryRun"]
   /** If set, the node reports that it was removed, with this detail. */
   readonly removed?: string
@@ -178,7 +180,7 @@ const administration = (script: Script) =>
     Layer.mock(KeyRetirement, {}),
     Layer.succeed(Audit, {
       read: script.audit ?? Effect.die("audits are tested against a node"),
-      confirmed: Effect.succeed(true)
+      confirmed: script.confirmed ?? Effect.succeed(true)
     }),
     Layer.succeed(Scrub, { readiness: notScrubbed, run: () => Effect.die("a stub has no files") }),
     Layer.mock(ClusterScrub, { readiness: notScrubbed }),

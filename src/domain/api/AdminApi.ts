@@ -75,6 +75,8 @@ export const NodeStatus = Schema.Struct({
   keyCount: Schema.optionalKey(Schema.Int),
   /** The size of the state on disk, without the watch history. A snapshot file is no larger. */
   stateBytes: Schema.optionalKey(Schema.Int),
+  /** The bytes of the snapshots that the node has received from leaders since it started, if any. */
+  snapshotReceivedBytes: Schema.optionalKey(Schema.Int),
   /** The progress of an audit that is running on this node. */
   audit: Schema.optionalKey(Pass),
   /**
@@ -82,6 +84,11 @@ export const NodeStatus = Schema.Struct({
    * measured.
    */
   scrub: Schema.optionalKey(Pass),
+  /**
+   * What a scrub on this node waits for: that the node catches up with the leader, or that the readers of the
+   * old state file finish.
+   */
+  scrubWaitsFor: Schema.optionalKey(Schema.Literals(["catchUp", "readers"])),
   /** The procedures that have begun and not ended, according to this node's state and files. */
   unfinished: Schema.optionalKey(Schema.Array(Unfinished))
 })
@@ -306,6 +313,11 @@ export const NodeReport = Schema.Struct({
 
 export class AdminApi extends RpcGroup.make(
   Rpc.make("AdminStatus", { success: NodeStatus }),
+  /**
+   * Waits until the responding node has applied everything that was committed before the request.
+   * `isConfirmed` is false if no leader confirms that in time. Earlier releases do not support this request.
+   */
+  Rpc.make("CatchUp", { success: Schema.Struct({ isConfirmed: Schema.Boolean }) }),
   /** Returns the status of the other members that the responding node can reach. */
   Rpc.make("StatusSurvey", { success: Schema.Array(NodeStatus) }),
   /** Returns the status of the responding node. */

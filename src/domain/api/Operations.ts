@@ -195,6 +195,7 @@ export const operations = {
   MemberList: status,
   EncryptionSurvey: question,
   StatusSurvey: question,
+  CatchUp: question,
   NodeReport: adminQuestion,
   MemberAudit: { ...question, holds: { audits: 1 } },
   ClusterAudit: { ...question, holds: { audits: 1 } },

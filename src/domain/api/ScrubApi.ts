@@ -5,6 +5,7 @@ import * as Schema from "effect/Schema"
 import { LeaderLost, NodeStopped, NotLeader } from "../engine/Errors.ts"
 import * as Ids from "../Ids.ts"
 import { ScrubHeldUp, ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../scrub/Errors.ts"
+import { plaintextKinds } from "../scrub/ScrubPlan.ts"
 
 const again = Schema.Boolean
 /** True if a scrub of this member will also encrypt the names of its stored keys. */
@@ -18,7 +19,9 @@ export class ScrubApi extends RpcGroup.make(
       sealsNames,
       neededBytes: Schema.Int,
       freeBytes: Schema.Int,
-      savedAtMillis: Schema.optionalKey(Schema.Finite)
+      savedAtMillis: Schema.optionalKey(Schema.Finite),
+      /** True while the node scrubs its files, or is about to. */
+      isScrubbing: Schema.optionalKey(Schema.Boolean)
     }),
     error: Schema.Union([NodeStopped, NotLeader])
   }),
@@ -59,7 +62,9 @@ export class ScrubApi extends RpcGroup.make(
       /** The index of the first entry that was written to the member's current log file. */
       logIndex: Ids.LogIndex,
       /** The member's applied index when its current state file was created. */
-      stateIndex: Ids.LogIndex
+      stateIndex: Ids.LogIndex,
+      /** The plaintext that can still be in the member's files. Earlier releases omit this field. */
+      stays: Schema.optionalKey(Schema.Array(Schema.Literals(plaintextKinds)))
     }),
     error: Schema.Union([
       NodeStopped,

@@ -56,7 +56,12 @@ export const MemberAudit = Schema.Struct({
    * sealable. Earlier releases omit this field, and so does a node without that file.
    */
   nodeKey: Schema.optionalKey(
-    Schema.Struct({ isSealed: Schema.Boolean, isSealable: Schema.Boolean })
+    Schema.Struct({
+      isSealed: Schema.Boolean,
+      isSealable: Schema.Boolean,
+      /** True if the file cannot be read. `isSealed` is then false. */
+      isUnreadable: Schema.optionalKey(Schema.Boolean)
+    })
   ),
   /** Why the file's free pages might hold plaintext. The field is absent if the file is clean. */
   logMayKeep: MayKeep,

@@ -64,10 +64,16 @@ const failures = {
 export class ScrubNotDone extends Schema.TaggedError<ScrubNotDone>()("ScrubNotDone", {
   nodeName: NodeName,
   reason: Schema.Literals(["behind", "disk", "inProgress", "outpaced"]),
+  /** With the reason `inProgress`: the member that is being scrubbed, if that is another member. */
+  runsOn: Schema.optionalKey(NodeName),
   detail: Schema.optionalKey(Schema.String)
 }) {
   override get message() {
     const detailText = this.detail === undefined ? "" : ` (${this.detail})`
-    return `node ${this.nodeName} did not scrub its files: ${failures[this.reason]}${detailText}`
+    const cause =
+      this.runsOn === undefined
+        ? failures[this.reason]
+        : `another scrub is running on ${this.runsOn}; run the command again when that scrub has ended`
+    return `node ${this.nodeName} did not scrub its files: ${cause}${detailText}`
   }
 }

@@ -24,7 +24,13 @@ export interface Readiness {
    * there has been no backup since the member started.
    */
   readonly savedAtMillis?: number
+  /** True while the member scrubs its files, or is about to. Earlier releases omit this field. */
+  readonly isScrubbing?: boolean
 }
+
+/** The kinds of plaintext that a member's files can still hold after a scrub. */
+export const plaintextKinds = ["values", "names", "nodeKey"] as const
+export type PlaintextKind = (typeof plaintextKinds)[number]
 
 type Unanswered = Pick<ScrubHeldUp["nodes"][number], "detail"> & {
   readonly reason: "outdated" | "silent"
@@ -74,6 +80,21 @@ export function lastSavedOf(members: ReadonlyArray<Seen>): number | undefined {
     isAnswered(answer) ? (answer.savedAtMillis ?? []) : []
   )
   return times.length === 0 ? undefined : Math.max(...times)
+}
+
+/**
+ * Returns the members that are being scrubbed. Fails if a member did not answer, because that member might be
+ * one of them. A member whose release has no scrub cannot be.
+ */
+export function scrubbingOf(
+  members: ReadonlyArray<Seen>,
+  cutoverIndex: LogIndex
+): Result.Result<ReadonlyArray<Seen>, ScrubHeldUp> {
+  const nodes = members.flatMap(({ answer, nodeName }) =>
+    isAnswered(answer) || answer.reason === "outdated" ? [] : [{ nodeName, ...answer }]
+  )
+  if (nodes.length > 0) return Result.fail(new ScrubHeldUp({ cutoverIndex, nodes }))
+  return Result.succeed(members.filter(({ answer }) => isAnswered(answer) && answer.isScrubbing))
 }
 
 /**

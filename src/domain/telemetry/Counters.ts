@@ -119,8 +119,12 @@ export class Counters {
   entriesApplied = 0
   /** When this process last completed a snapshot file, or 0 if it has not completed any. */
   snapshotSavedAtMillis = 0
+  /** The bytes of the snapshots that this process has received from leaders. */
+  snapshotReceivedBytes = 0
   /** The progress of a running audit or scrub. */
   readonly passes: Partial<Record<"audit" | "scrub", Pass>> = {}
+  /** What a running scrub waits for, if anything. */
+  scrubWaitsFor: "catchUp" | "readers" | undefined = undefined
   /** The number of encryptions. `raft` counts appended log entries, and `storage` counts stored values. */
   readonly seals: Record<EnvelopeKind, number> = { raft: 0, storage: 0 }
   /** The number of decryptions. `raft` counts log entries, and `storage` counts stored values. */

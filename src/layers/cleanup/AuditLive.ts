@@ -181,12 +181,16 @@ const sealPollsMax = 20
 
 /** A node seals its key in the background once encryption is on, so the audit briefly waits for that. */
 function auditNodeKey(
-  isPlaintext: () => boolean,
+  isPlaintext: () => boolean | undefined,
   { members, sidecar }: ReplicatedState.ReplicatedState
 ): Effect.Effect<NonNullable<MemberAudit["nodeKey"]>> {
   const isSealable = members.level >= Level.sealedKeys
   return Effect.repeat(
-    Effect.sync(() => ({ isSealed: !isPlaintext(), isSealable })),
+    Effect.map(Effect.sync(isPlaintext), (answer) => ({
+      isSealed: answer === false,
+      isSealable,
+      ...(answer === undefined && { isUnreadable: true })
+    })),
     {
       while: ({ isSealed }) => !isSealed && isSealable && sidecar.storageEnvelopeIndex !== 0,
       schedule: Schedule.spaced(sealPollMillis),

@@ -17,6 +17,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import { keyIdOf } from "../../domain/audit/EntrySealing.ts"
@@ -24,6 +25,7 @@ import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as Level from "../../domain/level/Level.ts"
 import * as NameSealing from "../../domain/names/NameSealing.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { successorOf } from "../../domain/raft/Successor.ts"
@@ -38,6 +40,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import type { StateSize } from "../../services/storage/StateStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -56,6 +59,9 @@ const sealedNameBytes = 64
 
 /** How long a scrub waits for this node to catch up with the leader. */
 const catchUpMillisMax = 30_000
+
+/** How often that wait starts again, if the node has applied entries or received part of a snapshot. */
+const catchUpRetriesMax = 20
 
 /** The pause between two attempts to get a read index, while this node cannot reach a leader. */
 const catchUpPauseMillis = 100
@@ -81,6 +87,7 @@ const make = Effect.gen(function* () {
   const { readIndex } = yield* RaftEngine
   const scrubFiles = yield* makeScrubFiles
   const { counters, report } = yield* Telemetry
+  const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const scrubLock = yield* Semaphore.make(1)
 
   const cutoverIndex = () => sidecar.state().raftEnvelopeCutoverIndex
@@ -103,12 +110,44 @@ const make = Effect.gen(function* () {
       ? {}
       : { savedAtMillis: counters.snapshotSavedAtMillis })
   })
+  /** Returns the plaintext that can be in the files, if the state file was created at `stateIndex`. */
+  const staysAfter = (stateIndex: LogIndex): ReadonlyArray<ScrubPlan.PlaintextKind> => {
+    const { isSealedFromStart, level } = applied.members
+    const clearUntil = applied.resealing?.clearUntil ?? 0
+    const canStay = {
+      values: !isSealedFromStart && (clearUntil === 0 || stateIndex < clearUntil),
+      names: level < Level.sealedNames || mayKeepNames(),
+      nodeKey: identity?.sealing?.isPlaintext?.() === true
+    }
+    return ScrubPlan.plaintextKinds.filter((kind) => canStay[kind])
+  }
+  /** Shows in the node's status what the scrub waits for, while `wait` runs. */
+  const showWait = <A, E>(reason: typeof counters.scrubWaitsFor, wait: Effect.Effect<A, E>) => {
+    const show = (waitsFor: typeof reason) =>
+      Effect.sync(() => {
+        counters.scrubWaitsFor = waitsFor
+      })
+    return Effect.ensuring(Effect.andThen(show(reason), wait), show(undefined))
+  }
+  const catchUpWhileAdvancing = Effect.suspend(() => {
+    const progressNow = () => applied.position.index + counters.snapshotReceivedBytes
+    let progress = progressNow()
+    const hasAdvanced = () => {
+      const previous = progress
+      progress = progressNow()
+      return progress > previous
+    }
+    return Effect.retry(catchUp(readIndex, nodeName), {
+      while: ({ _tag }) => _tag === "ScrubNotDone" && hasAdvanced(),
+      times: catchUpRetriesMax
+    })
+  })
   const answer = (wasClean: boolean) => {
     const { log: logIndex = 0 as LogIndex, state: stateIndex = 0 as LogIndex } = scrubIndices()
-    return { wasClean, logIndex, stateIndex }
+    return { wasClean, logIndex, stateIndex, stays: staysAfter(stateIndex) }
   }
   const run = Effect.fnUntraced(function* (again: boolean) {
-    yield* catchUp(readIndex, nodeName)
+    yield* showWait("catchUp", catchUpWhileAdvancing)
     const state = sidecar.state()
     const raftKey = SidecarState.keyOf(state, state.active.raft)
     const through = ScrubPlan.forgottenThrough(
@@ -117,7 +156,7 @@ const make = Effect.gen(function* () {
     )
     if (through === 0) return yield* new ScrubTooEarly({})
     const { freeBytes, isClean, neededBytes } = readiness()
-    const removeOld = removeOldStates(store, nodeName)
+    const removeOld = showWait("readers", removeOldStates(store, nodeName))
     if (isClean && !again) return yield* Effect.as(removeOld, answer(true))
     if (freeBytes < neededBytes) {
       return yield* new ScrubSpaceLow({ nodeName, neededBytes, freeBytes })

@@ -12,6 +12,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as AccessFile from "../../domain/access/AccessFile.ts"
+import type { SuccessOf } from "../../domain/api/Operations.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { type Grant, roles } from "../../domain/grants/Access.ts"
 import type { FileState } from "../../domain/grants/SeenKeys.ts"
@@ -26,6 +27,7 @@ import * as SystemReason from "../operations/SystemReason.ts"
 import * as AccessPem from "./AccessPem.ts"
 import * as Client from "./Client.ts"
 import { AnswerIsNo } from "./Failure.ts"
+import * as Listing from "./Listing.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 import * as RenewKey from "./RenewKey.ts"
@@ -131,39 +133,40 @@ const fileTexts: Readonly<Record<FileState, string>> = {
   unknown: "not known"
 }
 
+const listingOf = (clients: SuccessOf<"AccessList">) => {
+  const fingerprint = clients[0]?.fingerprint
+  const isRenewed = clients.some(({ accessFile = "current" }) => accessFile !== "current")
+  const isUnknown = clients.some(({ accessFile }) => accessFile === "unknown")
+  const hint = isUnknown
+    ? '; for each client marked "not known", compare this fingerprint with the one in that client\'s access file'
+    : ""
+  const table = Output.columns([
+    ["client", "role", "for", "access file"],
+    ...clients.map((grant) => [
+      ...[grant.name, grant.role, scopeOf(grant)],
+      fileTexts[grant.accessFile ?? "unknown"]
+    ])
+  ])
+  return {
+    json: {
+      ...(fingerprint && { fingerprint }),
+      clients: clients.map(({ accessFile, name, pin, prefix, role }) => ({
+        ...{ name, role, pin },
+        ...Output.inBothForms("prefix", prefix),
+        ...(accessFile && { accessFile })
+      }))
+    },
+    text:
+      isRenewed && fingerprint ? `${table}\n\nthe new fingerprint is ${fingerprint}${hint}` : table
+  }
+}
+
 const list = Command.make(
   "list",
   Client.flags,
   Effect.fnUntraced(function* (options) {
     const client = yield* Client.connect(options)
-    const clients = yield* client.accesses
-    const fingerprint = clients[0]?.fingerprint
-    const isRenewed = clients.some(({ accessFile = "current" }) => accessFile !== "current")
-    const isUnknown = clients.some(({ accessFile }) => accessFile === "unknown")
-    const hint = isUnknown
-      ? '; for each client marked "not known", compare this fingerprint with the one in that client\'s access file'
-      : ""
-    const table = Output.columns([
-      ["client", "role", "for", "access file"],
-      ...clients.map((grant) => [
-        ...[grant.name, grant.role, scopeOf(grant)],
-        fileTexts[grant.accessFile ?? "unknown"]
-      ])
-    ])
-    yield* Output.answer({
-      json: {
-        ...(fingerprint && { fingerprint }),
-        clients: clients.map(({ accessFile, name, pin, prefix, role }) => ({
-          ...{ name, role, pin },
-          ...Output.inBothForms("prefix", prefix),
-          ...(accessFile && { accessFile })
-        }))
-      },
-      text:
-        isRenewed && fingerprint
-          ? `${table}\n\nthe new fingerprint is ${fingerprint}${hint}`
-          : table
-    })
+    yield* Listing.answer(client, Effect.map(client.accesses, listingOf))
   }, Effect.scoped)
 ).pipe(Command.withDescription("List the clients that have access"))
 

@@ -13,10 +13,12 @@ import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { MemberId, NodeName } from "../../domain/Ids.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
+import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import type * as ProcedureClient from "../operations/ProcedureClient.ts"
 import * as RemoveCompromised from "../operations/RemoveCompromised.ts"
 import * as ReplaceMember from "../operations/ReplaceMember.ts"
 import * as Client from "./Client.ts"
+import * as Listing from "./Listing.ts"
 import * as MemberProgress from "./MemberProgress.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
@@ -61,20 +63,24 @@ const noteOf = ({ isConnected, isLeader }: MemberStatus): string => {
   return isConnected ? "" : "not connected"
 }
 
+const listingOf = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
+  const { memberId } = yield* client.status
+  // For the connected node, show the address that this client used, because that address is known to work.
+  const dialledEndpoint = client.endpoint()
+  const members = (yield* client.members).map((member) =>
+    member.id === memberId && dialledEndpoint !== undefined
+      ? { ...member, endpoint: dialledEndpoint }
+      : member
+  )
+  return { json: { members }, text: textOf(members) }
+})
+
 const list = Command.make(
   "list",
   Client.flags,
   Effect.fnUntraced(function* (flags) {
     const client = yield* Client.connect(flags)
-    const { memberId } = yield* client.status
-    // For the connected node, show the address that this client used, because that address is known to work.
-    const dialledEndpoint = client.endpoint()
-    const members = (yield* client.members).map((member) =>
-      member.id === memberId && dialledEndpoint !== undefined
-        ? { ...member, endpoint: dialledEndpoint }
-        : member
-    )
-    yield* Output.answer({ json: { members }, text: textOf(members) })
+    yield* Listing.answer(client, listingOf(client))
   }, Effect.scoped)
 ).pipe(Command.withDescription("List the members, as reported by the connected node"))
 

@@ -10,6 +10,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
+import * as Stream from "effect/Stream"
 import { EncryptionApplyFailed } from "../../domain/encryption/Errors.ts"
 import type { NodeStopped, TooManyProposals } from "../../domain/engine/Errors.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -88,11 +89,18 @@ export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask
   const { clusterId, groupId } = yield* Opening
   const keystore = yield* Keystore
   const store = yield* StateStore
-  const { report } = yield* Telemetry
+  const { counters, report } = yield* Telemetry
+  const count = (piece: Uint8Array) =>
+    Effect.sync(() => {
+      counters.snapshotReceivedBytes += piece.length
+    })
   const receive: NonNullable<Receiver["snapshot"]> = (message, bytes) =>
     Effect.gen(function* () {
       if (driver.holds(message.snapshot.index)) return
-      const received = yield* SnapshotInstall.receive({ groupId, clusterId, keystore }, bytes)
+      const received = yield* SnapshotInstall.receive(
+        { groupId, clusterId, keystore },
+        Stream.tap(bytes, count)
+      )
       const { ceiling: index, term } = received.of
       const membership = received.state.members.configuration
       const announcement = { ...message, snapshot: { index, term, membership } }

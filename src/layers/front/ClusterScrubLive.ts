@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
+import { ConnectionLost, EndpointUnknown, EndpointUnreachable } from "../../domain/api/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
 import { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
@@ -24,18 +25,25 @@ import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Survey from "../Survey.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as Routes from "./Routes.ts"
-
-/** Translates a failure into the reason that `ScrubHeldUp` reports for the member. */
-const unansweredOf = (failure: { readonly message: string }) =>
-  RpcConnection.saysUnknownRequest(failure.message)
-    ? ({ reason: "outdated" } as const)
-    : ({ reason: "silent", detail: failure.message } as const)
+import * as ScrubTurn from "./ScrubTurn.ts"
 
 /**
- * How many times planning is retried if a member lags. The retries are spread evenly over
- * `surveyTimeoutMillis`.
+ * Translates a failure into the reason that `ScrubHeldUp` reports for the member. The messages of connection
+ * errors advise a client, and members reach each other at other addresses. So only the cause is passed on.
  */
-const catchUpRetries = 4
+const unansweredOf = (asker: NodeName, failure: AskFailure | Error) => {
+  if (RpcConnection.saysUnknownRequest(failure.message)) return { reason: "outdated" } as const
+  const cause =
+    failure instanceof EndpointUnreachable || failure instanceof ConnectionLost
+      ? failure.cause
+      : failure instanceof EndpointUnknown
+        ? "there is no connection"
+        : failure.message
+  return { reason: "silent", detail: `asked by ${asker}: ${cause}` } as const
+}
+
+/** How often the leader checks whether its members have received the entries that a scrub discards. */
+const matchPollMillis = 50
 
 const make = Effect.gen(function* () {
   const admin = yield* EncryptionAdmin
@@ -45,41 +53,58 @@ const make = Effect.gen(function* () {
   const scrub = yield* Scrub
   const { surveyTimeoutMillis } = yield* NodeConfig
   const { leader: atLeader } = yield* Routes.make
-  const { memberId: self } = node.read()
+  const { memberId: self, nodeName: ownName } = node.read()
   const cutoverIndex = () => admin.status().cutoverIndex
 
+  const surveyOf = (members: () => ReadonlyArray<MemberStatus>) =>
+    Effect.gen(function* () {
+      const replies = yield* Survey.run(members(), readinessOf, surveyTimeoutMillis)
+      return replies.map(
+        ({ answer, member: { id, isLeader, match, nodeName } }): ScrubPlan.Seen => ({
+          ...{ id, isLeader, nodeName },
+          answer: Result.getOrElse(answer, (failure) => unansweredOf(ownName, failure)),
+          match: id === self ? node.read().lastIndex : (match ?? (0 as LogIndex))
+        })
+      )
+    })
   const readinessOf = ({ id }: MemberStatus) =>
     id === self
       ? Effect.sync(scrub.readiness)
       : connection.ask(id, (member) => member.ScrubReadiness())
-  const surveyMembers = Effect.gen(function* () {
-    const replies = yield* Survey.run(cluster.members(), readinessOf, surveyTimeoutMillis)
-    return replies.map(
-      ({ answer, member: { id, isLeader, match, nodeName } }): ScrubPlan.Seen => ({
-        ...{ id, isLeader, nodeName },
-        answer: Result.getOrElse(answer, unansweredOf),
-        match: id === self ? node.read().lastIndex : (match ?? (0 as LogIndex))
-      })
+  const others = () => cluster.members().filter(({ id }) => id !== self)
+  const turn = ScrubTurn.make(
+    { id: self, nodeName: ownName },
+    Effect.flatMap(surveyOf(others), (members) =>
+      Effect.fromResult(ScrubPlan.scrubbingOf(members, cutoverIndex()))
     )
-  })
+  )
   /**
-   * Plans the scrub, and retries if lagging members are the only problem. Those members may catch up soon.
-   * They may also only seem to lag, because a new leader does not know their progress yet.
+   * Waits until every connected member has the entry `index`. A new leader does not know their progress yet.
+   * The wait is short, because the request may have been forwarded. A caller with more patience asks again.
    */
-  const planWithRetries = (again: boolean) =>
-    Effect.retry(planOnce(again), {
-      while: (refusal) =>
-        refusal._tag === "ScrubHeldUp" && refusal.nodes.every(({ reason }) => reason === "lagging"),
-      times: catchUpRetries,
-      schedule: Schedule.spaced(surveyTimeoutMillis / catchUpRetries)
-    })
-  const planOnce = Effect.fnUntraced(function* (again: boolean) {
+  const awaitMatch = (index: LogIndex) =>
+    Effect.sync(() =>
+      others().some(({ isConnected, match = 0 }) => isConnected && match < index)
+    ).pipe(
+      Effect.repeat({
+        while: (isLagging) => isLagging,
+        schedule: Schedule.spaced(matchPollMillis)
+      }),
+      Effect.timeoutOption(surveyTimeoutMillis)
+    )
+  const requireLeader = Effect.suspend(() => {
     const { leader, role } = node.read()
-    if (role !== "Leader") return yield* new NotLeader({ leader })
-    const members = yield* surveyMembers
+    return role === "Leader" ? Effect.void : Effect.fail(new NotLeader({ leader }))
+  })
+  const planHere = Effect.fnUntraced(function* (again: boolean) {
+    yield* requireLeader
     const { cutoverIndex, keys } = admin.status()
     const active = keys.find(({ isActive, purpose }) => isActive && purpose === "raft")
     const through = ScrubPlan.forgottenThrough(cutoverIndex, active?.createdIndex ?? cutoverIndex)
+    yield* awaitMatch(through)
+    // Only a leader knows the progress of the members.
+    yield* requireLeader
+    const members = yield* surveyOf(cluster.members)
     const options = { again, cutoverIndex, through }
     const plan = yield* Effect.fromResult(ScrubPlan.planOf(members, options))
     const savedAtMillis = ScrubPlan.lastSavedOf(members)
@@ -93,16 +118,18 @@ const make = Effect.gen(function* () {
     const nodeName = cluster.members().find((member) => member.id === id)?.nodeName
     return new ScrubHeldUp({
       cutoverIndex: cutoverIndex(),
-      nodes: [{ nodeName: nodeName ?? (`member-${id}` as NodeName), ...unansweredOf(failure) }]
+      nodes: [
+        { nodeName: nodeName ?? (`member-${id}` as NodeName), ...unansweredOf(ownName, failure) }
+      ]
     })
   }
 
   return ClusterScrub.of({
-    readiness: scrub.readiness,
-    plan: ({ again }) => atLeader("ScrubPlan", { again }, planWithRetries(again)),
+    readiness: () => ({ ...scrub.readiness(), ...(turn.isClaimed() && { isScrubbing: true }) }),
+    plan: ({ again }) => atLeader("ScrubPlan", { again }, planHere(again)),
     member: (id, options) =>
       id === self
-        ? scrub.run(options)
+        ? turn.run(scrub.run(options))
         : connection
             .ask(id, (member) => member.ScrubMember({ memberId: id, ...options }))
             .pipe(

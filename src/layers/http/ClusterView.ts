@@ -8,6 +8,7 @@
 import type { EncryptionStatus, NodeStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import { remedies } from "../../domain/engine/Candidacy.ts"
+import * as Level from "../../domain/level/Level.ts"
 import * as Lag from "../../domain/members/Lag.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
@@ -20,7 +21,7 @@ export interface Answers {
   /** Each node's free bytes, and the threshold below which the node rejects writes. Keyed by node name. */
   readonly space: ReadonlyMap<string, { readonly freeBytes: number; readonly refuseBytes: number }>
   /** The members whose files might still hold old data, or `unknown` if the cluster could not say. */
-  readonly unscrubbed: ReadonlyArray<string> | "unknown"
+  readonly unscrubbed: ReadonlyArray<string> | "unknown" | "notAsked"
 }
 
 export interface NodeView {
@@ -55,6 +56,10 @@ export interface ClusterView {
   readonly hasOldInClear: boolean
   /** A rewrite is running, so some values may still be in plaintext or under an old key. */
   readonly isRewriting: boolean
+  /** Whether the names of keys are sealed. `undefined` if that is not known, or not so on every member. */
+  readonly areNamesSealed: boolean | undefined
+  /** True if every member has reported that "Encrypt everything" has nothing left to do. */
+  readonly isEncrypted: boolean
   readonly nodes: ReadonlyArray<NodeView>
   readonly cutover: (EncryptionStatus["lastCutover"] & { readonly by: string }) | undefined
   readonly attention: ReadonlyArray<Attention>
@@ -165,7 +170,7 @@ const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
     const what = "Not yet known whether old plaintext remains in the members' files"
     return [{ isUrgent, what, do: "wait, or run: sealog encryption audit" }]
   }
-  if (answers.unscrubbed.length === 0) return []
+  if (answers.unscrubbed === "notAsked" || answers.unscrubbed.length === 0) return []
   const what = `Files of ${answers.unscrubbed.join(", ")} may still hold old values in plaintext`
   return [{ isUrgent, what, do: "sealog encryption scrub" }]
 }
@@ -248,6 +253,21 @@ const attentionTo = (
     .toSorted((one, other) => Number(other.isUrgent) - Number(one.isUrgent))
 }
 
+const isScrubbed = ({ members, statuses, unscrubbed }: Answers): boolean =>
+  typeof unscrubbed !== "string" &&
+  unscrubbed.length === 0 &&
+  statuses.length > 0 &&
+  statuses.length === members.length &&
+  statuses.every(({ phase }) => phase === 2)
+
+const areNamesSealed = (answers: Answers): boolean | undefined => {
+  const canSeal = ({ level = Level.first, phase }: NodeStatus) =>
+    phase > 0 && level >= Level.sealedNames
+  const { statuses } = answers
+  if (statuses.length > 0 && !statuses.some(canSeal)) return false
+  return isScrubbed(answers) && statuses.every(canSeal) ? true : undefined
+}
+
 export const of = (answers: Answers): ClusterView => {
   const { encryption, members, statuses } = answers
   const nodes = members.map((member) => nodeOf(member, answers))
@@ -260,6 +280,8 @@ export const of = (answers: Answers): ClusterView => {
     phase: phases.length === 0 ? undefined : Math.min(...phases),
     hasOldInClear: hasOldInClear(answers),
     isRewriting: runningRewriteOf(answers) !== undefined,
+    areNamesSealed: areNamesSealed(answers),
+    isEncrypted: isScrubbed(answers) && ofRemains(answers).length === 0,
     nodes,
     cutover: cutovers.toSorted((one, other) => other.term - one.term)[0],
     attention: attentionTo(answers, nodes)

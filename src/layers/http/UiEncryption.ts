@@ -14,6 +14,7 @@ import * as EncryptEverything from "../operations/EncryptEverything.ts"
 import * as EncryptionAudit from "../operations/EncryptionAudit.ts"
 import * as Procedure from "../operations/Procedure.ts"
 import type { Client } from "../operations/ProcedureClient.ts"
+import * as ScrubWait from "../operations/ScrubWait.ts"
 
 export interface Step {
   readonly name: EncryptEverything.StepName
@@ -96,7 +97,10 @@ const afterEvent = (run: Run, event: EncryptEverything.Event): Run => {
       const detail = `${event.status.seenCount} of about ${event.status.rowCount}`
       return withStep(run, { name: "rewrite", state: "running", detail })
     }
+    case "ScrubWaiting":
+      return withStep(run, { name: "scrub", state: "running", detail: ScrubWait.textOf(event) })
     case "MemberScrubStarted":
+    case "ScrubResumed":
       return withStep(run, { name: "scrub", state: "running", detail: event.nodeName })
     default:
       return run

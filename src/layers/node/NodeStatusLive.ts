@@ -34,7 +34,7 @@ const make = Effect.gen(function* () {
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
   const unready = yield* makeUnready
   const stored = yield* makeStored
-  const { passes } = (yield* Telemetry).counters
+  const { counters } = yield* Telemetry
   return NodeStatus.of({
     unready,
     read: () => {
@@ -44,6 +44,7 @@ const make = Effect.gen(function* () {
       const reason = unready()
       const waiting = introductions.waiting()
       const unconfirmed = newcomers?.unanswered() ?? []
+      const { scrubWaitsFor, snapshotReceivedBytes } = counters
       return {
         nodeName,
         memberId,
@@ -65,7 +66,9 @@ const make = Effect.gen(function* () {
         ...(waiting.length === 0 ? {} : { waiting: waiting.map(waitingOf) }),
         ...(unconfirmed.length === 0 ? {} : { unconfirmed: unconfirmed.map(unconfirmedOf) }),
         ...stored(),
-        ...passes
+        ...(snapshotReceivedBytes === 0 ? {} : { snapshotReceivedBytes }),
+        ...counters.passes,
+        ...(scrubWaitsFor === undefined ? {} : { scrubWaitsFor })
       }
     }
   })

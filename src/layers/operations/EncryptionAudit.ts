@@ -97,6 +97,9 @@ const whyOf = (finding: MemberAudit.Left, audit: MemberAudit.MemberAudit): strin
         ? "the names of keys are plaintext, because `encryption enable` has not been run"
         : "the names of keys are still plaintext; run `encryption scrub` to seal them"
     case "nodeKey":
+      if (audit.nodeKey?.isUnreadable === true) {
+        return "NODE-KEY is missing or cannot be read, so it cannot be checked; the member needs this file to restart"
+      }
       return audit.storageEnvelopeIndex === 0
         ? "the private key in NODE-KEY is plaintext, because `encryption enable` has not been run"
         : "the private key in NODE-KEY is still plaintext; check the member's log, and that the member can replace this file"

@@ -1,17 +1,19 @@
 /**
  * Scrubs the files of every member, one member after the other (SPEC §18).
  *
- * Two members never scrub at once, and the scrub succeeds only when every member is done. Proof:
- * `test/e2e/Scrub.test.ts`.
+ * Two members never scrub at once, and the scrub succeeds only when every member is done. That includes
+ * members that join meanwhile.
+ * Proof: `test/layers/operations/RollingScrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
 import { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
-import * as Pauses from "../client/Pauses.ts"
+import type { PlaintextKind, Planned } from "../../domain/scrub/ScrubPlan.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import type { Report } from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
+import type { Client } from "./ProcedureClient.ts"
+import * as ScrubWait from "./ScrubWait.ts"
 
 export interface Options {
   /** Also scrubs members that were scrubbed since the cutover. */
@@ -28,6 +30,13 @@ export type MemberResult = {
   readonly logIndex: LogIndex
   readonly stateIndex: LogIndex
   readonly millis: number
+  /**
+   * The plaintext that can still be in the member's files. A member of an earlier release omits this field.
+   * - `values`: values from before encryption, because no rewrite had ended when the state was copied.
+   * - `names`: the names of keys, because the cluster's level could not seal them.
+   * - `nodeKey`: the private key in `NODE-KEY`.
+   */
+  readonly stays?: ReadonlyArray<PlaintextKind>
 }
 
 export type Result = {
@@ -35,7 +44,10 @@ export type Result = {
   readonly members: ReadonlyArray<MemberResult>
 }
 
-/** The progress events of a scrub. `ScrubPlanned` comes first, followed by two events for each member. */
+/**
+ * The progress events of a scrub. `ScrubPlanned` is followed by two events for each member. `ScrubWaiting`
+ * can come at any time, also first.
+ */
 export type Event =
   | {
       readonly _tag: "ScrubPlanned"
@@ -56,64 +68,79 @@ export type Event =
       readonly neededBytes: number
     }
   | { readonly _tag: "MemberScrubbed"; readonly member: MemberResult }
+  | ScrubWait.Event
+
+/** How often a scrub looks for members that have joined since its last plan. */
+const roundsMax = 8
 
 export const run = Effect.fnUntraced(function* (
   client: Client,
   { again, only }: Options,
   report: Report<Event>
 ) {
-  const plan = yield* fetchPlan(client, again)
+  const plan = yield* fetchPlan(client, again, report)
   const sealsNames = plan.members.some((member) => member.sealsNames === true)
   yield* report({
     _tag: "ScrubPlanned",
     savedAtMillis: plan.savedAtMillis,
     ...(sealsNames && { sealsNames })
   })
+  const { cutoverIndex } = plan
   const members: Array<MemberResult> = []
-  for (const { id: memberId, isClean, neededBytes, nodeName } of plan.members) {
-    if (only?.has(memberId) === false) continue
-    yield* report({
-      _tag: "MemberScrubStarted",
-      nodeName,
-      isNeeded: again || !isClean,
-      neededBytes
-    })
-    const startedAt = yield* Clock.currentTimeMillis
-    const outcome = yield* Effect.retry(untilKnown(client, client.scrubMember(memberId, again)), {
-      schedule: yield* Pauses.until(leftOverMillisMax),
-      while: isLeftOver
-    })
-    const millis = (yield* Clock.currentTimeMillis) - startedAt
-    const member = { memberId, nodeName, ...outcome, millis }
-    members.push(member)
-    yield* report({ _tag: "MemberScrubbed", member })
+  const isOpen = ({ id }: Planned) =>
+    only?.has(id) !== false && !members.some(({ memberId }) => memberId === id)
+  let open = plan.members.filter(isOpen)
+  for (let round = 0; open.length > 0; round++) {
+    if (round === roundsMax) {
+      const detail = "it joined during the scrub"
+      const nodes = open.map(({ nodeName }) => ({ nodeName, reason: "lagging" as const, detail }))
+      return yield* new ScrubHeldUp({ cutoverIndex, nodes })
+    }
+    for (const member of open) members.push(yield* scrubMember(client, member, again, report))
+    // With `again`, this plan would demand free space on the members that are done.
+    open = (yield* fetchPlan(client, false, report)).members.filter(isOpen)
   }
-  const result: Result = { cutoverIndex: plan.cutoverIndex, members }
+  const result: Result = { cutoverIndex, members }
   return result
 })
 
-/**
- * How long to retry if a member is already running a scrub. That scrub may be left over from a command that
- * was killed. A leftover scrub ends within this time.
- */
-const leftOverMillisMax = 60_000
-const isLeftOver = (failure: { readonly _tag: string; readonly reason?: unknown }) =>
-  failure._tag === "ScrubNotDone" && failure.reason === "inProgress"
+const scrubMember = Effect.fnUntraced(function* (
+  client: Client,
+  { id: memberId, isClean, neededBytes, nodeName }: Planned,
+  again: boolean,
+  report: Report<Event>
+) {
+  yield* report({ _tag: "MemberScrubStarted", nodeName, isNeeded: again || !isClean, neededBytes })
+  const startedAt = yield* Clock.currentTimeMillis
+  const outcome = yield* ScrubWait.run(
+    client,
+    client.scrubMember(memberId, again),
+    report,
+    nodeName
+  )
+  const millis = (yield* Clock.currentTimeMillis) - startedAt
+  const member: MemberResult = { memberId, nodeName, ...outcome, millis }
+  yield* report({ _tag: "MemberScrubbed", member })
+  return member
+})
 
 /**
  * Fetches the scrub plan. If the node's release is too old for this request, fails with the reason
  * `outdated`.
  */
-const fetchPlan = (client: Client, again: boolean) =>
-  Effect.catchTag(untilKnown(client, client.scrubPlan(again)), "RequestDied", (failure) =>
-    RpcConnection.isUnknownRequest(failure)
-      ? Effect.flatMap(client.status, ({ nodeName }) =>
-          Effect.fail(
-            new ScrubHeldUp({
-              cutoverIndex: 0 as LogIndex,
-              nodes: [{ nodeName, reason: "outdated" }]
-            })
+const fetchPlan = (client: Client, again: boolean, report: Report<Event>) =>
+  Effect.catchTag(
+    ScrubWait.run(client, client.scrubPlan(again), report),
+    "RequestDied",
+    (failure) =>
+      RpcConnection.isUnknownRequest(failure)
+        ? Effect.flatMap(client.status, ({ nodeName }) =>
+            Effect.fail(
+              new ScrubHeldUp({
+                cutoverIndex: 0 as LogIndex,
+                nodes: [{ nodeName, reason: "outdated" }]
+              })
+            )
           )
-        )
-      : Effect.fail(failure)
+        : Effect.fail(failure)
   )

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import { AdminApi, type CutoverRehearsal as Answer } from "../../domain/api/AdminApi.ts"
 import type { CutoverTimings } from "../../domain/cutover/CutoverTimings.ts"
 import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import { Audit } from "../../services/cleanup/Audit.ts"
 import { Cutover, type CutoverRehearsal } from "../../services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
@@ -19,6 +20,7 @@ import * as Requests from "./Requests.ts"
 export const layer = AdminApi.toLayer(
   Effect.gen(function* () {
     const admin = yield* EncryptionAdmin
+    const { confirmed } = yield* Audit
     const cluster = yield* ClusterAdmin
     const cutover = yield* Cutover
     const node = yield* NodeStatus
@@ -28,6 +30,7 @@ export const layer = AdminApi.toLayer(
 
     return AdminApi.of({
       AdminStatus: () => Effect.sync(node.read),
+      CatchUp: () => Effect.map(confirmed, (isConfirmed) => ({ isConfirmed })),
       NodeReport: () => report.read,
       StatusSurvey: () => survey.statuses,
       EncryptionStatus: () => Effect.sync(admin.status),

@@ -143,7 +143,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
       keys.sealed === undefined ||
       Result.getOrElse(
         Result.try(() => isPlain(keyFile.read()!)),
-        () => false
+        () => undefined
       ),
     newestPin: () => keys.pairs[0].pin,
     knownBy: (pin) => {

@@ -35,6 +35,7 @@ export class ClusterScrub extends Context.Service<
     >
     /**
      * Scrubs one member and waits for the scrub to finish. Interrupting the call stops the member's scrub.
+     * The member refuses if another member is being scrubbed, or does not answer.
      */
     readonly member: (
       member: MemberId,

@@ -10,7 +10,7 @@ import type * as Effect from "effect/Effect"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import type { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
-import type { Readiness } from "../../domain/scrub/ScrubPlan.ts"
+import type { PlaintextKind, Readiness } from "../../domain/scrub/ScrubPlan.ts"
 
 /**
  * The result of a scrub. The two indexes are also kept on disk: `logIndex` in the Raft log's file, and
@@ -23,6 +23,8 @@ export interface Scrubbed {
   readonly logIndex: LogIndex
   /** The node's applied index when it began to copy the state into the current state file. */
   readonly stateIndex: LogIndex
+  /** The plaintext that can still be in the node's files. Earlier releases omit this field. */
+  readonly stays?: ReadonlyArray<PlaintextKind>
 }
 
 export type ScrubFailure = NodeStopped | ScrubNotDone | ScrubSpaceLow | ScrubTooEarly

@@ -30,9 +30,15 @@ export type Failure<T extends OperationTag> = FailureOf<T> | LeaderLost | NotLea
 
 /** One method for each administrative request of the API. For example, `accessList` sends `AccessList`. */
 export type Methods = {
-  readonly [T in Tag as Uncapitalize<T>]: (
+  readonly [T in Exclude<Tag, "CatchUp"> as Uncapitalize<T>]: (
     ...args: Given<T>
   ) => Effect.Effect<SuccessOf<T>, Failure<T>>
+} & {
+  /**
+   * Brings the connected node up to date. Call it before `accessList`, `memberList` or `encryptionStatus`,
+   * which answer from that node's state. The client always has this method; a test double may omit it.
+   */
+  readonly catchUp?: () => Effect.Effect<SuccessOf<"CatchUp">, Failure<"CatchUp">>
 }
 
 /**

@@ -25,8 +25,11 @@ export interface KeySealing {
    * true if the node's key is stored in plaintext.
    */
   readonly isSealedFor: (wrappedDek: Uint8Array) => boolean
-  /** Returns whether the stored key is plaintext. Without this method, an audit does not cover the key. */
-  readonly isPlaintext?: () => boolean
+  /**
+   * Returns whether the stored key is plaintext, or `undefined` if it cannot be read. Without this method, an
+   * audit does not cover the key.
+   */
+  readonly isPlaintext?: () => boolean | undefined
   /**
    * Returns the pin (public key hash) of the newest key. The member list should hold this pin for this node.
    */

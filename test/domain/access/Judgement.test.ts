@@ -30,7 +30,7 @@ const payloads: Readonly<Record<string, unknown>> = {
 const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
   metrics: [
     ...["AdminStatus", "CutoverProgress", "EncryptionStatus", "EncryptionSurvey"],
-    ...["ClusterAudit", "MemberAudit", "MemberList", "StatusSurvey"]
+    ...["ClusterAudit", "MemberAudit", "MemberList", "StatusSurvey", "CatchUp"]
   ],
   backup: ["SnapshotSave"],
   read: ["KvGet", "KvRange", "Watch", "WatchKeep"],

@@ -16,6 +16,7 @@ import * as ScrubLive from "../../../src/layers/cleanup/ScrubLive.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import * as DiskScan from "../../processes/DiskScan.ts"
@@ -104,6 +105,8 @@ describe("the old state file after a scrub", () => {
       const log = yield* RaftLogStore
       const waiting = yield* start(Effect.flip(scrubWith(Effect.never)))
       yield* until(() => log.writtenAnew() !== undefined)
+      const node = yield* NodeStatus
+      yield* until(() => node.read().scrubWaitsFor === "readers")
       yield* TestClock.adjust("1 minute")
       const refused = yield* inTime(Fiber.join(waiting))
       expect(refused).toMatchObject({ _tag: "ScrubNotDone", reason: "disk" })

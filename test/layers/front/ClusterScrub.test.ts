@@ -1,11 +1,15 @@
 /** SPEC §18: any member can scrub all members, one at a time. A member that blocks the scrub is named. */
 import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { MemberId } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import { ClusterScrub } from "../../../src/services/cleanup/ClusterScrub.ts"
+import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { start } from "../../support/Fibers.ts"
-import { elected, founders, inTime } from "../../support/FrontedCluster.ts"
+import { elected, founders, inTime, until } from "../../support/FrontedCluster.ts"
 import { cutOver, enableStorage, get, put } from "../../support/NodeCalls.ts"
 
 const plan = (again = false) => Effect.flatMap(ClusterScrub, (scrub) => scrub.plan({ again }))
@@ -25,7 +29,7 @@ const withLaggingFollower = Effect.gen(function* () {
   yield* inTime(at(leader, put("a", "sealed")))
   const missedIndex = cluster.engine(leader).status().applied
   expect(cluster.engine(lagging).status().applied).toBeLessThan(missedIndex)
-  return { cluster, lagging, missedIndex, scrub: at(leader, member(id)) }
+  return { at, cluster, lagging, leader, missedIndex, scrub: at(leader, member(id)) }
 })
 
 describe("ClusterScrub", () => {
@@ -70,7 +74,11 @@ describe("ClusterScrub", () => {
       expect(cluster.openNames).not.toContain(away)
       const heldUp = { _tag: "ScrubHeldUp", nodes: [{ nodeName: away, reason: "silent" }] }
       expect(yield* inTime(at(asked, Effect.flip(plan())))).toMatchObject(heldUp)
-      expect(yield* inTime(at(asked, Effect.flip(member(id))))).toMatchObject(heldUp)
+      const refusal = yield* inTime(at(asked, Effect.flip(member(id))))
+      expect(refusal).toMatchObject(heldUp)
+      expect(refusal.message).toContain(`(asked by ${asked}: there is no connection)`)
+      const own = member(cluster.memberId(asked))
+      expect(yield* inTime(at(asked, Effect.flip(own)))).toMatchObject(heldUp)
     })
   )
 
@@ -82,6 +90,65 @@ describe("ClusterScrub", () => {
       cluster.network.fate = () => [0]
       const { stateIndex } = yield* inTime(Fiber.join(scrubbing))
       expect(stateIndex).toBeGreaterThanOrEqual(missedIndex)
+    })
+  )
+
+  it.effect(
+    "a member refuses while another member scrubs, whose status says what it waits for",
+    () =>
+      Effect.gen(function* () {
+        const { at, cluster, lagging, leader, scrub } = yield* withLaggingFollower
+        const waitsFor = () =>
+          Context.get(cluster.services(lagging), NodeStatus).read().scrubWaitsFor
+        const scrubbing = yield* start(scrub)
+        yield* until(() => waitsFor() === "catchUp")
+        const second = at(leader, member(cluster.memberId(leader)))
+        expect(yield* inTime(Effect.flip(second))).toMatchObject({
+          ...{ _tag: "ScrubNotDone", reason: "inProgress" },
+          ...{ nodeName: leader, runsOn: lagging }
+        })
+        cluster.network.fate = () => [0]
+        yield* inTime(Fiber.join(scrubbing))
+        expect(waitsFor()).toBeUndefined()
+        expect((yield* inTime(second)).wasClean).toBe(false)
+      })
+  )
+
+  it.effect("of members that start together, exactly one scrubs", () =>
+    Effect.gen(function* () {
+      const { at, cluster, leader } = yield* elected()
+      yield* inTime(at(leader, enableStorage))
+      yield* inTime(at(leader, cutOver))
+      // No scrub can end before the network is repaired.
+      cluster.network.fate = () => []
+      const scrubs = yield* Effect.forEach(founders, (name) =>
+        Effect.forkChild(Effect.result(at(name, member(cluster.memberId(name)))))
+      )
+      yield* until(() => scrubs.filter((fiber) => fiber.pollUnsafe() !== undefined).length === 2)
+      cluster.network.fate = () => [0]
+      const results = yield* inTime(Fiber.joinAll(scrubs))
+      expect(results.map(({ _tag }) => _tag).toSorted()).toEqual(["Failure", "Failure", "Success"])
+    })
+  )
+
+  it.effect("a member says that values stay, until it scrubs after the end of a rewrite", () =>
+    Effect.gen(function* () {
+      const { at, cluster, followers, leader } = yield* elected()
+      const scrub = at(leader, member(cluster.memberId(followers[0])))
+      yield* inTime(at(leader, put("a", "in clear")))
+      yield* inTime(at(leader, enableStorage))
+      yield* inTime(at(leader, cutOver))
+      for (const wasClean of [false, true]) {
+        const result = yield* inTime(scrub)
+        expect(result.wasClean).toBe(wasClean)
+        expect(result.stays).toContain("values")
+      }
+      const admin = yield* at(leader, Effect.service(EncryptionAdmin))
+      yield* inTime(admin.rewrite)
+      yield* until(() => admin.status().rewrite!.endedIndex !== 0)
+      const { stays } = yield* inTime(scrub)
+      const { level } = Context.get(cluster.services(leader), NodeStatus).read()
+      expect(stays).toEqual(level! < Level.sealedNames ? ["names"] : [])
     })
   )
 

@@ -36,6 +36,22 @@ describe("ClusterView", () => {
     ])
   })
 
+  it("calls a cluster encrypted only if every member has reported clean files", () => {
+    const at = (more: object) => [1, 2, 3].map((id) => status(id, more))
+    const statuses = at({ level: 11 })
+    expect(seen({ statuses })).toMatchObject({ isEncrypted: true, areNamesSealed: true })
+    const unproven = { isEncrypted: false, areNamesSealed: undefined }
+    for (const unscrubbed of [["n2"], "unknown", "notAsked"] as const) {
+      expect(seen({ statuses, unscrubbed })).toMatchObject(unproven)
+    }
+    expect(seen({ statuses: statuses.slice(1) })).toMatchObject(unproven)
+    expect(seen({ members: [], statuses: [] })).toMatchObject(unproven)
+    const encryption = [{ status: { storageEnvelopeIndex: 4, keys: [] } }] as never
+    expect(seen({ statuses, encryption }).isEncrypted).toBe(false)
+    expect(seen({ statuses: at({ level: 10 }) }).areNamesSealed).toBe(false)
+    expect(seen({ statuses: at({ level: 11, phase: 0 }) }).areNamesSealed).toBe(false)
+  })
+
   it("says of each that does not answer whether another one may go", () => {
     expect(whats({ statuses: [leader, status(2)] })).toEqual([
       "! n3 does not answer: if one more voter fails, the cluster loses its quorum"

@@ -28,6 +28,8 @@ const state = (more: Partial<State> = {}): State => ({
     attention: [],
     mayAdminister: true,
     hasOldInClear: false,
+    areNamesSealed: undefined,
+    isEncrypted: false,
     isRewriting: false
   },
   nodes: [member("n1", { role: "Leader" }), member("n2"), member("n3")],

@@ -64,7 +64,8 @@ it.effect("a key that is not in the row yet stays, also if a KEK is removed", ()
       SlottedDek.seal({ slots, isExposed: false }, dek)
     const [stays, goes] = [slotOf("stays", 1), slotOf("goes", 2)]
     const kek = KekProviderMemory.layer({ bytes: new Uint8Array(32).fill(1) })
-    const identity = Layer.fresh(NodeIdentityFile.layer({ directory: yield* directory })).pipe(
+    const path = yield* directory
+    const identity = Layer.fresh(NodeIdentityFile.layer({ directory: path })).pipe(
       Layer.provide(KeystoreLive.layer),
       Layer.provide([CsprngNode.layer, kek])
     )
@@ -82,6 +83,8 @@ it.effect("a key that is not in the row yet stays, also if a KEK is removed", ()
       expect(sealing!.newestPin()).not.toBe(second)
       expect(sealing!.isSealedFor(openTo(stays))).toBe(true)
       expect(sealing!.isPlaintext?.()).toBe(false)
+      rmSync(join(path, NodeIdentityFile.fileName))
+      expect(sealing!.isPlaintext!()).toBeUndefined()
       expect((yield* NodeIdentity).pin).toBe(second)
     }).pipe(Effect.provide(identity))
   })

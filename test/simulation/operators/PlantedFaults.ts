@@ -98,7 +98,11 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   },
   scrubWithoutCatchUp: {
     edits: [
-      { file: "layers/cleanup/ScrubLive.ts", from: "yield* catchUp(readIndex, nodeName)", to: "" }
+      {
+        file: "layers/cleanup/ScrubLive.ts",
+        from: 'yield* showWait("catchUp", catchUpWhileAdvancing)',
+        to: ""
+      }
     ],
     violation: /^success: ScrubMember/,
     seed: 56

@@ -20,30 +20,33 @@ import * as RpcIdempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as Client from "../Client.ts"
 import * as Failure from "../Failure.ts"
+import * as Listing from "../Listing.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as Audit from "./Audit.ts"
 import * as Enable from "./Enable.ts"
 import * as Phases from "./Phases.ts"
 import * as Recovery from "./Recovery.ts"
+import * as Retirement from "./Retirement.ts"
 import * as Rewrite from "./Rewrite.ts"
 import * as Scrub from "./Scrub.ts"
 import * as Slot from "./Slot.ts"
 import * as Tables from "./Tables.ts"
+
+const listingOf = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
+  const localStatus = yield* client.encryptionStatus
+  const nodes = (yield* client.encryptionSurvey).map((node) =>
+    node.id === localStatus.memberId ? reachedAt(node, client.endpoint()) : node
+  )
+  return { json: { ...localStatus, nodes }, text: Tables.textOf(nodes) }
+})
 
 const status = Command.make(
   "status",
   Client.flags,
   Effect.fnUntraced(function* (input) {
     const client = yield* Client.connect(input)
-    const localStatus = yield* client.encryptionStatus
-    const nodes = (yield* client.encryptionSurvey).map((node) =>
-      node.id === localStatus.memberId ? reachedAt(node, client.endpoint()) : node
-    )
-    yield* Output.answer({
-      json: { ...localStatus, nodes },
-      text: Tables.textOf(nodes)
-    })
+    yield* Listing.answer(client, listingOf(client))
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
@@ -167,12 +170,7 @@ const retireDek = Command.make(
     yield* Effect.scoped(
       Effect.andThen(Audit.showProgress(client), client.retireDek(keyId, { locksOutClients }))
     )
-    yield* Output.answer({
-      json: { keyId },
-      text: locksOutClients
-        ? `key ${keyId} is retired, and no node can decrypt with it any more`
-        : `key ${keyId} is retired: nothing needs it, and no node can decrypt with it any more`
-    })
+    yield* Output.answer(yield* Retirement.answerOf(client, input))
   }, Effect.scoped)
 ).pipe(Command.withDescription("Delete a data key that no member needs any more"))
 

@@ -47,9 +47,12 @@ export const command = Command.make(
     const client = yield* Client.connect(flags)
     const start = yield* Progress.untilAnswered(RpcIdempotent.ask(client.rewrite))
     if (flags.detach) {
+      const summary = start.wasAlreadyBegun
+        ? `the rewrite with key ${start.keyId} was already started at index ${start.index}`
+        : `rewrite started: everything will be sealed with key ${start.keyId}`
       return yield* Output.answer({
         json: start,
-        text: `rewrite started: everything will be sealed with key ${start.keyId}; \`encryption status\` shows the progress`
+        text: `${summary}; \`encryption status\` shows the progress`
       })
     }
     const status = yield* RewriteWait.run(client, start.index, show)

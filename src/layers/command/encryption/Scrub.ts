@@ -5,14 +5,23 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
+import type { NodeName } from "../../../domain/Ids.ts"
+import { type PlaintextKind, plaintextKinds } from "../../../domain/scrub/ScrubPlan.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as RollingScrub from "../../operations/RollingScrub.ts"
+import * as ScrubWait from "../../operations/ScrubWait.ts"
 import * as CommandClient from "../Client.ts"
 import * as MemberProgress from "../MemberProgress.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 
 const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`
+
+const showCopy = (client: RpcClientSocket.Client, nodeName: NodeName) =>
+  Progress.wait(
+    `${nodeName} is scrubbing its files`,
+    MemberProgress.look(client, (all) => MemberProgress.passOf(all, "scrub"))
+  )
 
 /** Renders one event of a scrub on stderr. */
 export const show = Effect.fnUntraced(function* (
@@ -38,11 +47,13 @@ export const show = Effect.fnUntraced(function* (
           `${nodeName}: scrubbing its files, which needs up to ${mebibytes(neededBytes)} of free space`
         )
       }
-      return yield* Progress.wait(
-        `${nodeName} is scrubbing its files`,
-        MemberProgress.look(client, (all) => MemberProgress.passOf(all, "scrub"))
-      )
+      return yield* showCopy(client, nodeName)
     }
+    case "ScrubWaiting":
+      yield* Output.log(ScrubWait.textOf(event))
+      return yield* Progress.wait("waiting")
+    case "ScrubResumed":
+      return yield* showCopy(client, event.nodeName)
     case "MemberScrubbed": {
       const { millis, nodeName, wasClean } = event.member
       return yield* Output.log(
@@ -54,7 +65,33 @@ export const show = Effect.fnUntraced(function* (
   }
 })
 
-export const textOf = ({ cutoverIndex, members }: RollingScrub.Result): string => {
+const stayTexts: Record<PlaintextKind, string> = {
+  values:
+    "values from before encryption can stay in plaintext; run `sealog encryption rewrite`, then scrub again",
+  names: "the names of keys stay in plaintext; run `sealog upgrade finish`, then scrub again",
+  nodeKey: "the private key in NODE-KEY stays in plaintext; `sealog encryption audit` explains why"
+}
+const unreportedText =
+  "an earlier release does not report what stays in plaintext; run `sealog encryption audit`"
+
+/** Returns one line for each kind of plaintext that stays, with the members that hold it. */
+const staysOf = ({ members }: RollingScrub.Result): ReadonlyArray<string> => {
+  const lineOf = (text: string, applies: (member: RollingScrub.MemberResult) => boolean) => {
+    const names = members.filter(applies).map(({ nodeName }) => nodeName)
+    return names.length === 0 ? [] : [`${names.join(", ")}: ${text}`]
+  }
+  return [
+    ...plaintextKinds.flatMap((kind) =>
+      lineOf(stayTexts[kind], ({ stays = [] }) => stays.includes(kind))
+    ),
+    ...lineOf(unreportedText, ({ stays }) => stays === undefined)
+  ]
+}
+
+export const textOf = (result: RollingScrub.Result): string =>
+  [summaryOf(result), ...staysOf(result)].join("\n")
+
+const summaryOf = ({ cutoverIndex, members }: RollingScrub.Result): string => {
   const newCount = members.filter(({ wasClean }) => !wasClean).length
   return newCount === 0
     ? `none of the ${members.length} members needs a scrub; to scrub them anyway, pass --again`

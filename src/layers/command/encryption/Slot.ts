@@ -29,6 +29,7 @@ import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as ChangeKek from "../../operations/ChangeKek.ts"
 import * as CommandClient from "../Client.ts"
 import * as KekSource from "../KekSource.ts"
+import * as Listing from "../Listing.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as RenewKey from "../RenewKey.ts"
@@ -77,8 +78,11 @@ const list = Command.make(
   CommandClient.flags,
   Effect.fnUntraced(function* (flags) {
     const client = yield* CommandClient.connect(flags)
-    const nodes = yield* client.encryptionSurvey
-    yield* Output.answer({ json: SlotTables.jsonOf(nodes), text: SlotTables.textOf(nodes) })
+    const listing = Effect.map(client.encryptionSurvey, (nodes) => ({
+      json: SlotTables.jsonOf(nodes),
+      text: SlotTables.textOf(nodes)
+    }))
+    yield* Listing.answer(client, listing)
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(

@@ -90,22 +90,30 @@ const sealedValuesText = ({ hasOldInClear, isRewriting }) => {
   return isRewriting ? "sealed (rewrite running)" : "sealed ✓"
 }
 
+/** @param {boolean | undefined} areSealed */
+const namesText = (areSealed) => {
+  if (areSealed === undefined) return "Key names"
+  return areSealed ? "Key names sealed ✓" : "Key names in plaintext"
+}
+
 /** @param {State} state */
-const showPhase = ({ hasOldInClear, isRewriting, mayAdminister, phase }) => {
+const showPhase = (state) => {
+  const { areNamesSealed, hasOldInClear, isEncrypted, isRewriting, mayAdminister, phase } = state
   const sealedTexts = [sealedValuesText({ hasOldInClear, isRewriting }), "sealed ✓"]
-  shown("phases", [sealedTexts[0], phase], () =>
-    ["Values", "Log"].map((label, index) => {
+  shown("phases", [areNamesSealed, sealedTexts[0], phase], () => [
+    ...["Values", "Log"].map((label, index) => {
       if (phase === undefined) return made("li", { text: label })
       const isDone = index < phase
       return made("li", {
         className: isDone ? "done" : "",
         text: `${label} ${isDone ? sealedTexts[index] : "in plaintext"}`
       })
-    })
-  )
+    }),
+    made("li", { className: areNamesSealed ? "done" : "", text: namesText(areNamesSealed) })
+  ])
   const isRunning = run !== undefined && run.result === undefined
-  shown("steps", [hasOldInClear, isRunning, mayAdminister, phase], () => {
-    if (phase === undefined || isRunning) return []
+  shown("steps", [hasOldInClear, isEncrypted, isRunning, mayAdminister, phase], () => {
+    if (phase === undefined || isRunning || isEncrypted) return []
     if (!mayAdminister) {
       return phase > 1 ? [] : [made("p", { text: "An administrator can enable encryption here." })]
     }
@@ -263,7 +271,7 @@ const showKeys = (state) => {
     if (cells?.[3]) cells[3].textContent = age
     if (cells?.[4]) cells[4].textContent = members
   }
-  at("keys-none").hidden = all.length > 0
+  at("keys-none").hidden = all.length > 0 || state.phase !== 0
   at("keys-more").hidden = all.length === keys.length
   at("keys-more").textContent = `Show all ${all.length} keys`
 }

@@ -67,6 +67,9 @@ describe("an audit for people", () => {
     expect(linesOf(early).at(-1)).toContain("NODE-KEY")
     expect(told(late)).toContain("n1: the private key in NODE-KEY is still plaintext")
     expect(told(sealed)).not.toContain("NODE-KEY")
+    const unreadable = withKey({ isSealed: false, isSealable: true, isUnreadable: true })
+    expect(isClean(unreadable)).toBe(false)
+    expect(told(unreadable)).toContain("n1: NODE-KEY is missing or cannot be read")
   })
 
   it("tells each reason once, with the members that it is about", () => {

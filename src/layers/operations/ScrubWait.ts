@@ -1,0 +1,159 @@
+/**
+ * Retries a request of a scrub while its obstacle can pass, and reports what the scrub waits for (SPEC §18).
+ *
+ * A wait continues for as long as the members' statuses show progress, up to an hour.
+ * Proof: `test/layers/operations/RollingScrub.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { NodeStatus } from "../../domain/api/AdminApi.ts"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import type { NodeName } from "../../domain/Ids.ts"
+import { ScrubHeldUp, ScrubNotDone } from "../../domain/scrub/Errors.ts"
+import * as RunningClock from "../RunningClock.ts"
+import type { Report } from "./Procedure.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+
+/** The scrub cannot continue yet. The wait lasts until the next event. */
+export type Waiting = {
+  readonly _tag: "ScrubWaiting"
+  /**
+   * - `quorum`: a leader, which needs a majority of the voters.
+   * - `answer`: members that do not answer.
+   * - `catchUp`: members that lag behind the leader.
+   * - `readers`: a backup, an audit or a snapshot transfer that still reads a member's old state file.
+   * - `otherScrub`: a scrub that another caller has started.
+   */
+  readonly waitsFor: "quorum" | "answer" | "catchUp" | "readers" | "otherScrub"
+  /** The members that the scrub waits for. The list is empty for `quorum`. */
+  readonly nodeNames: ReadonlyArray<NodeName>
+}
+
+/** A wait has ended, and the member is copying its state. */
+export type Resumed = { readonly _tag: "ScrubResumed"; readonly nodeName: NodeName }
+
+export type Event = Waiting | Resumed
+
+/** Describes a wait to the operator. */
+export function textOf({ nodeNames, waitsFor }: Waiting): string {
+  const names = nodeNames.join(", ")
+  const texts: Record<Waiting["waitsFor"], string> = {
+    quorum: "a leader, which needs a majority of the voters",
+    answer: `an answer from ${names}`,
+    catchUp: `${names} to catch up with the leader`,
+    readers: `a backup, an audit or a snapshot transfer that still reads the old state file of ${names}`,
+    otherScrub: `another scrub, which is running on ${names}`
+  }
+  return `waiting for ${texts[waitsFor]}`
+}
+
+/** How long to wait for a member that does not answer. It may only be busy, or be reconnecting. */
+const silenceMillisMax = 10_000
+/** How long to wait for a member that answers but shows no progress. */
+const stallMillisMax = 60_000
+const waitMillisMax = 3_600_000
+const pauseMillis = 500
+const lookMillis = 1_000
+
+/**
+ * Sends `request` until it succeeds or fails for good. If the request scrubs a member, `nodeName` names that
+ * member, and its status shows what the request waits for.
+ */
+export const run = Effect.fnUntraced(function* <A, E extends { readonly _tag: string }>(
+  client: Client,
+  request: Effect.Effect<A, E>,
+  report: Report<Event>,
+  nodeName?: NodeName
+): Effect.fn.Return<A, E> {
+  const now = yield* RunningClock.now
+  const reportChange = changesOf(report)
+  const answer = Effect.tapError(request, (failure) =>
+    FailureMeaning.of(failure).passes === "election" ? reportChange(waiting("quorum")) : Effect.void
+  )
+  const watched =
+    nodeName === undefined
+      ? answer
+      : Effect.raceFirst(answer, watch(client, nodeName, reportChange))
+  const startMillis = now()
+  let last = { progress: "", atMillis: startMillis }
+  for (;;) {
+    const result = yield* Effect.result(untilKnown(client, watched))
+    if (Result.isSuccess(result)) return result.success
+    const wait = waitOf(result.failure)
+    if (wait === undefined) return yield* Effect.fail(result.failure)
+    yield* reportChange(wait)
+    const progress = yield* progressOf(client, wait)
+    if (progress !== last.progress) last = { progress, atMillis: now() }
+    const limitMillis = wait.waitsFor === "answer" ? silenceMillisMax : stallMillisMax
+    if (now() - last.atMillis >= limitMillis || now() - startMillis >= waitMillisMax) {
+      return yield* Effect.fail(result.failure)
+    }
+    yield* Effect.sleep(pauseMillis)
+  }
+})
+
+const waiting = (
+  waitsFor: Waiting["waitsFor"],
+  ...nodeNames: ReadonlyArray<NodeName>
+): Waiting => ({ _tag: "ScrubWaiting", waitsFor, nodeNames })
+
+/** Drops an event that repeats the previous event, and a `ScrubResumed` that follows no wait. */
+function changesOf(report: Report<Event>): Report<Event> {
+  let shownWait: string | undefined
+  return (event) =>
+    Effect.suspend(() => {
+      const wait = event._tag === "ScrubWaiting" ? textOf(event) : undefined
+      if (wait === shownWait) return Effect.void
+      shownWait = wait
+      return report(event)
+    })
+}
+
+/** Returns the wait that may overcome a refusal, if any. */
+function waitOf(failure: unknown): Waiting | undefined {
+  if (failure instanceof ScrubNotDone && failure.reason === "inProgress") {
+    return waiting("otherScrub", failure.runsOn ?? failure.nodeName)
+  }
+  if (!(failure instanceof ScrubHeldUp)) return undefined
+  const namesOf = (cause: ScrubHeldUp["nodes"][number]["reason"]) =>
+    failure.nodes.flatMap(({ nodeName, reason }) => (reason === cause ? [nodeName] : []))
+  if (namesOf("outdated").length > 0) return undefined
+  return namesOf("silent").length > 0
+    ? waiting("answer", ...namesOf("silent"))
+    : waiting("catchUp", ...namesOf("lagging"))
+}
+
+/** Returns the statuses of those of the named members that answer. */
+const statusesOf = (
+  client: Client,
+  nodeNames: ReadonlyArray<NodeName>
+): Effect.Effect<ReadonlyArray<NodeStatus>> =>
+  Effect.match(Effect.all([client.status, client.statusSurvey]), {
+    onFailure: () => [],
+    onSuccess: ([own, others]) =>
+      [own, ...others].filter(({ nodeName }) => nodeNames.includes(nodeName))
+  })
+
+/** Returns a text that changes whenever the awaited members make progress. */
+const progressOf = (client: Client, wait: Waiting): Effect.Effect<string> =>
+  wait.waitsFor === "answer"
+    ? Effect.succeed(textOf(wait))
+    : Effect.map(statusesOf(client, wait.nodeNames), (statuses) => {
+        const counts = statuses.map(({ lastIndex, scrub, snapshotReceivedBytes }) =>
+          wait.waitsFor === "catchUp" ? [lastIndex, snapshotReceivedBytes] : scrub?.seenCount
+        )
+        return `${textOf(wait)}: ${counts.join()}`
+      })
+
+/** Reports the waits that a member's status shows while the member scrubs. */
+const watch = (client: Client, nodeName: NodeName, report: Report<Event>): Effect.Effect<never> =>
+  statusesOf(client, [nodeName]).pipe(
+    Effect.flatMap(([status]) => {
+      const waitsFor = status?.scrubWaitsFor
+      if (waitsFor === "catchUp" && status?.leader === undefined) return report(waiting("quorum"))
+      if (waitsFor !== undefined) return report(waiting(waitsFor, nodeName))
+      return status?.scrub === undefined ? Effect.void : report({ _tag: "ScrubResumed", nodeName })
+    }),
+    Effect.delay(lookMillis),
+    Effect.forever
+  )

@@ -1,0 +1,67 @@
+/** SPEC §18: the last sentence of a scrub, a rewrite and a retirement follows from the result. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
+import { ConnectionLost } from "../../../../src/domain/api/Errors.ts"
+import type { KeyId } from "../../../../src/domain/Ids.ts"
+import * as Retirement from "../../../../src/layers/command/encryption/Retirement.ts"
+import * as Scrub from "../../../../src/layers/command/encryption/Scrub.ts"
+import * as Process from "../../../support/ProcessSealog.ts"
+import { servedNode } from "../../../support/ServedNode.ts"
+
+describe("the closing sentence", () => {
+  it("of a scrub names the plaintext that stays on each member", () => {
+    const linesOf = (...stays: ReadonlyArray<ReadonlyArray<string> | undefined>) => {
+      const members = stays.map((stays, at) => ({ nodeName: `n${at + 1}`, stays }))
+      return Scrub.textOf({ cutoverIndex: 5, members } as never)
+        .split("\n")
+        .slice(1)
+    }
+    expect(linesOf([], [])).toEqual([])
+    expect(linesOf(["values", "names"], ["names", "nodeKey"], undefined)).toEqual([
+      expect.stringMatching(/^n1: values .* `sealog encryption rewrite`/),
+      expect.stringMatching(/^n1, n2: the names .* `sealog upgrade finish`/),
+      expect.stringMatching(/^n2: the private key/),
+      expect.stringMatching(/^n3: an earlier release/)
+    ])
+  })
+
+  it.live("of a detached rewrite says whether this command started it", () =>
+    Effect.gen(function* () {
+      const { address } = yield* servedNode
+      const run = (...words: ReadonlyArray<string>) =>
+        Effect.map(
+          Process.sealog("encryption", ...words, "--endpoint", address),
+          (end) => end.stdout
+        )
+      yield* run("enable-storage-envelope")
+      expect(yield* run("rewrite", "--detach")).toMatch(/^rewrite started/)
+      expect(yield* run("rewrite", "--detach")).toContain("was already started")
+    })
+  )
+
+  it.effect("of a retirement names the members that may still hold the key", () =>
+    Effect.gen(function* () {
+      const keyId = 7 as KeyId
+      const answerTo = Effect.fnUntraced(function* (survey: Effect.Effect<unknown, unknown>) {
+        const client = { encryptionSurvey: survey } as never
+        const fiber = yield* Effect.forkChild(
+          Retirement.answerOf(client, { keyId, locksOutClients: false })
+        )
+        while (fiber.pollUnsafe() === undefined) yield* TestClock.adjust(500)
+        return yield* Fiber.join(fiber)
+      })
+      const done = { nodeName: "n1", status: { keys: [] } }
+      const lagging = { nodeName: "n2", status: { keys: [{ id: keyId }] } }
+      const surveys = [[done, lagging], [done]]
+      expect((yield* answerTo(Effect.sync(() => surveys.shift()))).text).toContain("no node can")
+      expect(yield* answerTo(Effect.succeed([done, lagging, { nodeName: "n3" }]))).toEqual({
+        json: { keyId, waitsFor: ["n2", "n3"] },
+        text: expect.stringContaining("n2, n3 might still hold it")
+      })
+      const lost = Effect.fail(new ConnectionLost({ endpoint: "n1", cause: "closed" }))
+      expect((yield* answerTo(lost)).text).toMatch(/^key 7 is retired; .* shows whether/)
+    })
+  )
+})

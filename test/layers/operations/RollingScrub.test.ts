@@ -1,0 +1,141 @@
+/** SPEC §18: what a scrub waits for, when it gives up, and which members it covers. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
+import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import type { LogIndex, NodeName } from "../../../src/domain/Ids.ts"
+import { ScrubHeldUp, ScrubNotDone } from "../../../src/domain/scrub/Errors.ts"
+import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
+import * as RollingScrub from "../../../src/layers/operations/RollingScrub.ts"
+
+const [n1, n2] = ["n1", "n2"] as [NodeName, NodeName]
+const cutoverIndex = 5 as LogIndex
+const planOf = (count: number) =>
+  Effect.succeed({
+    cutoverIndex,
+    members: Array.from({ length: count }, (_, at) => ({ id: at + 1, nodeName: `n${at + 1}` }))
+  })
+const scrubbed = Effect.succeed({ wasClean: false, stays: [] })
+const heldUp = (reason: ScrubHeldUp["nodes"][number]["reason"]) =>
+  Effect.fail(new ScrubHeldUp({ cutoverIndex, nodes: [{ nodeName: n2, reason }] }))
+
+/** The cluster's answers, by the number of seconds since the scrub began. */
+interface Script {
+  readonly plan?: (seconds: number) => Effect.Effect<unknown, unknown>
+  readonly member?: (seconds: number) => Effect.Effect<unknown, unknown>
+  readonly status?: (seconds: number) => object
+}
+
+const scrubWith = Effect.fnUntraced(function* (script: Script) {
+  const { member = () => scrubbed, plan = () => planOf(1), status = () => ({}) } = script
+  let seconds = 0
+  const statusOf = (nodeName: NodeName) => ({ nodeName, leader: 1, ...status(seconds) })
+  const client = {
+    scrubPlan: () => Effect.suspend(() => plan(seconds)),
+    scrubMember: () => Effect.suspend(() => member(seconds)),
+    status: Effect.sync(() => statusOf(n1)),
+    statusSurvey: Effect.sync(() => [statusOf(n2)])
+  } as unknown as Client
+  const waits: Array<string> = []
+  const scrub = RollingScrub.run(client, { again: false }, (event) =>
+    Effect.sync(() => {
+      if (event._tag === "ScrubWaiting") waits.push([event.waitsFor, ...event.nodeNames].join(" "))
+      if (event._tag === "ScrubResumed") waits.push("resumed")
+    })
+  )
+  const fiber = yield* Effect.forkChild(Effect.result(scrub))
+  for (; fiber.pollUnsafe() === undefined; seconds++) yield* TestClock.adjust(1_000)
+  return { result: yield* Fiber.join(fiber), waits }
+})
+
+describe("a rolling scrub", () => {
+  it.effect.each(["lastIndex", "snapshotReceivedBytes"])(
+    "waits for a lagging member for as long as its %s grows",
+    (field) =>
+      Effect.gen(function* () {
+        const plan = (seconds: number) => (seconds < 200 ? heldUp("lagging") : planOf(2))
+        expect(
+          yield* scrubWith({ plan, status: (seconds) => ({ [field]: seconds }) })
+        ).toMatchObject({
+          result: { _tag: "Success" },
+          waits: ["catchUp n2"]
+        })
+        expect(yield* scrubWith({ plan })).toMatchObject({
+          result: { failure: { _tag: "ScrubHeldUp" } }
+        })
+      })
+  )
+
+  it.effect("gives up on a member that advances but never catches up", () =>
+    Effect.gen(function* () {
+      const status = (lastIndex: number) => ({ lastIndex })
+      const { result } = yield* scrubWith({ plan: () => heldUp("lagging"), status })
+      expect(result).toMatchObject({ failure: { _tag: "ScrubHeldUp" } })
+    })
+  )
+
+  it.effect("outlasts a short silence, but not a dead member or an earlier release", () =>
+    Effect.gen(function* () {
+      const plan = (seconds: number) => (seconds < 5 ? heldUp("silent") : planOf(2))
+      const waits = ["answer n2"]
+      expect(yield* scrubWith({ plan })).toMatchObject({ result: { _tag: "Success" }, waits })
+      const result = { failure: { _tag: "ScrubHeldUp" } }
+      expect(yield* scrubWith({ plan: () => heldUp("silent") })).toMatchObject({ result, waits })
+      expect(yield* scrubWith({ plan: () => heldUp("outdated") })).toMatchObject({
+        result,
+        waits: []
+      })
+    })
+  )
+
+  it.effect("says that it waits for a quorum", () =>
+    Effect.gen(function* () {
+      const plan = (seconds: number) =>
+        seconds < 5 ? Effect.fail(new NotLeader({ leader: undefined })) : planOf(1)
+      expect(yield* scrubWith({ plan })).toMatchObject({
+        result: { _tag: "Success" },
+        waits: ["quorum"]
+      })
+    })
+  )
+
+  it.effect("waits for another scrub for as long as that scrub copies rows", () =>
+    Effect.gen(function* () {
+      const busy = Effect.fail(new ScrubNotDone({ nodeName: n1, reason: "inProgress", runsOn: n2 }))
+      const member = (seconds: number) => (seconds < 200 ? busy : scrubbed)
+      const status = (seenCount: number) => ({ scrub: { seenCount } })
+      expect(yield* scrubWith({ member, status })).toMatchObject({
+        result: { _tag: "Success" },
+        waits: ["otherScrub n2"]
+      })
+      expect((yield* scrubWith({ member })).result).toMatchObject({ failure: { runsOn: n2 } })
+    })
+  )
+
+  it.effect("reports each wait that the scrubbing member shows, once", () =>
+    Effect.gen(function* () {
+      const phases = [
+        { scrubWaitsFor: "catchUp", leader: undefined },
+        { scrubWaitsFor: "catchUp" },
+        { scrub: { seenCount: 1 } },
+        { scrubWaitsFor: "readers" }
+      ]
+      const { waits } = yield* scrubWith({
+        member: () => Effect.delay(scrubbed, 20_000),
+        status: (seconds) => phases[Math.floor(seconds / 5)] ?? {}
+      })
+      expect(waits).toEqual(["quorum", "catchUp n1", "resumed", "readers n1"])
+    })
+  )
+
+  it.effect("covers a member that joins meanwhile, and fails if members keep joining", () =>
+    Effect.gen(function* () {
+      let count = 0
+      const { result } = yield* scrubWith({ plan: () => planOf(Math.min(++count, 2)) })
+      expect(result).toMatchObject({ success: { members: [{ nodeName: n1 }, { nodeName: n2 }] } })
+      const endless = yield* scrubWith({ plan: () => planOf(++count) })
+      expect(endless.result).toMatchObject({ failure: { _tag: "ScrubHeldUp" } })
+    })
+  )
+})
