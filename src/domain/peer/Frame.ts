@@ -23,6 +23,8 @@ import * as Limits from "../Limits.ts"
  * - `introduction`: a node wants to become a member. The answer is `admission`.
  * - `proven`: a signed introduction. The answer is also a `proven` frame.
  * - `challenge`: the leader asks for the node's capabilities. The answer is `capability`.
+ *
+ * A `keyProof` frame may come at any point, also before the first frame (`KeyProof`).
  */
 export const types = {
   hello: 1,
@@ -39,7 +41,8 @@ export const types = {
   challenge: 12,
   capability: 13,
   requests: 14,
-  proven: 15
+  proven: 15,
+  keyProof: 16
 } as const
 export type FrameType = keyof typeof types
 

@@ -3,8 +3,8 @@
  * disk. Encrypting the existing key would not be enough, because old copies of the disk could contain that
  * key in plaintext.
  *
- * The leader asks each member for the fingerprint (pin) of that member's new key, in order to update the
- * membership records (SPEC §9).
+ * A member announces its new key to its peers. The leader then asks that member for the key's fingerprint
+ * (pin), in order to update the membership records (SPEC §9).
  *
  * Peers must recognise the node throughout the change. Afterwards, no plaintext key may remain on disk, and a
  * KEK that has been removed must not be able to decrypt the new key.
@@ -15,162 +15,130 @@ import * as Option from "effect/Option"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { Member } from "../../domain/members/Member.ts"
+import type { Members } from "../../domain/members/Members.ts"
 import { Opening } from "../../services/admission/Opening.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
+import { Transport } from "../../services/peer/Transport.ts"
+import { type KeySealing, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
 
 /** How long to wait before retrying, if the node's key could not be encrypted. */
 const retryMillis = 60_000
-/**
- * Members may get new private keys soon after a change of the KEKs, the cluster level or the leader. The
- * leader therefore polls them every `eagerPollMillis`, until `eagerMillis` has passed since the change.
- */
-const eagerMillis = 30_000
-const eagerPollMillis = 1_000
-/**
- * The polling interval once `eagerMillis` has passed. Polling never stops, because a member that was offline
- * gets its new key only after it returns.
- */
-const pollMillis = 60_000
-/** How often a sleeping loop checks whether the KEKs, the level or the leader have changed. */
-const checkMillis = 1_000
+/** The shortest pause between two questions to the same member. */
+const askPauseMillis = 1_000
 
 export interface NodeKeyChange {
   /** Returns the key fingerprint (pin) that the member last reported, if it differs from the recorded pin. */
   readonly newestPinOf: (member: Member) => Pin | undefined
 }
 
+/** A member's pin, and the pin that its record held when the leader asked. */
+interface Answer {
+  readonly pin: Pin
+  readonly recordedPin: Pin | undefined
+}
+
 export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const { tickMillis } = yield* NodeConfig
-  const change = yield* makeChange
-  const pause = Effect.succeed(tickMillis)
+  const sealing = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.sealing
   const isSealing = () =>
     applied.members.level >= Level.sealedKeys && sidecar.state().storageEnvelopeIndex !== 0
-
-  const seal = yield* makeSeal
-  const sealIfNeeded = Effect.suspend(() =>
-    isSealing() ? Effect.andThen(seal, pause) : pause
-  ).pipe(
-    Effect.catch((failure) =>
-      Effect.as(
-        Effect.logWarning(`could not seal this node's key: ${failure.message}`),
-        retryMillis
-      )
+  const runEachTick = (work: Effect.Effect<void>) =>
+    Effect.suspend(() => (isSealing() ? work : Effect.void)).pipe(
+      Effect.andThen(Effect.sleep(tickMillis)),
+      Effect.forever,
+      Effect.forkScoped
     )
-  )
-  yield* Effect.forkScoped(Effect.forever(change.sleepAfter(sealIfNeeded)))
 
-  const newest = new Map<MemberId, Pin>()
-  const ask = yield* makeAsk(newest, change)
-  const askIfNeeded = Effect.suspend(() => (isSealing() ? ask : Effect.succeed(eagerPollMillis)))
-  yield* Effect.forkScoped(Effect.forever(change.sleepAfter(askIfNeeded)))
+  if (sealing !== undefined) yield* runEachTick(yield* makeSeal(sealing))
+  const answers = new Map<MemberId, Answer>()
+  yield* runEachTick(yield* makeAsk(answers, sealing))
   return {
     newestPinOf: ({ id, pin }) => {
-      const newestPin = newest.get(id)
-      return newestPin === pin ? undefined : newestPin
+      const answer = answers.get(id)
+      return answer?.recordedPin === pin && answer?.pin !== pin ? answer?.pin : undefined
     }
   } satisfies NodeKeyChange
 })
 
-interface Change {
-  /** Returns a value that is different after each change of the KEKs, level, leader, members or pins. */
-  readonly current: () => string
-  /**
-   * Runs `work`, which returns a number of milliseconds, and then sleeps for that long. Wakes early if
-   * `current` returns a new value.
-   */
-  readonly sleepAfter: <E, R>(work: Effect.Effect<number, E, R>) => Effect.Effect<void, E, R>
-}
-
-const makeChange = Effect.gen(function* () {
-  const applied = yield* AppliedState
-  const engine = yield* RaftEngine
-  const sidecar = yield* Sidecar
-  const gate = yield* CapabilityGate
-  const current = () => {
-    const { role, term } = engine.status()
-    const { level, nextMemberId } = applied.members
-    return `${role} ${term} ${level} ${nextMemberId} ${sidecar.state().rewrappedIndex} ${gate.newPinCount?.()}`
-  }
-  const sleep = (millis: number, before: string): Effect.Effect<void> =>
-    Effect.andThen(
-      Effect.sleep(Math.min(millis, checkMillis)),
-      Effect.suspend(() =>
-        millis <= checkMillis || current() !== before
-          ? Effect.void
-          : sleep(millis - checkMillis, before)
-      )
-    )
-  return {
-    current,
-    sleepAfter: (work) =>
-      Effect.suspend(() => {
-        const before = current()
-        return Effect.flatMap(work, (millis) => sleep(millis, before))
-      })
-  } satisfies Change as Change
-})
-
 /** Builds the effect that encrypts this node's private key under the current KEKs. */
-const makeSeal = Effect.gen(function* () {
+const makeSeal = Effect.fnUntraced(function* (sealing: KeySealing) {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
+  const store = yield* StateStore
+  const transport = yield* Transport
+  const nowMillis = yield* MonotonicClock.now
   const { memberId: self } = yield* Opening
-  const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
-  return Effect.suspend(() => {
-    const sealing = identity?.sealing
-    const { clusterId, keys } = sidecar.state()
-    const [firstKey] = keys
-    if (sealing === undefined || firstKey === undefined) return Effect.void
-    const pin = applied.members.byId.get(self)?.pin
+  let flushed: { readonly members: Members; readonly rewrappedIndex: number } | undefined
+  let retryAtMillis = 0
+  return Effect.gen(function* () {
+    const { members } = applied
+    const { clusterId, keys, rewrappedIndex } = sidecar.state()
+    const pin = members.byId.get(self)?.pin
     if (pin !== undefined) sealing.knownBy(pin)
-    return sealing.seal(clusterId, firstKey.wrapped)
-  })
+    if (rewrappedIndex !== flushed?.rewrappedIndex) retryAtMillis = 0
+    if (members !== flushed?.members || rewrappedIndex !== flushed.rewrappedIndex) {
+      // The key file must never be ahead of the durable state. After a crash, the node would take the older
+      // slots for another change of the KEKs, and discard a key that its peers still expect.
+      yield* store.flush
+      flushed = { members, rewrappedIndex }
+    }
+    if (nowMillis() < retryAtMillis) return
+    const before = sealing.newestPin()
+    yield* sealing.seal(clusterId, keys[0]!.wrapped)
+    if (sealing.newestPin() !== before) transport.announceKey?.()
+  }).pipe(
+    // The engine reports a failed write of the state, and stops the node.
+    Effect.catchTag("StateWriteFailure", () => Effect.never),
+    Effect.catch((failure) => {
+      retryAtMillis = nowMillis() + retryMillis
+      return Effect.logWarning(`could not seal this node's key: ${failure.message}`)
+    })
+  )
 })
 
 /**
- * Builds the effect with which the leader asks each member for its key fingerprint (pin). The effect returns
- * how many milliseconds to wait before it runs again.
+ * Builds the effect with which the leader asks for the pin of each member that has announced a new key. The
+ * announcement alone is not trusted, because a stolen key could send it from any address.
  */
 const makeAsk = Effect.fnUntraced(function* (
-  newest: Map<MemberId, Pin>,
-  { current }: Pick<Change, "current">
+  answers: Map<MemberId, Answer>,
+  sealing: KeySealing | undefined
 ) {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const gate = yield* CapabilityGate
-  let lastState = ""
-  let eagerRemainingMillis = 0
-  return Effect.suspend(() => {
-    if (engine.status().role !== "Leader") {
-      newest.clear()
-      return Effect.succeed(eagerPollMillis)
-    }
-    const state = current()
-    if (state !== lastState) eagerRemainingMillis = eagerMillis
-    lastState = state
-    const askAll = Effect.forEach(
-      [...applied.members.byId.values()],
-      (member) =>
-        Effect.match(gate.pinOf({ ...member, memberId: member.id }), {
-          // A member that is away may announce a new key as soon as it returns.
-          onFailure: () => {
-            newest.delete(member.id)
-            eagerRemainingMillis = eagerMillis
-          },
-          onSuccess: (pin) => void newest.set(member.id, pin)
-        }),
-      { concurrency: "unbounded", discard: true }
+  const transport = yield* Transport
+  const scope = yield* Effect.scope
+  const { memberId: self } = yield* Opening
+  const pendingIds = new Set<MemberId>()
+  const ask = (member: Member) =>
+    gate.pinOf({ ...member, memberId: member.id }).pipe(
+      Effect.map((pin) => answers.set(member.id, { pin, recordedPin: member.pin })),
+      Effect.ignore,
+      Effect.andThen(Effect.sleep(askPauseMillis)),
+      Effect.map(() => pendingIds.delete(member.id))
     )
-    return Effect.map(askAll, () => {
-      eagerRemainingMillis -= eagerPollMillis
-      return eagerRemainingMillis > 0 ? eagerPollMillis : pollMillis
-    })
+  return Effect.gen(function* () {
+    if (engine.status().role !== "Leader") return answers.clear()
+    const connections = transport.connections()
+    const mayHaveNewKey = ({ id, pin }: Member): boolean => {
+      if (id === self) return sealing !== undefined && sealing.newestPin() !== pin
+      const connection = connections.find(({ peer }) => peer === id)
+      // A member of an earlier release announces nothing, so it is asked again after each pause.
+      return connection?.isConnected === true && connection.announcedPin !== pin
+    }
+    for (const member of applied.members.byId.values()) {
+      if (pendingIds.has(member.id) || !mayHaveNewKey(member)) continue
+      pendingIds.add(member.id)
+      yield* Effect.forkIn(ask(member), scope)
+    }
   })
 })

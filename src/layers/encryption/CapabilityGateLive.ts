@@ -185,15 +185,13 @@ const makePins = Effect.gen(function* () {
     const mayDiffer = currentLevel >= Level.sealedKeys
     return new Map(reports.map(({ id, pin }) => [id, (mayDiffer && byId.get(id)?.pin) || pin!]))
   })
-  let newPinCount = 0
   const pinOf = Effect.fnUntraced(function* (node: Candidate) {
     const { answer, reason } = yield* pinReport(node, applied.members.level)
     const { nodeName } = node
     if (reason !== undefined) return yield* new PeerNotEncryptionCapable({ nodeName, reason })
-    if (node.memberId !== undefined && answer!.pin !== node.pin) newPinCount += 1
     return answer!.pin!
   })
-  return { pins, pinOf, newPinCount: () => newPinCount }
+  return { pins, pinOf }
 })
 
 const createChallenge = (

@@ -95,6 +95,14 @@ const makeConnections = Effect.fnUntraced(function* (
 ) {
   const scope = yield* Effect.scope
   let forget = (_member: MemberId): Effect.Effect<void> => Effect.void
+  const forgotten = new WeakSet<Link>()
+  /** Drops a link only once, because a second call would drop the link that has replaced it. */
+  const forgetLink = (member: MemberId, link: Link) =>
+    Effect.suspend(() => {
+      if (forgotten.has(link)) return Effect.void
+      forgotten.add(link)
+      return forget(member)
+    })
 
   /**
    * Connects to the member. Retries once if the address or the authentication keys changed during the failed
@@ -112,7 +120,7 @@ const makeConnections = Effect.fnUntraced(function* (
       const way = wayOf(member)
       if (way === undefined) return yield* new EndpointUnknown({})
       const link = yield* open(member, way)
-      yield* Effect.forkIn(Effect.andThen(link.connection.ended, forget(member)), scope)
+      yield* Effect.forkIn(Effect.andThen(link.connection.ended, forgetLink(member, link)), scope)
       return link
     }),
     capacity: connectionsMax,
@@ -144,7 +152,10 @@ const makeConnections = Effect.fnUntraced(function* (
     Effect.flatMap(get(member), (link) =>
       isCurrent(member, link)
         ? Effect.succeed(link.connection)
-        : Effect.map(Effect.andThen(forget(member), get(member)), ({ connection }) => connection)
+        : Effect.map(
+            Effect.andThen(forgetLink(member, link), get(member)),
+            ({ connection }) => connection
+          )
     )
 })
 

@@ -13,7 +13,7 @@ import * as Result from "effect/Result"
 import * as CapabilityAnswer from "../../domain/capability/CapabilityAnswer.ts"
 import * as Challenge from "../../domain/capability/Challenge.ts"
 import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
-import type { MemberId } from "../../domain/Ids.ts"
+import type { MemberId, Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
 import { PeerRefused } from "../../domain/peer/Errors.ts"
@@ -45,11 +45,15 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
   const servePeer = Effect.fnUntraced(function* (socket: PeerSocket, hello: Handshake.Greeting) {
     const { node } = hello
     const greeting = yield* identity.greetingTo(node.memberId)
-    table.admit(hello, socket)
+    if (!isStillKeyOf(table, node, socket)) return
+    const welcome = (pin?: Pin) =>
+      void socket.send("welcome", identity.welcomeOf(greeting, node, socket, pin))
+    table.admit(hello, socket, welcome)
     socket.trust()
     socket.onFrame = (frame) =>
       receiveFrame(table, socket, { from: node, to: identity.memberId }, frame)
-    socket.send("welcome", identity.welcomeOf(greeting, node, socket))
+    identity.proveKey(socket)
+    welcome()
     yield* Effect.ensuring(
       socket.closed,
       Effect.sync(() => table.leave(node.memberId, socket))
@@ -183,7 +187,7 @@ const makeServeRequests = Effect.fnUntraced(function* (table: PeerTable, identit
     // A member may send requests only if its pin is in this node's member list. A newcomer is not in that
     // list yet, so it can send Raft messages but no requests.
     const isPinned = table.rowOf(from)?.pin !== undefined
-    if (Option.isNone(requests) || !isPinned) return
+    if (Option.isNone(requests) || !isPinned || !isStillKeyOf(table, node, socket)) return
     const openRequests = OpenRequests.make()
     const unregister = table.requests(from, socket, openRequests.retire)
     socket.trust()
@@ -197,6 +201,12 @@ const makeServeRequests = Effect.fnUntraced(function* (table: PeerTable, identit
       )
   })
 })
+
+/** Checks the key again, because the member's pin may have changed since the greeting was accepted. */
+function isStillKeyOf(table: PeerTable, { memberId }: Handshake.Node, socket: PeerSocket): boolean {
+  const row = table.rowOf(memberId)
+  return Handshake.isKeyOf(row, socket.pin) || socket.hasProven(row?.pin)
+}
 
 /** Fails if the address in the member's greeting differs from the address in the member list. */
 const checkAddress = (

@@ -33,6 +33,8 @@ export interface Manners {
    * applied the change.
    */
   readonly otherKeysFor: (peer: Peer, refused: Tls.Keys) => Tls.Keys | undefined
+  /** Proves this node's newest key on a connection that an older key has opened. */
+  readonly proveKey: (socket: PeerSocket) => void
   /** Returns this node's vouchers, for peers that do not know it yet. */
   readonly vouchers: () => ReadonlyArray<Signature>
   /**
@@ -125,7 +127,7 @@ export const greeted = (
 const makeGreet = (
   type: "hello" | "requests" | "transfer",
   peer: Peer,
-  { greetingTo, vouchers, welcomed }: Manners
+  { greetingTo, proveKey, vouchers, welcomed }: Manners
 ) =>
   Effect.fnUntraced(function* (keys: Tls.Keys | undefined) {
     const hello = yield* greetingTo(peer.id)
@@ -134,7 +136,8 @@ const makeGreet = (
     if (!Handshake.isKeyOf(peer, socket.pin)) {
       return yield* new PeerRefused({ reason: "otherKey", peer: peer.nodeName, memberId: peer.id })
     }
-    const body = Handshake.encode(socket.isCurrent ? { ...hello, vouchers: vouchers() } : hello)
+    proveKey(socket)
+    const body = Handshake.encode(socket.hasVouchers ? { ...hello, vouchers: vouchers() } : hello)
     const answer = yield* asked(peer.address, socket, { type, body })
     const greeting = yield* welcomeOf(peer, answer)
     yield* welcomed(greeting, socket.pin)

@@ -36,12 +36,15 @@ export interface PeerIdentity extends Manners {
    * Checks a greeting like `judge`, but stores nothing. Use it when a later check can still refuse the peer.
    */
   readonly look: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
-  /** Encodes the welcome for a member whose greeting was accepted. */
+  /** Encodes the welcome for a member whose greeting was accepted. Its vouchers are for the key `pin`. */
   readonly welcomeOf: (
     greeting: Handshake.Greeting,
     node: Handshake.Node,
-    socket: PeerSocket
+    socket: PeerSocket,
+    pin?: Pin
   ) => Buffer
+  /** Returns the pin of this node's newest key. */
+  readonly newestPin: () => Pin | undefined
   readonly trust: PeerTrust.PeerTrust
   /** Sets the address that this node sends in its greetings. Pass the bound port, never port 0. */
   readonly reachedAt: (bound: Endpoint.Endpoint) => void
@@ -100,9 +103,11 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
     look: check,
     trust,
     vouchers: trust.held,
-    welcomeOf: (greeting, node, socket) =>
+    newestPin: () => keys?.newest().pin,
+    proveKey: (socket) => keys && socket.prove(keys.newest()),
+    welcomeOf: (greeting, node, socket, pin = socket.pin) =>
       Handshake.encode(
-        socket.isCurrent ? { ...greeting, vouchers: trust.given(node, socket.pin) } : greeting
+        socket.hasVouchers ? { ...greeting, vouchers: trust.given(node, pin) } : greeting
       ),
     welcomed: (greeting, shown) =>
       Effect.flatMap(judge(greeting, shown), () => {

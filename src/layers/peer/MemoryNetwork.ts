@@ -28,6 +28,8 @@ export interface Caller {
   readonly pin: Pin | undefined
   /** The pin of the node's second key, which it holds during and after a change of its key. */
   readonly otherPin?: Pin | undefined
+  /** The pin that the node announces to its peers. */
+  readonly newestPin?: Pin | undefined
 }
 
 /** A node presents its second key if a peer refuses the first. */

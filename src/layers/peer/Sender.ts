@@ -7,12 +7,14 @@
  * `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
 import * as Random from "effect/Random"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
-import type { OpeningId } from "../../domain/Ids.ts"
+import type { OpeningId, Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { PeerRefused } from "../../domain/peer/Errors.ts"
+import * as Handshake from "../../domain/peer/Handshake.ts"
 import * as PeerMessages from "../../domain/peer/PeerMessages.ts"
 import { Redial } from "../../domain/peer/Redial.ts"
 import { SendQueue } from "../../domain/peer/SendQueue.ts"
@@ -34,6 +36,8 @@ export interface Parts extends Dial.Manners {
   readonly heard: (openingId: OpeningId) => number | undefined
   /** Called when the peer falls silent, so that the inbound connection from that peer can be closed too. */
   readonly fellSilent: () => void
+  /** Stores the vouchers of a welcome. `signer` is the peer's pin. */
+  readonly keepVouchers: (welcome: Handshake.Greeting, signer?: Pin) => Effect.Effect<void>
   /** Called for every refusal. The callee filters out repetitions. */
   readonly refused: (refusal: PeerRefused) => void
   /** Called when a connected peer becomes unreachable, and when that peer is reachable again. */
@@ -42,7 +46,7 @@ export interface Parts extends Dial.Manners {
 
 /** Each peer has its own sender, which holds mutable state. */
 export class PeerSender {
-  readonly peer: Peer
+  peer: Peer
   private readonly parts: Parts
   private readonly queue: SendQueue
   /** Set while there is a connection whose handshake has succeeded. */
@@ -75,6 +79,18 @@ export class PeerSender {
     for (const message of messages) this.queue.add(message)
     if (this.socket === undefined) this.queue.clear()
     else this.flush()
+  }
+
+  /** Switches to the peer's new pin if the peer has proven that key. Returns false otherwise. */
+  changeKey(peer: Peer): boolean {
+    if (this.socket?.hasProven(peer.pin) !== true) return false
+    this.peer = peer
+    return true
+  }
+
+  /** Proves this node's newest key to the peer, if it is connected. */
+  proveKey(): void {
+    if (this.socket !== undefined) this.parts.proveKey(this.socket)
   }
 
   connection(): Omit<Connection, "bytesReceived"> {
@@ -119,11 +135,16 @@ export class PeerSender {
         Dial.inTime(this.peer.address, peerConnectTimeoutMillis)
       )
       this.endpoint = node.endpoint === "" ? undefined : node.endpoint
+      const welcomes = yield* Queue.sliding<Handshake.Greeting>(1)
       yield* Effect.acquireRelease(
-        Effect.sync(() => this.onConnected(socket)),
+        Effect.sync(() => this.onConnected(socket, welcomes)),
         () => Effect.sync(() => this.onDisconnected(socket))
       )
       yield* Effect.forkScoped(this.beat(socket))
+      const keepVouchers = Effect.flatMap(Queue.take(welcomes), (welcome) =>
+        this.parts.keepVouchers(welcome, this.peer.pin)
+      )
+      yield* Effect.forkScoped(Effect.forever(keepVouchers))
       yield* Effect.raceFirst(socket.closed, this.awaitSilence(node.openingId))
     })
   }
@@ -139,7 +160,7 @@ export class PeerSender {
     this.wasReached = isReached
   }
 
-  private onConnected(socket: PeerSocket): void {
+  private onConnected(socket: PeerSocket, welcomes: Queue.Queue<Handshake.Greeting>): void {
     if (this.wasReached !== true) this.setReached(true)
     this.socket = socket
     this.refusal = undefined
@@ -151,9 +172,15 @@ export class PeerSender {
       this.drainedCount += 1
       this.flush()
     }
-    // After the handshake, only this node may send on this connection. Any frame from the peer is a protocol
-    // error.
-    socket.onFrame = () => socket.destroy()
+    // The peer repeats its welcome, with new vouchers, when it has recorded this node's new key. Any other
+    // frame from the peer is a protocol error.
+    socket.onFrame = ({ body, type }) => {
+      const welcome = type === "welcome" && socket.hasKeyProofs ? Handshake.decode(body) : undefined
+      if (welcome === undefined || Result.isFailure(welcome)) socket.destroy()
+      else Queue.offerUnsafe(welcomes, welcome.success)
+    }
+    // This node may have generated a key during the handshake.
+    this.proveKey()
   }
 
   private onDisconnected(socket: PeerSocket): void {

@@ -17,7 +17,9 @@ import * as Limits from "../../domain/Limits.ts"
 import * as Frame from "../../domain/peer/Frame.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import * as Introduction from "../../domain/peer/Introduction.ts"
+import * as KeyProof from "../../domain/peer/KeyProof.ts"
 import * as Signature from "../../domain/peer/Signature.ts"
+import type { KeyPair } from "../../services/storage/NodeIdentity.ts"
 import * as Tls from "./Tls.ts"
 
 const keepAliveMillis = 5_000
@@ -39,6 +41,10 @@ export class PeerSocket {
     bytesMax:
       Math.max(Handshake.bytesMax, Introduction.bytesMax + Signature.bytes, Challenge.bytesMax) + 1
   })
+  /** The other end's latest key proof. It is verified only when the member's pin changes. */
+  private keyProof: Signature.Signature | undefined = undefined
+  /** The pin of the newest key that this end has presented or proven. */
+  private ownNewestPin: Pin | undefined = undefined
   private readonly closeSignal = Deferred.makeUnsafe<void>()
 
   constructor(socket: Socket, pin?: Pin) {
@@ -60,9 +66,35 @@ export class PeerSocket {
     return Deferred.await(this.closeSignal)
   }
 
-  /** Whether the other end supports the newest version of the peer protocol. */
-  get isCurrent(): boolean {
-    return Tls.isCurrent(this.socket)
+  /** Whether the other end's release supports vouchers. */
+  get hasVouchers(): boolean {
+    return Tls.versionOf(this.socket) >= 2
+  }
+
+  /** Whether the other end's release supports key proofs. */
+  get hasKeyProofs(): boolean {
+    return Tls.versionOf(this.socket) >= 3
+  }
+
+  /** The pin of the other end's newest key, unverified. An earlier release announces none. */
+  get announcedPin(): Pin | undefined {
+    if (!this.hasKeyProofs) return undefined
+    return this.keyProof === undefined ? this.pin : Signature.pinOf(this.keyProof)
+  }
+
+  /** Proves that this end holds the key, unless it has presented or proven that key already. */
+  prove({ pin, privateKey }: KeyPair): void {
+    if (this.socket.destroyed || !this.hasKeyProofs) return
+    this.ownNewestPin ??= this.ownPin
+    if (this.ownNewestPin === pin) return
+    this.ownNewestPin = pin
+    this.send("keyProof", KeyProof.encode(privateKey, this.binding!))
+  }
+
+  /** Whether the other end has proven on this connection that it holds the key with this pin. */
+  hasProven(pin: Pin | undefined): boolean {
+    if (pin === undefined || this.keyProof === undefined || this.socket.destroyed) return false
+    return KeyProof.isOf(this.keyProof, pin, this.binding!)
   }
 
   /** The pin of the key that this node presented on this connection. */
@@ -144,8 +176,12 @@ export class PeerSocket {
     const frames = this.reader.push(bytes)
     if (Result.isFailure(frames)) return this.destroy()
     for (const frame of frames.success) {
-      if (this.onFrame === undefined) return this.destroy()
-      this.onFrame(frame)
+      if (frame.type === "keyProof") {
+        const proof = KeyProof.decode(frame.body)
+        if (!this.hasKeyProofs || Result.isFailure(proof)) return this.destroy()
+        this.keyProof = proof.success
+      } else if (this.onFrame === undefined) return this.destroy()
+      else this.onFrame(frame)
     }
   }
 }

@@ -29,6 +29,9 @@ interface Entry extends RunningSender {
   readonly newcomer: Handshake.Greeting | undefined
 }
 
+/** Closes a connection once its requests are answered (`OpenRequests`). */
+type Retire = (member: { readonly hasMovedOn: boolean }) => void
+
 /** An accepted peer that is not in this node's configuration yet. */
 export interface Newcomer {
   readonly greeting: Handshake.Greeting
@@ -62,6 +65,8 @@ export class PeerTable {
   private readonly start: (peer: Peer) => RunningSender
   private readonly entries = new Map<MemberId, Entry>()
   private readonly inbound = new Map<MemberId, PeerSocket>()
+  /** For each inbound connection, sends the peer vouchers for its new key. */
+  private readonly vouchers = new WeakMap<PeerSocket, (pin?: Pin) => void>()
   private readonly receivedBefore = new Map<MemberId, number>()
   /** For each peer that sends keep-alives, the `OpeningId` of the process that sends them. */
   private readonly keepAliveOpenings = new Map<MemberId, OpeningId>()
@@ -71,7 +76,7 @@ export class PeerTable {
    */
   private readonly reportedRefusals = new Map<MemberId | undefined, Set<PeerRefused["reason"]>>()
   /** The connections on which each peer sends requests to this node. */
-  private readonly requestSockets = new Map<MemberId, Map<PeerSocket, () => void>>()
+  private readonly requestSockets = new Map<MemberId, Map<PeerSocket, Retire>>()
   /** The new address of each authenticated member whose greeting announced that it has moved. */
   private readonly newAddresses = new Map<MemberId, Endpoint.Endpoint>()
   private nextMemberId: number | undefined = undefined
@@ -169,7 +174,7 @@ export class PeerTable {
       if (isStillNewer) continue
       const previous = entry.sender.peer
       if (peer === undefined || !isSame({ ...peer, pin: previous.pin }, previous)) this.remove(id)
-      else if (peer.pin !== previous.pin) this.changeKey(peer, entry.sender.endpoint)
+      else if (peer.pin !== previous.pin) this.changeKey(peer, entry)
       else if (entry.newcomer !== undefined) {
         this.entries.set(id, { ...entry, newcomer: undefined })
         // The newcomer is now a configured peer. Close its connection, so that it reconnects and receives
@@ -184,21 +189,48 @@ export class PeerTable {
   }
 
   /**
+   * Keeps each connection on which the peer has proven its new key. The other connections could belong to
+   * anyone who holds the old key, so they end.
+   */
+  private changeKey(peer: Peer, entry: Entry): void {
+    const { id, pin } = peer
+    const isSenderKept = entry.sender.changeKey(peer)
+    const running = isSenderKept ? entry : this.redial(peer, entry)
+    this.entries.set(id, { ...running, newcomer: undefined })
+    const inbound = this.inbound.get(id)
+    const isInboundKept = inbound?.hasProven(pin) === true
+    if (isInboundKept) this.vouchers.get(inbound)?.(pin)
+    else inbound?.destroy()
+    for (const [socket, retire] of this.requestSockets.get(id) ?? []) {
+      if (!socket.hasProven(pin)) retire({ hasMovedOn: isSenderKept || isInboundKept })
+    }
+    this.reportedRefusals.delete(id)
+    this.newAddresses.delete(id)
+  }
+
+  /**
    * Redials a peer whose key has changed. The new sender keeps the peer's client endpoint. Otherwise, an
    * access file that is created before the peer reconnects would omit the peer.
    */
-  private changeKey(peer: Peer, endpoint: string | undefined): void {
-    this.remove(peer.id, true)
+  private redial(peer: Peer, { sender, stop }: Entry): RunningSender {
+    stop()
     const running = this.start(peer)
-    running.sender.endpoint = endpoint
-    this.entries.set(peer.id, { ...running, newcomer: undefined })
+    running.sender.endpoint = sender.endpoint
+    return running
+  }
+
+  /** Proves this node's newest key on every connection for Raft messages. */
+  proveKey(prove: (socket: PeerSocket) => void): void {
+    for (const socket of this.inbound.values()) prove(socket)
+    for (const { sender } of this.entries.values()) sender.proveKey()
   }
 
   /** Registers an inbound connection, and closes any older connection from the same peer. */
-  admit(greeting: Handshake.Greeting, socket: PeerSocket): void {
+  admit(greeting: Handshake.Greeting, socket: PeerSocket, vouch: (pin?: Pin) => void): void {
     const { address, incarnation, memberId, nodeName } = greeting.node
     this.inbound.get(memberId)?.destroy()
     this.inbound.set(memberId, socket)
+    this.vouchers.set(socket, vouch)
     this.reportedRefusals.delete(memberId)
     const reachedAt = Endpoint.parse(address)
     if (reachedAt === undefined) return
@@ -228,9 +260,9 @@ export class PeerTable {
 
   /**
    * Registers a connection on which the peer sends requests. Returns a function that unregisters it.
-   * `retire` is called when the peer's key changes.
+   * `retire` is called when the peer's key changes, unless the peer has proven the new key here.
    */
-  requests(peer: MemberId, socket: PeerSocket, retire: () => void): () => void {
+  requests(peer: MemberId, socket: PeerSocket, retire: Retire): () => void {
     const sockets = this.requestSockets.get(peer) ?? new Map()
     this.requestSockets.set(peer, sockets.set(socket, retire))
     return () => void sockets.delete(socket)
@@ -261,6 +293,7 @@ export class PeerTable {
     return [...this.entries].map(([peer, { sender }]) => ({
       ...sender.connection(),
       movedTo: sender.hasLeft ? this.newAddresses.get(peer) : undefined,
+      announcedPin: this.inbound.get(peer)?.announcedPin,
       bytesReceived: this.receivedOf(peer, this.inbound.get(peer))
     }))
   }
@@ -269,19 +302,13 @@ export class PeerTable {
     return (this.receivedBefore.get(peer) ?? 0) + (socket?.bytesReceived ?? 0)
   }
 
-  /**
-   * Drops a peer that was removed or has changed, and closes its connections. If only the peer's key has
-   * changed, pending requests get time to finish, because interrupting a write leaves its outcome unknown.
-   */
-  remove(peer: MemberId, hasNewKey = false): void {
+  /** Drops a peer that was removed or has changed, and closes its connections. */
+  remove(peer: MemberId): void {
     this.entries.get(peer)?.stop()
     this.entries.delete(peer)
     this.inbound.get(peer)?.destroy()
-    for (const [socket, retire] of this.requestSockets.get(peer) ?? []) {
-      if (hasNewKey) retire()
-      else socket.destroy()
-    }
-    if (!hasNewKey) this.requestSockets.delete(peer)
+    for (const socket of this.requestSockets.get(peer)?.keys() ?? []) socket.destroy()
+    this.requestSockets.delete(peer)
     this.reportedRefusals.delete(peer)
     this.receivedBefore.delete(peer)
     this.keepAliveOpenings.delete(peer)

@@ -17,7 +17,7 @@ import * as NodeTls from "../socket/NodeTls.ts"
 export type { Keys } from "../socket/NodeTls.ts"
 
 /** The ALPN protocols, newest first, so that two ends agree on the newest that both support. */
-const protocols = ["sealog-peer/2", "sealog-peer/1"]
+const protocols = ["sealog-peer/3", "sealog-peer/2", "sealog-peer/1"]
 
 export const keysOf = ({ privateKey }: Pick<KeyPair, "privateKey">): NodeTls.Keys =>
   NodeTls.keysOf(privateKey, protocols)
@@ -30,6 +30,8 @@ export interface OwnKeys extends NodeTls.Keys {
   readonly current: () => NodeTls.Keys
   /** Returns the TLS options for the second key that this node has during a key change, if any. */
   readonly other: () => NodeTls.Keys | undefined
+  /** Returns the key that the member list has, or will have once the leader has recorded it. */
+  readonly newest: () => KeyPair
 }
 
 /** This node's keys; `undefined` in a program that provides no `NodeIdentity`. */
@@ -61,7 +63,11 @@ function ownKeysOf(identity: NodeIdentity["Service"]): OwnKeys {
       answer(null, (isOther ? other() : current())?.secureContext)
     },
     current,
-    other
+    other,
+    newest: () => {
+      const { other, pin, privateKey, sealing } = identity
+      return other !== undefined && other.pin === sealing?.newestPin() ? other : { pin, privateKey }
+    }
   }
 }
 
@@ -80,9 +86,14 @@ export const ownPinOf = (socket: Socket): Pin | undefined => {
   return certificate && NodeKey.pinOfCertificate(certificate)
 }
 
-/** Whether both ends agreed on the newest version of the peer protocol. */
-export const isCurrent = (socket: Socket): boolean =>
-  socket instanceof tls.TLSSocket && socket.alpnProtocol === protocols[0]
+/**
+ * Returns the version of the peer protocol that both ends agreed on, or 0 on a plaintext connection.
+ * Version 2 added vouchers, and version 3 added key proofs.
+ */
+export const versionOf = (socket: Socket): number => {
+  const at = socket instanceof tls.TLSSocket ? protocols.indexOf(socket.alpnProtocol || "") : -1
+  return at < 0 ? 0 : protocols.length - at
+}
 
 /** Performs the server side of the TLS handshake, if there is one. A node without keys uses plaintext. */
 export const accepted = (

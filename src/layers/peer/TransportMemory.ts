@@ -87,6 +87,7 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
         isConnected: network.isConnected(opening.memberId, peer),
         endpoint: undefined,
         refusal: undefined,
+        announcedPin: network.callerOf(peer)?.newestPin,
         bytesSent: 0,
         bytesReceived: 0,
         messagesDropped: droppedCount
@@ -109,6 +110,9 @@ const callerOf = (
     },
     get otherPin() {
       return identity?.other?.pin
+    },
+    get newestPin() {
+      return identity?.sealing?.newestPin() ?? identity?.pin
     }
   }
 }

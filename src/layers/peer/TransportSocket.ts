@@ -79,6 +79,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       identity.trust.judgeAgain(configuration.nextMemberId)
     },
     sendSnapshot,
+    announceKey: () => table.proveKey(identity.proveKey),
     connections: () => table.connections()
   })
   return { address, transport }
@@ -99,6 +100,7 @@ const makeStartSender = Effect.fnUntraced(function* (
     const sender = new PeerSender(peer, {
       ...identity,
       settings,
+      keepVouchers: identity.trust.keep,
       unreachable: () => table().receiver?.unreachable(peer.id),
       heard: (openingId) => table().heard(peer.id, openingId),
       fellSilent: () => table().hangUp(peer.id),
@@ -169,7 +171,11 @@ const registerRequestDialler = Effect.fnUntraced(function* (
     return {
       at: peer.address,
       connect: Effect.map(greet, ({ socket }) => socket.release()),
-      keys: { own: identity.keysFor(peer)?.secureContext, expected: peer.pin }
+      keys: {
+        own: identity.keysFor(peer)?.secureContext,
+        newest: identity.newestPin(),
+        expected: peer.pin
+      }
     }
   })
 })

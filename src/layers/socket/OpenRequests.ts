@@ -9,8 +9,9 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 
 /**
- * How long the old key may still send requests, because the member applies its new key later than this node
- * may. The time is short, because an attacker could have stolen the old key.
+ * How long the old key may still send requests, unless the member has proven its new key. An earlier release
+ * uses its old connection until it has applied its new pin. The time is short, because an attacker could have
+ * stolen the old key.
  */
 const oldKeyMillisMax = 2_000
 /** How long the accepted requests may take after that. */
@@ -21,8 +22,11 @@ const lingerMillis = 1_000
 export interface OpenRequests {
   /** Runs the handler of a request. A request that comes too late does not run, and ends the connection. */
   readonly track: <A, E, R>(handler: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
-  /** Call this when the key that opened the connection is replaced. */
-  readonly retire: () => void
+  /**
+   * Call this when the key that opened the connection is replaced. A member that has proven its new key
+   * (`hasMovedOn`) sends no more requests here, so none is accepted.
+   */
+  readonly retire: (member: { readonly hasMovedOn: boolean }) => void
   /** Returns when the connection must close. */
   readonly ended: Effect.Effect<void>
 }
@@ -49,10 +53,13 @@ export const make = (): OpenRequests => {
         count += 1
         return Effect.ensuring(handler, release)
       }),
-    retire: () => void retirement.openUnsafe(),
+    retire: ({ hasMovedOn }) => {
+      isClosing ||= hasMovedOn
+      retirement.openUnsafe()
+    },
     ended: Effect.gen(function* () {
       yield* retirement.await
-      yield* Effect.sleep(oldKeyMillisMax)
+      if (!isClosing) yield* Effect.sleep(oldKeyMillisMax)
       isClosing = true
       if (count > 0) yield* Effect.timeoutOption(drain.await, answersMillisMax)
       yield* Effect.sleep(lingerMillis)

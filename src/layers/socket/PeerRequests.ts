@@ -24,15 +24,20 @@ export interface Way {
   /**
    * The keys of the TLS connection. The field `own` represents this node's key, and is compared by reference
    * to detect that the key has changed. The field `expected` is the pin of the key that the peer must
-   * present.
+   * present. The field `newest` is the pin of this node's newest key, which it proves on each new connection.
    */
-  readonly keys?: { readonly own: object | undefined; readonly expected: Pin }
+  readonly keys?: {
+    readonly own: object | undefined
+    readonly newest?: Pin | undefined
+    readonly expected: Pin
+  }
 }
 
 /** Returns true if `one` and `other` have the same address and keys, so that they can share a connection. */
 export const isSame = (one: Way, other: Way): boolean =>
   Endpoint.format(one.at) === Endpoint.format(other.at) &&
   one.keys?.own === other.keys?.own &&
+  one.keys?.newest === other.keys?.newest &&
   one.keys?.expected === other.keys?.expected
 
 type Handle = (socket: Socket) => Effect.Effect<void>

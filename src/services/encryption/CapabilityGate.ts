@@ -63,8 +63,6 @@ export class CapabilityGate extends Context.Service<
     >
     /** Checks that one joining node supports the cluster's current level, and returns that node's pin. */
     readonly pinOf: (node: Candidate) => Effect.Effect<Pin, PeerNotEncryptionCapable>
-    /** Counts the answers to `pinOf` in which a member announced a pin that its record does not have yet. */
-    readonly newPinCount?: () => number
     /** Runs `survey`, and fails if any member cannot take part in encryption. */
     readonly check: Effect.Effect<void, CapabilityCheckFailed | MembershipChangeInProgress>
   }

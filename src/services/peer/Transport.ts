@@ -73,6 +73,11 @@ export interface Connection {
    * has been unreachable for some time.
    */
   readonly movedTo?: Endpoint | undefined
+  /**
+   * The pin of the peer's newest key, as the peer claims on its connection to this node. The field is
+   * `undefined` without such a connection, or if the peer runs an earlier release.
+   */
+  readonly announcedPin?: Pin | undefined
   /** This counter and the next two cover the time since the transport opened. */
   readonly bytesSent: number
   readonly bytesReceived: number
@@ -103,6 +108,8 @@ export class Transport extends Context.Service<
       message: InstallSnapshot,
       bytes: Stream.Stream<Uint8Array, E>
     ) => Effect.Effect<void, E | SnapshotTransferFailure>
+    /** Proves this node's new key to every connected peer. Call it as soon as the key is on disk. */
+    readonly announceKey?: () => void
     readonly connections: () => ReadonlyArray<Connection>
   }
 >()("sealog/Transport") {}

@@ -1,11 +1,12 @@
-/** SPEC §9: after a KEK change, the leader asks the members for their pins at once, not a minute later. */
+/** SPEC §9: when a member seals its key, and when the leader asks a member for its pin. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
-import * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
-import type { ClusterId, MemberId, Pin } from "../../../src/domain/Ids.ts"
+import type { Pin } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
+import type { Member } from "../../../src/domain/members/Member.ts"
 import * as NodeKeyChange from "../../../src/layers/admission/NodeKeyChange.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { Opening } from "../../../src/services/admission/Opening.ts"
@@ -13,57 +14,101 @@ import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
+import { Transport } from "../../../src/services/peer/Transport.ts"
+import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 
-const member = { id: 2 as MemberId, nodeName: "n2" }
+const [oldPin, newPin, otherPin] = ["a", "b", "c"].map((digit) => digit.repeat(64) as Pin)
+const member = { id: 2, nodeName: "n2", pin: oldPin } as Member
+
+/** Member 1 leads, and has one peer. */
+const start = Effect.gen(function* () {
+  const world = {
+    announcedPin: oldPin,
+    answeredPin: oldPin,
+    askedCount: 0,
+    rewrappedIndex: 5,
+    disk: Latch.makeUnsafe(true),
+    /** The rewrap that the key file is sealed for, which also stands for the key. */
+    sealedFor: 0,
+    announced: [] as Array<number>
+  }
+  const sealing = {
+    knownBy: () => {},
+    newestPin: () => world.sealedFor,
+    seal: (_: unknown, wrapped: number) =>
+      Effect.sync(() => {
+        world.sealedFor = wrapped
+      })
+  }
+  const services = Layer.mergeAll(
+    NodeConfigLive.layer(),
+    Layer.succeed(AppliedState, {
+      members: { byId: new Map([[member.id, member]]), level: Level.sealedKeys }
+    } as never),
+    Layer.succeed(Opening, { memberId: 1 } as never),
+    Layer.succeed(NodeIdentity, { sealing } as never),
+    Layer.succeed(RaftEngine, { status: () => ({ role: "Leader" }) } as never),
+    Layer.succeed(StateStore, { flush: world.disk.await } as never),
+    Layer.succeed(Sidecar, {
+      state: () => {
+        const { rewrappedIndex } = world
+        return { storageEnvelopeIndex: 3, rewrappedIndex, keys: [{ wrapped: rewrappedIndex }] }
+      }
+    } as never),
+    Layer.succeed(Transport, {
+      announceKey: () => world.announced.push(world.sealedFor),
+      connections: () => [{ peer: 2, isConnected: true, announcedPin: world.announcedPin }]
+    } as never),
+    Layer.mock(CapabilityGate, {
+      pinOf: () =>
+        Effect.sync(() => {
+          world.askedCount += 1
+          return world.answeredPin!
+        })
+    })
+  )
+  const change = yield* Effect.provide(NodeKeyChange.make, services)
+  yield* TestClock.adjust(10_000)
+  return { ...change, world }
+})
 
 it.effect(
-  "a leader asks for pins each second for 30 s after a change of KEKs or of the leader",
+  "the leader asks a member only after it announces a key, and trusts only the answer",
   () =>
     Effect.gen(function* () {
-      let askedCount = 0
-      let newPinCount = 0
-      let [rewrappedIndex, term] = [5, 1]
-      const sidecar = SidecarState.initial("ab".repeat(16) as ClusterId)
-      const services = Layer.mergeAll(
-        NodeConfigLive.layer(),
-        Layer.succeed(AppliedState, {
-          members: {
-            byId: new Map([[member.id, member]]),
-            level: Level.sealedKeys
-          }
-        } as never),
-        Layer.succeed(Opening, { memberId: 1 } as never),
-        Layer.succeed(RaftEngine, { status: () => ({ role: "Leader", term }) } as never),
-        Layer.succeed(Sidecar, {
-          state: () => ({ ...sidecar, storageEnvelopeIndex: 3, rewrappedIndex })
-        } as never),
-        Layer.mock(CapabilityGate, {
-          newPinCount: () => newPinCount,
-          pinOf: () =>
-            Effect.sync(() => {
-              askedCount++
-              return "ab".repeat(32) as Pin
-            })
-        })
-      )
-      const countIn = Effect.fnUntraced(function* (seconds: number) {
-        const before = askedCount
-        yield* TestClock.adjust(`${seconds} seconds`)
-        return askedCount - before
-      })
-      yield* Effect.gen(function* () {
-        yield* NodeKeyChange.make
-        assert.isAtLeast(yield* countIn(30), 29)
-        assert.isAtMost(yield* countIn(60), 2)
-        assert.strictEqual(yield* countIn(10), 0)
-        rewrappedIndex = 9
-        assert.isAtLeast(yield* countIn(30), 29)
-        assert.isAtMost(yield* countIn(65), 2)
-        newPinCount = 1
-        assert.isAtLeast(yield* countIn(30), 29)
-        assert.isAtMost(yield* countIn(65), 2)
-        term = 3
-        assert.isAtLeast(yield* countIn(30), 29)
-      }).pipe(Effect.provide(services))
+      const { newestPinOf, world } = yield* start
+      assert.strictEqual(world.askedCount, 0)
+      world.announcedPin = otherPin
+      yield* TestClock.adjust(5_000)
+      assert.isUndefined(newestPinOf(member))
+      world.answeredPin = newPin
+      yield* TestClock.adjust(5_000)
+      assert.strictEqual(newestPinOf(member), newPin)
+      assert.isUndefined(newestPinOf({ ...member, pin: otherPin! }), "the answer is outdated")
     })
+)
+
+it.effect("the leader keeps asking a member of an earlier release", () =>
+  Effect.gen(function* () {
+    const { newestPinOf, world } = yield* start
+    world.announcedPin = undefined
+    yield* TestClock.adjust(60_000)
+    world.answeredPin = newPin
+    yield* TestClock.adjust(5_000)
+    assert.strictEqual(newestPinOf(member), newPin)
+  })
+)
+
+it.effect("a member follows a change of the KEKs once it is durable, and announces its key", () =>
+  Effect.gen(function* () {
+    const { world } = yield* start
+    yield* world.disk.close
+    world.rewrappedIndex = 9
+    yield* TestClock.adjust(5_000)
+    assert.strictEqual(world.sealedFor, 5)
+    yield* world.disk.open
+    yield* TestClock.adjust(5_000)
+    assert.deepStrictEqual(world.announced, [5, 9])
+  })
 )

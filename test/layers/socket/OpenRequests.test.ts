@@ -9,7 +9,7 @@ const retiredWith = Effect.fnUntraced(function* (handler: Effect.Effect<void>) {
   const requests = OpenRequests.make()
   const end = yield* Effect.forkChild(requests.ended)
   yield* Effect.forkChild(requests.track(handler))
-  requests.retire()
+  requests.retire({ hasMovedOn: false })
   yield* TestClock.adjust(10_000)
   assert.isUndefined(end.pollUnsafe())
   return { requests, end }
@@ -28,6 +28,15 @@ it.effect("ends although a request is never answered", () =>
     const { end } = yield* retiredWith(Effect.never)
     yield* TestClock.adjust(OpenRequests.answersMillisMax)
     yield* Fiber.join(end)
+  })
+)
+
+it.effect("runs no request of the old key once the member has proven its new key", () =>
+  Effect.gen(function* () {
+    const requests = OpenRequests.make()
+    requests.retire({ hasMovedOn: true })
+    const late = yield* Effect.forkChild(requests.track(Effect.void), { startImmediately: true })
+    assert.isUndefined(late.pollUnsafe())
   })
 )
 
