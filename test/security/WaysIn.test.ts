@@ -93,6 +93,7 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   AccessOpen: undefined,
   AccessRenewKey: { keyId: 1 as never },
   AccessSeen: { pin: hex(64), keyId: 1 as never },
+  AccessUsers: { keyId: 1 as never },
   ReplicaPropose: { request: key },
   ReplicaProposeOnce: { request: key, sessionId: hex(32), sequence: 1 },
   ReplicaOpenSession: { sessionId: hex(32) },

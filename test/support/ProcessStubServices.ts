@@ -205,6 +205,7 @@ const administration = (script: Script) =>
       isClosed: () => false,
       fileOf: () => "current",
       saw: () => {},
+      usersOf: () => [],
       unrecorded: () => [],
       fingerprint: () => undefined,
       recorded: () => {},

@@ -69,6 +69,11 @@ export class AccessApi extends RpcGroup.make(
     payload: { pin: Pin, keyId: KeyId },
     error: Schema.Union([...proposeFailures, LeaderLost])
   }),
+  /**
+   * Returns the clients that use the cluster key of this DEK at the responding node, recorded or not. The
+   * leader asks every member before it retires the DEK. Earlier releases lack this request.
+   */
+  Rpc.make("AccessUsers", { payload: { keyId: KeyId }, success: Schema.Array(Pin) }),
   Rpc.make("AccessRemove", {
     payload: { name: Name },
     success: Schema.Struct({

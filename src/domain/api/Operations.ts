@@ -251,6 +251,7 @@ export const operations = {
   AccessOpen: { ...administration, role: "operator", takes: "proposal" },
   AccessRenewKey: { ...administration, takes: "proposal" },
   AccessSeen: { ...write, role: "admin", isBetweenMembers: true, waitsFor: "nothing" },
+  AccessUsers: { ...adminQuestion, isBetweenMembers: true },
 
   ReplicaPropose: replica,
   ReplicaProposeOnce: replica,

@@ -11,6 +11,7 @@ import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { type AccessOutcome, grantOf } from "../../domain/grants/Access.ts"
 import { AccessRefused } from "../../domain/grants/Errors.ts"
 import * as SeenKeys from "../../domain/grants/SeenKeys.ts"
+import type { Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { clusterKeyIdOf } from "../../domain/members/ClusterKeyId.ts"
@@ -112,6 +113,13 @@ const make = Effect.gen(function* () {
   })
 })
 
+/** A client's connection to this node. */
+interface Visit {
+  readonly pin: Pin
+  readonly hostName: string
+  readonly isOpen: () => boolean
+}
+
 /** Tracks which cluster key each client uses (`SeenKeys`). */
 const makeSeenKeys = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -137,6 +145,20 @@ const makeSeenKeys = Effect.gen(function* () {
     if (isGone && keyId !== SeenKeys.certificate) return false
     return SeenKeys.withUse(grant.seen, { keyId, day: today() }, current) !== grant.seen
   }
+  const note = ({ hostName, pin }: Omit<Visit, "isOpen">): void => {
+    const keyId = cluster.keyIdOf(hostName)
+    // The TLS server name identifies the cluster key that the client expects. Record nothing if this node
+    // does not know that key. An unknown key belongs to another cluster, or is derived from a DEK that this
+    // node has not received yet.
+    if (keyId === undefined && NodeKey.isHostName(hostName)) return
+    const use = { pin, keyId: keyId ?? SeenKeys.certificate }
+    if (needsRecording(use)) uses.set(nameOf(use), use)
+  }
+  const visits = new Set<Visit>()
+  const openVisits = (): ReadonlyArray<Visit> => {
+    for (const visit of visits) if (!visit.isOpen()) visits.delete(visit)
+    return [...visits]
+  }
   return {
     fingerprint: () => {
       const key = cluster.current()
@@ -149,16 +171,19 @@ const makeSeenKeys = Effect.gen(function* () {
       if (current === undefined || (clusterKeyId === 0 && level < Level.seenKeys)) return "current"
       return SeenKeys.fileStateOf(seen, { current, today: today() })
     },
-    saw: (pin, hostName) => {
-      const keyId = cluster.keyIdOf(hostName)
-      // The TLS server name identifies the cluster key that the client expects. Record nothing if this node
-      // does not know that key. An unknown key belongs to another cluster, or is derived from a DEK that this
-      // node has not received yet.
-      if (keyId === undefined && NodeKey.isHostName(hostName)) return
-      const use = { pin, keyId: keyId ?? SeenKeys.certificate }
-      if (needsRecording(use)) uses.set(nameOf(use), use)
+    saw: (pin, hostName, isOpen) => {
+      note({ pin, hostName })
+      if (isOpen !== undefined) visits.add({ pin, hostName, isOpen })
+    },
+    usersOf: (keyId) => {
+      const connected = openVisits().filter(({ hostName }) => cluster.keyIdOf(hostName) === keyId)
+      const noted = [...uses.values()].filter((use) => use.keyId === keyId)
+      return [...new Set([...connected, ...noted].map(({ pin }) => pin))]
     },
     unrecorded: () => {
+      // Several programs may share an access file. When one of them switches to a new key, the record drops
+      // the old key, although the others may still be connected with it.
+      for (const visit of openVisits()) note(visit)
       for (const [name, use] of uses) if (!needsRecording(use)) uses.delete(name)
       return [...uses.values()]
     },

@@ -79,15 +79,8 @@ const make = Effect.gen(function* () {
     retire: Effect.fnUntraced(function* (keyId, options = {}) {
       const term = yield* requireReplaced(keyId)
       yield* renewUnused(keyId, term)
-      const failIfNeeded = (places: ReadonlyArray<DekPlace>) =>
-        places.length > 0 ? Effect.fail(new DekNeeded({ keyId, places })) : Effect.void
-      yield* Effect.flatMap(placesOf(keyId, options), failIfNeeded)
-      // A client process might still be connected with an old access file. Give the nodes time to record
-      // which cluster key such a client uses. Then check again whether the data key is needed.
-      if (applied.members.access.size > 0 && options.locksOutClients !== true) {
-        yield* Effect.sleep(SeenKeys.notedWithinMillis)
-        yield* Effect.flatMap(placesOf(keyId, options), failIfNeeded)
-      }
+      const places = yield* placesOf(keyId, options)
+      if (places.length > 0) return yield* new DekNeeded({ keyId, places })
       const outcome = yield* coordinator.administer(Command.encode({ _tag: "Retire", keyId }), {
         term
       })

@@ -21,6 +21,7 @@ const make = Effect.gen(function* () {
     fingerprint: admin.fingerprint,
     fileOf: admin.fileOf,
     saw: admin.saw,
+    usersOf: admin.usersOf,
     unrecorded: admin.unrecorded,
     recorded: admin.recorded,
     record: (use) => leader("AccessSeen", use, admin.record(use)),

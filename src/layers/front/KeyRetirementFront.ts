@@ -3,21 +3,28 @@
  * files and find nothing that is encrypted with that key (SPEC §18).
  *
  * An unreachable member blocks the retirement, because its files might still need the key.
- * Proof: `test/e2e/RetireDek.test.ts`.
+ * Proof: `test/e2e/RetireDek.test.ts`, `test/layers/front/KeyRetirementFront.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import type { ClusterAudit } from "../../domain/api/AuditApi.ts"
+import { RequestDied } from "../../domain/api/Errors.ts"
 import type { SealCount } from "../../domain/audit/SealCount.ts"
 import { DekNeeded, type DekPlace } from "../../domain/encryption/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
+import * as SeenKeys from "../../domain/grants/SeenKeys.ts"
 import type { KeyId } from "../../domain/Ids.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
 import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { KeyRetirement, type RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { MemberConnection } from "../../services/front/MemberConnection.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { MemberConnection } from "../../services/front/MemberConnection.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import * as Survey from "../Survey.ts"
+import * as RpcConnection from "../wire/Connection.ts"
 import * as Routes from "./Routes.ts"
 
 const countOf = ({ sealed }: SealCount, keyId: KeyId): number =>
@@ -48,11 +55,52 @@ export const placesOf = (
   return isConfirmed ? places : [...places, { reason: "unconfirmed" }]
 }
 
+/**
+ * Asks every member which clients use the cluster key of a DEK, and records them. A client might be connected
+ * with an old access file, and the log might not show that yet. Fails if a member does not answer.
+ */
+export const makeRecordUsers = Effect.gen(function* () {
+  const access = yield* AccessAdmin
+  const cluster = yield* ClusterAdmin
+  const connection = yield* MemberConnection
+  const node = yield* NodeStatus
+  const { surveyTimeoutMillis } = yield* NodeConfig
+  const isEarlierRelease = (failure: unknown) =>
+    failure instanceof RequestDied && RpcConnection.isUnknownRequest(failure)
+  return Effect.fnUntraced(function* (keyId: KeyId) {
+    if (access.current().size === 0) return
+    const { memberId: self } = node.read()
+    const ask = ({ id }: MemberStatus) =>
+      id === self
+        ? Effect.sync(() => access.usersOf(keyId))
+        : connection.ask(id, (member) => member.AccessUsers({ keyId }))
+    const replies = yield* Survey.run(cluster.members(), ask, surveyTimeoutMillis)
+    const failures = replies.flatMap(({ answer, member: { nodeName } }) =>
+      Result.isFailure(answer) ? [{ nodeName, failure: answer.failure }] : []
+    )
+    const places = failures
+      .filter(({ failure }) => !isEarlierRelease(failure))
+      .map(
+        ({ failure, nodeName }): DekPlace => ({
+          nodeName,
+          reason: "unanswered",
+          detail: failure.message
+        })
+      )
+    if (places.length > 0) return yield* new DekNeeded({ keyId, places })
+    // A member of an earlier release is running, but records its clients only by itself.
+    if (failures.length > 0) yield* Effect.sleep(SeenKeys.notedWithinMillis)
+    for (const pin of new Set(Survey.answersOf(replies).flat()))
+      yield* access.record({ pin, keyId })
+  })
+})
+
 const make = Effect.gen(function* () {
   const own = yield* KeyRetirement
   const survey = yield* AuditSurvey
   const node = yield* NodeStatus
   const { leader: atLeader } = yield* Routes.make
+  const recordUsers = yield* makeRecordUsers
   const retireHere = Effect.fnUntraced(function* (keyId: KeyId, options: RetireOptions) {
     const { leader, role } = node.read()
     if (role !== "Leader") return yield* new NotLeader({ leader })
@@ -60,6 +108,7 @@ const make = Effect.gen(function* () {
     yield* own.requireReplaced(keyId)
     const places = placesOf(yield* survey.read, keyId)
     if (places.length > 0) return yield* new DekNeeded({ keyId, places })
+    if (options.locksOutClients !== true) yield* recordUsers(keyId)
     yield* own.retire(keyId, options)
   })
   return KeyRetirement.of({
@@ -73,5 +122,12 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   KeyRetirement,
   never,
-  AuditSurvey | KeyRetirement | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
+  | AccessAdmin
+  | AuditSurvey
+  | ClusterAdmin
+  | KeyRetirement
+  | MemberConnection
+  | NodeConfig
+  | NodeStatus
+  | QuiescenceBarrier
 > = Layer.effect(KeyRetirement, make)

@@ -21,6 +21,7 @@ export const layer = AccessApi.toLayer(
       AccessRenewKey: ({ keyId }, request) =>
         Effect.map(serve(request, admin.renewKey(keyId)), (fingerprint) => ({ fingerprint })),
       AccessSeen: (use, request) => serve(request, admin.record(use)),
+      AccessUsers: ({ keyId }) => Effect.sync(() => admin.usersOf(keyId)),
       AccessRemove: ({ name }, request) => serve(request, admin.remove(name)),
       AccessOpen: (_, request) => serve(request, admin.open)
     })

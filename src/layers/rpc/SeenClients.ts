@@ -9,19 +9,10 @@
  */
 import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
-import * as SeenKeys from "../../domain/grants/SeenKeys.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 
 const recordMillis = 1_000
-/**
- * After this many rounds, this node marks the cluster key of each open connection as still in use. In each
- * round, the node waits for `recordMillis`, and then sends the leader any uses that are not recorded yet.
- *
- * The marks must be frequent, because several programs may share an access file. Without the marks, an old
- * key would look unused as soon as one of those programs switched to a new key.
- */
-const roundsPerNote = SeenKeys.notedEachMillis / recordMillis
 /**
  * The maximum number of log entries per round, so that writes are not delayed when many clients switch to a
  * new cluster key.
@@ -35,7 +26,6 @@ interface Client {
 
 export const make = Effect.gen(function* () {
   const { record, recorded, saw, unrecorded } = yield* AccessAdmin
-  const open = new Map<Socket, Client>()
 
   const recordRound = Effect.gen(function* () {
     for (const use of unrecorded().slice(0, entriesMax)) {
@@ -47,17 +37,8 @@ export const make = Effect.gen(function* () {
   const tryRound = Effect.catch(recordRound, (cause) =>
     Effect.logDebug("cannot yet record which cluster key each client uses; retrying", cause)
   )
-  const noteOpenConnections = Effect.sync(() => {
-    for (const { hostName, pin } of open.values()) saw(pin, hostName)
-  })
-  const rounds = Effect.repeat(Effect.andThen(Effect.sleep(recordMillis), tryRound), {
-    times: roundsPerNote - 1
-  })
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(rounds, noteOpenConnections)))
+  yield* Effect.forkScoped(Effect.forever(Effect.delay(tryRound, recordMillis)))
 
-  return (socket: Socket, client: Client): void => {
-    saw(client.pin, client.hostName)
-    open.set(socket, client)
-    socket.once("close", () => open.delete(socket))
-  }
+  return (socket: Socket, { hostName, pin }: Client): void =>
+    saw(pin, hostName, () => !socket.destroyed)
 })

@@ -97,9 +97,14 @@ export class AccessAdmin extends Context.Service<
     readonly fileOf: (grant: Grant) => FileState
     /**
      * Notes that a client has connected to this node. `hostName` is the TLS server name (SNI) that the client
-     * sent, or empty if it sent none.
+     * sent, or empty if it sent none. The client counts as connected for as long as `isOpen` returns true.
      */
-    readonly saw: (pin: Pin, hostName: string) => void
+    readonly saw: (pin: Pin, hostName: string, isOpen?: () => boolean) => void
+    /**
+     * Returns the clients that are connected to this node with the cluster key of this DEK, and those whose
+     * use of that key is not recorded yet.
+     */
+    readonly usersOf: (keyId: KeyId) => ReadonlyArray<Pin>
     /**
      * Returns each `KeyUse` that has not been written to the log yet. The method {@link saw} collects them.
      * Each combination of a client and a cluster key is listed once.

@@ -45,6 +45,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
       "AccessRemove",
       "AccessRenewKey",
       "AccessSeen",
+      "AccessUsers",
       "CutoverDryRun",
       "EnableRaftEnvelope"
     ],

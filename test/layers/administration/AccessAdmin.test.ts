@@ -5,7 +5,6 @@ import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as OwnedSession from "../../../src/domain/access/OwnedSession.ts"
@@ -168,12 +167,16 @@ it.live(
           places: [{ reason: "clients", clients: ["app"] }]
         })
         expect([yield* connecting(renewed), fileOf()]).toEqual([1, "current"])
-        // Another program of the client still uses the old file. The node notices during the retirement.
-        const retiring = yield* Effect.forkChild(Effect.flip(retirement.retire(replacedKeyId)), {
-          startImmediately: true
-        })
+        // Another program of the client is still connected with the old file.
+        let isOpen = true
+        admin.saw(pin, NodeKey.hostNameOf(old), () => isOpen)
+        for (const use of admin.unrecorded()) admin.recorded(use)
+        expect([admin.usersOf(replacedKeyId), admin.usersOf(keyId)]).toEqual([[pin], []])
+        expect(admin.unrecorded()).toEqual([{ pin, keyId: replacedKeyId }])
         expect([yield* connecting(old), fileOf()]).toEqual([1, "both"])
-        expect((yield* Fiber.join(retiring))._tag).toBe("DekNeeded")
+        expect((yield* Effect.flip(retirement.retire(replacedKeyId)))._tag).toBe("DekNeeded")
+        isOpen = false
+        expect([admin.unrecorded(), admin.usersOf(replacedKeyId)]).toEqual([[], []])
         expect(yield* connecting(renewed)).toBe(0)
 
         yield* add(grantOf("second"))

@@ -25,7 +25,7 @@ describe("the operations of a cluster", () => {
         (tag) => !methods.some((method) => method.toLowerCase() === tag.toLowerCase())
       )
       expect(left.filter((tag) => !/^(Kv|Lease|Watch)/.test(tag)).toSorted()).toEqual([
-        ...["AccessSeen", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
+        ...["AccessSeen", "AccessUsers", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
         ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce"]
       ])
       expect(methods).toContain("accessList")

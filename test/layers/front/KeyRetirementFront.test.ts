@@ -1,0 +1,65 @@
+/** SPEC §18: before a DEK is retired, every member reports the clients that use its cluster key. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as TestClock from "effect/testing/TestClock"
+import { RequestDied } from "../../../src/domain/api/Errors.ts"
+import * as SeenKeys from "../../../src/domain/grants/SeenKeys.ts"
+import type { KeyId } from "../../../src/domain/Ids.ts"
+import * as KeyRetirementFront from "../../../src/layers/front/KeyRetirementFront.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
+import { AccessAdmin, type KeyUse } from "../../../src/services/administration/AccessAdmin.ts"
+import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+
+/** Asks the leader n1 and the member n2, which gives this answer. Returns the recorded clients. */
+const recordWith = (answer: Effect.Effect<ReadonlyArray<string>, RequestDied>) => {
+  const pins: Array<string> = []
+  const services = Layer.mergeAll(
+    NodeConfigLive.layer(),
+    Layer.succeed(AccessAdmin, {
+      current: () => new Map([["app", {}]]),
+      usersOf: () => ["at n1"],
+      record: ({ pin }: KeyUse) => Effect.sync(() => pins.push(pin))
+    } as never),
+    Layer.succeed(ClusterAdmin, {
+      members: () => [1, 2].map((id) => ({ id, nodeName: `n${id}` }))
+    } as never),
+    Layer.succeed(MemberConnection, { ask: () => answer } as never),
+    Layer.succeed(NodeStatus, { read: () => ({ memberId: 1 }) } as never)
+  )
+  return KeyRetirementFront.makeRecordUsers.pipe(
+    Effect.flatMap((record) => record(7 as KeyId)),
+    Effect.as(pins),
+    Effect.provide(services)
+  )
+}
+
+it.effect("records the clients of every member, and waits for no timer", () =>
+  Effect.gen(function* () {
+    expect(yield* recordWith(Effect.succeed(["at n2"]))).toEqual(["at n1", "at n2"])
+  })
+)
+
+it.effect("refuses the retirement if a member is silent", () =>
+  Effect.gen(function* () {
+    const asking = yield* Effect.forkChild(Effect.flip(recordWith(Effect.never)))
+    yield* TestClock.adjust(10_000)
+    expect(yield* Fiber.join(asking)).toMatchObject({
+      places: [{ nodeName: "n2", reason: "unanswered" }]
+    })
+  })
+)
+
+it.effect("gives a member of an earlier release the time to record its clients", () =>
+  Effect.gen(function* () {
+    const unknown = new RequestDied({ endpoint: "n2:1", cause: "Unknown request tag: AccessUsers" })
+    const asking = yield* Effect.forkChild(recordWith(Effect.fail(unknown)))
+    yield* TestClock.adjust(SeenKeys.notedWithinMillis - 1)
+    expect(asking.pollUnsafe()).toBeUndefined()
+    yield* TestClock.adjust(1)
+    expect(yield* Fiber.join(asking)).toEqual(["at n1"])
+  })
+)
