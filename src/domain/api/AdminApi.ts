@@ -221,7 +221,12 @@ export const EncryptionStatus = Schema.Struct({
    * The fingerprint of the cluster key. That key identifies the cluster to clients, and signs backups. The
    * field is absent if the cluster has no data keys. Earlier releases omit this field.
    */
-  fingerprint: Schema.optionalKey(Ids.Pin)
+  fingerprint: Schema.optionalKey(Ids.Pin),
+  /**
+   * True while this member has not replaced its node key, or does not have the members' pins on disk yet.
+   * Earlier releases omit this field.
+   */
+  isKeyChangePending: Schema.optionalKey(Schema.Literal(true))
 })
 export type EncryptionStatus = typeof EncryptionStatus.Type
 
@@ -279,6 +284,9 @@ export const CutoverProgress = Schema.Struct({
   timings: Schema.optionalKey(Schema.Struct({ ...LastCutover.fields, stepBeganAt: Schema.Finite }))
 })
 
+/** The members that did not complete the change of node keys in time. Absent if there are none. */
+const waitsFor = Schema.optionalKey(Schema.Array(Ids.NodeName))
+
 const CutoverFailure = Schema.Union([
   ...rejections,
   MembershipChangeInProgress,
@@ -325,7 +333,7 @@ export class AdminApi extends RpcGroup.make(
   /** Returns the status of every known member. The responding node queries the others. */
   Rpc.make("EncryptionSurvey", { success: Schema.Array(SurveyedNode) }),
   Rpc.make("EnableStorageEnvelope", {
-    success: Schema.Struct({ index: Ids.LogIndex, wasAlreadyActive: Schema.Boolean }),
+    success: Schema.Struct({ index: Ids.LogIndex, wasAlreadyActive: Schema.Boolean, waitsFor }),
     error: Schema.Union([
       ...proposeFailures,
       CapabilityCheckFailed,
@@ -373,6 +381,7 @@ export class AdminApi extends RpcGroup.make(
     success: Schema.Struct({
       index: Ids.LogIndex,
       removed: Schema.Array(SlotName),
+      waitsFor,
       fingerprint: Schema.optionalKey(Ids.Pin)
     }),
     error: Schema.Union([
@@ -400,7 +409,7 @@ export class AdminApi extends RpcGroup.make(
   }),
   /** Raises the cluster's level. Earlier releases do not support this request. */
   Rpc.make("UpgradeFinish", {
-    success: Schema.Struct({ level: Schema.Int, wasAlreadyActive: Schema.Boolean }),
+    success: Schema.Struct({ level: Schema.Int, wasAlreadyActive: Schema.Boolean, waitsFor }),
     error: Schema.Union([...proposeFailures, CapabilityCheckFailed, MembershipChangeInProgress])
   }),
   /** Returns the responding node's diagnostic data. Earlier releases do not support this request. */

@@ -34,6 +34,7 @@ import * as LevelRise from "./LevelRise.ts"
 import * as MemberAddition from "./MemberAddition.ts"
 import * as MemberRemoval from "./MemberRemoval.ts"
 import * as MembershipProposal from "./MembershipProposal.ts"
+import * as NodeKeyWait from "./NodeKeyWait.ts"
 
 const make = Effect.gen(function* () {
   const engine = yield* RaftEngine
@@ -49,7 +50,7 @@ const make = Effect.gen(function* () {
     promote,
     remove: (nodeName) => removeWith({ nodeName }),
     removeWith,
-    raiseLevel: (yield* LevelRise.make)(yield* LevelLimit),
+    raiseLevel: (yield* NodeKeyWait.make).after((yield* LevelRise.make)(yield* LevelLimit)),
     transferLeadership: Effect.fnUntraced(function* (nodeName) {
       yield* leading
       const state = facts()

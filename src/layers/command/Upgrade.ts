@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import * as RpcIdempotent from "../client/Idempotent.ts"
 import * as Client from "./Client.ts"
+import * as KeyChangeNote from "./KeyChangeNote.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 
@@ -26,7 +27,7 @@ const finish = Command.make(
     const verb = result.wasAlreadyActive ? "was already" : "is now"
     yield* Output.answer({
       json: result,
-      text: `the cluster ${verb} at level ${result.level}; releases that do not support this level cannot open the cluster's data directories`
+      text: `the cluster ${verb} at level ${result.level}; releases that do not support this level cannot open the cluster's data directories${KeyChangeNote.textOf(result.waitsFor)}`
     })
   }, Effect.scoped)
 ).pipe(

@@ -16,7 +16,10 @@ import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import * as WriterRegistry from "../../domain/encryption/WriterRegistry.ts"
 import type { KeyId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as Level from "../../domain/level/Level.ts"
+import type { Members } from "../../domain/members/Members.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
 import { Opening } from "../../services/admission/Opening.ts"
 import { Resealing } from "../../services/cleanup/Resealing.ts"
@@ -35,7 +38,9 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { type KeySealing, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
+import * as NodeKeyWait from "../administration/NodeKeyWait.ts"
 import * as DekRotation from "./DekRotation.ts"
 import * as SlotChange from "./SlotChange.ts"
 
@@ -53,6 +58,7 @@ const make = Effect.gen(function* () {
   const rotation = yield* DekRotation.make
   const turns = yield* AdministrationTurn
   const { begin } = yield* Resealing
+  const keyWait = yield* NodeKeyWait.make
 
   /** Proposes the command. If a concurrent rotation replaces the storage key, retries with the new key. */
   const propose = (term: Term, turn: Turn) =>
@@ -88,7 +94,7 @@ const make = Effect.gen(function* () {
       Effect.acquireUseRelease(turns.take("encryption"), enableInTurn, ({ end }) =>
         Effect.sync(end)
       )
-    ),
+    ).pipe(keyWait.after),
     status,
     readStatus: Effect.sync(status)
   })
@@ -128,6 +134,7 @@ const makeStatus = Effect.fnUntraced(function* (sealing: KeySealing | undefined)
   const wrapFlag = yield* WrapFlag
   const resealing = yield* Resealing
   const slots = yield* makeSlots(sealing)
+  const isKeyChangePending = yield* makeIsKeyChangePending(sealing)
   const clusterKey = yield* ClusterKey
   const { incarnation, memberId, nodeName } = opening
   const fingerprint = () => {
@@ -171,9 +178,37 @@ const makeStatus = Effect.fnUntraced(function* (sealing: KeySealing | undefined)
         lastCutover: lastCutoverOf(cutover.timings()),
         rewrite: resealing.status(),
         kek: slots.status(),
-        fingerprint: fingerprint()
+        fingerprint: fingerprint(),
+        isKeyChangePending: isKeyChangePending() || undefined
       })
     }
+  }
+})
+
+/** More rows than the table of members can have, which also holds the clients' grants. */
+const memberRowsMax = 65_536
+
+/**
+ * Reports the parts of a key change that the leader cannot see in the member list. The pins must be durable,
+ * because a member that restarts with pins from before the previous change recognises no peer.
+ */
+const makeIsKeyChangePending = Effect.fnUntraced(function* (sealing: KeySealing | undefined) {
+  if (sealing === undefined) return () => false
+  const applied = yield* AppliedState
+  const sidecar = yield* Sidecar
+  const store = yield* StateStore
+  const rowsOf = (reader: StateReader) =>
+    Buffer.concat(reader.range("members", { limit: memberRowsMax }).map(({ value }) => value))
+  let durableMembers: Members | undefined
+  return (): boolean => {
+    const { members } = applied
+    const isSealing =
+      members.level >= Level.sealedKeys && sidecar.state().storageEnvelopeIndex !== 0
+    if (!isSealing || members.byId.size <= 1) return false
+    if (members !== durableMembers && rowsOf(store.durable).equals(rowsOf(store.reader))) {
+      durableMembers = members
+    }
+    return members !== durableMembers || sealing.isPlaintext?.() === true
   }
 })
 

@@ -42,15 +42,13 @@ import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { KeySealing } from "../../services/storage/NodeIdentity.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelRise from "../administration/LevelRise.ts"
+import * as NodeKeyWait from "../administration/NodeKeyWait.ts"
 import * as PartlyDone from "../administration/PartlyDone.ts"
 import * as Rewrap from "../administration/Rewrap.ts"
 import type * as DekRotation from "./DekRotation.ts"
-import * as NodeKeyWait from "./NodeKeyWait.ts"
 
-/** How often the leader looks for a removal that was interrupted. */
-const checkMillis = 2_000
-/** A sole member inherits a removal only when it starts, so its pause doubles up to this limit. */
-const checkMillisMax = 120_000
+/** The pause after a look at an exposed key that another node or request may be replacing. */
+const pauseMillis = 100
 /** How long the leader waits after it has failed to complete a removal. */
 const retryMillis = 10_000
 
@@ -72,7 +70,8 @@ export const make = Effect.fnUntraced(function* (
   const turns = yield* AdministrationTurn
   const leading = yield* LeadingTerm.make
   const raiseLevel = yield* LevelRise.make
-  const requireStarts = yield* makeRequireStarts(options, applied)
+  const keyWait = yield* NodeKeyWait.make
+  const requireStarts = yield* makeRequireStarts(options, keyWait)
   const rewrap = yield* Rewrap.make
   const sealIfAlone = yield* makeSealIfAlone(options)
   const engine = yield* RaftEngine
@@ -139,7 +138,7 @@ export const make = Effect.fnUntraced(function* (
         return yield* PartlyDone.after("the slots were removed", complete)
       })
     )
-  })
+  }, keyWait.after)
 
   const resume = Effect.catch(
     inTurn(() => finish),
@@ -151,24 +150,14 @@ export const make = Effect.fnUntraced(function* (
             Effect.sleep(retryMillis)
           )
   )
-  const resumeIfNeeded = Effect.suspend(() =>
-    engine.intake()._tag === "Open" && exposure.isPresent() ? resume : Effect.void
-  )
-  const isQuiet = () => applied.members.byId.size <= 1 && !exposure.isPresent()
-  yield* Effect.forkScoped(keepChecking(resumeIfNeeded, isQuiet))
+  // Only an applied entry or snapshot exposes a key.
+  const resumeIfNeeded = Effect.suspend(() => {
+    if (!exposure.isPresent()) return engine.appliedBeyond(applied.position.index)
+    const pause = Effect.sleep(pauseMillis)
+    return engine.intake()._tag === "Open" ? Effect.andThen(resume, pause) : pause
+  })
+  yield* Effect.forkScoped(Effect.forever(resumeIfNeeded))
   return { addSlot, removeSlots } satisfies Methods
-})
-
-/** Repeats `check`, less and less often while `isQuiet`, so that an idle node sets few timers. */
-const keepChecking = Effect.fnUntraced(function* (
-  check: Effect.Effect<unknown>,
-  isQuiet: () => boolean
-) {
-  let pauseMillis = checkMillis
-  while (true) {
-    yield* Effect.delay(check, pauseMillis)
-    pauseMillis = isQuiet() ? Math.min(2 * pauseMillis, checkMillisMax) : checkMillis
-  }
 })
 
 /**
@@ -208,9 +197,17 @@ const makeExposure = Effect.fnUntraced(function* ({
     const replaces = sidecar.state().active[purpose]
     if (isExposed(replaces)) yield* rotateDek({ purpose, replaces })
   })
+  let clean: { readonly state: object; readonly members: object } | undefined
+  /** Runs after every batch of entries, so it reads the keys only if they or the members have changed. */
   const isPresent = (): boolean => {
-    const state = sidecar.state()
+    const [state, members] = [sidecar.state(), applied.members]
     if (state.rewrappedIndex === 0) return false
+    if (clean?.state === state && clean.members === members) return false
+    if (usesExposedKey(state)) return true
+    clean = { state, members }
+    return false
+  }
+  const usesExposedKey = (state: SidecarState.SidecarState): boolean => {
     if (isExposed(state.active.storage) || isExposed(state.active.raft)) return true
     // Earlier releases ended a removal without renewing the cluster key. Leave that key alone while the
     // cluster may still have such members.
@@ -275,24 +272,14 @@ const problemOf = (
  */
 const makeRequireStarts = Effect.fnUntraced(function* (
   { sealing }: Options,
-  applied: AppliedState["Service"]
+  keyWait: NodeKeyWait.NodeKeyWait
 ) {
   const gate = yield* CapabilityGate
   const keystore = yield* Keystore
   const sidecar = yield* Sidecar
   const { nodeName: self } = yield* Opening
   return Effect.fnUntraced(function* (remaining: Slots) {
-    if (
-      sealing !== undefined &&
-      applied.members.level >= Level.sealedKeys &&
-      applied.members.byId.size > 1
-    ) {
-      yield* NodeKeyWait.untilApplied(gate, () => ({
-        members: [...applied.members.byId.values()],
-        appliedIndex: applied.position.index,
-        rewrappedIndex: sidecar.state().rewrappedIndex
-      }))
-    }
+    yield* keyWait.requireEnded
     const { clusterId, keys } = sidecar.state()
     if (sealing?.isSealedFor(keys[0]!.wrapped) === false) {
       return yield* NodeKeyWait.refusalFor([{ nodeName: self }])

@@ -14,14 +14,17 @@ import type { NodeName } from "../../domain/Ids.ts"
 import { type AddRequest, ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
+import * as MemberKeyStatuses from "./MemberKeyStatuses.ts"
 import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const admin = yield* ClusterAdmin
   const { leader } = yield* Routes.make
+  const withStatuses = yield* MemberKeyStatuses.make
   const ownLevel = yield* LevelLimit
   /**
    * Checks that `raiseLevel` reached the highest level that this node supports. A leader on an earlier
@@ -47,7 +50,10 @@ const make = Effect.gen(function* () {
         request,
         admin.removeWith?.(request) ?? admin.remove(request.nodeName)
       ),
-    raiseLevel: Effect.tap(leader("UpgradeFinish", undefined, admin.raiseLevel), requireOwnLevel),
+    raiseLevel: Effect.tap(
+      leader("UpgradeFinish", undefined, withStatuses(admin.raiseLevel)),
+      requireOwnLevel
+    ),
     transferLeadership: (nodeName) =>
       leader("LeaderTransfer", { nodeName }, admin.transferLeadership(nodeName))
   })
@@ -68,5 +74,5 @@ const payloadOf = ({
 export const layer: Layer.Layer<
   ClusterAdmin,
   never,
-  ClusterAdmin | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
+  ClusterAdmin | EncryptionAdmin | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(ClusterAdmin, make)

@@ -12,11 +12,10 @@ import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import { RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
-import { MemberKeyStatus, type StatusOf } from "../../services/encryption/MemberKeyStatus.ts"
-import { MemberConnection } from "../../services/front/MemberConnection.ts"
-import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as MemberKeyStatuses from "./MemberKeyStatuses.ts"
 import * as Patience from "./Patience.ts"
 import * as Routes from "./Routes.ts"
 
@@ -25,32 +24,20 @@ const make = Effect.gen(function* () {
   const { leader } = yield* Routes.make
   const { duringElection } = yield* Patience.make
   const activeDek = (purpose: KeyPurpose) => duringElection(admin.activeDek(purpose))
-  const connection = yield* MemberConnection
-  const { surveyTimeoutMillis } = yield* NodeConfig
-  const statusOf: StatusOf = (member) =>
-    Effect.suspend(() => {
-      const own = admin.status()
-      if (member === own.memberId) return Effect.succeed(own)
-      return connection
-        .ask(member, (node) => node.EncryptionStatus())
-        .pipe(
-          RunningClock.timeout(surveyTimeoutMillis),
-          Effect.orElseSucceed(() => undefined)
-        )
-    })
+  const withStatuses = yield* MemberKeyStatuses.make
   return EncryptionAdmin.of({
     status: admin.status,
     readStatus: admin.readStatus,
     activeDek,
-    enableStorageEnvelope: leader("EnableStorageEnvelope", undefined, admin.enableStorageEnvelope),
+    enableStorageEnvelope: leader(
+      "EnableStorageEnvelope",
+      undefined,
+      withStatuses(admin.enableStorageEnvelope)
+    ),
     rewrite: leader("Rewrite", undefined, admin.rewrite),
     addSlot: (slot) => leader("SlotAdd", { slot }, admin.addSlot(slot)),
     removeSlots: (names) =>
-      leader(
-        "SlotsRemove",
-        { names },
-        Effect.provideService(admin.removeSlots(names), MemberKeyStatus, statusOf)
-      ),
+      leader("SlotsRemove", { names }, withStatuses(admin.removeSlots(names))),
     rotateDek: Effect.fnUntraced(function* ({ purpose, ...options }) {
       // Choose the key to replace once, before the first attempt. Otherwise a retry could rotate a second
       // time, and replace the key that the first attempt created.

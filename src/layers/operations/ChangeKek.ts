@@ -188,7 +188,9 @@ export const awaitMembers = Effect.fnUntraced(function* (
 const appliedIndexOf = ({ status }: SurveyedNode): number => status?.appliedIndex ?? 0
 
 const behind = (nodes: ReadonlyArray<SurveyedNode>, index: number): ReadonlyArray<NodeName> =>
-  nodes.filter((node) => appliedIndexOf(node) < index).map(({ nodeName }) => nodeName)
+  nodes
+    .filter((node) => appliedIndexOf(node) < index || node.status?.isKeyChangePending === true)
+    .map(({ nodeName }) => nodeName)
 
 /** Returns the KEK slots according to the most up-to-date member. */
 export const newestOf = (nodes: ReadonlyArray<SurveyedNode>) =>

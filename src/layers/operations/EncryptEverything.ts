@@ -12,7 +12,7 @@ import type { ClusterAudit } from "../../domain/api/AuditApi.ts"
 import type { SuccessOf } from "../../domain/api/Operations.ts"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import * as Verdict from "../../domain/capability/Verdict.ts"
-import type { MemberId } from "../../domain/Ids.ts"
+import type { MemberId, NodeName } from "../../domain/Ids.ts"
 import * as EncryptionAudit from "./EncryptionAudit.ts"
 import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
@@ -47,6 +47,8 @@ export type Outcomes = {
 export type Result = Outcomes & {
   /** True only if every member has answered the last audit, and none holds plaintext. */
   readonly isClean: boolean
+  /** The members that have not completed the change of node keys. Absent if there are none. */
+  readonly waitsFor?: ReadonlyArray<NodeName>
 }
 
 /** Reports that a step has finished, with its outcome. */
@@ -100,7 +102,13 @@ const encrypt = Effect.fnUntraced(function* (client: Client, report: Procedure.R
   }
   const isClean = EncryptionAudit.isClean(audit)
   const result: Result = { isClean, storageEnvelope, dryRun, cutover, rewrite, scrub, audit }
-  return result
+  if (storageEnvelope.waitsFor === undefined) return result
+  // The members may have caught up since the first step. Repeating that step changes nothing.
+  const { waitsFor } = yield* Effect.orElseSucceed(
+    client.enableStorageEnvelope,
+    () => storageEnvelope
+  )
+  return waitsFor === undefined ? result : ({ ...result, waitsFor } as Result)
 })
 
 /** Returns the steps that the cluster has completed, according to the connected node. */

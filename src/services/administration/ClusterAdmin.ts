@@ -168,7 +168,12 @@ export class ClusterAdmin extends Context.Service<
      * directories afterwards.
      */
     readonly raiseLevel: Effect.Effect<
-      { readonly level: number; readonly wasAlreadyActive: boolean },
+      {
+        readonly level: number
+        readonly wasAlreadyActive: boolean
+        /** The members that did not complete the change of node keys in time. Absent if there are none. */
+        readonly waitsFor?: ReadonlyArray<NodeName>
+      },
       | CapabilityCheckFailed
       | LeaderLost
       | MembershipChangeInProgress

@@ -14,7 +14,7 @@ import type * as Rotation from "../../domain/encryption/Rotation.ts"
 import type { SlotRefused } from "../../domain/encryption/SlotErrors.ts"
 import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
-import type { KeyId, LogIndex, Pin } from "../../domain/Ids.ts"
+import type { KeyId, LogIndex, NodeName, Pin } from "../../domain/Ids.ts"
 import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import type { RewriteBegun, RewriteFailure } from "../cleanup/Resealing.ts"
 import type { ReadRejection } from "../engine/RaftEngine.ts"
@@ -28,6 +28,8 @@ export interface StorageEnvelopeEnabled {
   readonly index: LogIndex
   /** True if values were encrypted already, so the call changed nothing. */
   readonly wasAlreadyActive: boolean
+  /** The members that did not complete the change of node keys in time. Absent if there are none. */
+  readonly waitsFor?: ReadonlyArray<NodeName>
 }
 
 /** Selects the data key that `rotateDek` will replace. A retry is safe if the field `replaces` is set. */
@@ -75,6 +77,8 @@ export interface SlotsRemoved {
   readonly removed: ReadonlyArray<string>
   /** The fingerprint that clients must use after the removal. Earlier releases do not return it. */
   readonly fingerprint?: Pin
+  /** The members that did not complete the change of node keys in time. Absent if there are none. */
+  readonly waitsFor?: ReadonlyArray<NodeName>
 }
 
 /** The errors of adding or removing a KEK slot. */

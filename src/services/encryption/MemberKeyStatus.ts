@@ -10,7 +10,9 @@ import type { MemberId } from "../../domain/Ids.ts"
 /** Returns the member's status, or `undefined` if the member does not answer in time. */
 export type StatusOf = (
   member: MemberId
-) => Effect.Effect<Pick<EncryptionStatus, "appliedIndex" | "kek"> | undefined>
+) => Effect.Effect<
+  Pick<EncryptionStatus, "appliedIndex" | "isKeyChangePending" | "kek"> | undefined
+>
 
 /** The value is `undefined` on a node without a front. */
 export const MemberKeyStatus: Context.Reference<StatusOf | undefined> = Context.Reference<

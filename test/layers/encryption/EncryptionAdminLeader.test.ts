@@ -25,6 +25,7 @@ import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { type Intake, RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
 import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { csprng, kek } from "../../support/MemoryNode.ts"
 
 /** A node whose leadership the test controls, before and after the gate. */
@@ -44,15 +45,20 @@ class FakeNode {
     const sidecar = this.isBootstrapped ? bootstrapped : initial
     return EncryptionAdminLive.layer.pipe(
       Layer.provide([
-        Layer.succeed(AppliedState, { members: Members.empty } as AppliedState["Service"]),
+        Layer.succeed(AppliedState, {
+          members: Members.empty,
+          position: { index: 0 }
+        } as AppliedState["Service"]),
         Layer.succeed(Sidecar, {
           follow: () => {},
           state: () => sidecar,
           registry: () => WriterRegistry.empty
         }),
         Layer.succeed(RaftEngine, {
-          intake: () => this.intake
+          intake: () => this.intake,
+          appliedBeyond: () => Effect.never
         } as Partial<RaftEngine["Service"]> as RaftEngine["Service"]),
+        Layer.succeed(StateStore, {} as StateStore["Service"]),
         Layer.mock(CapabilityGate, {
           check: Effect.sync(() => {
             this.gateCount += 1

@@ -13,6 +13,7 @@ import * as EncryptEverything from "../../operations/EncryptEverything.ts"
 import * as CommandClient from "../Client.ts"
 import * as Confirmation from "../Confirmation.ts"
 import { AnswerIsNo } from "../Failure.ts"
+import * as KeyChangeNote from "../KeyChangeNote.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as Snapshot from "../Snapshot.ts"
@@ -143,7 +144,7 @@ export const command = Command.make(
         audit: audit.json,
         ...(backupAnswer === undefined ? {} : { backup: backupAnswer.json })
       },
-      text: audit.text
+      text: `${audit.text}${KeyChangeNote.textOf(result.waitsFor)}`
     })
     if (!result.isClean) return yield* new AnswerIsNo()
   }, Effect.scoped)

@@ -8,13 +8,14 @@
  */
 import { sentenceOf } from "../../../domain/capability/Reason.ts"
 import { type Outcomes, refusalOf } from "../../operations/EncryptEverything.ts"
+import * as KeyChangeNote from "../KeyChangeNote.ts"
 import * as Output from "../Output.ts"
 
 export const storageEnvelope = (outcome: Outcomes["storageEnvelope"]): Output.Forms => {
   const verb = outcome.wasAlreadyActive ? "was already enabled" : "enabled"
   return {
     json: outcome,
-    text: `encryption of values ${verb} at index ${outcome.index}; values written from now on are sealed`
+    text: `encryption of values ${verb} at index ${outcome.index}; values written from now on are sealed${KeyChangeNote.textOf(outcome.waitsFor)}`
   }
 }
 
