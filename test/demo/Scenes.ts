@@ -119,8 +119,7 @@ export const rehearse = Effect.fnUntraced(function* (stage: Stage) {
   const { stdout } = yield* NodeProcess.run(
     ...["encryption", "enable-raft-envelope", "--dry-run", "--json", "--endpoint", endpoint]
   ).pipe(
-    Effect.tap(({ code, stderr }) => (code === 0 ? Effect.void : say(`refused: ${stderr.trim()}`))),
-    Effect.repeat({ until: ({ code }) => code === 0, times: commandsMax })
+    Effect.tap(({ code, stderr }) => (code === 0 ? Effect.void : say(`refused: ${stderr.trim()}`)))
   )
   const { accepted, nodes } = JSON.parse(stdout) as {
     readonly accepted: boolean

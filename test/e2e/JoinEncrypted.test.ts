@@ -23,10 +23,9 @@ describe("joining a cluster whose log is sealed", () => {
       const at = ["--endpoint", one.listen]
       const sealog = (...given: ReadonlyArray<string>) => Process.sealog(...given, ...at)
       const done = (...given: ReadonlyArray<string>) =>
-        answered(Effect.map(sealog(...given), ({ code }) => (code === 0 ? true : undefined)))
+        Effect.map(sealog(...given), ({ code, stderr }) => assert.strictEqual(code, 0, stderr))
       yield* done("encryption", "enable-storage-envelope")
-      const cutover = yield* sealog("encryption", "enable-raft-envelope")
-      assert.strictEqual(cutover.code, 0, cutover.stderr)
+      yield* done("encryption", "enable-raft-envelope")
       yield* ProcessCluster.put(members, "k", "sealed")
 
       const add = ["member", "add", `n4=${newcomer.peer}`, "--learner"]
@@ -68,7 +67,8 @@ describe("joining a cluster whose log is sealed", () => {
         ...ProcessCluster.joinFlags(newcomer, one),
         ...["--kek-file", right]
       ])
-      yield* done(...add)
+      // The command fails until the newcomer has introduced itself.
+      yield* answered(Effect.map(sealog(...add), ({ code }) => code === 0 || undefined))
       yield* joined.firstLine
       assert.strictEqual(yield* ProcessCluster.get(newcomer, "k"), "sealed")
       yield* done("member", "promote", "n4")

@@ -1,6 +1,7 @@
 /** SPEC §9: the members keep recognising each other while they replace their node keys. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import { answered } from "../processes/Asking.ts"
@@ -15,17 +16,45 @@ it.live("every capability check passes while the node keys change", () =>
   Effect.gen(function* () {
     const cluster = yield* SealedCluster.start()
     const client = yield* cluster.clientOf(...cluster.names)
-    yield* client.enableStorageEnvelope
     const check = Effect.map(client.cutoverDryRun, ({ nodes }) =>
       assert.deepStrictEqual(
         nodes.flatMap(({ reason }) => reason ?? []),
         []
       )
     )
-    const keysChanged = Effect.forEach(cluster.names, (name) =>
-      cluster.said(name, changesInPhaseOne(cluster.names.length))
+    const enable = yield* Effect.forkChild(client.enableStorageEnvelope)
+    yield* Effect.forEach(cluster.names, (name) => cluster.said(name, /event=PhaseEntered phase=1/))
+    const { waitsFor } = yield* Effect.raceFirst(Effect.forever(check), Fiber.join(enable))
+    assert.isUndefined(waitsFor)
+  })
+)
+
+it.live("the members stay connected, and serve every request, until the key change has ended", () =>
+  Effect.gen(function* () {
+    const cluster = yield* SealedCluster.start()
+    const clients = yield* Effect.forEach(cluster.names, (name) => cluster.clientOf(name))
+    const isWhole = (members: ReadonlyArray<{ readonly isConnected: boolean }>) =>
+      members.every(({ isConnected }) => isConnected)
+    for (const { members } of clients) {
+      yield* answered(Effect.map(members, (all) => isWhole(all) || undefined))
+    }
+    const use = Effect.forEach(
+      clients,
+      (client) =>
+        Effect.forever(
+          Effect.gen(function* () {
+            yield* client.put("k", "v")
+            assert.isTrue(isWhole(yield* client.members))
+            assert.lengthOf(yield* client.statusSurvey, 2)
+          })
+        ),
+      { concurrency: "unbounded" }
     )
-    yield* Effect.raceFirst(Effect.forever(check), keysChanged)
+    const change = Effect.gen(function* () {
+      assert.isUndefined((yield* clients[0]!.enableStorageEnvelope).waitsFor)
+      for (const name of cluster.names) yield* cluster.said(name, changesInPhaseOne(3))
+    })
+    yield* Effect.raceFirst(use, change)
   })
 )
 
@@ -35,9 +64,11 @@ it.live("a member that misses the key change and a join follows the newcomer", (
     const away = yield* cluster.follower
     const others = cluster.othersThan(away)
     const client = yield* cluster.clientOf(...others)
-    yield* client.enableStorageEnvelope
-    // The leader records the new keys up to a second later. `Trust.test.ts` has this case without timing.
+    const enable = yield* Effect.forkChild(client.enableStorageEnvelope)
+    yield* cluster.said(others[0]!, /event=PhaseEntered phase=1/)
+    // The leader records the new keys a few ticks later. `Trust.test.ts` has this case without timing.
     yield* cluster.end(away, "SIGKILL")
+    yield* Fiber.join(enable)
     yield* cluster.said(others[0]!, changesInPhaseOne(others.length))
 
     const nodeName = cluster.newcomer.nodeName as NodeName

@@ -26,12 +26,8 @@ const [before, secondBefore, now] = [
   BuiltPrograms.pathOf("src/main.ts")
 ]
 
-/** Runs `upgrade finish`, and runs it again if a member was too busy to answer the leader in time. */
 const finishUpgrade = (...flags: ReadonlyArray<string>) =>
-  Effect.repeat(Process.sealog("upgrade", "finish", ...flags), {
-    while: ({ stderr }) => stderr.includes("did not answer in time"),
-    times: 5
-  })
+  Process.sealog("upgrade", "finish", ...flags)
 
 describe("a cluster of the first release", () => {
   it.live(

@@ -9,7 +9,6 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
-import { answered } from "../processes/Asking.ts"
 import * as MemberRequests from "../support/MemberRequests.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
@@ -55,10 +54,7 @@ describe("the data directory of a member, without the KEK", () => {
       assert.strictEqual(yield* ask, "the value")
 
       yield* runOk("encryption", "enable-storage-envelope")
-      const refused = Effect.map(Effect.option(ask), (answer) =>
-        answer._tag === "Some" && answer.value === "refused" ? true : undefined
-      )
-      assert.isTrue(yield* answered(refused))
+      assert.strictEqual(yield* ask, "refused")
       const sealed = readFileSync(keyFile)
       assert.throws(() => createPrivateKey(sealed))
       assert.isFalse(sealed.includes(NodeKey.seedOf(stolen)))
