@@ -37,6 +37,7 @@ const dialledWith = (knownPins: ReadonlyArray<string>) =>
           }),
         keysFor: () => first,
         otherKeysFor: (_, refused) => (refused === first ? second : first),
+        proveKey: () => {},
         vouchers: () => [],
         welcomed: () => Effect.void
       }

@@ -39,6 +39,7 @@ const served = Effect.gen(function* () {
         isClosed: () => false,
         fileOf: () => "current",
         saw: () => {},
+        usersOf: () => [],
         unrecorded: () => [],
         fingerprint: () => undefined,
         recorded: () => {},
