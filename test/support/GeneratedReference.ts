@@ -7,7 +7,7 @@ import { join } from "node:path"
 import * as CommandSpec from "effect/cli/CommandSpec"
 import * as Option from "effect/Option"
 import { type Meaning, meanings } from "../../src/domain/api/FailureMeaning.ts"
-import { sealog } from "../../src/layers/command/CommandLine.ts"
+import { tree } from "../../src/layers/command/CommandLine.ts"
 import { defaults as defaultSettings } from "../../src/layers/node/NodeConfigLive.ts"
 
 type Row = ReadonlyArray<string>
@@ -20,7 +20,7 @@ const table = (head: Row, rows: ReadonlyArray<Row>): string => {
 
 /** Returns the command at `path`, and all commands below it. */
 export const commandsAt = (path: ReadonlyArray<string>): ReadonlyArray<CommandSpec.Spec> => {
-  const spec = Option.getOrThrow(CommandSpec.resolve(sealog, ["sealog", ...path], { builtIns: [] }))
+  const spec = Option.getOrThrow(CommandSpec.resolve(tree, ["sealog", ...path], { builtIns: [] }))
   return [spec, ...spec.subcommands.flatMap(({ name }) => commandsAt([...path, name]))]
 }
 

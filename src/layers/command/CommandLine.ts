@@ -38,7 +38,7 @@ import * as Ui from "./Ui.ts"
 import * as Upgrade from "./Upgrade.ts"
 import * as Usage from "./Usage.ts"
 
-export const sealog = Command.make("sealog").pipe(
+const sealog = Command.make("sealog").pipe(
   Command.withDescription("Replicated, encrypted log and key-value store"),
   Command.withSubcommands([
     CommandServeFlags.command,
@@ -65,6 +65,9 @@ export const sealog = Command.make("sealog").pipe(
   // added before it.
   Command.withGlobalFlags([Output.Json, CommandConfig.File])
 )
+
+/** The tree of all commands, from which the reference in the manual is generated. */
+export const tree: Command.Command.Any = sealog
 
 const environmentOf = (usage: Usage.Usage): Layer.Layer<never> =>
   Layer.mergeAll(
