@@ -72,7 +72,7 @@ export { KeyEncryptionKey } from "./domain/encryption/DataKey.ts"
  * The service that holds the client's connections. `SealogClient.layer` provides this service, and procedures
  * such as `changeKek` require it.
  */
-export type { ClientWay } from "./layers/client/ClientWay.ts"
+export type { ClientTransport as ClientWay } from "./layers/client/ClientTransport.ts"
 export {
   type Event as ChangeKekEvent,
   type Failure as ChangeKekFailure,

@@ -82,7 +82,7 @@ export {
 /** The current leader, and each change of leader. */
 export { type Leader, Leadership } from "./services/administration/Leadership.ts"
 /** The result of starting a rewrite, which seals all stored data under the active key. */
-export type { RewriteBegun } from "./services/cleanup/Resealing.ts"
+export type { RewriteBegun } from "./services/cleanup/Rewriter.ts"
 /** Starts encrypting the log of a running cluster at one exact log index (phase 1 to phase 2). */
 export {
   Cutover,
@@ -400,7 +400,7 @@ export {
   PeerListenMissing,
   PeerListenNotListed,
   TwoWaysIntoCluster
-} from "./layers/admission/WayIn.ts"
+} from "./layers/admission/PeerOptions.ts"
 export { CertificateUnusable } from "./layers/encryption/CertificateFile.ts"
 export { type HaltReason, NodeBug, NodeHalted } from "./layers/node/NodeHalted.ts"
 export { OptionInvalid } from "./layers/node/OptionInvalid.ts"

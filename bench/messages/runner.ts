@@ -23,7 +23,7 @@ import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { Cutover, EncryptionAdmin, KekProviderFile, Member, NodeName } from "../../src/index.ts"
-import * as NodeGarbage from "../../src/layers/command/serve/NodeGarbage.ts"
+import * as GcTuning from "../../src/layers/command/serve/GcTuning.ts"
 import * as SealogMessageStorage from "../../src/layers/effect-cluster/SealogMessageStorage.ts"
 import * as SealogRunnerStorage from "../../src/layers/effect-cluster/SealogRunnerStorage.ts"
 import { seededNumbers } from "../../test/support/SeededNumbers.ts"
@@ -84,7 +84,7 @@ const sealog = ({ bootstrap, directory, kekFile }: NonNullable<Settings["sealog"
 }
 
 const program = Effect.gen(function* () {
-  yield* NodeGarbage.ofProcess
+  yield* GcTuning.ofProcess
   const clientOf = yield* Counter.client
   const numbers = seededNumbers(settings.runners[name]!)
   const call = Effect.suspend(() =>

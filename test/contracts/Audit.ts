@@ -12,27 +12,27 @@ import { leftOf, type MemberAudit } from "../../src/domain/audit/MemberAudit.ts"
 import type { SessionId } from "../../src/domain/log/Request.ts"
 import type { StoredReader } from "../../src/domain/names/StoredRows.ts"
 import * as AuditLive from "../../src/layers/cleanup/AuditLive.ts"
-import type { Opening } from "../../src/services/admission/Opening.ts"
+import type { Boot } from "../../src/services/admission/Boot.ts"
 import { Audit } from "../../src/services/cleanup/Audit.ts"
 import type { Cutover } from "../../src/services/cutover/Cutover.ts"
 import type { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import type { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import type { NodeConfig } from "../../src/services/node/NodeConfig.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
+import type { LeftoverFiles } from "../../src/services/storage/LeftoverFiles.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
-import type { Remains } from "../../src/services/storage/Remains.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { Telemetry } from "../../src/services/telemetry/Telemetry.ts"
 import { cutOver, enableStorage, entriesOf, put, ready, text } from "../support/NodeCalls.ts"
 
 export type Services =
   | Audit
-  | Remains
+  | LeftoverFiles
   | Cutover
   | EncryptionAdmin
   | KvStore
   | NodeConfig
-  | Opening
+  | Boot
   | RaftEngine
   | RaftLogStore
   | StateStore

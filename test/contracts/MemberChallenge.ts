@@ -8,7 +8,7 @@ import type { AskedKey, Challenge } from "../../src/domain/capability/Challenge.
 import { LogIndex } from "../../src/domain/Ids.ts"
 import * as CapabilityLive from "../../src/layers/encryption/CapabilityLive.ts"
 import * as KeystoreLive from "../../src/layers/encryption/KeystoreLive.ts"
-import { Opening } from "../../src/services/admission/Opening.ts"
+import { Boot } from "../../src/services/admission/Boot.ts"
 import type { Capability } from "../../src/services/encryption/Capability.ts"
 import type { Candidate } from "../../src/services/encryption/CapabilityGate.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
@@ -21,11 +21,11 @@ const epoch = { epoch: 7, takenBy: undefined }
 
 /** Answers as a member that holds this suite's KEK. */
 export const memberOf = (id: number) => {
-  const opening = Layer.succeed(Opening, openingOf(id, { newestEpoch: () => epoch }))
+  const opening = Layer.succeed(Boot, openingOf(id, { newestEpoch: () => epoch }))
   return Layer.provideMerge(
     CapabilityLive.layer,
     Layer.merge(opening, keystore)
-  ) satisfies Layer.Layer<Capability | Opening | Keystore, unknown>
+  ) satisfies Layer.Layer<Capability | Boot | Keystore, unknown>
 }
 
 /** Answers as a node that holds the same KEK and is waiting to become a member. */

@@ -7,7 +7,7 @@ import type * as Scope from "effect/Scope"
 import { CutoverInFlight } from "../../src/domain/encryption/Errors.ts"
 import { LeaderLost, NodeStopped, NotLeader } from "../../src/domain/engine/Errors.ts"
 import type { MemberId } from "../../src/domain/Ids.ts"
-import * as LeaderAnswer from "../../src/layers/front/LeaderAnswer.ts"
+import * as ForwardedOutcome from "../../src/layers/front/ForwardedOutcome.ts"
 import { ForwardedRequest } from "../../src/services/front/ForwardedRequest.ts"
 import type { MemberConnection } from "../../src/services/front/MemberConnection.ts"
 import type * as Stub from "../support/ProcessStubServices.ts"
@@ -26,7 +26,7 @@ const pair = { key: new Uint8Array([1]), value: new Uint8Array([2]) }
 const leaderId = 2 as MemberId
 
 const put = (connection: MemberConnection["Service"], leader: MemberId = leaderId) =>
-  LeaderAnswer.ask(connection, leader, (rpc) => rpc.KvPut(pair))
+  ForwardedOutcome.ask(connection, leader, (rpc) => rpc.KvPut(pair))
 
 /** A write that has begun, and is held. */
 const held = Effect.gen(function* () {
@@ -125,7 +125,7 @@ export const describeMemberConnection = (title: string, open: Open) =>
           cutover: Effect.fail(stopped)
         })
         const failure = yield* Effect.flip(
-          LeaderAnswer.ask(connection, leaderId, (rpc) => rpc.EnableRaftEnvelope())
+          ForwardedOutcome.ask(connection, leaderId, (rpc) => rpc.EnableRaftEnvelope())
         )
         assert.instanceOf(failure, LeaderLost)
         assert.match(failure.message, /node \w+ has stopped: its disk failed/)

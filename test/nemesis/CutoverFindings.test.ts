@@ -11,7 +11,7 @@ import { CutoverInFlight } from "../../src/domain/encryption/Errors.ts"
 import type { Revision } from "../../src/domain/Ids.ts"
 import * as KvResult from "../../src/domain/kv/Result.ts"
 import * as Span from "../../src/domain/kv/Span.ts"
-import { ClientWay } from "../../src/layers/client/ClientWay.ts"
+import { ClientTransport } from "../../src/layers/client/ClientTransport.ts"
 import * as KvStoreClient from "../../src/layers/client/KvStoreClient.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { electionMillis } from "../processes/ElectionTimeouts.ts"
@@ -166,7 +166,7 @@ const refusingOnce = (refusedKind: string) => {
     KvGetAll: () => answer("get", { answers: [KvResult.encode({ _tag: "NotFound" })] }),
     KvRange: () => answer("range", { entries: [], revision })
   })
-  return Layer.succeed(ClientWay, { way, deadlineMillis: 5_000 })
+  return Layer.succeed(ClientTransport, { way, deadlineMillis: 5_000 })
 }
 
 describe("how soon writes flow again after a kill of the leader", () => {

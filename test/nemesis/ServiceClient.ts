@@ -5,7 +5,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as Pauses from "../../src/layers/client/Pauses.ts"
+import * as RetrySchedule from "../../src/layers/client/RetrySchedule.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 
 export const make = (endpoints: ReadonlyArray<Endpoint.Endpoint>, deadline: Duration.Input) =>
@@ -22,7 +22,7 @@ export const ridingOut =
   <A, E, R>(use: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
     const logger = Logger.make(({ message }) => {
       const [text, failure] = [message].flat()
-      if (text === Pauses.repetitionMessage) note(failure as Failure)
+      if (text === RetrySchedule.repetitionMessage) note(failure as Failure)
     })
     return use.pipe(
       Effect.provide(Logger.layer([logger])),

@@ -17,7 +17,7 @@ import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
 import * as StoppedNode from "../../src/layers/node/StoppedNode.ts"
-import { Opening } from "../../src/services/admission/Opening.ts"
+import { Boot } from "../../src/services/admission/Boot.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
@@ -189,7 +189,7 @@ class ImageCheck {
   private checkStartedNode(start: "first" | "second", expected: Expected) {
     return Effect.gen({ self: this }, function* () {
       yield* ready
-      this.compareIdentity(yield* Opening)
+      this.compareIdentity(yield* Boot)
       yield* this.compareAnswers(start, expected)
       const status = (yield* EncryptionAdmin).status()
       const { findings } = this
@@ -208,7 +208,7 @@ class ImageCheck {
     })
   }
 
-  private compareIdentity({ bootCount, clusterId }: Opening["Service"]) {
+  private compareIdentity({ bootCount, clusterId }: Boot["Service"]) {
     const lastOpening = this.question.marks.findLast(({ _tag }) => _tag === "Opened")
     if (lastOpening?._tag !== "Opened") return
     this.findings.expect(clusterId === lastOpening.clusterId, "the node is of another cluster")

@@ -20,11 +20,11 @@ import { crc32 } from "node:zlib"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import { headerOf } from "../../src/domain/names/NameKeys.ts"
-import * as StateRenewal from "../../src/layers/cleanup/StateRenewal.ts"
-import * as Patience from "../../src/layers/front/Patience.ts"
+import * as StateScrub from "../../src/layers/cleanup/StateScrub.ts"
+import * as RetryPolicies from "../../src/layers/front/RetryPolicies.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
 import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
-import { Opening } from "../../src/services/admission/Opening.ts"
+import { Boot } from "../../src/services/admission/Boot.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
@@ -72,7 +72,7 @@ const keyOf = (number: number) => `${PowerLossNode.keyPrefix}${number}`
 
 const put = Effect.fnUntraced(function* (key: string, size: number) {
   const store = yield* KvStore
-  const patience = yield* Patience.make
+  const patience = yield* RetryPolicies.make
   const value = valueOf(size)
   const { revision } = yield* patience.duringCutover(store.put(Buffer.from(key), value))
   yield* mark({ _tag: "Put", key, digest: crc32(value), revision })
@@ -90,7 +90,7 @@ const change = Effect.gen(function* () {
     return yield* put(key, numbers.below(numbers.next() < largeShare ? largeBytes : smallBytes))
   }
   const store = yield* KvStore
-  const patience = yield* Patience.make
+  const patience = yield* RetryPolicies.make
   const answer = yield* patience.duringCutover(store.delete(Buffer.from(key)))
   yield* mark({ _tag: "Deleted", key, ...answer })
 })
@@ -149,7 +149,7 @@ const rotate = Effect.gen(function* () {
 
 const markOpened = Effect.gen(function* () {
   yield* ready
-  const { bootCount, clusterId } = yield* Opening
+  const { bootCount, clusterId } = yield* Boot
   const { term } = (yield* RaftEngine).status()
   yield* mark({ _tag: "Opened", bootCount, clusterId, term })
 })
@@ -162,7 +162,7 @@ const burst = Effect.forEach(
 
 /** Scrubs both files. The log keeps its entries, because the images are compared with them. */
 const scrub = Effect.andThen(
-  during("scrub", StateRenewal.renew(groupId)),
+  during("scrub", StateScrub.renew(groupId)),
   Effect.flatMap(RaftLogStore, ({ writeAnew }) => writeAnew)
 )
 

@@ -8,19 +8,19 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import { describe, expect, it } from "vitest"
 import { NotLeader } from "../../src/domain/engine/Errors.ts"
-import * as AdministrationTurnLive from "../../src/layers/administration/AdministrationTurnLive.ts"
+import * as AdminLockLive from "../../src/layers/administration/AdminLockLive.ts"
 import * as QuiescenceBarrierLive from "../../src/layers/cutover/QuiescenceBarrierLive.ts"
-import * as Patience from "../../src/layers/front/Patience.ts"
+import * as RetryPolicies from "../../src/layers/front/RetryPolicies.ts"
 import * as HeldLease from "../../src/layers/locks/HeldLease.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
-import { AdministrationTurn } from "../../src/services/administration/AdministrationTurn.ts"
+import { AdminLock } from "../../src/services/administration/AdminLock.ts"
 import { Leases } from "../../src/services/requests/Leases.ts"
 import { Sim } from "./Sim.ts"
 
 const deadlineMillis = 1_000
 const refusal = new NotLeader({ leader: undefined })
 const services = Layer.mergeAll(
-  AdministrationTurnLive.layer,
+  AdminLockLive.layer,
   QuiescenceBarrierLive.layer,
   Layer.mock(Leases, {
     grant: ({ leaseId }) => Effect.succeed({ leaseId }),
@@ -33,14 +33,14 @@ type Wait = Effect.Effect<unknown, unknown, Layer.Success<typeof services> | Sco
 
 const waits: Record<string, Wait> = {
   "for the administration's turn": Effect.gen(function* () {
-    const turn = yield* AdministrationTurn
+    const turn = yield* AdminLock
     yield* turn.take("membership")
     yield* Effect.flip(turn.take("membership"))
   }),
-  "for an election": Effect.flatMap(Patience.make, ({ duringElection }) =>
+  "for an election": Effect.flatMap(RetryPolicies.make, ({ duringElection }) =>
     Effect.flip(duringElection(Effect.fail(refusal)))
   ),
-  "for a batch": Effect.flatMap(Patience.make, ({ eachDuringCutover }) =>
+  "for a batch": Effect.flatMap(RetryPolicies.make, ({ eachDuringCutover }) =>
     eachDuringCutover(["call"], () => Effect.succeed([refusal]))
   ),
   "for the renewal of a lease": Effect.flatMap(

@@ -10,7 +10,7 @@ import * as Stream from "effect/Stream"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import { LeaderLost, NotLeader } from "../../src/domain/engine/Errors.ts"
 import type { Revision } from "../../src/domain/Ids.ts"
-import * as WaitingLine from "../../src/layers/locks/WaitingLine.ts"
+import * as LockQueue from "../../src/layers/locks/LockQueue.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { Leases } from "../../src/services/requests/Leases.ts"
 import { Watch, type WatchOptions } from "../../src/services/requests/Watch.ts"
@@ -44,7 +44,7 @@ export class LockHolders {
   private contender(name: string): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { findings, sim } = this.world
-      const line = yield* WaitingLine.make({ ttlMillis }, () => drawLeaseId(sim.numbers))
+      const line = yield* LockQueue.make({ ttlMillis }, () => drawLeaseId(sim.numbers))
       while (!this.world.isOver) {
         yield* Effect.sleep(sim.numbers.below(100))
         const leader = this.world.cluster.readyLeader()

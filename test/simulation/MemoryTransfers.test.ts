@@ -14,7 +14,7 @@ import { SnapshotTransferFailure } from "../../src/domain/peer/Errors.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import { MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
 import * as TransportMemory from "../../src/layers/peer/TransportMemory.ts"
-import { Opening } from "../../src/services/admission/Opening.ts"
+import { Boot } from "../../src/services/admission/Boot.ts"
 import { Transport } from "../../src/services/peer/Transport.ts"
 import { installSnapshot } from "../contracts/SnapshotTransfer.ts"
 import { allKnown } from "../contracts/Transport.ts"
@@ -30,7 +30,7 @@ const transfer = Effect.fnUntraced(function* (network: MemoryNetwork) {
       Layer.fresh(
         Layer.provide(
           TransportMemory.layer({ network }),
-          Layer.merge(Layer.succeed(Opening, openingOf(id)), NodeConfigLive.layer())
+          Layer.merge(Layer.succeed(Boot, openingOf(id)), NodeConfigLive.layer())
         )
       )
     ).pipe(Effect.map((context) => Context.get(context, Transport)))

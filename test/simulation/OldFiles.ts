@@ -1,6 +1,6 @@
 /** Makes the file of a replaced state stay on a simulated disk for a while, as it does under LMDB. */
 import * as Effect from "effect/Effect"
-import { Remains } from "../../src/services/storage/Remains.ts"
+import { LeftoverFiles } from "../../src/services/storage/LeftoverFiles.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { type Swap, swap } from "../support/SwappedLayers.ts"
 import type { Sim } from "./Sim.ts"
@@ -25,7 +25,7 @@ export const swaps = (disk: SimulatedDisk, sim: Sim): ReadonlyArray<Swap> => [
       })
     })
   }),
-  swap(Remains, (remains) => ({
+  swap(LeftoverFiles, (remains) => ({
     ...remains,
     read: Effect.map(remains.read, (others) => [
       ...others,

@@ -21,7 +21,7 @@ import * as Payload from "../../src/domain/log/Payload.ts"
 import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import type { StateReader } from "../../src/domain/state/StateTransaction.ts"
-import { Opening } from "../../src/services/admission/Opening.ts"
+import { Boot } from "../../src/services/admission/Boot.ts"
 import { Audit } from "../../src/services/cleanup/Audit.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
@@ -87,7 +87,7 @@ const withoutKey: Planted.Planted = {
   ...swapped((name) => {
     const node = { bootCount: 0 }
     return [
-      seen(Opening, (opening) => {
+      seen(Boot, (opening) => {
         node.bootCount = opening.bootCount
       }),
       swap(ApplierService, (applier) => {

@@ -7,7 +7,7 @@
 import { SealedValueStore } from "../../src/domain/apply/SealedValueStore.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as WriterRegistry from "../../src/domain/encryption/WriterRegistry.ts"
-import { type Parts, Writer } from "../../src/layers/engine/Writer.ts"
+import { EntrySealer, type Parts } from "../../src/layers/engine/EntrySealer.ts"
 import type * as Planted from "./Planted.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"
 import { both, type Method, patched } from "./PlantedServices.ts"
@@ -48,7 +48,7 @@ type Sealed = (this: { readonly parts: Parts }, ...parts: Array<unknown>) => Uin
 
 /** `writerId(2) ‖ localEpoch(2) ‖ writeCount(8)`. */
 const countsEntries = patched<Sealed & Method>(
-  Writer,
+  EntrySealer,
   "sealed",
   (original) =>
     function (this: { readonly parts: Parts }, ...parts: Array<unknown>) {

@@ -4,7 +4,7 @@ import type { LeaseId, Revision } from "../../src/domain/Ids.ts"
 import type { KnownLease } from "../../src/domain/lease/LeaseTable.ts"
 import { LeaseTimes } from "../../src/domain/lease/LeaseTimes.ts"
 import { ChangeFeed } from "../../src/domain/watch/ChangeFeed.ts"
-import { Interests } from "../../src/domain/watch/Interests.ts"
+import { WatcherIndex } from "../../src/domain/watch/WatcherIndex.ts"
 import { Leases } from "../../src/services/requests/Leases.ts"
 import { swap } from "../support/SwappedLayers.ts"
 import { ttlMillis } from "./LeaseHolders.ts"
@@ -17,7 +17,7 @@ type Know = LeaseTimes["know"]
 
 export const all: Readonly<Record<string, Planted.Planted>> = {
   /** A change does not wake the watchers that wait for it. */
-  wakesNobody: patched<Method>(Interests, "changed", () => () => {}),
+  wakesNobody: patched<Method>(WatcherIndex, "changed", () => () => {}),
   /** A watch that resumes from a revision skips that revision. */
   beginsBehindRevision: patched<PlaceOf & Method>(
     ChangeFeed,

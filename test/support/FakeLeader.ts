@@ -23,13 +23,13 @@ import { PeerNotEncryptionCapable } from "../../src/domain/members/Errors.ts"
 import type { Member } from "../../src/domain/members/Member.ts"
 import * as Members from "../../src/domain/members/Members.ts"
 import type { PeerStatus, Status } from "../../src/domain/raft/Status.ts"
-import * as AdministrationTurnLive from "../../src/layers/administration/AdministrationTurnLive.ts"
+import * as AdminLockLive from "../../src/layers/administration/AdminLockLive.ts"
 import * as ClusterAdminLive from "../../src/layers/administration/ClusterAdminLive.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
-import { AdministrationTurn } from "../../src/services/administration/AdministrationTurn.ts"
+import { AdminLock } from "../../src/services/administration/AdminLock.ts"
 import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
+import { Boot } from "../../src/services/admission/Boot.ts"
 import { Introductions } from "../../src/services/admission/Introductions.ts"
-import { Opening } from "../../src/services/admission/Opening.ts"
 import { type Candidate, CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
 import { AppliedState } from "../../src/services/engine/AppliedState.ts"
@@ -145,9 +145,9 @@ export class FakeLeader {
           newest: (nodeName) =>
             [introduction, introductionWithKek].find((candidate) => candidate.nodeName === nodeName)
         }),
-        partialService(Opening, { memberId: 1 as MemberId })
+        partialService(Boot, { memberId: 1 as MemberId })
       ]),
-      Layer.provideMerge(AdministrationTurnLive.layer),
+      Layer.provideMerge(AdminLockLive.layer),
       Layer.provide(
         NodeConfigLive.layer({
           tickMillis: 100,
@@ -264,13 +264,13 @@ export const withLeader = <A, E>(
   test: (
     leader: FakeLeader,
     admin: ClusterAdmin["Service"],
-    turns: AdministrationTurn["Service"]
+    turns: AdminLock["Service"]
   ) => Effect.Effect<A, E>
 ) =>
   Effect.suspend(() => {
     const leader = new FakeLeader()
     return Effect.gen(function* () {
-      return yield* test(leader, yield* ClusterAdmin, yield* AdministrationTurn)
+      return yield* test(leader, yield* ClusterAdmin, yield* AdminLock)
     }).pipe(Effect.provide(leader.layer))
   })
 

@@ -9,9 +9,9 @@ import { groupId, replicaKv } from "../../src/layers/node/Node.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import * as FreeSpaceMemory from "../../src/layers/storage/FreeSpaceMemory.ts"
+import * as LeftoverFilesMemory from "../../src/layers/storage/LeftoverFilesMemory.ts"
 import * as LogEnvironmentMemory from "../../src/layers/storage/LogEnvironmentMemory.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
-import * as RemainsMemory from "../../src/layers/storage/RemainsMemory.ts"
 import * as StateStoreMemory from "../../src/layers/storage/StateStoreMemory.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
@@ -76,7 +76,7 @@ export const gatedNode = (options: {
       Layer.mergeAll(
         Layer.provideMerge(StateStoreMemory.layer({ disk }), log),
         FreeSpaceMemory.layer({ disk }),
-        RemainsMemory.layer({ disk })
+        LeftoverFilesMemory.layer({ disk })
       )
     ),
     Layer.provide(kek()),

@@ -8,7 +8,7 @@ import type {
   NodeName,
   OpeningId
 } from "../../src/domain/Ids.ts"
-import type { Opening } from "../../src/services/admission/Opening.ts"
+import type { Boot } from "../../src/services/admission/Boot.ts"
 import type { Peer } from "../../src/services/peer/Transport.ts"
 import { member } from "../contracts/Transport.ts"
 
@@ -18,8 +18,8 @@ export const incarnationOf = (id: number) => hex("c", id) as Incarnation
 
 export const openingOf = (
   id: number,
-  overrides: Partial<Opening["Service"]> = {}
-): Opening["Service"] => ({
+  overrides: Partial<Boot["Service"]> = {}
+): Boot["Service"] => ({
   nodeName: `n${id}` as NodeName,
   memberId: member(id),
   incarnation: incarnationOf(id),

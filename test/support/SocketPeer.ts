@@ -7,9 +7,9 @@ import type { NodeEvent } from "../../src/domain/telemetry/NodeEvent.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as NewcomersLive from "../../src/layers/peer/NewcomersLive.ts"
 import * as TelemetryLive from "../../src/layers/telemetry/TelemetryLive.ts"
+import { Boot } from "../../src/services/admission/Boot.ts"
 import { Introductions } from "../../src/services/admission/Introductions.ts"
-import { Opening } from "../../src/services/admission/Opening.ts"
-import { PeerOpenings } from "../../src/services/admission/PeerOpenings.ts"
+import { PeerBoots } from "../../src/services/admission/PeerBoots.ts"
 import { Capability } from "../../src/services/encryption/Capability.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import { type Ask, Newcomers } from "../../src/services/peer/Newcomers.ts"
@@ -20,7 +20,7 @@ import { identityOf } from "./NodeIdentities.ts"
 import { openingOf } from "./PeerIdentities.ts"
 
 export interface SocketPeerOptions {
-  readonly opening?: Partial<Opening["Service"]>
+  readonly opening?: Partial<Boot["Service"]>
   readonly settings?: Partial<NodeSettings>
   /** The id of the member whose key this member uses. By default it has no key. */
   readonly keyOf?: number
@@ -68,8 +68,8 @@ export function socketPeer(id: number, options: SocketPeerOptions = {}) {
     identity,
     capability === undefined ? Layer.empty : Layer.succeed(Capability, capability),
     keys === undefined ? Layer.empty : keysLayer(keys, answer).pipe(Layer.provide(settings)),
-    Layer.succeed(Opening, opening),
-    Layer.succeed(PeerOpenings, {
+    Layer.succeed(Boot, opening),
+    Layer.succeed(PeerBoots, {
       seenOf: (incarnation) => seen.get(incarnation),
       know: () => {},
       remember: ({ incarnation, seen: opened }) =>

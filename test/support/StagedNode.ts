@@ -15,9 +15,9 @@ import { groupId, replicaKv } from "../../src/layers/node/Node.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import * as FreeSpaceMemory from "../../src/layers/storage/FreeSpaceMemory.ts"
+import * as LeftoverFilesMemory from "../../src/layers/storage/LeftoverFilesMemory.ts"
 import * as LogEnvironmentMemory from "../../src/layers/storage/LogEnvironmentMemory.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
-import * as RemainsMemory from "../../src/layers/storage/RemainsMemory.ts"
 import * as StateStoreMemory from "../../src/layers/storage/StateStoreMemory.ts"
 import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
@@ -82,7 +82,9 @@ export const stagedNode = ({ disk, holds, seed = 1, settings }: StagedNodeOption
     Layer.provideMerge(replicaKv({ nodeName: "n1" as NodeName })),
     Layer.provideMerge(Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())),
     Layer.provideMerge(gated),
-    Layer.provideMerge(Layer.merge(FreeSpaceMemory.layer({ disk }), RemainsMemory.layer({ disk }))),
+    Layer.provideMerge(
+      Layer.merge(FreeSpaceMemory.layer({ disk }), LeftoverFilesMemory.layer({ disk }))
+    ),
     Layer.provideMerge(
       Layer.mergeAll(
         Layer.provideMerge(

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId } from "../../src/domain/Ids.ts"
-import * as StateRenewal from "../../src/layers/cleanup/StateRenewal.ts"
+import * as StateScrub from "../../src/layers/cleanup/StateScrub.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 
@@ -12,7 +12,7 @@ export const idleEngine = Layer.succeed(RaftEngine, {
 } as Partial<RaftEngine["Service"]> as RaftEngine["Service"])
 
 export const renewed = (groupId: GroupId) =>
-  StateRenewal.renew(groupId).pipe(
+  StateScrub.renew(groupId).pipe(
     Effect.provide(idleEngine),
     Effect.andThen(Effect.flatMap(RaftLogStore, ({ writeAnew }) => writeAnew))
   )

@@ -8,7 +8,7 @@
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import * as SavedText from "../bytes/SavedText.ts"
+import * as TextLines from "../bytes/TextLines.ts"
 import * as Endpoint from "../Endpoint.ts"
 import { Pin } from "../Ids.ts"
 import * as JoinSecret from "../peer/JoinSecret.ts"
@@ -44,7 +44,7 @@ const decode = Schema.decodeUnknownOption(Schema.fromJsonString(Content))
 
 /** Parses an access file, in any encoding that `SavedText` accepts. Returns `undefined` if it is invalid. */
 export function parse(bytes: Uint8Array): AccessFile | undefined {
-  const text = Result.getOrUndefined(SavedText.decode(bytes))
+  const text = Result.getOrUndefined(TextLines.decode(bytes))
   const content = text === undefined ? undefined : Option.getOrUndefined(decode(text))
   if (content === undefined) return undefined
   const key = JoinSecret.parse(content.secret)

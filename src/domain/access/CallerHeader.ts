@@ -5,7 +5,7 @@
  *
  * A forwarded request without the header is treated as a local user's request. Such a request comes from a
  * member on an earlier release, which gives every local user full access.
- * Proof: `Judgement.test.ts`.
+ * Proof: `AccessPolicy.test.ts`.
  */
 import { isPin } from "../Ids.ts"
 import type { Caller } from "./Caller.ts"

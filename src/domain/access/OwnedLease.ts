@@ -3,7 +3,7 @@
  * also identifies the client (SPEC §21, §23). Another client can renew the lease, revoke it or attach keys to
  * it only if that client is an administrator.
  *
- * Proof: `Judgement.test.ts`.
+ * Proof: `AccessPolicy.test.ts`.
  */
 import * as Owner from "../grants/Owner.ts"
 import { LeaseId } from "../Ids.ts"

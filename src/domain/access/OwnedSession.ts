@@ -3,7 +3,7 @@
  * other client can use (SPEC §21).
  *
  * Without this conversion, a client that learned another client's session id could read the results of that
- * session's writes. Proof: `Judgement.test.ts`.
+ * session's writes. Proof: `AccessPolicy.test.ts`.
  */
 import * as Owner from "../grants/Owner.ts"
 import { SessionId } from "../log/Request.ts"

@@ -4,7 +4,7 @@
  * operation uses, which count towards the client's limits.
  *
  * This one table drives authorization, limits, forwarding and retries, so the same rules apply no matter how
- * a request reaches a node. An operation without a row does not compile. Proof: `Judgement.test.ts`,
+ * a request reaches a node. An operation without a row does not compile. Proof: `AccessPolicy.test.ts`,
  * `test/security/WaysIn.test.ts`.
  */
 import type * as Rpc from "effect/rpc/Rpc"
@@ -13,7 +13,7 @@ import type { Role } from "../grants/Access.ts"
 import * as Span from "../kv/Span.ts"
 import * as Txn from "../kv/Txn.ts"
 import * as Limits from "../Limits.ts"
-import type { Load } from "../shares/Shares.ts"
+import type { Load } from "../shares/Quotas.ts"
 import type { SealogApi } from "./SealogApi.ts"
 
 type Rpcs = RpcGroup.Rpcs<typeof SealogApi>

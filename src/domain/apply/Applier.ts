@@ -34,14 +34,14 @@ import * as ChangeReading from "../watch/ChangeReading.ts"
 import * as History from "../watch/History.ts"
 import type { Parts } from "./ApplierParts.ts"
 import { type Committed, nothing, type Run, type Stopped } from "./ApplierRun.ts"
+import { asApplyFailure, NeedsFormat, NeedsKeys, thrownByMachine } from "./ApplyErrorMapping.ts"
+import { changeAccess, changeEncryption, changeMembership, register } from "./ControlEntries.ts"
 import * as EntryPayload from "./EntryPayload.ts"
 import { isApplyFailure } from "./Errors.ts"
-import { changeAccess, changeEncryption, changeMembership, register } from "./Participants.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
-import * as Resealing from "./Resealing.ts"
+import * as RewriteSteps from "./RewriteSteps.ts"
 import * as SealedValueStore from "./SealedValueStore.ts"
 import * as StoreChanges from "./StoreChanges.ts"
-import { asApplyFailure, NeedsFormat, NeedsKeys, thrownByMachine } from "./Thrown.ts"
 
 /** A node creates a new applier at each start. Only the engine's fiber mutates it, but any fiber may read. */
 export class Applier {
@@ -311,7 +311,10 @@ export class Applier {
           case "Reseal": {
             const reading = { ...this.reading(), sidecar: state.sidecar }
             this.writes.forget()
-            const outcome = Resealing.apply(payload, entry.index, state, { transaction, reading })
+            const outcome = RewriteSteps.apply(payload, entry.index, state, {
+              transaction,
+              reading
+            })
             return { _tag: "Resealing", outcome }
           }
           case "KeepHistory":

@@ -12,7 +12,7 @@ import * as Payload from "../log/Payload.ts"
 import * as ProposalEnvelope from "../log/ProposalEnvelope.ts"
 import type { Entry } from "../raft/Entry.ts"
 import type { Counters } from "../telemetry/Counters.ts"
-import { failed } from "./Thrown.ts"
+import { failed } from "./ApplyErrorMapping.ts"
 
 export interface Opening {
   readonly groupId: GroupId

@@ -21,7 +21,7 @@ import * as MembersRecord from "../members/MembersRecord.ts"
 import type { StateReader, StateTransaction } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import * as AppliedRecord from "./AppliedRecord.ts"
-import * as ResealingRecord from "./ResealingRecord.ts"
+import * as RewriteRecord from "./RewriteRecord.ts"
 import * as SealsRecord from "./SealsRecord.ts"
 
 const singleton = Buffer.from([0])
@@ -38,7 +38,7 @@ export class ReplicatedState {
    */
   seals: SealsRecord.Seals | undefined
   /** The progress of the rewrite, or `undefined` if no rewrite was ever started. */
-  resealing: ResealingRecord.Resealing | undefined
+  resealing: RewriteRecord.Resealing | undefined
   /** The size and first revision of the watch history, or `undefined` if history was never requested. */
   history: HistoryRecord.History | undefined
   /** When the data keys were created, or `undefined` if the cluster's level is too low for key dates. */
@@ -124,8 +124,8 @@ export class ReplicatedState {
       transaction.put("sidecar", SealsRecord.key, SealsRecord.encode(groupId, seals))
     }
     if (resealing !== undefined && resealing !== before?.resealing) {
-      const record = ResealingRecord.encode(groupId, resealing)
-      transaction.put("sidecar", ResealingRecord.key, record)
+      const record = RewriteRecord.encode(groupId, resealing)
+      transaction.put("sidecar", RewriteRecord.key, record)
     }
     if (history !== undefined && history !== before?.history) {
       transaction.put("sidecar", HistoryRecord.key, HistoryRecord.encode(groupId, history))
@@ -237,8 +237,8 @@ function loadOrThrow(
     const head = yield* loadHead(state, groupId)
     if (head === undefined) return undefined
     const members = yield* MembersRecord.decodeTable(groupId, state.range("members", {}))
-    const resealingBytes = state.get("sidecar", ResealingRecord.key)
-    const resealing = resealingBytes && (yield* ResealingRecord.decode(groupId, resealingBytes))
+    const resealingBytes = state.get("sidecar", RewriteRecord.key)
+    const resealing = resealingBytes && (yield* RewriteRecord.decode(groupId, resealingBytes))
     const sealsBytes = state.get("sidecar", SealsRecord.key)
     const seals = sealsBytes && (yield* SealsRecord.decode(groupId, sealsBytes))
     const historyBytes = state.get("sidecar", HistoryRecord.key)

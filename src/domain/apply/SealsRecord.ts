@@ -3,7 +3,7 @@
  *
  * Counting starts when the cluster reaches `Level.resealable`. Every replica has the same count. The count
  * lets the cluster rotate a key before a nonce collision becomes likely. Proof:
- * `test/domain/apply/Resealing.test.ts`.
+ * `test/domain/apply/RewriteSteps.test.ts`.
  *
  * Shape, with sizes in bytes: `version 0x01 ‖ storage(8) ‖ raft(8)`.
  */

@@ -3,7 +3,7 @@
  * refused command also has an outcome, and does not halt the node.
  */
 
-import type { ResealOutcome } from "../encryption/ResealCommand.ts"
+import type { ResealOutcome } from "../encryption/RewriteCommand.ts"
 import type { SidecarOutcome } from "../encryption/SidecarState.ts"
 import type { RegisterOutcome } from "../encryption/WriterRegistry.ts"
 import type { AccessOutcome } from "../grants/Access.ts"

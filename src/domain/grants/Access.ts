@@ -7,7 +7,7 @@
  */
 import type { KeyId, Pin } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
-import { type SeenKey, type SeenKeys, withUse } from "./SeenKeys.ts"
+import { type SeenKey, type UsedClusterKeys, withUse } from "./UsedClusterKeys.ts"
 
 /** A role is encoded as its position in this list, so the order must not change. */
 export const roles = ["metrics", "read", "write", "admin", "backup"] as const
@@ -37,7 +37,7 @@ export interface Grant {
    * The cluster keys with which this client verifies the cluster. The field is absent until the first such
    * key is recorded. A cluster below `Level.seenKeys` does not record these keys.
    */
-  readonly seen?: SeenKeys
+  readonly seen?: UsedClusterKeys
 }
 
 export type Access = ReadonlyMap<string, Grant>

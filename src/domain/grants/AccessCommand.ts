@@ -19,7 +19,7 @@ import { ByteWriter } from "../bytes/ByteWriter.ts"
 import { type KeyId, namePattern, type Pin } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import { type AccessCommand, type Grant, roles } from "./Access.ts"
-import type { SeenKey, SeenKeys } from "./SeenKeys.ts"
+import type { SeenKey, UsedClusterKeys } from "./UsedClusterKeys.ts"
 
 export const opcode = 0x08
 const subTags = { grant: 1, revoke: 2, renew: 3, seen: 4, open: 5 } as const
@@ -57,15 +57,15 @@ export function readGrant(reader: ByteReader): Grant {
 
 const seenKeyBytes = 8
 
-export const seenBytesOf = (seenKeys: SeenKeys): number => 2 + seenKeyBytes * seenKeys.length
+export const seenBytesOf = (seenKeys: UsedClusterKeys): number => 2 + seenKeyBytes * seenKeys.length
 
-export function writeSeen(writer: ByteWriter, seenKeys: SeenKeys): ByteWriter {
+export function writeSeen(writer: ByteWriter, seenKeys: UsedClusterKeys): ByteWriter {
   writer.u16(seenKeys.length)
   for (const { day, keyId } of seenKeys) writer.u32(keyId).u32(day)
   return writer
 }
 
-export function readSeen(reader: ByteReader): SeenKeys {
+export function readSeen(reader: ByteReader): UsedClusterKeys {
   const seenKeys: Array<SeenKey> = []
   const count = reader.count("u16", seenKeyBytes)
   for (let at = 0; at < count; at++) {

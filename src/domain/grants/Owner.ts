@@ -2,7 +2,7 @@
  * All session ids and lease ids of one client share a prefix (SPEC §21). The prefix lets a node find and
  * count a client's ids, and keeps other clients from using those ids.
  *
- * Proof: `test/domain/access/Judgement.test.ts`.
+ * Proof: `test/domain/access/AccessPolicy.test.ts`.
  */
 import { createHash } from "node:crypto"
 import type { Pin } from "../Ids.ts"

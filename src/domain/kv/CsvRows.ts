@@ -7,7 +7,7 @@
  */
 import * as Result from "effect/Result"
 import { TextUnreadable } from "../bytes/Errors.ts"
-import { Utf8Converter } from "../bytes/SavedText.ts"
+import { Utf8Converter } from "../bytes/TextLines.ts"
 import * as Limits from "../Limits.ts"
 import { KeyValueLineInvalid } from "./Errors.ts"
 

@@ -8,12 +8,12 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as EnvFile from "../bytes/EnvFile.ts"
 import type { TextUnreadable } from "../bytes/Errors.ts"
-import * as SavedText from "../bytes/SavedText.ts"
+import * as TextLines from "../bytes/TextLines.ts"
 import * as Limits from "../Limits.ts"
 import * as Command from "./Command.ts"
-import { Base64, Text } from "./DescribedBytes.ts"
 import { KeyValueLineInvalid } from "./Errors.ts"
 import type { ExportedEntry } from "./ExportFormat.ts"
+import { Base64, Text } from "./JsonBytes.ts"
 import { JsonPartReader, type Part } from "./JsonParts.ts"
 import * as JsonSource from "./JsonSource.ts"
 
@@ -284,7 +284,7 @@ export function env(prefix: string): Reader {
       return Result.succeed([])
     },
     end: () =>
-      Result.flatMap(SavedText.decode(Buffer.concat(pieces)), (text) =>
+      Result.flatMap(TextLines.decode(Buffer.concat(pieces)), (text) =>
         collect(EnvFile.parse(text, { escapesQuotes: true }), entryOf)
       ),
     warning: () =>

@@ -6,7 +6,7 @@
 import { isUtf8 } from "node:buffer"
 import * as Result from "effect/Result"
 import { TextUnreadable } from "../bytes/Errors.ts"
-import { Utf8Converter } from "../bytes/SavedText.ts"
+import { Utf8Converter } from "../bytes/TextLines.ts"
 import * as Limits from "../Limits.ts"
 import type { KeyValueLineInvalid } from "./Errors.ts"
 

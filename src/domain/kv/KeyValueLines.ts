@@ -15,13 +15,13 @@ import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { TextUnreadable } from "../bytes/Errors.ts"
-import { type Line, SavedTextReader } from "../bytes/SavedText.ts"
+import { type Line, SavedTextReader } from "../bytes/TextLines.ts"
 import * as Limits from "../Limits.ts"
 import * as Command from "./Command.ts"
-import * as DescribedBytes from "./DescribedBytes.ts"
 import { KeyValueLineInvalid } from "./Errors.ts"
 import * as ExportFormat from "./ExportFormat.ts"
 import * as ForeignFormats from "./ForeignFormats.ts"
+import * as JsonBytes from "./JsonBytes.ts"
 import * as JsonSource from "./JsonSource.ts"
 
 /**
@@ -34,8 +34,8 @@ const isSame = (text: string | undefined, bytes: Uint8Array | undefined): boolea
   text === undefined || bytes === undefined || Buffer.from(text).equals(bytes)
 
 const LineSchema = Schema.Struct({
-  ...DescribedBytes.keyFields,
-  ...DescribedBytes.valueFields,
+  ...JsonBytes.keyFields,
+  ...JsonBytes.valueFields,
   revision: Schema.optionalKey(Schema.Unknown),
   createRevision: Schema.optionalKey(Schema.Unknown)
 }).check(
@@ -150,13 +150,13 @@ function entryOf({
       : { ...given, value: JsonSource.ofField(text, "value") }
   )
   if (Result.isFailure(fields)) {
-    const { path, reason } = DescribedBytes.problemOf(fields.failure.issue)
+    const { path, reason } = JsonBytes.problemOf(fields.failure.issue)
     return refuse(path, reason ?? "not a key and a value")
   }
   const { key, keyBase64, value, valueBase64 } = fields.success
   const entry = {
-    key: DescribedBytes.bytesOf(key, keyBase64),
-    value: DescribedBytes.bytesOf(value, valueBase64)
+    key: JsonBytes.bytesOf(key, keyBase64),
+    value: JsonBytes.bytesOf(value, valueBase64)
   }
   const refusal = Command.putRefusalOf(entry)
   return refusal === undefined ? Result.succeed(entry) : refuse("size", refusal.message)

@@ -16,8 +16,8 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as SchemaIssue from "effect/SchemaIssue"
 import { LeaseId, Revision } from "../Ids.ts"
-import * as DescribedBytes from "./DescribedBytes.ts"
 import { TxnDescriptionInvalid } from "./Errors.ts"
+import * as JsonBytes from "./JsonBytes.ts"
 import * as JsonSource from "./JsonSource.ts"
 import type { Compare, Operation, Operator, Txn } from "./Txn.ts"
 
@@ -29,7 +29,7 @@ const oneOf = <Name extends string>(...names: ReadonlyArray<Name>) =>
       `Expected exactly one of ${names.join(", ")}`
   )
 
-const { bytesOf, keyFields, valueFields } = DescribedBytes
+const { bytesOf, keyFields, valueFields } = JsonBytes
 const hasKey = oneOf("key", "keyBase64")
 
 const OnKey = Schema.Struct(keyFields).check(hasKey)
@@ -51,8 +51,8 @@ const DescribedCompare = Schema.Struct({
   ...keyFields,
   exists: Schema.optionalKey(Schema.Boolean),
   revision: Schema.optionalKey(Relation(Revision)),
-  value: Schema.optionalKey(Relation(DescribedBytes.Text)),
-  valueBase64: Schema.optionalKey(Relation(DescribedBytes.Base64))
+  value: Schema.optionalKey(Relation(JsonBytes.Text)),
+  valueBase64: Schema.optionalKey(Relation(JsonBytes.Base64))
 }).check(hasKey, oneOf("exists", "revision", "value", "valueBase64"))
 
 const DescribedOperation = Schema.Struct({
@@ -126,7 +126,7 @@ export const resultOf = <Found, Described extends object>(
 }
 
 function errorOf(issue: SchemaIssue.Issue): TxnDescriptionInvalid {
-  const { path, reason = "not a transaction" } = DescribedBytes.problemOf(issue)
+  const { path, reason = "not a transaction" } = JsonBytes.problemOf(issue)
   return new TxnDescriptionInvalid({ path, reason })
 }
 

@@ -30,7 +30,7 @@ import type { Malformed } from "../bytes/Errors.ts"
 import { UnknownOpcode } from "../bytes/Errors.ts"
 import * as Command from "../encryption/Command.ts"
 import * as KeyDates from "../encryption/KeyDates.ts"
-import * as ResealCommand from "../encryption/ResealCommand.ts"
+import * as RewriteCommand from "../encryption/RewriteCommand.ts"
 import type { AccessCommand } from "../grants/Access.ts"
 import * as AccessCommands from "../grants/AccessCommand.ts"
 import type { LogIndex } from "../Ids.ts"
@@ -78,7 +78,7 @@ export type Payload =
   | ExpireSessions
   | Level.RaiseLevel
   | AccessCommand
-  | ResealCommand.ResealCommand
+  | RewriteCommand.RewriteCommand
   | HistoryCommand.KeepHistory
   | LeaseCommands.LeaseCommand
   | KeyDates.DateKeys
@@ -86,7 +86,7 @@ export type Payload =
 const opcodes = {
   ...{ request: 0x00, batch: 0x01, session: 0x06, level: Level.opcode },
   access: AccessCommands.opcode,
-  reseal: ResealCommand.opcode,
+  reseal: RewriteCommand.opcode,
   history: HistoryCommand.opcode,
   lease: LeaseCommands.opcode,
   keyDates: KeyDates.opcode,
@@ -131,7 +131,7 @@ export function encode(payload: Payload): Buffer {
       return AccessCommands.encode(payload)
     case "BeginReseal":
     case "Reseal":
-      return ResealCommand.encode(payload)
+      return RewriteCommand.encode(payload)
     case "KeepHistory":
       return HistoryCommand.encode(payload)
     case "GrantLease":
@@ -183,7 +183,7 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
         ? AccessCommands.decode(body)
         : Result.fail(new UnknownOpcode({ opcode: opcodes.access, subTag: body[1] }))
     case opcodes.reseal:
-      return ResealCommand.decode(body)
+      return RewriteCommand.decode(body)
     case opcodes.history:
       return HistoryCommand.decode(body)
     case opcodes.lease:

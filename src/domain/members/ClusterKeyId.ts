@@ -6,7 +6,7 @@
  */
 
 import type { SidecarState, WrappedKey } from "../encryption/SidecarState.ts"
-import * as SeenKeys from "../grants/SeenKeys.ts"
+import * as UsedClusterKeys from "../grants/UsedClusterKeys.ts"
 import type { KeyId } from "../Ids.ts"
 import type { Members } from "./Members.ts"
 
@@ -52,11 +52,11 @@ export function lockedWithout(
   // than `current`. An access file can depend on `keyId` only if `keyId` is one of those older DEKs.
   const wasMaybeKnown = storageKeys.indexOf(keyId) < storageKeys.indexOf(current)
   const grants = [...members.access.values()]
-  const namesOf = (isLocked: (seen: SeenKeys.SeenKeys | undefined) => boolean) =>
+  const namesOf = (isLocked: (seen: UsedClusterKeys.UsedClusterKeys | undefined) => boolean) =>
     grants.filter(({ seen }) => isLocked(seen)).map(({ name }) => name)
   return {
     recorded: namesOf(
-      (seen) => seen !== undefined && SeenKeys.needs(seen, keyId, { current, today })
+      (seen) => seen !== undefined && UsedClusterKeys.needs(seen, keyId, { current, today })
     ),
     unrecorded: namesOf((seen) => seen === undefined && wasMaybeKnown)
   }

@@ -9,7 +9,7 @@ import type { MemberId, NodeName, Pin, Term } from "../Ids.ts"
 import type { AdmissionAnswer, AdmissionRefusedReason } from "../peer/AdmissionAnswer.ts"
 import * as BootstrapList from "../peer/BootstrapList.ts"
 import type { Introduction } from "../peer/Introduction.ts"
-import * as FounderAbility from "./FounderAbility.ts"
+import * as FounderCapabilities from "./FounderCapabilities.ts"
 import type { Member } from "./Member.ts"
 
 /**
@@ -27,12 +27,12 @@ export interface Founding {
 
 interface Introduced extends Pick<Member, "incarnation" | "pin"> {
   readonly hasKek: boolean
-  readonly ability: FounderAbility.FounderAbility
+  readonly ability: FounderCapabilities.FounderCapabilities
 }
 
 export interface Founder extends WriterIdentity {
   readonly pin?: Pin | undefined
-  readonly ability?: FounderAbility.FounderAbility | undefined
+  readonly ability?: FounderCapabilities.FounderCapabilities | undefined
 }
 
 export const begin = (list: BootstrapList.BootstrapList, founder: Founder): Founding => ({
@@ -62,7 +62,7 @@ export function introduce(
     (node) => node.incarnation === incarnation || (pin !== undefined && node.pin === pin)
   )
   if (isCopy) return refuse("directoryCopied")
-  const ability = FounderAbility.parse(softwareVersion)
+  const ability = FounderCapabilities.parse(softwareVersion)
   // If `ability` is defined, the node has a key pair. If `pin` is missing anyway, the node connected without
   // presenting its public key, which can happen on a busy machine. Let the node try again.
   if (founder.pin !== undefined && pin === undefined && ability !== undefined) {
@@ -71,7 +71,7 @@ export function introduce(
   }
   const next = new Map(introduced).set(nodeName, {
     ...{ incarnation, pin, hasKek },
-    ability: ability ?? FounderAbility.unsaid
+    ability: ability ?? FounderCapabilities.unsaid
   })
   return { founding: { ...founding, introduced: next }, answer: waiting }
 }

@@ -8,7 +8,7 @@
  * Proof: `test/domain/members/Members.test.ts`.
  */
 import * as Access from "../grants/Access.ts"
-import * as SeenKeys from "../grants/SeenKeys.ts"
+import * as UsedClusterKeys from "../grants/UsedClusterKeys.ts"
 import type { KeyId, MemberId, NodeName } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Level from "../level/Level.ts"
@@ -205,7 +205,7 @@ export function accessed(
     return { outcome, members: access === members.access ? members : { ...members, access } }
   }
   if (command._tag === "OpenAccess") return openAccess(members)
-  const seen = isRecorded ? SeenKeys.given(currentKeyId) : undefined
+  const seen = isRecorded ? UsedClusterKeys.given(currentKeyId) : undefined
   const { access, outcome } = Access.apply(
     members.access,
     command._tag === "GrantAccess" && seen !== undefined

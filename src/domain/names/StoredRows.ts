@@ -5,7 +5,7 @@
  * In a plaintext file, the rows on disk are the rows that `StateReader` returns. In a sealed file, the rows
  * of the tables in `namedTables` are stored under random ids. Proof: `StateFile.test.ts`.
  */
-import * as ResealingRecord from "../apply/ResealingRecord.ts"
+import * as RewriteRecord from "../apply/RewriteRecord.ts"
 import * as MembersRecord from "../members/MembersRecord.ts"
 import { type KeyRange, type Row, type Table, tables } from "../state/StateTransaction.ts"
 
@@ -54,4 +54,4 @@ export const privateTables: ReadonlyArray<Table> = ["members", "sidecar"]
 export const isPrivate = (table: Table, key: Uint8Array): boolean =>
   table === "members"
     ? MembersRecord.isGrantKey(key)
-    : table === "sidecar" && Buffer.compare(key, ResealingRecord.key) === 0
+    : table === "sidecar" && Buffer.compare(key, RewriteRecord.key) === 0

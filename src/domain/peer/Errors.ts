@@ -1,6 +1,6 @@
 /** Errors of peer connections, snapshot transfers and admission. */
 import * as Schema from "effect/Schema"
-import * as Replacement from "../Replacement.ts"
+import * as ReplaceMemberAdvice from "../ReplaceMemberAdvice.ts"
 
 /** The message for each refusal reason. Do not reorder the keys: a reason is sent as its position here. */
 const sentences = {
@@ -9,16 +9,16 @@ const sentences = {
   otherGroup: "it belongs to another Raft group; check the address, or the data directory",
   notThatMember:
     "it is not the member that was expected at this address; check the addresses of the members",
-  notAMember: `it is not a member, or was removed. If you no longer need the node, stop it. To add it again: ${Replacement.steps}`,
+  notAMember: `it is not a member, or was removed. If you no longer need the node, stop it. To add it again: ${ReplaceMemberAdvice.steps}`,
   otherName:
     "it uses the member id of a node with a different name, so its data directory must be a copy. Stop the refused node. To add it to the cluster, start it on an empty data directory",
-  otherIncarnation: `its data directory has been replaced since the member joined. Replace the member: ${Replacement.stepsOfMember}`,
+  otherIncarnation: `its data directory has been replaced since the member joined. Replace the member: ${ReplaceMemberAdvice.stepsOfMember}`,
   notReady:
     "the refusing node could not save this peer's boot count; check the disk of the refusing node",
-  diskRolledBack: `its disk was rolled back to an older copy, so it must not vote. Replace the member: ${Replacement.stepsOfMember}`,
+  diskRolledBack: `its disk was rolled back to an older copy, so it must not vote. Replace the member: ${ReplaceMemberAdvice.stepsOfMember}`,
   tooManyStrangers:
     "the refusing node does not know this peer yet, and has no room for more unknown peers. The nodes will keep trying to connect until the refusing node has the current member list",
-  otherKey: `its key does not match the key on record for this member. Either another node is at that address, or the member has lost its NODE-KEY file. Restore the file, or replace the member: ${Replacement.stepsOfMember}`,
+  otherKey: `its key does not match the key on record for this member. Either another node is at that address, or the member has lost its NODE-KEY file. Restore the file, or replace the member: ${ReplaceMemberAdvice.stepsOfMember}`,
   otherAddress:
     "its address differs from the address on record for this member. If the node has moved, the leader will record the new address once the old address stops answering",
   notVouched:
@@ -145,8 +145,8 @@ export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()
 ) {
   override get message() {
     return this.known === ""
-      ? `--peer-listen ${this.given} cannot be used: the other members have no peer address on record for this node. Start it without --peer-listen, or replace the member: ${Replacement.stepsOfMember}`
-      : `--peer-listen ${this.given} cannot be used: the other members know this node as ${this.known}. Start it with that address, or replace the member: ${Replacement.stepsOfMember}`
+      ? `--peer-listen ${this.given} cannot be used: the other members have no peer address on record for this node. Start it without --peer-listen, or replace the member: ${ReplaceMemberAdvice.stepsOfMember}`
+      : `--peer-listen ${this.given} cannot be used: the other members know this node as ${this.known}. Start it with that address, or replace the member: ${ReplaceMemberAdvice.stepsOfMember}`
   }
 }
 
@@ -162,7 +162,7 @@ export class PeerListenRefused extends Schema.TaggedError<PeerListenRefused>()(
     const remedies = {
       noKeys:
         "the members of this cluster cannot authenticate each other, because they have no node keys. Start this node with its old address, run `sealog upgrade finish`, then restart it with the new address",
-      keysLost: `this node cannot authenticate the other members, because its log is still empty and its PEER-KEYS file is missing. Restore the file, or replace the member: ${Replacement.stepsOfMember}`
+      keysLost: `this node cannot authenticate the other members, because its log is still empty and its PEER-KEYS file is missing. Restore the file, or replace the member: ${ReplaceMemberAdvice.stepsOfMember}`
     }
     return `--peer-listen ${this.listen} is reachable from other machines, but this node cannot use such an address safely yet: ${remedies[this.reason]}`
   }

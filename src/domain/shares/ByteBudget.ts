@@ -8,7 +8,7 @@
  */
 import type { Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
-import { shareOf } from "./Shares.ts"
+import { shareOf } from "./Quotas.ts"
 
 /** The maximum number of reserved bytes, for one connection and for the whole node. */
 export interface Limits {

@@ -4,14 +4,14 @@
  * A slow disk causes thousands of slow writes, and reporting every one of them would slow the node further.
  * Proof: `test/domain/telemetry/SlowWrites.test.ts`.
  */
-import { Pace } from "./Pace.ts"
+import { LogThrottle } from "./LogThrottle.ts"
 
 /** A disk that takes this long for one sync is failing or overloaded. */
 export const slowMillisMin = 500
 
 /** A mutable rate limiter for reports of slow writes. Use one instance for each Raft log. */
 export class SlowWrites {
-  private readonly pace = new Pace()
+  private readonly pace = new LogThrottle()
 
   /**
    * Call this for every write, with times from a monotonic clock. If a report is due, returns how many slow

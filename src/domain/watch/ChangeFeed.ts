@@ -9,8 +9,8 @@ import type * as Span from "../kv/Span.ts"
 import * as Limits from "../Limits.ts"
 import type { ChangeSet } from "./Change.ts"
 import * as HistoryRecord from "./HistoryRecord.ts"
-import { Interests } from "./Interests.ts"
 import type { NotedRow } from "./NotedChanges.ts"
+import { WatcherIndex } from "./WatcherIndex.ts"
 
 /** The changes of one request. */
 export interface FedChanges {
@@ -36,7 +36,7 @@ export class ChangeFeed {
   private unmarkedBytes = 0
   /** The changes of the commit in progress. */
   private stagedChanges: Array<FedChanges> = []
-  private readonly interests = new Interests()
+  private readonly interests = new WatcherIndex()
   /**
    * The callbacks of the watchers that are about to be woken. The callbacks run only after the search of
    * `interests` has finished, because a callback may add a watcher to `interests`.

@@ -10,15 +10,15 @@ import { DekUnknown } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { type AccessOutcome, grantOf } from "../../domain/grants/Access.ts"
 import { AccessRefused } from "../../domain/grants/Errors.ts"
-import * as SeenKeys from "../../domain/grants/SeenKeys.ts"
+import * as UsedClusterKeys from "../../domain/grants/UsedClusterKeys.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { clusterKeyIdOf } from "../../domain/members/ClusterKeyId.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import { AccessAdmin, type KeyUse } from "../../services/administration/AccessAdmin.ts"
-import type { AdministrationTurn } from "../../services/administration/AdministrationTurn.ts"
-import type { Opening } from "../../services/admission/Opening.ts"
+import type { AdminLock } from "../../services/administration/AdminLock.ts"
+import type { Boot } from "../../services/admission/Boot.ts"
 import type { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import { ClusterKey } from "../../services/encryption/ClusterKey.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -26,9 +26,9 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { StateStore } from "../../services/storage/StateStore.ts"
-import * as ClientRemains from "./ClientRemains.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
-import * as LevelRise from "./LevelRise.ts"
+import * as LevelUpgrade from "./LevelUpgrade.ts"
+import * as RevokedClientCleanup from "./RevokedClientCleanup.ts"
 
 const refusals = {
   KeyUnknown: "noKeys",
@@ -50,9 +50,9 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const leadingTerm = yield* LeadingTerm.make
-  const raiseLevel = yield* LevelRise.make
+  const raiseLevel = yield* LevelUpgrade.make
   const seenKeys = yield* makeSeenKeys
-  const remains = yield* ClientRemains.make
+  const remains = yield* RevokedClientCleanup.make
   return AccessAdmin.of({
     ...seenKeys,
     current: () => applied.members.access,
@@ -130,7 +130,7 @@ const makeSeenKeys = Effect.gen(function* () {
   const leadingTerm = yield* LeadingTerm.make
   const uses = new Map<string, KeyUse>()
   const nameOf = ({ keyId, pin }: KeyUse) => `${pin} ${keyId}`
-  const today = () => SeenKeys.dayOf(clock.currentTimeMillisUnsafe())
+  const today = () => UsedClusterKeys.dayOf(clock.currentTimeMillisUnsafe())
   /**
    * Whether a log entry is needed to record that this client uses this cluster key. No entry is needed if
    * that fact is already recorded, or if the entry would be rejected (for example, the client or the DEK is
@@ -142,8 +142,8 @@ const makeSeenKeys = Effect.gen(function* () {
     const grant = grantOf(access, pin)
     if (level < Level.seenKeys || current === undefined || grant === undefined) return false
     const isGone = SidecarState.keyOf(sidecar.state(), keyId) === undefined
-    if (isGone && keyId !== SeenKeys.certificate) return false
-    return SeenKeys.withUse(grant.seen, { keyId, day: today() }, current) !== grant.seen
+    if (isGone && keyId !== UsedClusterKeys.certificate) return false
+    return UsedClusterKeys.withUse(grant.seen, { keyId, day: today() }, current) !== grant.seen
   }
   const note = ({ hostName, pin }: Omit<Visit, "isOpen">): void => {
     const keyId = cluster.keyIdOf(hostName)
@@ -151,7 +151,7 @@ const makeSeenKeys = Effect.gen(function* () {
     // does not know that key. An unknown key belongs to another cluster, or is derived from a DEK that this
     // node has not received yet.
     if (keyId === undefined && NodeKey.isHostName(hostName)) return
-    const use = { pin, keyId: keyId ?? SeenKeys.certificate }
+    const use = { pin, keyId: keyId ?? UsedClusterKeys.certificate }
     if (needsRecording(use)) uses.set(nameOf(use), use)
   }
   const visits = new Set<Visit>()
@@ -169,7 +169,7 @@ const makeSeenKeys = Effect.gen(function* () {
       const current = clusterKeyIdOf(applied.members, sidecar.state())
       // If the cluster key was never renewed, every access file has the current fingerprint.
       if (current === undefined || (clusterKeyId === 0 && level < Level.seenKeys)) return "current"
-      return SeenKeys.fileStateOf(seen, { current, today: today() })
+      return UsedClusterKeys.fileStateOf(seen, { current, today: today() })
     },
     saw: (pin, hostName, isOpen) => {
       note({ pin, hostName })
@@ -201,12 +201,12 @@ const makeSeenKeys = Effect.gen(function* () {
 export const layer: Layer.Layer<
   AccessAdmin,
   never,
-  | AdministrationTurn
+  | AdminLock
   | AppliedState
   | CapabilityGate
   | ClusterKey
   | Coordinator
-  | Opening
+  | Boot
   | RaftEngine
   | Sidecar
   | StateStore

@@ -15,11 +15,11 @@ import * as Layer from "effect/Layer"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Administration from "../../domain/members/Administration.ts"
 import { LeadershipTransferFailed } from "../../domain/members/Errors.ts"
-import type { AdministrationTurn } from "../../services/administration/AdministrationTurn.ts"
+import type { AdminLock } from "../../services/administration/AdminLock.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
+import type { Boot } from "../../services/admission/Boot.ts"
 import type { Introductions } from "../../services/admission/Introductions.ts"
-import type { Opening } from "../../services/admission/Opening.ts"
 import type { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
 import type { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -30,7 +30,7 @@ import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import type { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
-import * as LevelRise from "./LevelRise.ts"
+import * as LevelUpgrade from "./LevelUpgrade.ts"
 import * as MemberAddition from "./MemberAddition.ts"
 import * as MemberRemoval from "./MemberRemoval.ts"
 import * as MembershipProposal from "./MembershipProposal.ts"
@@ -50,7 +50,7 @@ const make = Effect.gen(function* () {
     promote,
     remove: (nodeName) => removeWith({ nodeName }),
     removeWith,
-    raiseLevel: (yield* NodeKeyWait.make).after((yield* LevelRise.make)(yield* LevelLimit)),
+    raiseLevel: (yield* NodeKeyWait.make).after((yield* LevelUpgrade.make)(yield* LevelLimit)),
     transferLeadership: Effect.fnUntraced(function* (nodeName) {
       yield* leading
       const state = facts()
@@ -100,14 +100,14 @@ const makeMembers = Effect.fnUntraced(function* (facts: () => Administration.Fac
 export const layer: Layer.Layer<
   ClusterAdmin,
   never,
-  | AdministrationTurn
+  | AdminLock
   | AppliedState
   | CapabilityGate
   | Coordinator
   | Introductions
   | Keystore
   | NodeConfig
-  | Opening
+  | Boot
   | RaftEngine
   | Sidecar
   | Transport

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /**
  * Builds an effect that polls once per tick until no membership change is pending. On a node that is not the

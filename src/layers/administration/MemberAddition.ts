@@ -16,7 +16,7 @@ import * as Level from "../../domain/level/Level.ts"
 import * as Administration from "../../domain/members/Administration.ts"
 import { PeerNotRegistered } from "../../domain/members/Errors.ts"
 import type { Member } from "../../domain/members/Member.ts"
-import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
+import { AdminLock, type Turn } from "../../services/administration/AdminLock.ts"
 import type { ClusterAdmin, MemberChanged } from "../../services/administration/ClusterAdmin.ts"
 import { Introductions } from "../../services/admission/Introductions.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
@@ -24,7 +24,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as LatestConfiguration from "./LatestConfiguration.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 import * as MembershipProposal from "./MembershipProposal.ts"
@@ -40,7 +40,7 @@ export const make = Effect.gen(function* () {
   const propose = yield* MembershipProposal.makePropose
   const afterOthers = yield* MembershipProposal.makeAfterOthers
   const leading = yield* LeadingTerm.make
-  const turns = yield* AdministrationTurn
+  const turns = yield* AdminLock
   const awaitLatestConfiguration = yield* LatestConfiguration.makeApplied
   const awaitCatchUp = yield* makeAwaitCatchUp(facts)
   const requireCapable = yield* makeRequireCapable(facts)

@@ -12,14 +12,14 @@ import type { NodeName, Term } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as Administration from "../../domain/members/Administration.ts"
 import type { Member } from "../../domain/members/Member.ts"
-import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
+import { AdminLock, type Turn } from "../../services/administration/AdminLock.ts"
 import type { RemoveRequest } from "../../services/administration/ClusterAdmin.ts"
 import { Introductions } from "../../services/admission/Introductions.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as LatestConfiguration from "./LatestConfiguration.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 import * as MembershipProposal from "./MembershipProposal.ts"
@@ -102,7 +102,7 @@ const makeProbe = Effect.fnUntraced(function* (facts: () => Administration.Facts
  */
 const makeExposure = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
   const { slots } = yield* Keystore
-  const turns = yield* AdministrationTurn
+  const turns = yield* AdminLock
   const rewrap = yield* Rewrap.make
   const mark = (turn: Turn, term: Term) =>
     Effect.catchTags(

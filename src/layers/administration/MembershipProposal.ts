@@ -12,15 +12,15 @@ import type { Term } from "../../domain/Ids.ts"
 import type * as Administration from "../../domain/members/Administration.ts"
 import { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import type { MembershipChange } from "../../domain/raft/MembershipChange.ts"
-import type { Turn } from "../../services/administration/AdministrationTurn.ts"
+import type { Turn } from "../../services/administration/AdminLock.ts"
 import type { ChangeFailure } from "../../services/administration/ClusterAdmin.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Transport } from "../../services/peer/Transport.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** Returns a function that reads the current `Administration.Facts`, the input of a membership decision. */
 export const makeFacts = Effect.gen(function* () {
@@ -29,7 +29,7 @@ export const makeFacts = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const transport = yield* Transport
   const { learnerLagMax: lagMax } = yield* NodeConfig
-  const { memberId: self } = yield* Opening
+  const { memberId: self } = yield* Boot
   return (): Administration.Facts => {
     const { commit, progress } = engine.status()
     const connections = transport.connections()

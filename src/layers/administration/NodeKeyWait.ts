@@ -23,7 +23,7 @@ import { MemberKeyStatus } from "../../services/encryption/MemberKeyStatus.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 export const waitMillisMax = 15_000
 const pollMillis = 100

@@ -16,8 +16,8 @@ import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import * as Survey from "../Survey.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Survey from "../runtime/Survey.ts"
 
 const pollMillis = 1_000
 

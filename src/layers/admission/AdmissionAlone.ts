@@ -1,7 +1,7 @@
 /**
  * Founds a new cluster in which this node is the only voter (SPEC §3).
  *
- * Proof: `test/layers/admission/Opening.test.ts`.
+ * Proof: `test/layers/admission/Boot.test.ts`.
  */
 
 import * as Effect from "effect/Effect"

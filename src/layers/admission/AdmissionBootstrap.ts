@@ -17,7 +17,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import type { ClusterId, NodeName } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import * as FounderAbility from "../../domain/members/FounderAbility.ts"
+import * as FounderCapabilities from "../../domain/members/FounderCapabilities.ts"
 import * as Founding from "../../domain/members/Founding.ts"
 import type { Member } from "../../domain/members/Member.ts"
 import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
@@ -40,12 +40,12 @@ import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as PeerIntroduced from "../peer/Introduced.ts"
+import * as IntroductionHandler from "../peer/IntroductionHandler.ts"
 import * as PeerListener from "../peer/Listener.ts"
 import type { PeerSocket } from "../peer/Socket.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import * as AdmissionRetry from "./AdmissionRetry.ts"
 import * as IntroductionDial from "./IntroductionDial.ts"
-import * as Wait from "./Wait.ts"
 
 export interface Options {
   readonly list: BootstrapList.BootstrapList
@@ -72,7 +72,7 @@ const openKey = JoinSecret.make(Buffer.alloc(NodeKey.seedBytes)).key
  * The options, plus this node's highest supported level, the id of its KEK, and whether it has a key pair.
  */
 interface ResolvedOptions extends Options {
-  readonly ability: FounderAbility.FounderAbility
+  readonly ability: FounderCapabilities.FounderCapabilities
   /** Whether the node has its own key pair, with which it identifies itself to peers. */
   readonly hasKey: boolean
 }
@@ -83,7 +83,10 @@ const abilityOf = Effect.gen(function* () {
   // wrapped data key, but none exists yet. Passing a dummy byte makes `slots.of` return the slot of the
   // start-up KEK.
   const [ownSlot] = slots?.of(new Uint8Array(1)).slots ?? []
-  return { level: yield* LevelLimit, kekId: ownSlot && FounderAbility.kekIdOf(ownSlot.publicKey) }
+  return {
+    level: yield* LevelLimit,
+    kekId: ownSlot && FounderCapabilities.kekIdOf(ownSlot.publicKey)
+  }
 })
 
 const make = Effect.fnUntraced(function* (baseOptions: Options) {
@@ -115,18 +118,18 @@ const introductionOf = (
   const { incarnation, nodeName } = node
   const { address } = entry
   const listDigest = BootstrapList.digestOf(list)
-  const softwareVersion = hasKey ? FounderAbility.format(version, ability) : version
+  const softwareVersion = hasKey ? FounderCapabilities.format(version, ability) : version
   return { nodeName, incarnation, address, listDigest, hasKek, softwareVersion }
 }
 
 /** Introduces this node to the founder until the cluster exists. */
 const follow = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
-  const reportWaiting = yield* Wait.makeTell
+  const reportWaiting = yield* AdmissionRetry.makeTell
   const { address: founder, nodeName } = options.list[0]!
   const introduction = introductionOf(options, node)
   const attempt = Effect.gen(function* () {
     const answer = yield* introduce(founder, introduction, options)
-    if (answer._tag === "Refused") return yield* Wait.refused(founder, answer.reason)
+    if (answer._tag === "Refused") return yield* AdmissionRetry.refused(founder, answer.reason)
     if (answer._tag === "Waiting") {
       const why =
         answer.why ??
@@ -135,7 +138,7 @@ const follow = Effect.fnUntraced(function* (options: ResolvedOptions, node: Writ
     }
     return answer._tag === "Admitted" ? answer : undefined
   })
-  const { clusterId, memberId, pins } = yield* Wait.until(
+  const { clusterId, memberId, pins } = yield* AdmissionRetry.until(
     Effect.catchTag(attempt, "PeerConnectionFailure", ({ message }) =>
       Effect.sync(() => reportWaiting(`the founder ${nodeName} is not reachable yet: ${message}`))
     )
@@ -170,7 +173,7 @@ const foundCluster = (options: ResolvedOptions, node: WriterIdentity) =>
 
 const collect = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
   const csprng = yield* Csprng
-  const reportWaiting = yield* Wait.makeTell
+  const reportWaiting = yield* AdmissionRetry.makeTell
   const complete = yield* Deferred.make<ReadonlyArray<Member>>()
   const reportRefusal = yield* makeReportRefusal
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
@@ -229,9 +232,9 @@ const makeReportRefusal = Effect.gen(function* () {
  * Builds the handlers with which the founder answers introductions. If the founder has a secret, it answers
  * only introductions that are signed with that secret.
  */
-const doorOf = ({ key }: Options, answer: NonNullable<PeerIntroduced.Door["answer"]>) => {
+const doorOf = ({ key }: Options, answer: NonNullable<IntroductionHandler.Door["answer"]>) => {
   const foundingKey = key ?? openKey
-  const answerProven: PeerIntroduced.Door["answerProven"] = (introduction, by) =>
+  const answerProven: IntroductionHandler.Door["answerProven"] = (introduction, by) =>
     by.equals(NodeKey.publicOf(foundingKey))
       ? { answer: answer(introduction), key: foundingKey }
       : undefined
@@ -243,14 +246,14 @@ const doorOf = ({ key }: Options, answer: NonNullable<PeerIntroduced.Door["answe
  * introductions.
  */
 const makeAccept = Effect.fnUntraced(function* (
-  door: PeerIntroduced.Door,
+  door: IntroductionHandler.Door,
   identity: NodeIdentity["Service"] | undefined
 ) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
   return (socket: PeerSocket) =>
     Effect.gen(function* () {
       const frame = yield* socket.first
-      const answer = frame && PeerIntroduced.answerTo(frame, socket, door, identity)
+      const answer = frame && IntroductionHandler.answerTo(frame, socket, door, identity)
       if (answer === undefined) return
       socket.endWith(answer.type, answer.body)
       yield* socket.closed
@@ -264,7 +267,7 @@ const makeAccept = Effect.fnUntraced(function* (
  */
 const probeOthers = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
   const reportRefusal = yield* makeReportRefusal
-  const reportWaiting = yield* Wait.makeTell
+  const reportWaiting = yield* AdmissionRetry.makeTell
   const introduction = introductionOf(options, node)
   const others = options.list.filter(({ nodeName }) => nodeName !== options.own)
   const ask = Effect.fnUntraced(function* ({ address, nodeName }: BootstrapList.Listed) {
@@ -277,12 +280,12 @@ const probeOthers = Effect.fnUntraced(function* (options: ResolvedOptions, node:
     // If the two nodes have different bootstrap lists, either list could be wrong. Keep waiting, so that only
     // the misconfigured node needs a restart. Every other refusal is fatal.
     if (answer.reason !== "otherBootstrapList") {
-      return yield* Wait.refused(address, answer.reason)
+      return yield* AdmissionRetry.refused(address, answer.reason)
     }
     reportRefusal(nodeName, answer.reason)
     return undefined
   })
-  return yield* Wait.until(
+  return yield* AdmissionRetry.until(
     Effect.gen(function* () {
       for (const other of others) {
         const answer = yield* Effect.catchTag(ask(other), "PeerConnectionFailure", (failure) =>

@@ -19,10 +19,10 @@ import { Admission } from "../../services/admission/Admission.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as AdmissionRetry from "./AdmissionRetry.ts"
 import * as Challenge from "./Challenge.ts"
 import * as IntroductionDial from "./IntroductionDial.ts"
-import * as Wait from "./Wait.ts"
 
 export interface Options {
   /** The peer address of any member. */
@@ -48,7 +48,7 @@ const graceMillis = 4_000
 const make = Effect.fnUntraced(function* (options: Options) {
   const { address, hasKek, secret, target } = options
   const context = yield* Effect.context<Keystore | NodeConfig | Telemetry>()
-  const reportWaiting = yield* Wait.makeTell
+  const reportWaiting = yield* AdmissionRetry.makeTell
   const admit = Effect.fnUntraced(function* ({ incarnation, nodeName }: WriterIdentity) {
     yield* Challenge.listen(options.listen ?? address, { nodeName, incarnation })
     const introduction: Introduction = {
@@ -69,7 +69,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
         const shouldRetry = answer.reason === "invitationUnknown" && (yield* isEarly)
         if (shouldRetry)
           return reportWaiting(`${Endpoint.format(at)} ${AdmissionAnswer.invitationNotKnownYet}`)
-        return yield* Wait.refused(at, answer.reason)
+        return yield* AdmissionRetry.refused(at, answer.reason)
       }
       if (answer._tag === "Admitted") return answer
       if (secret !== undefined) {
@@ -92,7 +92,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       Effect.catchTag(ask(at), "PeerConnectionFailure", ({ message }) =>
         Effect.sync(() => reportWaiting(message))
       )
-    return yield* Wait.until(
+    return yield* AdmissionRetry.until(
       Effect.gen(function* () {
         const answer = yield* tryAsk(target)
         const isLeaderElsewhere =

@@ -18,7 +18,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as CapabilityLive from "../encryption/CapabilityLive.ts"
 import * as PeerListener from "../peer/Listener.ts"
 import type { PeerSocket } from "../peer/Socket.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** Answers challenges at `address` until the scope closes. */
 export const listen = Effect.fnUntraced(function* (address: Endpoint, node: WriterIdentity) {

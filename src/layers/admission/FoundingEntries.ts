@@ -6,7 +6,7 @@
  * These entries define the members, so a node must have them before it can become the leader. Every client
  * write therefore comes after these entries. In a cluster that is encrypted from the start, the cutover
  * marker is one of these entries, so it precedes every client write.
- * Proof: `test/layers/admission/Opening.test.ts`, `test/e2e/SealedFounding.test.ts`.
+ * Proof: `test/layers/admission/Boot.test.ts`, `test/e2e/SealedFounding.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Command from "../../domain/encryption/Command.ts"

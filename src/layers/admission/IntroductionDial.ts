@@ -18,7 +18,7 @@ import type { Frame } from "../../domain/peer/Frame.ts"
 import * as Introduction from "../../domain/peer/Introduction.ts"
 import type { JoinKey } from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import * as Proven from "../../domain/peer/Proven.ts"
+import * as SignedMessage from "../../domain/peer/SignedMessage.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
@@ -86,18 +86,18 @@ const introduceWithProof = Effect.fnUntraced(function* (
   // Raise the socket's limit on the frame size, because the answer lists the pins of all members.
   socket.trust(answerBytesMax)
   const place = { direction: "introduction", binding, pin: identity.pin } as const
-  const proof = Proven.by(key, place, Introduction.encode(introduction))
-  const first = { type: "proven", body: Proven.encode(proof) } as const
+  const proof = SignedMessage.by(key, place, Introduction.encode(introduction))
+  const first = { type: "proven", body: SignedMessage.encode(proof) } as const
   const { body, type } = yield* Effect.mapError(
     PeerDial.asked(address, socket, first),
     // `expected` is undefined while this node is founding a cluster. In that case, report a missing answer as
     // a mismatch of secrets, because a node with a different secret closes the connection without answering.
     (failure) => (expected === undefined ? PeerDial.failure(address, "greet", notProven) : failure)
   )
-  const answer = type === "proven" ? Result.getOrUndefined(Proven.decode(body)) : undefined
+  const answer = type === "proven" ? Result.getOrUndefined(SignedMessage.decode(body)) : undefined
   const isValid =
     answer !== undefined &&
-    Proven.isGood(answer, { direction: "answer", binding, pin }) &&
+    SignedMessage.isGood(answer, { direction: "answer", binding, pin }) &&
     (expected !== undefined || answer.signature.by.equals(NodeKey.publicOf(key)))
   if (!isValid) return yield* PeerDial.failure(address, "greet", notProven)
   return yield* answerOf(address, { type: "admission", body: answer.said })

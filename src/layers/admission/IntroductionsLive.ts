@@ -10,8 +10,8 @@ import * as Layer from "effect/Layer"
 import { invariant } from "../../domain/Invariant.ts"
 import type { AdmissionAnswer } from "../../domain/peer/AdmissionAnswer.ts"
 import * as IntroductionBook from "../../domain/peer/IntroductionBook.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { type ClusterView, Introductions } from "../../services/admission/Introductions.ts"
-import { Opening } from "../../services/admission/Opening.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 
@@ -22,7 +22,7 @@ const isNameTaken = (answer: AdmissionAnswer): boolean =>
 
 const make = Effect.gen(function* () {
   const clock = yield* Clock.Clock
-  const { clusterId, memberId: self } = yield* Opening
+  const { clusterId, memberId: self } = yield* Boot
   const book = new IntroductionBook.IntroductionBook(limits)
   let cluster: ClusterView | undefined
   return Introductions.of({
@@ -66,7 +66,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-export const layer: Layer.Layer<Introductions, never, Opening> = Layer.effect(Introductions, make)
+export const layer: Layer.Layer<Introductions, never, Boot> = Layer.effect(Introductions, make)
 
 /**
  * Gives the `Introductions` service access to the applied state and the Raft engine. `layer` cannot depend on

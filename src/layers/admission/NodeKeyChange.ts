@@ -16,7 +16,7 @@ import type { MemberId, Pin } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { Member } from "../../domain/members/Member.ts"
 import type { Members } from "../../domain/members/Members.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
@@ -25,7 +25,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import { type KeySealing, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 /** How long to wait before retrying, if the node's key could not be encrypted. */
 const retryMillis = 60_000
@@ -75,7 +75,7 @@ const makeSeal = Effect.fnUntraced(function* (sealing: KeySealing) {
   const store = yield* StateStore
   const transport = yield* Transport
   const nowMillis = yield* MonotonicClock.now
-  const { memberId: self } = yield* Opening
+  const { memberId: self } = yield* Boot
   let flushed: { readonly members: Members; readonly rewrappedIndex: number } | undefined
   let retryAtMillis = 0
   return Effect.gen(function* () {
@@ -117,7 +117,7 @@ const makeAsk = Effect.fnUntraced(function* (
   const gate = yield* CapabilityGate
   const transport = yield* Transport
   const scope = yield* Effect.scope
-  const { memberId: self } = yield* Opening
+  const { memberId: self } = yield* Boot
   const pendingIds = new Set<MemberId>()
   const ask = (member: Member) =>
     gate.pinOf({ ...member, memberId: member.id }).pipe(

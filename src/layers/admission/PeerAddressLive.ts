@@ -25,12 +25,12 @@ import {
   PeerListenRefused
 } from "../../domain/peer/Errors.ts"
 import * as MembershipChange from "../../domain/raft/MembershipChange.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { PeerAddress } from "../../services/admission/PeerAddress.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { PeerKeys } from "../../services/storage/PeerKeys.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
-import { attempt } from "../SynchronousFailure.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 
 export interface Options {
   /** The address at which peers reach the node, according to the command line. */
@@ -56,7 +56,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
 })
 
 const resolveAddress = Effect.fnUntraced(function* ({ given: ownAddress, listed }: Options) {
-  const { memberId } = yield* Opening
+  const { memberId } = yield* Boot
   const state = yield* AppliedState
   const { reader } = yield* RaftLogStore
   const membersById = new Map(state.members.byId)

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Members from "../../domain/members/Members.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { PeerAddress } from "../../services/admission/PeerAddress.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
@@ -28,7 +28,7 @@ const make = Effect.gen(function* () {
   const space = yield* FreeSpace
   const transport = yield* Transport
   const { tickMillis } = yield* NodeConfig
-  const { memberId: self } = yield* Opening
+  const { memberId: self } = yield* Boot
   const { address: own } = yield* PeerAddress
   const { newestPinOf } = yield* NodeKeyChange.make
 

@@ -25,16 +25,16 @@ import * as Level from "../../domain/level/Level.ts"
 import * as NameSealing from "../../domain/names/NameSealing.ts"
 import type * as NamesRecord from "../../domain/names/NamesRecord.ts"
 import { version } from "../../domain/Version.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
-import { Remains } from "../../services/storage/Remains.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as ThreadTurns from "../ThreadTurns.ts"
+import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 
 /**
  * The pause between two time slices. It is as long as a slice, so the audit uses half of the thread's time.
@@ -49,12 +49,12 @@ interface Paged {
 }
 
 const make = Effect.gen(function* () {
-  const { clusterId, groupId, incarnation, memberId, nodeName } = yield* Opening
-  const remains = yield* Remains
+  const { clusterId, groupId, incarnation, memberId, nodeName } = yield* Boot
+  const remains = yield* LeftoverFiles
   const log = yield* RaftLogStore
   const store = yield* StateStore
   const { passes } = (yield* Telemetry).counters
-  const thread = yield* ThreadTurns.make
+  const thread = yield* SharedTimeSlice.make
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const isPlaintext = identity?.sealing?.isPlaintext
   // While an audit reads the state file, LMDB cannot reuse old pages, so new writes make the file grow. To
@@ -218,5 +218,5 @@ const makeConfirmed = Effect.gen(function* () {
 export const layer: Layer.Layer<
   Audit,
   never,
-  Remains | NodeConfig | Opening | RaftEngine | RaftLogStore | StateStore | Telemetry
+  LeftoverFiles | NodeConfig | Boot | RaftEngine | RaftLogStore | StateStore | Telemetry
 > = Layer.effect(Audit, make)

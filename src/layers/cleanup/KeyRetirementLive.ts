@@ -14,7 +14,7 @@ import * as Layer from "effect/Layer"
 import * as Command from "../../domain/encryption/Command.ts"
 import { DekNeeded, type DekPlace, DekUnknown } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
-import * as SeenKeys from "../../domain/grants/SeenKeys.ts"
+import * as UsedClusterKeys from "../../domain/grants/UsedClusterKeys.ts"
 import type { KeyId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -64,7 +64,7 @@ const make = Effect.gen(function* () {
   ): Effect.fn.Return<ReadonlyArray<DekPlace>> {
     if (isClusterKey(keyId)) return applied.members.access.size > 0 ? [{ reason: "clients" }] : []
     if (locksOutClients) return []
-    const today = SeenKeys.dayOf(yield* Clock.currentTimeMillis)
+    const today = UsedClusterKeys.dayOf(yield* Clock.currentTimeMillis)
     const locked = ClusterKeyId.lockedWithout(applied.members, sidecar.state(), { keyId, today })
     const { recorded, unrecorded } = locked
     const places: Array<DekPlace> = []

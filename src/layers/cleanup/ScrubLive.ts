@@ -31,7 +31,7 @@ import * as Position from "../../domain/raft/Position.ts"
 import { successorOf } from "../../domain/raft/Successor.ts"
 import { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
 import * as ScrubPlan from "../../domain/scrub/ScrubPlan.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { Scrub, type ScrubFailure } from "../../services/cleanup/Scrub.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
@@ -45,8 +45,8 @@ import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import type { StateSize } from "../../services/storage/StateStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as RunningClock from "../RunningClock.ts"
-import * as StateRenewal from "./StateRenewal.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import * as StateScrub from "./StateScrub.ts"
 
 /** Extra space for the compacted log, and for the writes that arrive during the scrub. */
 const spareBytes = 64 * Limits.mebibyte
@@ -78,7 +78,7 @@ const neededBytesFor = ({ rowCount, usedBytes }: StateSize, sealsNames: boolean)
 
 const make = Effect.gen(function* () {
   const { freeBytesMin } = yield* NodeConfig
-  const { nodeName } = yield* Opening
+  const { nodeName } = yield* Boot
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const log = yield* RaftLogStore
@@ -244,7 +244,7 @@ const makeScrubFiles = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const log = yield* RaftLogStore
   const store = yield* StateStore
-  const { groupId, nodeName } = yield* Opening
+  const { groupId, nodeName } = yield* Boot
   const { passes } = (yield* Telemetry).counters
   const context = Context.make(RaftEngine, engine).pipe(
     Context.add(RaftLogStore, log),
@@ -273,7 +273,7 @@ const makeScrubFiles = Effect.gen(function* () {
       passes.scrub = { seenCount: (passes.scrub?.seenCount ?? 0) + count, rowCount }
     }
     return Effect.ensuring(
-      StateRenewal.renew(groupId, addProgress),
+      StateScrub.renew(groupId, addProgress),
       Effect.sync(() => delete passes.scrub)
     )
   })

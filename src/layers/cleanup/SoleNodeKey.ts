@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Level from "../../domain/level/Level.ts"
 import { ScrubNotDone } from "../../domain/scrub/Errors.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
@@ -15,14 +15,14 @@ import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 export const layer: Layer.Layer<
   ClusterScrub,
   never,
-  AppliedState | ClusterScrub | NodeIdentity | Opening | Sidecar
+  AppliedState | ClusterScrub | NodeIdentity | Boot | Sidecar
 > = Layer.effect(
   ClusterScrub,
   Effect.gen(function* () {
     const applied = yield* AppliedState
     const scrub = yield* ClusterScrub
     const sidecar = yield* Sidecar
-    const { nodeName } = yield* Opening
+    const { nodeName } = yield* Boot
     const { sealing } = yield* NodeIdentity
     const seal = Effect.suspend(() => {
       if (sealing === undefined || applied.members.level < Level.sealedKeys) return Effect.void

@@ -33,7 +33,7 @@ import {
 import type { ReadRejection } from "../../services/engine/RaftEngine.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
-import { ClientWay } from "./ClientWay.ts"
+import { ClientTransport } from "./ClientTransport.ts"
 import * as Idempotent from "./Idempotent.ts"
 
 /** Caches a value. `last` returns the cached value, and `now` fetches a new value. */
@@ -49,7 +49,7 @@ const cached = <A, E>(first: A, request: Effect.Effect<A, E>) => {
   }
 }
 
-const makeAsk = Effect.map(ClientWay, ({ deadlineMillis, way }) => ({
+const makeAsk = Effect.map(ClientTransport, ({ deadlineMillis, way }) => ({
   call: Calls.make(way),
   way,
   /** Retries a read or an idempotent change until its outcome is known. */
@@ -183,7 +183,7 @@ const makeCluster = Effect.gen(function* () {
 export const layer: Layer.Layer<
   ClusterAdmin | Cutover | EncryptionAdmin,
   NotLeader | AccessDenied,
-  ClientWay
+  ClientTransport
 > = Layer.mergeAll(
   Layer.effect(ClusterAdmin, makeCluster),
   Layer.effect(Cutover, makeCutover),

@@ -19,7 +19,7 @@ import {
 } from "../../services/client/ClusterOperations.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
-import { ClientWay } from "./ClientWay.ts"
+import { ClientTransport } from "./ClientTransport.ts"
 import * as Idempotent from "./Idempotent.ts"
 
 /** The maximum number of snapshot pieces that are buffered for the program. */
@@ -29,7 +29,7 @@ const hasMethod = (tag: Operations.ClientTag): tag is Tag =>
   tag !== "SnapshotSave" && !/^(Kv|Lease|Watch)/.test(tag)
 
 const make = Effect.gen(function* () {
-  const { deadlineMillis, way } = yield* ClientWay
+  const { deadlineMillis, way } = yield* ClientTransport
   const call = Calls.make(way)
   type AnyCall = (tag: Tag, payload: unknown) => ReturnType<typeof call<Tag>>
   const methodOf = (tag: Tag) => (payload: unknown) => {
@@ -64,7 +64,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-export const layer: Layer.Layer<ClusterOperations, never, ClientWay> = Layer.effect(
+export const layer: Layer.Layer<ClusterOperations, never, ClientTransport> = Layer.effect(
   ClusterOperations,
   make
 )

@@ -24,7 +24,7 @@ import * as SocketDial from "../socket/Dial.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
 import * as RpcConnection from "../wire/Connection.ts"
-import * as Pauses from "./Pauses.ts"
+import * as RetrySchedule from "./RetrySchedule.ts"
 
 export interface Options {
   /** The client's key and the cluster's fingerprint, from an access file. */
@@ -243,7 +243,7 @@ export const make = Effect.fnUntraced(function* (
   ): Effect.Effect<A, Exclude<E, RpcClientError> | CallFailure, R> => {
     const attempt = once(repeat, call)
     if (endpoints.length === 1 || repeat === "never") return attempt
-    return Effect.flatMap(Pauses.until(deadlineMillis), (schedule) =>
+    return Effect.flatMap(RetrySchedule.until(deadlineMillis), (schedule) =>
       Effect.retry(attempt, {
         schedule,
         while: (failure) => shouldRetry(failure as Failure, repeat)

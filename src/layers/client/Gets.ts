@@ -8,9 +8,9 @@
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
-import type { Way } from "./ClientWay.ts"
+import type { Way } from "./ClientTransport.ts"
 import type * as Endpoints from "./Endpoints.ts"
 import * as Outbox from "./Outbox.ts"
 

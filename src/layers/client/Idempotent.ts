@@ -8,7 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
-import * as Pauses from "./Pauses.ts"
+import * as RetrySchedule from "./RetrySchedule.ts"
 
 export interface Options {
   /** The time limit for retries. No new attempt starts past the limit, but a running attempt may finish. */
@@ -32,7 +32,7 @@ export const ask = Effect.fnUntraced(function* <A, E extends Failure>(
   { deadlineMillis = 60_000 }: Options = {},
   isTemporary: (failure: E) => boolean = FailureMeaning.passes
 ): Effect.fn.Return<A, E> {
-  const schedule = yield* Pauses.until(deadlineMillis)
+  const schedule = yield* RetrySchedule.until(deadlineMillis)
   let unknownOutcome: E | undefined
   const attempt = Effect.tapError(request, (failure) =>
     Effect.sync(() => {

@@ -15,7 +15,7 @@ import * as Limits from "../../domain/Limits.ts"
 import * as LeaseErrors from "../../domain/lease/Errors.ts"
 import type { PutOptions, TxnOptions, WriteOptions } from "../../services/requests/KvStore.ts"
 import * as Calls from "./Calls.ts"
-import type { Way } from "./ClientWay.ts"
+import type { Way } from "./ClientTransport.ts"
 import * as Writes from "./Writes.ts"
 
 export const make = Effect.fnUntraced(function* (way: Way, options: Writes.Options) {

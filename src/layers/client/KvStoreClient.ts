@@ -14,16 +14,16 @@ import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore, type Room } from "../../services/requests/KvStore.ts"
-import { getWithLease } from "../GetWithLease.ts"
+import { getWithLease } from "../decorators/GetWithLease.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
-import { ClientWay } from "./ClientWay.ts"
+import { ClientTransport } from "./ClientTransport.ts"
 import * as Gets from "./Gets.ts"
 import * as Idempotent from "./Idempotent.ts"
 import * as KeyWrites from "./KeyWrites.ts"
 
 const make = Effect.gen(function* () {
-  const { deadlineMillis, way, leaderWay = way } = yield* ClientWay
+  const { deadlineMillis, way, leaderWay = way } = yield* ClientTransport
   const call = Calls.make(way)
   const writes = yield* KeyWrites.make(leaderWay, { deadlineMillis, isPatient: true })
   const getLatest = yield* Gets.make(leaderWay, { deadlineMillis, stale: false })
@@ -139,4 +139,4 @@ const inRoom = <A, E>(
         Effect.sync(() => room.settle(bytesOf(answer)))
       )
 
-export const layer: Layer.Layer<KvStore, never, ClientWay> = Layer.effect(KvStore, make)
+export const layer: Layer.Layer<KvStore, never, ClientTransport> = Layer.effect(KvStore, make)

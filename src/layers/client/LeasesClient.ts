@@ -10,11 +10,11 @@ import { LeaseTimeOutOfRange } from "../../domain/lease/Errors.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
-import { ClientWay } from "./ClientWay.ts"
+import { ClientTransport } from "./ClientTransport.ts"
 import * as Idempotent from "./Idempotent.ts"
 
 const make = Effect.gen(function* () {
-  const { deadlineMillis, way } = yield* ClientWay
+  const { deadlineMillis, way } = yield* ClientTransport
   const call = Calls.make(way)
   const untilKnown = <A, E extends { readonly _tag: string; readonly message: string }>(
     request: Effect.Effect<A, E>
@@ -33,4 +33,4 @@ const make = Effect.gen(function* () {
   })
 })
 
-export const layer: Layer.Layer<Leases, never, ClientWay> = Layer.effect(Leases, make)
+export const layer: Layer.Layer<Leases, never, ClientTransport> = Layer.effect(Leases, make)

@@ -16,7 +16,7 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { TooManyProposals } from "../../domain/engine/Errors.ts"
 import { CallQueue, type QueuedCall } from "./CallQueue.ts"
-import * as Pauses from "./Pauses.ts"
+import * as RetrySchedule from "./RetrySchedule.ts"
 
 /** The maximum number of frames in flight per outbox. */
 const framesMax = 4
@@ -136,7 +136,7 @@ export const make = Effect.fnUntraced(function* <
     }
     const next = Effect.sync(() => requeue(retries))
     if (pause === 0) return next
-    const delayedRetry = Effect.forEach(failures.values(), Pauses.logRepetition).pipe(
+    const delayedRetry = Effect.forEach(failures.values(), RetrySchedule.logRepetition).pipe(
       Effect.andThen(Effect.sleep(pause)),
       Effect.andThen(next)
     )

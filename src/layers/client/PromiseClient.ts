@@ -29,13 +29,13 @@ import {
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
 import { Watch } from "../../services/requests/Watch.ts"
-import * as GivenBytes from "../GivenBytes.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as ByteArguments from "../decorators/ByteArguments.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as LocksLive from "../locks/LocksLive.ts"
 import * as SealogWatch from "../program/SealogWatch.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
-import { ClientWay } from "./ClientWay.ts"
+import { ClientTransport } from "./ClientTransport.ts"
 import * as SealogClient from "./SealogClient.ts"
 
 /** A key or a value. Strings are encoded as UTF-8. */
@@ -181,7 +181,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
   const store = Context.get(context, KvStore)
   const { changes } = Context.get(context, Watch)
   const locks = Context.get(context, Locks)
-  const { way } = Context.get(context, ClientWay)
+  const { way } = Context.get(context, ClientTransport)
   const status = Effect.mapError(Calls.make(way)("AdminStatus"), ClientFailure.ofQuestion)
   const run = <A, E>(call: Effect.Effect<A, E>, { signal }: CallOptions = {}): Promise<A> =>
     Effect.runPromise(call, signal === undefined ? {} : { signal })
@@ -190,37 +190,37 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
 
   return {
     put: async (key, value, input) => {
-      const call = GivenOptions.of("put", input, GivenOptions.put)
+      const call = OptionArguments.of("put", input, OptionArguments.put)
       const write = { lease: call.lease, session: sessionOf(call) }
-      return run(store.put(bytesOf(key), GivenBytes.of(value, "value"), write), call)
+      return run(store.put(bytesOf(key), ByteArguments.of(value, "value"), write), call)
     },
     delete: async (key, input) => {
-      const call = GivenOptions.of("delete", input, GivenOptions.remove)
+      const call = OptionArguments.of("delete", input, OptionArguments.remove)
       return run(store.delete(bytesOf(key), { session: sessionOf(call) }), call)
     },
     get: async (key, input) => {
-      const call = GivenOptions.of("get", input, GivenOptions.get)
+      const call = OptionArguments.of("get", input, OptionArguments.get)
       return run(store.get(bytesOf(key), { stale: call.stale }), call)
     },
     range: async (input) => {
-      const call = GivenOptions.of("range", input, GivenOptions.promiseRange)
+      const call = OptionArguments.of("range", input, OptionArguments.promiseRange)
       const { continuation, limit = Limits.rangeEntriesMax, stale } = call
       return run(store.range({ span: spanOf(call), limit, continuation, stale }), call)
     },
     txn: async (input) => {
-      const call = GivenOptions.ofTxn(input)
+      const call = OptionArguments.ofTxn(input)
       // The store converts text to bytes, and treats a missing list as empty.
       const { compares, onFailure, onSuccess } = call as Parameters<typeof store.txn>[0]
       return run(store.txn({ compares, onSuccess, onFailure, session: sessionOf(call) }), call)
     },
     watch: (input) => {
-      const selection = GivenOptions.of("watch", input, GivenOptions.promiseWatch)
+      const selection = OptionArguments.of("watch", input, OptionArguments.promiseWatch)
       const sets = changes(watchOf(selection))
       const { signal } = selection
       return Stream.toAsyncIterable(signal ? Stream.interruptWhen(sets, failOnAbort(signal)) : sets)
     },
     subscribe: async (input) => {
-      const selection = GivenOptions.of("subscribe", input, GivenOptions.promiseWatch)
+      const selection = OptionArguments.of("subscribe", input, OptionArguments.promiseWatch)
       const watch = watchOf(selection)
       // Start a temporary watch, just to learn the revision at which to begin. The real watch starts from
       // that revision when the caller iterates over `changes`. The cluster's history supplies any changes
@@ -230,9 +230,9 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
       return { firstRevision: from, changes: Stream.toAsyncIterable(changes({ ...watch, from })) }
     },
     withLock: async (name, use, input) => {
-      const call = GivenOptions.of("withLock", input, GivenOptions.promiseLock)
+      const call = OptionArguments.of("withLock", input, OptionArguments.promiseLock)
       if (typeof use !== "function") {
-        throw GivenOptions.refusal("withLock takes a name, a function, and then its options")
+        throw OptionArguments.refusal("withLock takes a name, a function, and then its options")
       }
       return run(locks.withLock(name, toEffect(use)), call)
     },
@@ -250,11 +250,11 @@ const toEffect =
   (held: Held): Effect.Effect<A> =>
     Effect.promise((signal) => use(held, signal))
 
-const bytesOf = (key: Bytes): Uint8Array => GivenBytes.of(key, "key")
+const bytesOf = (key: Bytes): Uint8Array => ByteArguments.of(key, "key")
 
 /** Obeys the `session` option of the Effect client. A program's own field of that name is ignored. */
 const sessionOf = ({ session }: CallOptions & WriteOptions): WriteOptions["session"] =>
-  GivenBytes.isSession(session) ? session : undefined
+  ByteArguments.isSession(session) ? session : undefined
 
 const failOnAbort = (signal: AbortSignal): Effect.Effect<never, unknown> =>
   Effect.callback((resume, done) => {

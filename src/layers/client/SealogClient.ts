@@ -23,9 +23,9 @@ import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
-import * as ServiceSpans from "../ServiceSpans.ts"
+import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import * as AdministrationClient from "./AdministrationClient.ts"
-import * as ClientWay from "./ClientWay.ts"
+import * as ClientTransport from "./ClientTransport.ts"
 import * as ClusterOperationsClient from "./ClusterOperationsClient.ts"
 import * as KvStoreClient from "./KvStoreClient.ts"
 import * as LeasesClient from "./LeasesClient.ts"
@@ -72,7 +72,7 @@ export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid
  */
 export type Services = KvStore | Watch | Leases | Cutover | EncryptionAdmin | ClusterAdmin
 /** All services of {@link layer}, including those that procedures such as `encryptEverything` require. */
-export type AllServices = Services | ClusterOperations | ClientWay.ClientWay
+export type AllServices = Services | ClusterOperations | ClientTransport.ClientTransport
 /** Why the client could not be created. Nothing was changed. */
 export type StartFailure = ClientOptionsInvalid | EndpointUnreachable | AccessDenied | NotLeader
 
@@ -84,7 +84,7 @@ const decodeOptions = Effect.fnUntraced(function* ({
   deadline = "30 seconds",
   endpoints,
   ...others
-}: Options): Effect.fn.Return<ClientWay.Options, ClientOptionsInvalid> {
+}: Options): Effect.fn.Return<ClientTransport.Options, ClientOptionsInvalid> {
   const invalid = (reason: ClientOptionsInvalid["reason"]) => new ClientOptionsInvalid({ reason })
   // An unknown option causes a warning instead of an error, because a program may pass an object that also
   // holds unrelated settings.
@@ -127,7 +127,7 @@ export const layerWithWay = (options: Options): Layer.Layer<AllServices, StartFa
         ClusterOperationsClient.layer
       )
     ),
-    Layer.provideMerge(Layer.unwrap(Effect.map(decodeOptions(options), ClientWay.layer)))
+    Layer.provideMerge(Layer.unwrap(Effect.map(decodeOptions(options), ClientTransport.layer)))
   )
   return Layer.suspend(() => Layer.fresh(client))
 }

@@ -13,8 +13,8 @@ import { randomBytes } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { SessionId } from "../../domain/log/Request.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import * as Pauses from "./Pauses.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RetrySchedule from "./RetrySchedule.ts"
 import { openMax, SessionWindow } from "./SessionWindow.ts"
 import type { Failed } from "./WriteCall.ts"
 
@@ -51,7 +51,7 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
   let openNextAt = Number.NEGATIVE_INFINITY
 
   const openOne = Effect.gen(function* () {
-    const schedule = yield* Pauses.until(options.deadlineMillis)
+    const schedule = yield* RetrySchedule.until(options.deadlineMillis)
     const attempt = Effect.suspend(() => {
       const sessionId = SessionId.make(randomBytes(16).toString("hex"))
       return Effect.as(options.open(sessionId), sessionId)

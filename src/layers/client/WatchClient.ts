@@ -14,13 +14,13 @@ import type { Revision } from "../../domain/Ids.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
-import * as Outage from "../Outage.ts"
+import * as OutageRetry from "../runtime/OutageRetry.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
-import { ClientWay } from "./ClientWay.ts"
-import { Handover } from "./Handover.ts"
+import { ClientTransport } from "./ClientTransport.ts"
+import { HandoffBuffer } from "./HandoffBuffer.ts"
 import * as Idempotent from "./Idempotent.ts"
-import * as Pauses from "./Pauses.ts"
+import * as RetrySchedule from "./RetrySchedule.ts"
 
 /** The maximum number of buffered messages. When the buffer is full, the node waits for the consumer. */
 const messagesMax = 2
@@ -30,11 +30,11 @@ const messagesMax = 2
  * through an outage of any length.
  */
 const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: boolean }) {
-  const { deadlineMillis, way } = yield* ClientWay
+  const { deadlineMillis, way } = yield* ClientTransport
   const call = Calls.make(way)
 
   /** Passes changes to `handover`, and switches nodes as needed, until the watch fails permanently. */
-  const feed = ({ from, span }: WatchOptions, handover: Handover<ChangeSet, WatchFailure>) => {
+  const feed = ({ from, span }: WatchOptions, handover: HandoffBuffer<ChangeSet, WatchFailure>) => {
     let nextRevision = from
     let hasResponse = false
     let hasBegun = false
@@ -54,7 +54,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
     // This effect retries the watch until the deadline. If an attempt receives a response before it fails,
     // the retries start over with a new deadline.
     const watchAcrossNodes: Effect.Effect<void, WatchFailure> = Effect.suspend(() =>
-      Effect.flatMap(Pauses.until(deadlineMillis), (schedule) =>
+      Effect.flatMap(RetrySchedule.until(deadlineMillis), (schedule) =>
         attempt.pipe(
           Effect.retry({
             schedule,
@@ -69,7 +69,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
       )
     )
     const watching = isPatient
-      ? Outage.outlasting(watchAcrossNodes, () => hasBegun)
+      ? OutageRetry.outlasting(watchAcrossNodes, () => hasBegun)
       : watchAcrossNodes
     return Effect.catchCause(watching, (cause) => handover.fail(cause))
   }
@@ -87,7 +87,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
           // A request cannot carry a number that is not a revision.
           const refusal = Txn.revisionRefusalOf(options.from ?? 1)
           if (refusal !== undefined) return Effect.fail(refusal)
-          const handover = new Handover<ChangeSet, WatchFailure>(messagesMax)
+          const handover = new HandoffBuffer<ChangeSet, WatchFailure>(messagesMax)
           const all = Stream.fromPull(Effect.succeed(handover.take))
           return Effect.as(Effect.forkScoped(feed(options, handover)), all)
         })
@@ -96,13 +96,13 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
   })
 })
 
-export const layer: Layer.Layer<Watch, never, ClientWay> = Layer.effect(
+export const layer: Layer.Layer<Watch, never, ClientTransport> = Layer.effect(
   Watch,
   make({ isPatient: false })
 )
 
 /** A watch that survives outages, for commands that run until the user stops them. */
-export const patient: Layer.Layer<Watch, never, ClientWay> = Layer.effect(
+export const patient: Layer.Layer<Watch, never, ClientTransport> = Layer.effect(
   Watch,
   make({ isPatient: true })
 )

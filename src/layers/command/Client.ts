@@ -18,7 +18,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
-import { ClientWay } from "../client/ClientWay.ts"
+import { ClientTransport } from "../client/ClientTransport.ts"
 import * as RpcEndpoints from "../client/Endpoints.ts"
 import * as KeyWrites from "../client/KeyWrites.ts"
 import * as KvStoreClient from "../client/KvStoreClient.ts"
@@ -26,9 +26,9 @@ import * as LeasesClient from "../client/LeasesClient.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as WatchClient from "../client/WatchClient.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
-import * as Absence from "./Absence.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
+import * as QuorumDiagnosis from "./QuorumDiagnosis.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
 
 /** The environment variable that is used if `--access` is omitted. */
@@ -125,7 +125,7 @@ const openConnection = Effect.fnUntraced(function* ({ access, endpoint }: Given)
   if (access !== undefined) yield* warnOfSocket(access, targets)
   const open = RpcEndpoints.make(targets, { credentials: file })
   const way = yield* named === undefined ? Effect.mapError(open, withDefaultHint) : open
-  const reportConnected = yield* Absence.Connected
+  const reportConnected = yield* QuorumDiagnosis.Connected
   reportConnected(Effect.map(open, RpcClientSocket.clientOf))
   return { targets, way }
 })
@@ -173,7 +173,7 @@ const servicesAt = (options: Given) =>
   Layer.mergeAll(KvStoreClient.layer, WatchClient.patient, LeasesClient.layer).pipe(
     Layer.provideMerge(
       Layer.effect(
-        ClientWay,
+        ClientTransport,
         Effect.map(openConnection(options), ({ way }) => ({ way, deadlineMillis }))
       )
     )

@@ -11,8 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { version } from "../../domain/Version.ts"
-import { OutageReport } from "../Outage.ts"
-import * as Absence from "./Absence.ts"
+import { OutageReport } from "../runtime/OutageRetry.ts"
 import * as Access from "./Access.ts"
 import * as Arguments from "./Arguments.ts"
 import * as Dump from "./Dump.ts"
@@ -27,6 +26,7 @@ import * as CommandLock from "./Lock.ts"
 import * as Member from "./Member.ts"
 import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
+import * as QuorumDiagnosis from "./QuorumDiagnosis.ts"
 import * as Recover from "./Recover.ts"
 import * as CommandReport from "./Report.ts"
 import * as Secret from "./Secret.ts"
@@ -96,7 +96,7 @@ export const run: Effect.Effect<void, unknown, Command.Environment> = Effect.gen
   for (const finding of usage.command.name === "serve" ? [] : findings) {
     if (finding.kind !== "noKek") yield* Output.complain(CommandConfig.warningOf(finding))
   }
-  yield* Absence.explain(parseAndRun).pipe(
+  yield* QuorumDiagnosis.explain(parseAndRun).pipe(
     Effect.provide(environmentOf(usage)),
     Effect.provideService(CommandConfig.Findings, findings)
   )

@@ -29,10 +29,10 @@ import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as Halt from "../../domain/engine/Halt.ts"
 import { NodeHalted } from "../node/NodeHalted.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
-import { FailureWithAbsence } from "./Absence.ts"
 import * as Arguments from "./Arguments.ts"
 import * as Output from "./Output.ts"
 import type { CommandProcess } from "./Process.ts"
+import { FailureWithAbsence } from "./QuorumDiagnosis.ts"
 import * as Usage from "./Usage.ts"
 
 const exitCodeInterrupted = 130

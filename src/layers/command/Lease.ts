@@ -11,7 +11,7 @@ import { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
-import * as Outage from "../Outage.ts"
+import * as OutageRetry from "../runtime/OutageRetry.ts"
 import * as Client from "./Client.ts"
 import * as Output from "./Output.ts"
 
@@ -71,7 +71,7 @@ const keep = Command.make(
     const renew = Effect.gen(function* () {
       // After the first successful renewal, keep retrying through an outage. The lease can survive the
       // outage, because leases do not expire while the cluster has no leader.
-      const renewal = Outage.outlasting(leases.keepAlive(leaseId), () => hasBegun)
+      const renewal = OutageRetry.outlasting(leases.keepAlive(leaseId), () => hasBegun)
       const { ttlMillis } = yield* renewal
       hasBegun = !isOnce
       const text = `${leaseId} lives for ${ttlMillis / 1_000} s`

@@ -16,7 +16,7 @@ import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { groupId } from "../node/Node.ts"
 import * as StoppedNode from "../node/StoppedNode.ts"
-import { attempt } from "../SynchronousFailure.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 
 /** One line of a dump. */
 export interface DumpedEntry {

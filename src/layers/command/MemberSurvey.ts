@@ -12,7 +12,7 @@ import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Lag from "../../domain/members/Lag.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as Survey from "../Survey.ts"
+import * as Survey from "../runtime/Survey.ts"
 import * as Output from "./Output.ts"
 
 /** How long one member may take to answer. */

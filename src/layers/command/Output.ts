@@ -10,7 +10,7 @@ import * as Flag from "effect/cli/Flag"
 import * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
+import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import { CommandProcess, type Output } from "./Process.ts"
 
@@ -155,7 +155,7 @@ export const columns = (rows: ReadonlyArray<ReadonlyArray<string | number>>): st
     .join("\n")
 }
 
-export const utf8 = DescribedBytes.textOf
+export const utf8 = JsonBytes.textOf
 
 /** Returns JSON fields for bytes: always base64, and also text if the bytes are valid UTF-8. */
 export const inBothForms = <Name extends string>(name: Name, bytes: Uint8Array) => {

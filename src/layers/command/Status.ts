@@ -11,13 +11,13 @@ import { remedies } from "../../domain/engine/Candidacy.ts"
 import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
-import * as Absence from "./Absence.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import * as MemberSurvey from "./MemberSurvey.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
+import * as QuorumDiagnosis from "./QuorumDiagnosis.ts"
 
 /**
  * If the node no longer tries to become the leader, returns a table row that shows the reason and the remedy.
@@ -117,10 +117,10 @@ export const command = Command.make(
       ...readinessOf(status)
     ])
     const waiting = MemberSurvey.waitingOf(survey)
-    const members = Absence.presenceOf(survey)
+    const members = QuorumDiagnosis.presenceOf(survey)
     const unfinished = Unfinished.among(survey.flatMap((member) => member.status ?? []))
-    const finding = !Absence.hasQuorum(members)
-      ? new Absence.QuorumMissing({ nodeName: status.nodeName, members })
+    const finding = !QuorumDiagnosis.hasQuorum(members)
+      ? new QuorumDiagnosis.QuorumMissing({ nodeName: status.nodeName, members })
       : unfinished.length > 0
         ? new ProcedureUnfinished({ unfinished })
         : undefined

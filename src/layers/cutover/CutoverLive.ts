@@ -20,21 +20,21 @@ import {
   RaftDekChanged
 } from "../../domain/encryption/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
-import { AdministrationTurn } from "../../services/administration/AdministrationTurn.ts"
+import { AdminLock } from "../../services/administration/AdminLock.ts"
 import { Cutover, type CutoverDone, type CutoverFailure } from "../../services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as CutoverPreflight from "./Preflight.ts"
 import { CutoverReport } from "./Report.ts"
 import { CutoverRun, CutoverRuns } from "./Runs.ts"
 
 const make = Effect.gen(function* () {
   const barrier = yield* QuiescenceBarrier
-  const turns = yield* AdministrationTurn
+  const turns = yield* AdminLock
   const report = new CutoverReport(barrier, yield* Telemetry)
   const runs = new CutoverRuns({ barrier, wrapFlag: yield* WrapFlag, report })
   const preflight = yield* CutoverPreflight.make(() => runs.state)

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Barrier from "../../domain/cutover/Barrier.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 interface Waiter {
   readonly isDue: (state: Barrier.Barrier) => boolean

@@ -8,21 +8,21 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
 import { type Head, idleMillis } from "../../services/database-log/SharedLog.ts"
-import * as Asking from "./Asking.ts"
 import type { Pool } from "./Pool.ts"
 import * as Rows from "./Rows.ts"
+import * as StatementRunner from "./StatementRunner.ts"
 
 /** One query, and the logs that wait for its result. The query is cancelled if every log stops waiting. */
 interface Round {
   readonly waiters: Set<{ readonly log: string }>
-  readonly fiber: Fiber.Fiber<ReadonlyMap<unknown, Asking.Row>, SharedLogUnavailable>
+  readonly fiber: Fiber.Fiber<ReadonlyMap<unknown, StatementRunner.Row>, SharedLogUnavailable>
 }
 
 /** The unsent queries, by pool and options. More logs can be added to a query until it is sent. */
 const openRounds = new WeakMap<Pool, Map<string, Round>>()
 
 export function next(
-  options: Asking.Options & { readonly tablePrefix: string }
+  options: StatementRunner.Options & { readonly tablePrefix: string }
 ): Effect.Effect<Head, SharedLogUnavailable> {
   const { answerMillis, log, patienceMillis, pool, statements, tablePrefix } = options
   const key = `${tablePrefix} ${answerMillis} ${patienceMillis}`
@@ -33,7 +33,7 @@ export function next(
     yield* Effect.sleep(idleMillis)
     rounds.delete(key)
     const names = Array.from(waiters, (waiter) => waiter.log)
-    const rows = yield* Asking.make(options)("read the heads", statements.heads, [names])
+    const rows = yield* StatementRunner.make(options)("read the heads", statements.heads, [names])
     return new Map(rows.map((row) => [row.name, row]))
   })
 

@@ -30,14 +30,14 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import * as LogBeginning from "../storage/LogBeginning.ts"
 import type { LogTables, RecordName } from "../storage/LogEnvironment.ts"
-import * as LedLog from "./LedLog.ts"
+import * as LogPrefix from "../storage/LogPrefix.ts"
+import * as LeaderLog from "./LeaderLog.ts"
 import type { MovableLog } from "./MovableLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as Snapshot from "./Snapshot.ts"
 
-type Needs = LedLog.Needs | LogCompaction | SharedLog | Snapshot.Needs | Sidecar
+type Needs = LeaderLog.Needs | LogCompaction | SharedLog | Snapshot.Needs | Sidecar
 
 interface Options {
   readonly groupId: GroupId
@@ -64,7 +64,7 @@ const recordNames: ReadonlyArray<RecordName> = [
 const refuse = (reason: LogMoveRefused["reason"]) => Effect.fail(new LogMoveRefused({ reason }))
 
 /** Copies the directory's entries up to and including `through`. */
-const copy = (source: LogTables, log: LedLog.LedLog, through: LogIndex) =>
+const copy = (source: LogTables, log: LeaderLog.LeaderLog, through: LogIndex) =>
   Effect.gen(function* () {
     while (log.lastIndex < through) {
       const from = Position.after(log.lastIndex)
@@ -77,7 +77,7 @@ const copy = (source: LogTables, log: LedLog.LedLog, through: LogIndex) =>
         record === undefined ? [] : [{ index, record: Buffer.from(record) }]
       )
       if (copies.length < count) return yield* refuse("overtaken")
-      const changes = LogBeginning.changesOf("copy the log", undefined, [])
+      const changes = LogPrefix.changesOf("copy the log", undefined, [])
       yield* log.tables.commit({ ...changes, entries: copies })
     }
   })
@@ -88,7 +88,7 @@ const copy = (source: LogTables, log: LedLog.LedLog, through: LogIndex) =>
  */
 const copyRest = Effect.fnUntraced(function* (
   source: LogTables,
-  log: LedLog.LedLog,
+  log: LeaderLog.LeaderLog,
   last: LogIndex
 ) {
   yield* copy(source, log, last)
@@ -96,11 +96,11 @@ const copyRest = Effect.fnUntraced(function* (
     const record = source.record(name)
     return record === undefined ? [] : [{ name, record: Buffer.from(record) }]
   })
-  yield* log.tables.commit(LogBeginning.changesOf("copy the log", undefined, records))
+  yield* log.tables.commit(LogPrefix.changesOf("copy the log", undefined, records))
 })
 
 const movedFormatChanges = (groupId: GroupId) =>
-  LogBeginning.changesOf("mark the log as moved", undefined, [
+  LogPrefix.changesOf("mark the log as moved", undefined, [
     {
       name: "formatVersion",
       record: FormatVersion.encode("log", groupId, movedFormat)
@@ -138,7 +138,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
   })
 
   /** Copies a snapshot and most of the entries. A failure here leaves the directory's log intact. */
-  const copyBulk = Effect.fnUntraced(function* (log: LedLog.LedLog) {
+  const copyBulk = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
     const snapshot = yield* Snapshot.take(groupId)
     yield* copy(movable.own, log, snapshot.at.index)
     yield* log.keep(snapshot)
@@ -148,7 +148,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
   /**
    * Switches to the database. If this step fails, the node stops, and completes the move when it restarts.
    */
-  const switchToDatabase = Effect.fnUntraced(function* (log: LedLog.LedLog) {
+  const switchToDatabase = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
     const giveUp = movable.own.commit(movedFormatChanges(groupId))
     yield* Effect.mapError(
       giveUp,
@@ -165,7 +165,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
     yield* Effect.andThen(checkReady, dropPlaintext)
     const { index, term } = store.snapshotPointer()
     const options = { groupId, generation: movable.generation, isOfDirectory: () => false }
-    const log = yield* LedLog.beginAfter(options, { index, term })
+    const log = yield* LeaderLog.beginAfter(options, { index, term })
     yield* Scope.addFinalizer(scope, log.giveUp)
     yield* copyBulk(log)
     const finishMove = Effect.gen(function* (): Effect.fn.Return<

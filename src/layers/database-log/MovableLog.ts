@@ -11,8 +11,8 @@ import type { GroupId, LogIndex, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import type { SharedLead } from "../../services/database-log/SharedLead.ts"
-import * as LogBeginning from "../storage/LogBeginning.ts"
 import type { LogChanges, LogTables } from "../storage/LogEnvironment.ts"
+import * as LogPrefix from "../storage/LogPrefix.ts"
 import * as LogReading from "../storage/LogReading.ts"
 
 interface Destination {
@@ -93,7 +93,7 @@ export class MovableLog {
   private commit(changes: LogChanges): Effect.Effect<void, unknown> {
     if (this.destination === undefined) return this.own.commit(changes)
     const pointer = changes.records.filter(({ name }) => name === "snapshotPointer")
-    const directoryChanges = LogBeginning.changesOf(changes.operation, undefined, pointer)
+    const directoryChanges = LogPrefix.changesOf(changes.operation, undefined, pointer)
     const databaseCommit = this.destination.tables.commit(changes)
     return pointer.length === 0
       ? databaseCommit

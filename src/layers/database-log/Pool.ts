@@ -14,7 +14,7 @@ import * as Predicate from "effect/Predicate"
 import * as Reactivity from "effect/reactivity/Reactivity"
 import * as Scope from "effect/Scope"
 import { SqlClient } from "effect/sql/SqlClient"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 export type Problem = "outage" | "driver" | "privilege"
 

@@ -1,12 +1,12 @@
 /**
  * Retries a call to a database that is unavailable (SPEC §25).
  *
- * Proof: `test/layers/database-log/Patience.test.ts`.
+ * Proof: `test/layers/database-log/CallDeadline.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** How long to retry by default. Five minutes is long enough for the failover of a managed database. */
 export const defaultPatienceMillis = 5 * 60_000

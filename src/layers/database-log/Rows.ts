@@ -4,8 +4,8 @@ import { invariant } from "../../domain/Invariant.ts"
 import type { Entry, EntryKind } from "../../domain/raft/Entry.ts"
 import type { Position } from "../../domain/raft/Position.ts"
 import type { Head } from "../../services/database-log/SharedLog.ts"
-import type { Row } from "./Asking.ts"
 import { type Found, newHead } from "./Rules.ts"
+import type { Row } from "./StatementRunner.ts"
 
 const kinds: ReadonlyArray<EntryKind> = ["normal", "noop", "membership", "registration"]
 

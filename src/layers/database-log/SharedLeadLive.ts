@@ -6,16 +6,16 @@
  *
  * Leadership is also checked periodically (`needsCheck`), so that a former leader stops even if it gets no
  * requests. Reads never rely on this periodic check.
- * Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/database-log/Patience.test.ts`.
+ * Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/database-log/CallDeadline.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
-import type { LedLog } from "./LedLog.ts"
+import type { LeaderLog } from "./LeaderLog.ts"
 
-export const make = Effect.fnUntraced(function* (log: LedLog) {
+export const make = Effect.fnUntraced(function* (log: LeaderLog) {
   const demand = Latch.makeUnsafe(false)
   let next = Deferred.makeUnsafe<void, NodeStopped>()
   let current = next

@@ -16,7 +16,6 @@ import {
 import * as Entry from "../../domain/raft/Entry.ts"
 import type * as Position from "../../domain/raft/Position.ts"
 import { type Append, type Lead, SharedLog } from "../../services/database-log/SharedLog.ts"
-import * as Asking from "./Asking.ts"
 import * as Following from "./Following.ts"
 import * as Heads from "./Heads.ts"
 import { check, type Options } from "./Options.ts"
@@ -25,6 +24,7 @@ import { retry } from "./Retry.ts"
 import * as Rows from "./Rows.ts"
 import * as Rules from "./Rules.ts"
 import * as Snapshots from "./SqlSnapshots.ts"
+import * as StatementRunner from "./StatementRunner.ts"
 import * as Statements from "./Statements.ts"
 
 export type { Options }
@@ -50,7 +50,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const { connections, log, patienceMillis, pollMillisMax, pollMillisMin, tablePrefix } = settings
   const statements = Statements.make(tablePrefix)
   const access = { ...settings, statements, pool: yield* Pool.acquire(connections) }
-  const ask = Asking.make(access)
+  const ask = StatementRunner.make(access)
   yield* prepareTables(ask, statements, { patienceMillis, prefix: tablePrefix })
 
   const read = makeRead(log, ask, statements)
@@ -97,7 +97,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
 })
 
 const makeLead =
-  (log: string, ask: Asking.Ask, statements: Statements.Statements): Log["lead"] =>
+  (log: string, ask: StatementRunner.Ask, statements: Statements.Statements): Log["lead"] =>
   (lead: Lead) =>
     Effect.gen(function* () {
       Rules.checkLead(lead)
@@ -109,7 +109,7 @@ const makeLead =
 
 const makeAppend = (
   log: string,
-  ask: Asking.Ask,
+  ask: StatementRunner.Ask,
   statements: Statements.Statements
 ): Log["append"] => {
   const send = (append: Append, last: Position.Position): ReturnType<Log["append"]> =>
@@ -146,7 +146,7 @@ function parametersOf(
 }
 
 const makeRead =
-  (log: string, ask: Asking.Ask, statements: Statements.Statements): Log["read"] =>
+  (log: string, ask: StatementRunner.Ask, statements: Statements.Statements): Log["read"] =>
   ({ after, bytesMax }) =>
     Effect.gen(function* () {
       const parameters = [log, after.index, bytesMax, Entry.overheadBytes]
@@ -164,7 +164,7 @@ const contentionMillisMax = 10_000
  * Creates missing tables, and rejects tables from a later release. Safe to run in several processes at once.
  */
 const prepareTables = Effect.fnUntraced(function* (
-  ask: Asking.Ask,
+  ask: StatementRunner.Ask,
   statements: Statements.Statements,
   { patienceMillis, prefix }: { readonly patienceMillis: number; readonly prefix: string }
 ): Effect.fn.Return<void, SharedLogFormatUnknown | SharedLogUnavailable> {
@@ -187,7 +187,7 @@ const prepareTables = Effect.fnUntraced(function* (
 })
 
 const createTables = Effect.fnUntraced(function* (
-  ask: Asking.Ask,
+  ask: StatementRunner.Ask,
   statements: Statements.Statements
 ) {
   for (const statement of statements.create) yield* ask("create the tables", statement)

@@ -14,7 +14,7 @@ import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 const make = Effect.gen(function* () {
   const admin = yield* EncryptionAdmin

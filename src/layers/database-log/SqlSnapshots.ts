@@ -12,9 +12,9 @@ import { SharedLogTrimmed } from "../../domain/database-log/Errors.ts"
 import { kibibyte } from "../../domain/Limits.ts"
 import type * as Position from "../../domain/raft/Position.ts"
 import type { Lead, SharedLog, Snapshot } from "../../services/database-log/SharedLog.ts"
-import type { Ask } from "./Asking.ts"
 import * as Rows from "./Rows.ts"
 import * as Rules from "./Rules.ts"
+import type { Ask } from "./StatementRunner.ts"
 import { entriesAtOnce, type Statements } from "./Statements.ts"
 
 type Log = SharedLog["Service"]

@@ -27,10 +27,10 @@ import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as SnapshotInstall from "../engine/SnapshotInstall.ts"
-import { attempt } from "../SynchronousFailure.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as LogEnvironment from "../storage/LogEnvironment.ts"
-import * as LedLog from "./LedLog.ts"
-import { patiently } from "./Patience.ts"
+import { patiently } from "./CallDeadline.ts"
+import * as LeaderLog from "./LeaderLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as SharedSnapshot from "./Snapshot.ts"
 
@@ -38,7 +38,7 @@ import * as SharedSnapshot from "./Snapshot.ts"
  * Finds out where the log starts and whether the log's snapshot is sealed. Saves both facts in
  * `SharedSealing.stored`. Returns the snapshot, so that a restore uses exactly the snapshot that was checked.
  */
-const inspect = Effect.fnUntraced(function* (log: LedLog.LedLog) {
+const inspect = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
   const shared = yield* SharedLog
   const { mode, stored } = yield* SharedSealing
   stored.firstIndex = log.tables.extent()?.first ?? log.lastIndex + 1
@@ -55,7 +55,7 @@ const inspect = Effect.fnUntraced(function* (log: LedLog.LedLog) {
 /** Replaces the state on this machine with the snapshot. */
 const restoreState = Effect.fnUntraced(function* <E>(
   groupId: GroupId,
-  { tables }: LedLog.LedLog,
+  { tables }: LeaderLog.LeaderLog,
   snapshot: Snapshot<E> | undefined
 ) {
   const record = tables.record("local")
@@ -77,7 +77,7 @@ const restoreState = Effect.fnUntraced(function* <E>(
  * Checks that the last locally applied entry is still in the database. If the log has been trimmed past that
  * entry, restores the state from the snapshot.
  */
-const reconcileState = Effect.fnUntraced(function* (groupId: GroupId, log: LedLog.LedLog) {
+const reconcileState = Effect.fnUntraced(function* (groupId: GroupId, log: LeaderLog.LeaderLog) {
   const snapshot = yield* inspect(log)
   const { durable } = yield* StateStore
   const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(durable, groupId))
@@ -109,7 +109,7 @@ const open = Effect.fnUntraced(function* (groupId: GroupId) {
   }
   const generation = () => local.snapshotPointer().generation
   const isOfDirectory = yield* makeIsOfDirectory(groupId, local)
-  const log = yield* LedLog.open({ groupId, generation, isOfDirectory })
+  const log = yield* LeaderLog.open({ groupId, generation, isOfDirectory })
   yield* reconcileState(groupId, log)
   const lead = yield* SharedLeadLive.make(log)
   const context = yield* LogEnvironment.make(groupId, log.tables)

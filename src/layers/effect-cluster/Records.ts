@@ -10,7 +10,7 @@ import type { Span } from "../../domain/kv/Span.ts"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()

@@ -12,7 +12,7 @@ import type { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 export interface Lease {
   readonly leaseId: LeaseId

@@ -14,9 +14,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { KvStore } from "../../services/requests/KvStore.ts"
-import * as GivenOptions from "../GivenOptions.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as FailureLog from "../program/FailureLog.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import { MessageClaims } from "./MessageClaims.ts"
 import * as MessageReads from "./MessageReads.ts"
 import * as MessageRecords from "./MessageRecords.ts"
@@ -161,5 +161,5 @@ export const layer = (
   options: Options = {}
 ): Layer.Layer<MessageStorage.MessageStorage, never, KvStore | ShardingConfig> =>
   Layer.fresh(
-    Layer.effect(MessageStorage.MessageStorage, make(GivenOptions.ofLayer(options)))
+    Layer.effect(MessageStorage.MessageStorage, make(OptionArguments.ofLayer(options)))
   ).pipe(Layer.provide(Snowflake.layerGenerator))

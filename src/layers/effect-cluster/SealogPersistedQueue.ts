@@ -22,7 +22,7 @@ import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as FailureLog from "../program/FailureLog.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
 import * as QueueRecords from "./QueueRecords.ts"
@@ -316,4 +316,6 @@ const make = Effect.fnUntraced(function* ({
 export const layer = (
   options: Options = {}
 ): Layer.Layer<PersistedQueue.PersistedQueueStore, never, KvStore | Leases | Watch> =>
-  Layer.fresh(Layer.effect(PersistedQueue.PersistedQueueStore, make(GivenOptions.ofLayer(options))))
+  Layer.fresh(
+    Layer.effect(PersistedQueue.PersistedQueueStore, make(OptionArguments.ofLayer(options)))
+  )

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import { failing } from "./Records.ts"
 import { RunnerDeparture } from "./RunnerDeparture.ts"
 import * as RunnerTable from "./RunnerTable.ts"
@@ -32,7 +32,7 @@ export interface Options {
 export const layer = (
   options: Options = {}
 ): Layer.Layer<RunnerStorage.RunnerStorage, never, KvStore | Leases | ShardingConfig> =>
-  Layer.fresh(Layer.effect(RunnerStorage.RunnerStorage, make(GivenOptions.ofLayer(options))))
+  Layer.fresh(Layer.effect(RunnerStorage.RunnerStorage, make(OptionArguments.ofLayer(options))))
 
 const make = Effect.fnUntraced(function* ({ prefix = "cluster/" }: Options) {
   const runners = yield* RunnerTable.make(prefix)

@@ -21,7 +21,7 @@ import type { ClusterId, Pin } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { PeerNotEncryptionCapable } from "../../domain/members/Errors.ts"
 import type { Member } from "../../domain/members/Member.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { Capability } from "../../services/encryption/Capability.ts"
 import {
   type Candidate,
@@ -36,7 +36,7 @@ import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
 import * as LatestConfiguration from "../administration/LatestConfiguration.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as CapabilityRefusal from "./CapabilityRefusal.ts"
 
 /** The number of members that are challenged at a time. */
@@ -46,7 +46,7 @@ const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const csprng = yield* Csprng
-  const { clusterId } = yield* Opening
+  const { clusterId } = yield* Boot
   const ask = yield* makeAsk
   const judge = yield* makeJudge
   const keystore = yield* Keystore
@@ -137,7 +137,7 @@ const make = Effect.gen(function* () {
 const makePins = Effect.gen(function* () {
   const applied = yield* AppliedState
   const csprng = yield* Csprng
-  const { clusterId } = yield* Opening
+  const { clusterId } = yield* Boot
   const ask = yield* makeAsk
   const latestApplied = yield* LatestConfiguration.makeApplied
   /**
@@ -215,7 +215,7 @@ const makeAsk = Effect.gen(function* () {
   const capability = yield* Capability
   const challenges = yield* MemberChallenge
   const { capabilityTimeoutMillis } = yield* NodeConfig
-  const { memberId: self } = yield* Opening
+  const { memberId: self } = yield* Boot
   const csprng = yield* Csprng
   const askWithin = (duration: number, node: Candidate, challenge: Challenge) =>
     RunningClock.timeoutOrElse(challenges.ask(node, challenge), {
@@ -243,7 +243,7 @@ const makeAsk = Effect.gen(function* () {
 const makeJudge = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const keystore = yield* Keystore
-  const { clusterId } = yield* Opening
+  const { clusterId } = yield* Boot
   return Effect.fnUntraced(function* (
     node: Candidate,
     challenge: Challenge,
@@ -272,7 +272,7 @@ export const layer: Layer.Layer<
   | Keystore
   | MemberChallenge
   | NodeConfig
-  | Opening
+  | Boot
   | RaftEngine
   | Sidecar
 > = Layer.effect(CapabilityGate, make)

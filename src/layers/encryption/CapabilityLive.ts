@@ -17,16 +17,16 @@ import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { Capability } from "../../services/encryption/Capability.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** The node that answers. */
 interface Responder extends WriterIdentity {
   readonly member: CapabilityAnswer["member"]
-  readonly newestEpoch: Opening["Service"]["newestEpoch"]
+  readonly newestEpoch: Boot["Service"]["newestEpoch"]
   /** Returns the hash of the node's public key, or `undefined` for a node that never has peers. */
   readonly pin: () => Pin | undefined
 }
@@ -103,14 +103,11 @@ const ownPin = Effect.map(Effect.serviceOption(NodeIdentity), (service) => {
 
 const make = Effect.gen(function* () {
   const keystore = yield* Keystore
-  const { clusterId, incarnation, memberId: id, newestEpoch, nodeName } = yield* Opening
+  const { clusterId, incarnation, memberId: id, newestEpoch, nodeName } = yield* Boot
   const member = { clusterId, id }
   return Capability.of(
     answering(keystore, { nodeName, incarnation, member, newestEpoch, pin: yield* ownPin })
   )
 })
 
-export const layer: Layer.Layer<Capability, never, Keystore | Opening> = Layer.effect(
-  Capability,
-  make
-)
+export const layer: Layer.Layer<Capability, never, Keystore | Boot> = Layer.effect(Capability, make)

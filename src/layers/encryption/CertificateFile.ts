@@ -11,7 +11,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
-import * as SavedText from "../../domain/bytes/SavedText.ts"
+import * as TextLines from "../../domain/bytes/TextLines.ts"
 import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
 import { type Certificate, ServerCertificate } from "../../services/encryption/ServerCertificate.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
@@ -53,7 +53,7 @@ const watchMillis = 10_000
 const blocks = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 
 const textOf = (content: Buffer): string =>
-  Result.getOrElse(SavedText.decode(content.subarray(0, bytesMax)), () => "")
+  Result.getOrElse(TextLines.decode(content.subarray(0, bytesMax)), () => "")
 
 /** Parses the private key. Like every key that TLS uses, this key is never wiped from memory. */
 const keyOf = (content: Buffer): Result.Result<PrivateKey, SecretFile.Unusable<"noKey">> =>

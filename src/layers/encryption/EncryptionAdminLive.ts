@@ -20,9 +20,9 @@ import * as Level from "../../domain/level/Level.ts"
 import type { Members } from "../../domain/members/Members.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import type { StateReader } from "../../domain/state/StateTransaction.ts"
-import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
-import { Opening } from "../../services/admission/Opening.ts"
-import { Resealing } from "../../services/cleanup/Resealing.ts"
+import { AdminLock, type Turn } from "../../services/administration/AdminLock.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { Rewriter } from "../../services/cleanup/Rewriter.ts"
 import { Cutover } from "../../services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
@@ -56,8 +56,8 @@ const make = Effect.gen(function* () {
   const bootstrap = yield* makeBootstrap
   const leading = yield* LeadingTerm.make
   const rotation = yield* DekRotation.make
-  const turns = yield* AdministrationTurn
-  const { begin } = yield* Resealing
+  const turns = yield* AdminLock
+  const { begin } = yield* Rewriter
   const keyWait = yield* NodeKeyWait.make
 
   /** Proposes the command. If a concurrent rotation replaces the storage key, retries with the new key. */
@@ -130,9 +130,9 @@ const makeStatus = Effect.fnUntraced(function* (sealing: KeySealing | undefined)
   const barrier = yield* QuiescenceBarrier
   const cutover = yield* Cutover
   const keystore = yield* Keystore
-  const opening = yield* Opening
+  const opening = yield* Boot
   const wrapFlag = yield* WrapFlag
-  const resealing = yield* Resealing
+  const resealing = yield* Rewriter
   const slots = yield* makeSlots(sealing)
   const isKeyChangePending = yield* makeIsKeyChangePending(sealing)
   const clusterKey = yield* ClusterKey
@@ -218,7 +218,7 @@ const makeSlots = Effect.fnUntraced(function* (sealing: KeySealing | undefined) 
   const { slots } = yield* Keystore
   const sidecar = yield* Sidecar
   const applied = yield* AppliedState
-  const { memberId } = yield* Opening
+  const { memberId } = yield* Boot
   /** Until the member list has the new node key, peers accept a key that a removed KEK can decrypt. */
   const isPinPending = (): boolean => {
     const { byId } = applied.members

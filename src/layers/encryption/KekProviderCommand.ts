@@ -14,7 +14,7 @@ import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /**
  * Describes the command that prints the KEK. The node runs the command in a shell, so never pass a command

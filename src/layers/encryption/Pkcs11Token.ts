@@ -8,7 +8,7 @@
 import { createRequire } from "node:module"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as SavedText from "../../domain/bytes/SavedText.ts"
+import * as TextLines from "../../domain/bytes/TextLines.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
 import * as SecretFile from "./SecretFile.ts"
@@ -85,7 +85,7 @@ const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
 
 /** Decodes the PIN file's text. Rejects an empty PIN, because failed logins can lock the token. */
 const decodePin = (content: Buffer): Result.Result<string, SecretFile.Unusable<never>> => {
-  const pin = Result.getOrElse(SavedText.decode(content), () => "").trim()
+  const pin = Result.getOrElse(TextLines.decode(content), () => "").trim()
   return pin === ""
     ? Result.fail({ reason: "unreadable", detail: "the file is empty" })
     : Result.succeed(pin)

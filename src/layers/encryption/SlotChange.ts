@@ -29,8 +29,8 @@ import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as ClusterKeyId from "../../domain/members/ClusterKeyId.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { AdminLock, type Turn } from "../../services/administration/AdminLock.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import { ClusterKey } from "../../services/encryption/ClusterKey.ts"
 import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
@@ -41,7 +41,7 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { KeySealing } from "../../services/storage/NodeIdentity.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
-import * as LevelRise from "../administration/LevelRise.ts"
+import * as LevelUpgrade from "../administration/LevelUpgrade.ts"
 import * as NodeKeyWait from "../administration/NodeKeyWait.ts"
 import * as PartlyDone from "../administration/PartlyDone.ts"
 import * as Rewrap from "../administration/Rewrap.ts"
@@ -67,9 +67,9 @@ export const make = Effect.fnUntraced(function* (
   const applied = yield* AppliedState
   const { slots } = yield* Keystore
   const sidecar = yield* Sidecar
-  const turns = yield* AdministrationTurn
+  const turns = yield* AdminLock
   const leading = yield* LeadingTerm.make
-  const raiseLevel = yield* LevelRise.make
+  const raiseLevel = yield* LevelUpgrade.make
   const keyWait = yield* NodeKeyWait.make
   const requireStarts = yield* makeRequireStarts(options, keyWait)
   const rewrap = yield* Rewrap.make
@@ -277,7 +277,7 @@ const makeRequireStarts = Effect.fnUntraced(function* (
   const gate = yield* CapabilityGate
   const keystore = yield* Keystore
   const sidecar = yield* Sidecar
-  const { nodeName: self } = yield* Opening
+  const { nodeName: self } = yield* Boot
   return Effect.fnUntraced(function* (remaining: Slots) {
     yield* keyWait.requireEnded
     const { clusterId, keys } = sidecar.state()

@@ -12,13 +12,13 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Applier as DomainApplier } from "../../domain/apply/Applier.ts"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
-import * as SealedState from "../../domain/apply/SealedState.ts"
+import * as SealedStateCheck from "../../domain/apply/SealedStateCheck.ts"
 import { SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
 import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as CutoverDivergence from "../../domain/snapshot/CutoverDivergence.ts"
 import { AppliedIndexOutsideLog, DirectoryOfAnotherCluster } from "../../domain/state/Errors.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
@@ -28,12 +28,12 @@ import { StateMachine } from "../../services/requests/StateMachine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import { attempt } from "../SynchronousFailure.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 
 const make = Effect.gen(function* () {
   const keystore = yield* Keystore
   const machine = yield* StateMachine
-  const { clusterId, groupId } = yield* Opening
+  const { clusterId, groupId } = yield* Boot
   const store = yield* StateStore
   const log = yield* RaftLogStore
   const { counters } = yield* Telemetry
@@ -86,7 +86,7 @@ const make = Effect.gen(function* () {
  * to disk, this effect creates an empty state. The node then fills that state by replaying the log.
  */
 const loadOrCreateHead = Effect.gen(function* () {
-  const { clusterId, groupId } = yield* Opening
+  const { clusterId, groupId } = yield* Boot
   const store = yield* StateStore
   const stored = yield* Effect.fromResult(ReplicatedState.loadHead(store.reader, groupId))
   if (stored !== undefined) return stored
@@ -121,7 +121,7 @@ const guardSealing = Effect.fnUntraced(function* (state: ReplicatedState.Head) {
   const problem =
     state.sidecar.storageEnvelopeIndex === 0 && store.names() !== undefined
       ? new SealedStateNotEnabled({ found: "value", appliedIndex: state.applied.index })
-      : SealedState.problemOf(state, store.reader)
+      : SealedStateCheck.problemOf(state, store.reader)
   if (problem !== undefined) return yield* problem
 })
 

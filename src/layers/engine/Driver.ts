@@ -33,12 +33,12 @@ import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier
 import type { Intake, Proposal, ProposeRejection } from "../../services/engine/RaftEngine.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 import { EncryptionReport } from "./EncryptionReport.ts"
+import { EntrySealer, registrationAnswer, type Parts as WriterParts } from "./EntrySealer.ts"
 import type { AppendResume, Input, SealingResume, TransferResume } from "./Input.ts"
 import { changeAnswer, type Parts as MembersParts, RaftEngineMembers } from "./Members.ts"
-import { RaftEngineReceived } from "./Received.ts"
+import { RaftEngineReceived } from "./PeerMessageFilter.ts"
 import type { Received } from "./SnapshotInstall.ts"
 import { Transfer } from "./Transfer.ts"
-import { registrationAnswer, Writer, type Parts as WriterParts } from "./Writer.ts"
 
 export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
   readonly barrier: QuiescenceBarrier["Service"]
@@ -55,7 +55,7 @@ export class Driver {
   readonly guard: AppendGuard
   readonly leadership = new Leadership()
   readonly timelines = new EntryTimelines()
-  readonly writer: Writer
+  readonly writer: EntrySealer
   readonly members: RaftEngineMembers
   readonly received: RaftEngineReceived
   readonly reads: PendingReads
@@ -75,7 +75,7 @@ export class Driver {
   constructor(parts: Parts) {
     const { applier, settings } = parts
     this.parts = parts
-    this.writer = new Writer({ ...parts, leadership: this.leadership })
+    this.writer = new EntrySealer({ ...parts, leadership: this.leadership })
     this.members = new RaftEngineMembers(parts)
     this.nextProposalId = parts.firstProposalId
     this.encryption = new EncryptionReport(parts.telemetry, applier)

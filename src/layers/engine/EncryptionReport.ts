@@ -5,7 +5,7 @@
  * Each event is emitted once, and only after its change is applied. Proof:
  * `test/layers/telemetry/NodeEvents.test.ts`.
  */
-import type { Resealing } from "../../domain/apply/ResealingRecord.ts"
+import type { Resealing } from "../../domain/apply/RewriteRecord.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { Applier } from "../../services/engine/Applier.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"

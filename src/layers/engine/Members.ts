@@ -24,7 +24,7 @@ import * as Members from "../../domain/members/Members.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import * as Membership from "../../domain/raft/Membership.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
-import type { Opening } from "../../services/admission/Opening.ts"
+import type { Boot } from "../../services/admission/Boot.ts"
 import type { Applier } from "../../services/engine/Applier.ts"
 import type {
   ChangeMembershipFailure,
@@ -36,7 +36,7 @@ import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 export interface Parts {
   readonly raft: Raft
   readonly applier: Applier["Service"]
-  readonly opening: Opening["Service"]
+  readonly opening: Boot["Service"]
   readonly telemetry: Telemetry["Service"]
   readonly transport: Transport["Service"]
 }

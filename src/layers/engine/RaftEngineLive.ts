@@ -32,7 +32,7 @@ import * as DurableSnapshot from "../../domain/snapshot/DurableSnapshot.ts"
 import type { Counters } from "../../domain/telemetry/Counters.ts"
 import type { NodeEvent } from "../../domain/telemetry/NodeEvent.ts"
 import { version } from "../../domain/Version.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
@@ -53,14 +53,14 @@ import { type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import { attempt } from "../SynchronousFailure.ts"
-import * as WorkTurn from "../WorkTurn.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
+import * as TimeSlice from "../runtime/TimeSlice.ts"
+import { BetweenRounds } from "./BetweenRounds.ts"
 import { Driver } from "./Driver.ts"
-import { InHand } from "./InHand.ts"
 import type { Input, Question, RegisterWriterResume } from "./Input.ts"
-import { Moments } from "./Moments.ts"
 import { Replay } from "./Replay.ts"
 import { type Machinery, makeRound } from "./Round.ts"
+import { RoundInputs } from "./RoundInputs.ts"
 import * as Snapshots from "./Snapshots.ts"
 import * as Ticks from "./Ticks.ts"
 
@@ -70,14 +70,14 @@ const make = Effect.gen(function* () {
   const { tickMillis, inboxCountMax } = yield* NodeConfig
   const { counters, depths, report } = yield* Telemetry
   const inbox = yield* Queue.dropping<Input>(inboxCountMax)
-  const moments = new Moments()
+  const moments = new BetweenRounds()
   const transport = yield* Transport
   const failure = yield* Deferred.make<never, EngineFailure>()
   const raft = yield* makeCore
   const { driver, replay } = yield* makeDriver(raft)
   depths.inboxCount = () => Queue.sizeUnsafe(inbox)
   yield* reportOpened(raft)
-  const parts = { driver, inbox, inHand: new InHand(), failure, moments, replay }
+  const parts = { driver, inbox, inHand: new RoundInputs(), failure, moments, replay }
   const { halted, onExit } = makeEnd({ ...parts, report })
   /** Waits for the driver's answer. Every input that enters the inbox gets an answer. */
   const ask = <A, E>(
@@ -181,9 +181,9 @@ const leaderless = (status: Status): Status => ({
 const makeEnd = (parts: {
   readonly driver: Driver
   readonly inbox: Queue.Queue<Input>
-  readonly inHand: InHand
+  readonly inHand: RoundInputs
   readonly failure: Deferred.Deferred<never, EngineFailure>
-  readonly moments: Moments
+  readonly moments: BetweenRounds
   readonly replay: Replay
   readonly report: (event: NodeEvent) => void
 }) => {
@@ -252,7 +252,7 @@ const makeReceiver = (parts: {
 const reportOpened = Effect.fnUntraced(function* (raft: Raft) {
   const { position, sidecar } = yield* Applier
   const { hasKek } = yield* Keystore
-  const { bootCount, clusterId, incarnation } = yield* Opening
+  const { bootCount, clusterId, incarnation } = yield* Boot
   const identity = { version, clusterId, incarnation, bootCount }
   const { firstIndex, lastIndex, term } = raft.status()
   const phase = SidecarState.phase(sidecar)
@@ -287,7 +287,7 @@ const messageOf = (cause: Cause.Cause<EngineFailure>): string => {
 const makeCore = Effect.gen(function* () {
   const { members, position } = yield* Applier
   const config = yield* NodeConfig
-  const { groupId, memberId: id } = yield* Opening
+  const { groupId, memberId: id } = yield* Boot
   const { durable } = yield* StateStore
   const random = yield* Random.Random
   const { hardState, reader } = yield* RaftLogStore
@@ -325,7 +325,7 @@ const makeDriver = Effect.fnUntraced(function* (raft: Raft) {
   const driver = new Driver({
     raft,
     applier,
-    opening: yield* Opening,
+    opening: yield* Boot,
     keystore: yield* Keystore,
     barrier: yield* QuiescenceBarrier,
     telemetry: yield* Telemetry,
@@ -347,7 +347,7 @@ const findMarkers = Effect.fnUntraced(function* (
   reader: RaftLogStore["Service"]["reader"],
   applied: LogIndex
 ) {
-  const turn = yield* WorkTurn.make
+  const turn = yield* TimeSlice.make
   const until = Position.after(reader.lastIndex())
   let from = Position.larger(Position.after(applied), reader.firstIndex())
   while (from < until) {

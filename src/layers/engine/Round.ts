@@ -20,9 +20,9 @@ import type { Entry } from "../../domain/raft/Entry.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
 import type { Ready } from "../../domain/raft/Ready.ts"
-import type { HeldThread } from "../../domain/telemetry/HeldThread.ts"
+import type { EventLoopStalls } from "../../domain/telemetry/EventLoopStalls.ts"
 import { SlowWrites } from "../../domain/telemetry/SlowWrites.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
@@ -31,14 +31,14 @@ import { type LogWrite, RaftLogStore } from "../../services/storage/RaftLogStore
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as DekRotation from "../encryption/DekRotation.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import { attempt } from "../SynchronousFailure.ts"
-import * as WorkTurn from "../WorkTurn.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
+import * as TimeSlice from "../runtime/TimeSlice.ts"
+import type { BetweenRounds } from "./BetweenRounds.ts"
 import type { Driver } from "./Driver.ts"
-import type { InHand } from "./InHand.ts"
 import type { Input } from "./Input.ts"
-import type { Moments } from "./Moments.ts"
 import type { Replay } from "./Replay.ts"
+import type { RoundInputs } from "./RoundInputs.ts"
 import { makeInstall } from "./Snapshots.ts"
 
 /** The parts of the engine that a round uses. */
@@ -47,9 +47,9 @@ export interface Machinery {
   readonly driver: Driver
   readonly replay: Replay
   readonly inbox: Queue.Queue<Input>
-  readonly inHand: InHand
-  readonly held: HeldThread
-  readonly moments: Moments
+  readonly inHand: RoundInputs
+  readonly held: EventLoopStalls
+  readonly moments: BetweenRounds
   /** Sends an `InstallSnapshot` with its content. The outcome comes back as an input. */
   readonly sendSnapshot: (message: InstallSnapshot) => void
 }
@@ -60,11 +60,11 @@ export interface Machinery {
  */
 export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
   const { driver, inHand, inbox, moments, raft, replay } = machinery
-  const opening = yield* Opening
+  const opening = yield* Boot
   const compaction = yield* LogCompaction
   const store = yield* RaftLogStore
   const transport = yield* Transport
-  const turn = yield* WorkTurn.make
+  const turn = yield* TimeSlice.make
   const apply = yield* makeApply(driver, turn)
   const send = (messages: ReadonlyArray<Message>) => {
     const snapshots = messages.filter((message) => message._tag === "InstallSnapshot")
@@ -176,11 +176,11 @@ const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
  * milliseconds, and never stops halfway through an entry. The callers that proposed a run's entries are
  * answered before the next run starts.
  */
-const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: WorkTurn.WorkTurn) {
+const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: TimeSlice.TimeSlice) {
   const applier = yield* Applier
   const clock = yield* Clock.Clock
   const keystore = yield* Keystore
-  const { groupId } = yield* Opening
+  const { groupId } = yield* Boot
   const log = yield* RaftLogStore
   const { room } = yield* StateStore
   const { counters } = yield* Telemetry

@@ -19,7 +19,7 @@ import * as Stream from "effect/Stream"
 import { invariant } from "../../domain/Invariant.ts"
 import * as SnapshotFile from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { ClusterKey } from "../../services/encryption/ClusterKey.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
@@ -29,14 +29,14 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as SnapshotSource from "./SnapshotSource.ts"
 
-type Parts = ClusterKey | Keystore | Opening | Sidecar | StateStore | Telemetry
+type Parts = ClusterKey | Keystore | Boot | Sidecar | StateStore | Telemetry
 
 const end = new Uint8Array()
 
 const saveDurable = Effect.gen(function* () {
   const keystore = yield* Keystore
   const sidecar = yield* Sidecar
-  const { clusterId, groupId } = yield* Opening
+  const { clusterId, groupId } = yield* Boot
   const { counters } = yield* Telemetry
   yield* Effect.orDie(Effect.flatMap(StateStore, ({ flush }) => flush))
   const source = yield* Effect.orDie(SnapshotSource.open(groupId, { isForFile: true }))

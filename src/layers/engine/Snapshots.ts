@@ -17,7 +17,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import type { HardState } from "../../domain/raft/HardState.ts"
 import type { InstallSnapshot } from "../../domain/raft/Message.ts"
 import type { Snapshot } from "../../domain/raft/Snapshot.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import { type Receiver, Transport } from "../../services/peer/Transport.ts"
@@ -34,7 +34,7 @@ import * as SnapshotSource from "./SnapshotSource.ts"
  * input.
  */
 export const makeSend = Effect.fnUntraced(function* (offer: (input: Input) => Effect.Effect<void>) {
-  const { groupId } = yield* Opening
+  const { groupId } = yield* Boot
   const store = yield* StateStore
   const transport = yield* Transport
   const { report } = yield* Telemetry
@@ -86,7 +86,7 @@ type Ask = <A, E>(
  * the staged snapshot before it is installed.
  */
 export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask) {
-  const { clusterId, groupId } = yield* Opening
+  const { clusterId, groupId } = yield* Boot
   const keystore = yield* Keystore
   const store = yield* StateStore
   const { counters, report } = yield* Telemetry
@@ -131,7 +131,7 @@ export const makeInstall = Effect.fnUntraced(function* (driver: Driver) {
   const keystore = yield* Keystore
   const log = yield* RaftLogStore
   const store = yield* StateStore
-  const { groupId } = yield* Opening
+  const { groupId } = yield* Boot
   return Effect.fnUntraced(function* ({ index, term }: Snapshot, hardState: HardState) {
     const received = driver.arrivedAt(index)
     invariant(received !== undefined, "the Raft core installs only snapshots that have arrived")

@@ -11,15 +11,15 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Queue from "effect/Queue"
-import { HeldThread } from "../../domain/telemetry/HeldThread.ts"
+import { EventLoopStalls } from "../../domain/telemetry/EventLoopStalls.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import type { Input } from "./Input.ts"
 
 export interface Ticks {
-  readonly held: HeldThread
+  readonly held: EventLoopStalls
   readonly run: Effect.Effect<never>
   /** Call this whenever `isNeeded` may have become true. */
   readonly wake: () => void
@@ -33,7 +33,7 @@ export const make = Effect.fnUntraced(function* (
   const { tickMillis } = yield* NodeConfig
   const { report } = yield* Telemetry
   const nowMillis = () => MonotonicClock.nowMillisUnsafe(clock)
-  const held = new HeldThread({ intervalMillis: tickMillis, startedAt: nowMillis() })
+  const held = new EventLoopStalls({ intervalMillis: tickMillis, startedAt: nowMillis() })
   const canRest = !RunningClock.isSystem(clock)
   let rest: Latch.Latch | undefined
 

@@ -17,7 +17,7 @@ import { Audit } from "../../services/cleanup/Audit.ts"
 import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { type AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
-import * as Survey from "../Survey.ts"
+import * as Survey from "../runtime/Survey.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 
 type Unanswered = NonNullable<AuditedMember["unanswered"]>

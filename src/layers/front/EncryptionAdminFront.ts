@@ -16,13 +16,13 @@ import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as MemberKeyStatuses from "./MemberKeyStatuses.ts"
-import * as Patience from "./Patience.ts"
+import * as RetryPolicies from "./RetryPolicies.ts"
 import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const admin = yield* EncryptionAdmin
   const { leader } = yield* Routes.make
-  const { duringElection } = yield* Patience.make
+  const { duringElection } = yield* RetryPolicies.make
   const activeDek = (purpose: KeyPurpose) => duringElection(admin.activeDek(purpose))
   const withStatuses = yield* MemberKeyStatuses.make
   return EncryptionAdmin.of({

@@ -12,7 +12,7 @@ import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
 import { type AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import * as Survey from "../Survey.ts"
+import * as Survey from "../runtime/Survey.ts"
 
 type Failure = AskFailure | Survey.OtherNode | Survey.TimedOut
 

@@ -15,7 +15,7 @@ import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
 import { type Member, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
-import * as LeaderAnswer from "./LeaderAnswer.ts"
+import * as ForwardedOutcome from "./ForwardedOutcome.ts"
 
 /** Whether the error is a `NotLeader` that includes the id of the leader. */
 export const isElsewhere = (error: unknown): error is NotLeader & { readonly leader: number } =>
@@ -91,7 +91,7 @@ export const make = Effect.fnUntraced(function* (boundMillis: number) {
           isForwarded
             ? Effect.fail(refusal)
             : Effect.raceFirst(
-                LeaderAnswer.ask(connection, leader, atLeader),
+                ForwardedOutcome.ask(connection, leader, atLeader),
                 failWhenLost(node, leader, boundMillis)
               )
         )

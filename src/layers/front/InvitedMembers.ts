@@ -15,7 +15,7 @@ import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import { type Guest, Invitations } from "../../services/admission/Invitations.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import { judge, refusalFails, whileAllowed } from "../rpc/OnBehalf.ts"
+import { judge, refusalFails, whileAllowed } from "../rpc/PermissionGuard.ts"
 
 /** The maximum number of retries while the learner catches up. Each attempt waits 30 s by default. */
 const catchUpRetriesMax = 120

@@ -13,7 +13,7 @@ import { RequestDied } from "../../domain/api/Errors.ts"
 import type { SealCount } from "../../domain/audit/SealCount.ts"
 import { DekNeeded, type DekPlace } from "../../domain/encryption/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
-import * as SeenKeys from "../../domain/grants/SeenKeys.ts"
+import * as UsedClusterKeys from "../../domain/grants/UsedClusterKeys.ts"
 import type { KeyId } from "../../domain/Ids.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
@@ -23,7 +23,7 @@ import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier
 import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
-import * as Survey from "../Survey.ts"
+import * as Survey from "../runtime/Survey.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as Routes from "./Routes.ts"
 
@@ -89,7 +89,7 @@ export const makeRecordUsers = Effect.gen(function* () {
       )
     if (places.length > 0) return yield* new DekNeeded({ keyId, places })
     // A member of an earlier release is running, but records its clients only by itself.
-    if (failures.length > 0) yield* Effect.sleep(SeenKeys.notedWithinMillis)
+    if (failures.length > 0) yield* Effect.sleep(UsedClusterKeys.notedWithinMillis)
     for (const pin of new Set(Survey.answersOf(replies).flat()))
       yield* access.record({ pin, keyId })
   })

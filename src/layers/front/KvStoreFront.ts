@@ -17,15 +17,15 @@ import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { KvStore, type Together, type WriteOptions } from "../../services/requests/KvStore.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
+import * as ForwardedOutcome from "./ForwardedOutcome.ts"
 import * as Forwarding from "./Forwarding.ts"
-import * as LeaderAnswer from "./LeaderAnswer.ts"
-import * as Patience from "./Patience.ts"
+import * as RetryPolicies from "./RetryPolicies.ts"
 import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const store = yield* KvStore
   const { here, leader, orAtLeader } = yield* Routes.make
-  const { eachDuringCutover } = yield* Patience.make
+  const { eachDuringCutover } = yield* RetryPolicies.make
   const { together } = store
   const attemptWrites = together && makeWriteAll(together.writeAll, orAtLeader.proposal)
   return KvStore.of({
@@ -92,7 +92,7 @@ const makeWriteAll =
               FramedCalls.writeAll(leader, pending)
             ).pipe(
               Effect.map((leaderAnswers) =>
-                leaderAnswers.map((answer) => LeaderAnswer.ofCall(leaderId, answer))
+                leaderAnswers.map((answer) => ForwardedOutcome.ofCall(leaderId, answer))
               ),
               Effect.catch((failure) => Effect.succeed(pending.map(() => failure)))
             )

@@ -4,7 +4,7 @@ import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import { MemberKeyStatus, type StatusOf } from "../../services/encryption/MemberKeyStatus.ts"
 import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** Provides `MemberKeyStatus` to one call. */
 export type Provide = <A, E>(call: Effect.Effect<A, E>) => Effect.Effect<A, E>

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { RequestDied } from "../../domain/api/Errors.ts"
-import type { Standing } from "../../domain/members/Standing.ts"
+import type { MembershipVerdict } from "../../domain/members/MembershipVerdict.ts"
 import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { type Ask, Newcomers } from "../../services/peer/Newcomers.ts"
 import * as RpcConnection from "../wire/Connection.ts"
@@ -23,7 +23,7 @@ const make = Effect.gen(function* () {
     const standingByList = Effect.suspend(() =>
       connection.ask(member, (node) => node.MemberList())
     ).pipe(
-      Effect.map((rows): Standing => {
+      Effect.map((rows): MembershipVerdict => {
         const isListed = rows.some((row) => row.id === id && row.incarnation === incarnation)
         return isListed ? "member" : "unknown"
       })
@@ -31,7 +31,7 @@ const make = Effect.gen(function* () {
     return connection
       .ask(member, (node) => node.MemberStanding({ id, incarnation, pin }))
       .pipe(
-        Effect.map(({ standing }): Standing => standing),
+        Effect.map(({ standing }): MembershipVerdict => standing),
         Effect.catchIf(
           (failure) => failure instanceof RequestDied && RpcConnection.isUnknownRequest(failure),
           () => standingByList

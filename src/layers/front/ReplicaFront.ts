@@ -16,14 +16,14 @@ import type { Transport } from "../../services/peer/Transport.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
-import * as Patience from "./Patience.ts"
+import * as RetryPolicies from "./RetryPolicies.ts"
 import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const replica = yield* Replica
   const { leader } = yield* Routes.make
   const unlessRemoved = yield* Forwarding.makeUnlessRemoved
-  const { duringCutover } = yield* Patience.make
+  const { duringCutover } = yield* RetryPolicies.make
   return Replica.of({
     propose: (request) => leader("ReplicaPropose", { request }, replica.propose(request)),
     proposeOnce: (request, write) =>

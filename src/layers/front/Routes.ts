@@ -2,7 +2,7 @@
  * Decides which node runs each operation, and retries the operation if needed. The table `Operations` says
  * whether each operation runs on this node or on the leader, and when it may be retried (SPEC §9, §13).
  *
- * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/front/Patience.test.ts`.
+ * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/front/RetryPolicies.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
@@ -19,7 +19,7 @@ import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { Member } from "../../services/front/MemberConnection.ts"
 import { NodeConfig, type NodeSettings } from "../../services/node/NodeConfig.ts"
 import * as Forwarding from "./Forwarding.ts"
-import * as Patience from "./Patience.ts"
+import * as RetryPolicies from "./RetryPolicies.ts"
 
 /** The operations that only the leader runs. */
 export type LeaderTag = {
@@ -64,7 +64,7 @@ type Takes = NonNullable<Operation["takes"]>
 type Wait = <A, E, R>(request: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 
 export const make = Effect.gen(function* () {
-  const patience = yield* Patience.make
+  const patience = yield* RetryPolicies.make
   const unlessRemoved = yield* Forwarding.makeUnlessRemoved
   const millis = answerMillisMax(yield* NodeConfig)
   const orAtLeader = {

@@ -11,8 +11,8 @@ import * as PubSub from "effect/PubSub"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import * as Survey from "../Survey.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Survey from "../runtime/Survey.ts"
 import * as ClusterView from "./ClusterView.ts"
 
 /** The pause between two polls. */

@@ -19,7 +19,7 @@ import * as OpenApi from "effect/http-api/OpenApi"
 import * as Schema from "effect/Schema"
 import type { Tag } from "../../domain/api/Operations.ts"
 import { LeaseId, Revision } from "../../domain/Ids.ts"
-import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
+import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
 import { version } from "../../domain/Version.ts"
 import type * as HttpMethods from "../socket/HttpMethods.ts"
@@ -106,7 +106,7 @@ export class Guarded extends HttpApiMiddleware.Service<Guarded>()("sealog/http/G
   error: [Refused, TooLarge]
 }) {}
 
-const { keyFields, valueFields } = DescribedBytes
+const { keyFields, valueFields } = JsonBytes
 const storedFields = { ...valueFields, revision: Revision, createRevision: Revision }
 const isTrue = Schema.optionalKey(Schema.Literals(["true", "false"]))
 const inPath = { key: Schema.String }
@@ -130,8 +130,8 @@ const NotModified = HttpApiSchema.Empty(304)
 /** The scope of a new ticket: one key or one prefix, and the lowest revision. */
 export const TicketRequest = Schema.Struct({
   ...keyFields,
-  prefix: Schema.optionalKey(DescribedBytes.Text),
-  prefixBase64: Schema.optionalKey(DescribedBytes.Base64),
+  prefix: Schema.optionalKey(JsonBytes.Text),
+  prefixBase64: Schema.optionalKey(JsonBytes.Base64),
   revision: Schema.optionalKey(Revision)
 })
 

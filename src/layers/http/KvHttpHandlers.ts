@@ -15,7 +15,7 @@ import * as Sink from "effect/Sink"
 import * as Stream from "effect/Stream"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
-import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
+import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import type { Operation } from "../../domain/kv/Txn.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
@@ -25,7 +25,7 @@ import { KvStore } from "../../services/requests/KvStore.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
-import * as LeasedPlace from "../locks/LeasedPlace.ts"
+import * as RemoteLockWaiter from "../locks/RemoteLockWaiter.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as Preconditions from "./Preconditions.ts"
 import * as TicketScope from "./TicketScope.ts"
@@ -88,7 +88,7 @@ const bytesOf = (text: string, { base64 }: Query) => {
 
 const lockNameOf = (text: string, query: Query): Effect.Effect<string, KvHttpApi.Refused> =>
   Effect.flatMap(bytesOf(text, query), (bytes) => {
-    const name = DescribedBytes.textOf(bytes)
+    const name = JsonBytes.textOf(bytes)
     return name ? Effect.succeed(name) : KvHttpApi.invalid("the name of a lock must be UTF-8 text")
   })
 
@@ -123,11 +123,11 @@ const spanOf = Effect.fnUntraced(function* (
 
 /** Returns the key as base64. If the key's bytes are valid text, also returns that text. */
 const keyOf = (keyBase64: Uint8Array) => {
-  const key = DescribedBytes.textOf(keyBase64)
+  const key = JsonBytes.textOf(keyBase64)
   return { ...(key === undefined ? {} : { key }), keyBase64 }
 }
 const valueOf = (valueBase64: Uint8Array) => {
-  const value = DescribedBytes.textOf(valueBase64)
+  const value = JsonBytes.textOf(valueBase64)
   return { ...(value === undefined ? {} : { value }), valueBase64 }
 }
 const storedOf = ({ createRevision, revision, value }: StoredValue) => ({
@@ -139,7 +139,7 @@ const storedOf = ({ createRevision, revision, value }: StoredValue) => ({
 const requireValue = ({ value, valueBase64 }: { value?: string; valueBase64?: Uint8Array }) =>
   (value === undefined) === (valueBase64 === undefined)
     ? refuse("ValueNotGiven", "the request must have either value or valueBase64, but not both")
-    : Effect.succeed(DescribedBytes.bytesOf(value, valueBase64))
+    : Effect.succeed(JsonBytes.bytesOf(value, valueBase64))
 
 const eventOf = ({ changes, revision }: ChangeSet) => ({
   id: String(revision),
@@ -330,7 +330,7 @@ const leases = HttpApiBuilder.group(KvHttpApi.api, "leases", (handlers) =>
 )
 
 const locks = HttpApiBuilder.group(KvHttpApi.api, "locks", (handlers) =>
-  Effect.map(LeasedPlace.make, ({ holder, leave, take }) =>
+  Effect.map(RemoteLockWaiter.make, ({ holder, leave, take }) =>
     handlers
       .handle("take", ({ params, payload: { lease: leaseId, ...fields }, query }) =>
         Effect.gen(function* () {

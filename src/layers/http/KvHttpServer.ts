@@ -20,8 +20,8 @@ import * as Result from "effect/Result"
 import * as Operations from "../../domain/api/Operations.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as Access from "../../domain/grants/Access.ts"
-import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
-import { shareOf } from "../../domain/shares/Shares.ts"
+import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
+import { shareOf } from "../../domain/shares/Quotas.ts"
 import * as HttpMethods from "../socket/HttpMethods.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as KvHttpHandlers from "./KvHttpHandlers.ts"
@@ -246,7 +246,7 @@ const pathLengthMax = 200
 const validation = HttpApiMiddleware.layerSchemaErrorTransform(
   KvHttpApi.Checked,
   ({ cause, kind }) => {
-    const { path, reason = "it cannot be read" } = DescribedBytes.problemOf(cause.issue)
+    const { path, reason = "it cannot be read" } = JsonBytes.problemOf(cause.issue)
     const place = path.slice(0, pathLengthMax)
     return KvHttpApi.invalid(`invalid ${kind.toLowerCase()} at ${place}: ${reason}`)
   }

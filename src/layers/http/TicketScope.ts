@@ -7,7 +7,7 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type { Revision } from "../../domain/Ids.ts"
-import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
+import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import type { Scope } from "./Tickets.ts"
@@ -41,7 +41,7 @@ export const parse = Effect.fnUntraced(function* (
   const { revision: from, ...names } = fields
   if (Object.keys(names).length !== 1 || from === 0) return yield* malformed
   const { key, keyBase64, prefix, prefixBase64 } = names
-  const bytes = DescribedBytes.bytesOf(key ?? prefix, keyBase64 ?? prefixBase64)
+  const bytes = JsonBytes.bytesOf(key ?? prefix, keyBase64 ?? prefixBase64)
   if ((key ?? keyBase64) === undefined) return { span: { _tag: "Prefix", prefix: bytes }, from }
   return bytes.length === 0 ? yield* malformed : { span: Span.only(bytes), from }
 })

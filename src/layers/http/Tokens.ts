@@ -10,7 +10,7 @@ import { createHash, randomBytes, timingSafeEqual } from "node:crypto"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as SavedText from "../../domain/bytes/SavedText.ts"
+import * as TextLines from "../../domain/bytes/TextLines.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
 
 export interface Token {
@@ -68,7 +68,7 @@ export const read = (path: string): Effect.Effect<ReadonlyArray<Token>, TokensUn
   return SecretFile.read(path, fileBytesMax, (content) =>
     content.length > fileBytesMax
       ? Result.fail({ reason: "tooLarge" as const })
-      : SavedText.decode(content).pipe(
+      : TextLines.decode(content).pipe(
           Result.mapError(({ message }) => message),
           Result.flatMap(parse),
           Result.mapError((detail) => ({ reason: "wrong" as const, detail }))

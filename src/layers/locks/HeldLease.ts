@@ -18,7 +18,7 @@ import { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseTimeOutOfRange, LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { Leases } from "../../services/requests/Leases.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 export interface HeldLease {
   readonly leaseId: LeaseId

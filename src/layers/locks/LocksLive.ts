@@ -14,12 +14,12 @@ import { Locks } from "../../services/locks/Locks.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
-import * as GivenArguments from "../GivenArguments.ts"
-import * as GivenOptions from "../GivenOptions.ts"
-import * as ServiceSpans from "../ServiceSpans.ts"
+import * as AdminArguments from "../decorators/AdminArguments.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import { drawId, millisOf, type Times } from "./HeldLease.ts"
 import * as LockLoss from "./LockLoss.ts"
-import * as WaitingLine from "./WaitingLine.ts"
+import * as LockQueue from "./LockQueue.ts"
 
 export { Holding, withLock, withLockIfAvailable } from "./WithLock.ts"
 
@@ -43,7 +43,11 @@ export interface Options {
  * fails with `LeaseTimeOutOfRange` instead.
  */
 const timesOf = (input: Options): Times => {
-  const { grace = 0, ttl = "10 seconds" } = GivenOptions.of("the layer", input, GivenOptions.locks)
+  const { grace = 0, ttl = "10 seconds" } = OptionArguments.of(
+    "the layer",
+    input,
+    OptionArguments.locks
+  )
   const [ttlMillis, graceMillis] = [millisOf(ttl), millisOf(grace)]
   if (Number.isNaN(graceMillis))
     throw new SettingRefused({ setting: "grace", reason: "noDuration" })
@@ -59,7 +63,7 @@ const inSpan = ServiceSpans.withSpans(
   "Locks",
   { wait: (wait: Effect.Effect<unknown, unknown>) => wait },
   { wait: () => ({}) }
-).wait as unknown as WaitingLine.AroundWait
+).wait as unknown as LockQueue.AroundWait
 
 /**
  * Provides `Locks` on the store of an embedded node or a client. If `ttl` is not between 1 second and 30
@@ -68,17 +72,15 @@ const inSpan = ServiceSpans.withSpans(
 export const layer = (options: Options = {}): Layer.Layer<Locks, never, KvStore | Leases | Watch> =>
   Layer.effect(
     Locks,
-    Effect.map(
-      WaitingLine.make(timesOf(options), drawId, inSpan),
-      ({ atFront, front, ifAtFront }) =>
-        GivenArguments.locks({
-          withLock: (name, use) => atFront(name, "", use),
-          withLockIfAvailable: ifAtFront,
-          take: (name) =>
-            Effect.flatMap(front(name, new Uint8Array(0)), ({ fencing, lease }) =>
-              LockLoss.report(name, { fencing, lost: lease.ended })
-            )
-        })
+    Effect.map(LockQueue.make(timesOf(options), drawId, inSpan), ({ atFront, front, ifAtFront }) =>
+      AdminArguments.locks({
+        withLock: (name, use) => atFront(name, "", use),
+        withLockIfAvailable: ifAtFront,
+        take: (name) =>
+          Effect.flatMap(front(name, new Uint8Array(0)), ({ fencing, lease }) =>
+            LockLoss.report(name, { fencing, lost: lease.ended })
+          )
+      })
     )
   )
 
@@ -90,14 +92,14 @@ export const elections = (
     Elections,
     Effect.gen(function* () {
       const watch = yield* Watch
-      const { atFront, inLine } = yield* WaitingLine.make(timesOf(options))
+      const { atFront, inLine } = yield* LockQueue.make(timesOf(options))
       const leader = (name: string) =>
         Effect.map(inLine(name), ({ entries }) => entries[0] && leadingOf(entries[0]))
-      return GivenArguments.elections({
+      return AdminArguments.elections({
         campaign: atFront,
         leader,
         leaders: (name) =>
-          watch.changes({ span: WaitingLine.spanOf(name), marks: true }).pipe(
+          watch.changes({ span: LockQueue.spanOf(name), marks: true }).pipe(
             Stream.mapEffect(() => leader(name)),
             Stream.changesWith((a, b) => a?.fencing === b?.fencing)
           )

@@ -15,8 +15,8 @@ import * as KvMachine from "../../domain/kv/KvMachine.ts"
 import type { SettingRefused } from "../../domain/SettingRefused.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { StateMachine } from "../../services/requests/StateMachine.ts"
+import * as ByteArguments from "../decorators/ByteArguments.ts"
 import type * as NodeFront from "../front/NodeFront.ts"
-import * as GivenBytes from "../GivenBytes.ts"
 import type { MachineOptions } from "./EmbeddedNode.ts"
 import * as MachineKeys from "./MachineKeys.ts"
 import * as MachineKind from "./MachineKind.ts"
@@ -99,7 +99,7 @@ const resultOf = (result: Uint8Array): Effect.Effect<Uint8Array> =>
 const programReplica = Layer.effect(
   Replica,
   Effect.map(Replica, (replica) =>
-    GivenBytes.replica({
+    ByteArguments.replica({
       ...replica,
       propose: (request) => Effect.flatMap(replica.propose(tagged(request)), resultOf),
       proposeOnce: (request, write) =>

@@ -3,7 +3,7 @@
  * assembles a node takes a `MachineKind`. This file contains all the layers that differ between the two
  * kinds. `KvWithMachine` derives a third kind, which runs both.
  *
- * Proof: `test/layers/node/Sealog.test.ts`, `test/layers/ServiceSpans.test.ts`.
+ * Proof: `test/layers/node/Sealog.test.ts`, `test/layers/decorators/ServiceSpans.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -11,12 +11,12 @@ import type { Leases } from "../../services/requests/Leases.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import * as LeadershipLive from "../administration/LeadershipLive.ts"
+import * as ByteArguments from "../decorators/ByteArguments.ts"
+import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import * as NodeFront from "../front/NodeFront.ts"
-import * as GivenBytes from "../GivenBytes.ts"
 import * as KvServices from "../requests/KvServices.ts"
 import * as KvStoreNone from "../requests/KvStoreNone.ts"
 import * as StateMachineKv from "../requests/StateMachineKv.ts"
-import * as ServiceSpans from "../ServiceSpans.ts"
 
 /**
  * The layers that differ between kinds of node. `Machine` is the state machine service that the kind
@@ -45,7 +45,7 @@ const program = Layer.mergeAll(
   ServiceSpans.administration,
   Layer.effect(
     Replica,
-    Effect.map(Replica, (service) => GivenBytes.replica(ServiceSpans.replica(service)))
+    Effect.map(Replica, (service) => ByteArguments.replica(ServiceSpans.replica(service)))
   )
 )
 

@@ -25,7 +25,7 @@ import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import type * as PeerAddressLive from "../admission/PeerAddressLive.ts"
-import * as WayIn from "../admission/WayIn.ts"
+import * as PeerOptions from "../admission/PeerOptions.ts"
 import * as CertificateFile from "../encryption/CertificateFile.ts"
 import * as MemberConnectionSocket from "../front/MemberConnectionSocket.ts"
 import * as KvWithMachine from "./KvWithMachine.ts"
@@ -53,7 +53,7 @@ export type StartFailure =
   | PeerAddressDiffers
   | PeerAddressUnknown
   | PeerListenRefused
-  | WayIn.Refusal
+  | PeerOptions.Refusal
 
 /**
  * The options of a member. They have the same meanings as the flags of `sealog serve`. Addresses are
@@ -178,7 +178,7 @@ const onLmdb = <Machine, Store>(
 /** Builds a member and its `NodeFront`, which retries and forwards requests. */
 type Assembly<A, E, R> = (member: Node.MemberOptions<WayInError>) => Layer.Layer<A, E, R>
 
-type WayInError = Layer.Error<Effect.Success<ReturnType<typeof WayIn.peersOf>>["admission"]>
+type WayInError = Layer.Error<Effect.Success<ReturnType<typeof PeerOptions.peersOf>>["admission"]>
 
 /**
  * Opens a member and starts its server. Layers are released in reverse order: the server first, the stores
@@ -190,7 +190,7 @@ const openMember = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
       yield* NodeOptions.check(options)
       const addresses = yield* parse(options)
       const hasKek = !(yield* NodeOptions.isEncryptionOff(options))
-      const peers = yield* WayIn.peersOf({ ...options, ...addresses, hasKek })
+      const peers = yield* PeerOptions.peersOf({ ...options, ...addresses, hasKek })
       const listen =
         (yield* Serving.listenOf({ ...addresses, hasKek })) ?? defaultListenOf(peers.address)
       const clientEndpoint = yield* Deferred.make<string | undefined>()

@@ -18,7 +18,7 @@ import * as LogMoveLive from "../database-log/LogMoveLive.ts"
 import { MovableLog } from "../database-log/MovableLog.ts"
 import * as SharedSealingLive from "../database-log/SharedSealingLive.ts"
 import * as SharedSlots from "../database-log/Slots.ts"
-import * as UnmovedDirectory from "../database-log/UnmovedDirectory.ts"
+import * as StaleDirectoryGuard from "../database-log/StaleDirectoryGuard.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as Node from "./Node.ts"
@@ -54,7 +54,7 @@ const inDirectory = ({ sealing, ...options }: Options) =>
       Layer.provideMerge(NodeIdentityFile.layer(options)),
       Layer.provide(SharedSealingLive.layer(sealing)),
       Layer.provideMerge(NodeParts.layerOf(options)),
-      Layer.provide(UnmovedDirectory.guard(groupId)),
+      Layer.provide(StaleDirectoryGuard.guard(groupId)),
       Layer.provide(foundation),
       ProgramNode.isolatedAs({
         ...options,

@@ -8,10 +8,10 @@ import * as Limits from "../../domain/Limits.ts"
 import type { JoinKey } from "../../domain/peer/JoinSecret.ts"
 import type { Admission } from "../../services/admission/Admission.ts"
 import { BeginsSealed } from "../../services/admission/BeginsSealed.ts"
+import type { Boot } from "../../services/admission/Boot.ts"
 import type { Introductions } from "../../services/admission/Introductions.ts"
-import type { Opening } from "../../services/admission/Opening.ts"
 import { PeerAddress } from "../../services/admission/PeerAddress.ts"
-import type { PeerOpenings } from "../../services/admission/PeerOpenings.ts"
+import type { PeerBoots } from "../../services/admission/PeerBoots.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
 import type { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
@@ -24,24 +24,24 @@ import type { Transport } from "../../services/peer/Transport.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as AccessAdminLive from "../administration/AccessAdminLive.ts"
-import * as AdministrationTurnLive from "../administration/AdministrationTurnLive.ts"
+import * as AdminLockLive from "../administration/AdminLockLive.ts"
 import * as ClusterAdminLive from "../administration/ClusterAdminLive.ts"
 import * as AdmissionAlone from "../admission/AdmissionAlone.ts"
+import * as BootLive from "../admission/BootLive.ts"
 import * as IntroductionsLive from "../admission/IntroductionsLive.ts"
 import * as InvitationsLive from "../admission/InvitationsLive.ts"
-import * as OpeningLive from "../admission/OpeningLive.ts"
 import * as PeerAddressLive from "../admission/PeerAddressLive.ts"
 import * as PeerAddressUpdate from "../admission/PeerAddressUpdate.ts"
 import * as AuditLive from "../cleanup/AuditLive.ts"
 import * as KeyRetirementLive from "../cleanup/KeyRetirementLive.ts"
-import * as ResealingLive from "../cleanup/ResealingLive.ts"
+import * as RewriterLive from "../cleanup/RewriterLive.ts"
 import * as ScrubLive from "../cleanup/ScrubLive.ts"
 import * as CutoverLive from "../cutover/CutoverLive.ts"
+import * as AutoRotationLive from "../encryption/AutoRotationLive.ts"
 import * as CapabilityGateLive from "../encryption/CapabilityGateLive.ts"
 import * as CapabilityLive from "../encryption/CapabilityLive.ts"
 import * as ClusterKeyLive from "../encryption/ClusterKeyLive.ts"
 import * as EncryptionAdminLive from "../encryption/EncryptionAdminLive.ts"
-import * as KeyBudgetLive from "../encryption/KeyBudgetLive.ts"
 import * as AppliedStateLive from "../engine/AppliedStateLive.ts"
 import * as ApplierLive from "../engine/ApplierLive.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
@@ -59,10 +59,10 @@ import * as PeerRequests from "../socket/PeerRequests.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
 import * as FileSystemGuard from "../storage/FileSystemGuard.ts"
 import * as FreeSpaceStatfs from "../storage/FreeSpaceStatfs.ts"
+import * as LeftoverFilesDirectory from "../storage/LeftoverFilesDirectory.ts"
 import * as LogEnvironmentLmdb from "../storage/LogEnvironmentLmdb.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as PeerKeysFile from "../storage/PeerKeysFile.ts"
-import * as RemainsDirectory from "../storage/RemainsDirectory.ts"
 import * as StateStoreLmdb from "../storage/StateStoreLmdb.ts"
 import * as FaultReportLive from "../telemetry/FaultReportLive.ts"
 import * as NodeMetrics from "../telemetry/NodeMetrics.ts"
@@ -109,7 +109,7 @@ interface Named {
 
 /** Loads or creates the node's identity, and tracks other nodes' requests to join. Requires `Admission`. */
 const openingOf = (options: Named) =>
-  IntroductionsLive.layer.pipe(Layer.provideMerge(OpeningLive.layer(options)))
+  IntroductionsLive.layer.pipe(Layer.provideMerge(BootLive.layer(options)))
 
 type Engine = typeof RaftEngineLive.layer
 type Compaction = ReturnType<typeof LogCompactionLive.layer>
@@ -146,7 +146,7 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
   peers
 }: Named & {
   readonly log: LogParts<LogNeed>
-  readonly opening: Layer.Layer<Introductions | Opening | PeerOpenings, OpeningError, OpeningNeed>
+  readonly opening: Layer.Layer<Introductions | Boot | PeerBoots, OpeningError, OpeningNeed>
   readonly peers: Layer.Layer<Peers, PeersError, PeersNeed>
 }) =>
   Layer.mergeAll(
@@ -161,11 +161,11 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
     FaultReportLive.layer,
     IntroductionsLive.attached
   ).pipe(
-    Layer.provideMerge(Layer.merge(ClusterKeyLive.layer, ResealingLive.layer)),
+    Layer.provideMerge(Layer.merge(ClusterKeyLive.layer, RewriterLive.layer)),
     Layer.provideMerge(CutoverLive.layer),
-    Layer.provideMerge(Layer.mergeAll(CapabilityGateLive.layer, AdministrationTurnLive.layer)),
+    Layer.provideMerge(Layer.mergeAll(CapabilityGateLive.layer, AdminLockLive.layer)),
     Layer.provideMerge(
-      Layer.mergeAll(NodeMetrics.layer, SessionExpiryLive.layer, KeyBudgetLive.layer)
+      Layer.mergeAll(NodeMetrics.layer, SessionExpiryLive.layer, AutoRotationLive.layer)
     ),
     Layer.provideMerge(CoordinatorLive.layer),
     Layer.provideMerge(NodeStatusLive.layer),
@@ -231,7 +231,7 @@ const environments = (space?: StateStoreLmdb.Space, logOptions: LogOptions = {})
 
 /** Both LMDB environments of one directory, with the free-space accounting and the directory's lock. */
 export const stores = (options: { readonly directory: string } & LogOptions) =>
-  RemainsDirectory.layer.pipe(
+  LeftoverFilesDirectory.layer.pipe(
     Layer.provideMerge(
       Layer.unwrap(Effect.map(FreeSpace, (space) => environments(space, options)))
     ),

@@ -8,10 +8,10 @@ import type { NodeName } from "../../domain/Ids.ts"
 import * as AdmissionAlone from "../admission/AdmissionAlone.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
 import * as FreeSpaceMemory from "../storage/FreeSpaceMemory.ts"
+import * as LeftoverFilesMemory from "../storage/LeftoverFilesMemory.ts"
 import * as LogEnvironmentMemory from "../storage/LogEnvironmentMemory.ts"
 import type { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
-import * as RemainsMemory from "../storage/RemainsMemory.ts"
 import * as StateStoreMemory from "../storage/StateStoreMemory.ts"
 import { groupId, isolatedAs, replicaKv } from "./Node.ts"
 
@@ -19,7 +19,9 @@ import { groupId, isolatedAs, replicaKv } from "./Node.ts"
 export const stores = (options: { readonly disk: MemoryDisk }) =>
   StateStoreMemory.layer(options).pipe(
     Layer.provideMerge(LogEnvironmentMemory.layer({ disk: options.disk, groupId })),
-    Layer.provideMerge(Layer.merge(FreeSpaceMemory.layer(options), RemainsMemory.layer(options)))
+    Layer.provideMerge(
+      Layer.merge(FreeSpaceMemory.layer(options), LeftoverFilesMemory.layer(options))
+    )
   )
 
 /** The KV store on a memory disk, with one voter. */

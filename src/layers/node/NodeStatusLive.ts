@@ -12,8 +12,8 @@ import * as Readiness from "../../domain/engine/Readiness.ts"
 import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import * as SnapshotChunks from "../../domain/snapshot/SnapshotChunks.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { Introductions } from "../../services/admission/Introductions.ts"
-import { Opening } from "../../services/admission/Opening.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
@@ -30,7 +30,7 @@ const make = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const engine = yield* RaftEngine
   const introductions = yield* Introductions
-  const { bootCount, clusterId, incarnation, memberId, nodeName } = yield* Opening
+  const { bootCount, clusterId, incarnation, memberId, nodeName } = yield* Boot
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
   const unready = yield* makeUnready
   const stored = yield* makeStored
@@ -87,7 +87,7 @@ const makeStored = Effect.gen(function* () {
   const log = yield* RaftLogStore
   const sidecar = yield* Sidecar
   const store = yield* StateStore
-  const { nodeName } = yield* Opening
+  const { nodeName } = yield* Boot
   let isOpen = true
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
@@ -117,7 +117,7 @@ const makeUnready = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const transport = yield* Transport
-  const { memberId } = yield* Opening
+  const { memberId } = yield* Boot
   const { proposalTimeoutMillis: patienceMillis } = yield* NodeConfig
   /**
    * Returns the reasons why peers refused this node's connections. Omits connections that this node refused.

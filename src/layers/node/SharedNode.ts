@@ -25,12 +25,12 @@ import { LocalStore } from "../../services/storage/LocalStore.ts"
 import type { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as SharedCompaction from "../database-log/Compaction.ts"
 import * as SharedEngine from "../database-log/Engine.ts"
-import type * as LedLog from "../database-log/LedLog.ts"
+import type * as LeaderLog from "../database-log/LeaderLog.ts"
 import * as SharedSealingLive from "../database-log/SharedSealingLive.ts"
 import * as SharedSlots from "../database-log/Slots.ts"
 import * as SharedStores from "../database-log/Stores.ts"
 import type * as SnapshotInstall from "../engine/SnapshotInstall.ts"
-import { attempt } from "../SynchronousFailure.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
@@ -70,7 +70,7 @@ export interface Options extends Pick<Sealog.Options, "parts" | "routineLogLevel
 /** Why a log in a database cannot be opened. */
 export type StartFailure =
   | Sealog.StartFailure
-  | LedLog.OpenFailure
+  | LeaderLog.OpenFailure
   | SharedLogNotSealed
   | SnapshotInstall.ReceiveFailure
 

@@ -14,7 +14,7 @@ import type { SuccessOf } from "../../domain/api/Operations.ts"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { type KeySlot, SlotName } from "../../domain/encryption/KeySlot.ts"
 import type { KeyId, NodeName } from "../../domain/Ids.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 

@@ -9,8 +9,8 @@ import * as Stream from "effect/Stream"
 import type { NodeName } from "../../domain/Ids.ts"
 import type * as KeyValueCsv from "../../domain/kv/KeyValueCsv.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
-import type { ClientWay } from "../client/ClientWay.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import type { ClientTransport } from "../client/ClientTransport.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ChangeKek from "./ChangeKek.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
 import * as InputFile from "./InputFile.ts"
@@ -33,7 +33,7 @@ export const encryptEverything: Procedure<
   EncryptEverything.Result,
   EncryptEverything.Event,
   EncryptEverything.Failure,
-  ClientWay
+  ClientTransport
 > = inProgram(EncryptEverything.make)
 
 /**
@@ -43,9 +43,9 @@ export const encryptEverything: Procedure<
  */
 export const changeKek = (
   options: ChangeKek.Options
-): Procedure<ChangeKek.Result, ChangeKek.Event, ChangeKek.Failure, ClientWay> =>
+): Procedure<ChangeKek.Result, ChangeKek.Event, ChangeKek.Failure, ClientTransport> =>
   inProgram((client) =>
-    ChangeKek.make(client, GivenOptions.ofProcedure("changeKek", options, "name", "kek", "keep"))
+    ChangeKek.make(client, OptionArguments.ofProcedure("changeKek", options, "name", "kek", "keep"))
   )
 
 /**
@@ -54,7 +54,7 @@ export const changeKek = (
  */
 export const replaceMember = (
   nodeName: NodeName
-): Procedure<ReplaceMember.Result, ReplaceMember.Event, ReplaceMember.Failure, ClientWay> =>
+): Procedure<ReplaceMember.Result, ReplaceMember.Event, ReplaceMember.Failure, ClientTransport> =>
   inProgram((client) => ReplaceMember.make(client, nodeName))
 
 /** The input of {@link importKeys}, and its format. */
@@ -91,7 +91,7 @@ export const importKeys = (
         csv = {},
         format = "export",
         from
-      } = GivenOptions.ofProcedure("importKeys", options, "from", "format", "csv")
+      } = OptionArguments.ofProcedure("importKeys", options, "from", "format", "csv")
       const input = yield* Effect.mapError(
         InputFile.openSource(from),
         KvImport.readFailure(String(from))

@@ -13,8 +13,8 @@ import { KeyId } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { DekRotated, RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as GivenArguments from "../GivenArguments.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as AdminArguments from "../decorators/AdminArguments.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import { OwnNode } from "../node/OwnNode.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as ChangeKek from "./ChangeKek.ts"
@@ -94,7 +94,7 @@ export const changeKek = (
   Stream.suspend(() => {
     const { kek } = checked("changeKek", options, "name", "kek", "keep")
     if (!(kek instanceof KeyEncryptionKey))
-      throw GivenOptions.refusal("`kek` must be a KeyEncryptionKey")
+      throw OptionArguments.refusal("`kek` must be a KeyEncryptionKey")
     return onOwnNode((client) => ChangeKek.make(client, options), Level.slotted, options)
   })
 
@@ -105,7 +105,7 @@ export type RotateFailure = Effect.Error<ReturnType<Client["rotateDek"]>> | Star
 export const rotateDek = (
   request: RotateRequest
 ): Procedure.Procedure<DekRotated, never, RotateFailure, OwnNode> =>
-  onOwnNode((client) => withoutSteps(client.rotateDek(GivenArguments.rotationOf(request))))
+  onOwnNode((client) => withoutSteps(client.rotateDek(AdminArguments.rotationOf(request))))
 
 /** The errors of `retireDek`. */
 export type RetireFailure = Effect.Error<ReturnType<typeof RetireDek.run>> | StartFailure
@@ -119,7 +119,8 @@ export const retireDek = (
 ): Procedure.Procedure<void, RetireDek.Event, RetireFailure, OwnNode> =>
   Stream.suspend(() => {
     const { keyId } = checked("retireDek", options, "keyId", "locksOutClients")
-    if (!Schema.is(KeyId)(keyId)) throw GivenOptions.refusal("`keyId` must be the id of a data key")
+    if (!Schema.is(KeyId)(keyId))
+      throw OptionArguments.refusal("`keyId` must be the id of a data key")
     return onOwnNode(
       (client) =>
         Procedure.make((report: Procedure.Report<RetireDek.Event>) =>
@@ -140,7 +141,7 @@ export const saveSnapshot = (options: {
 }): Procedure.Procedure<SnapshotSave.Saved, never, SaveFailure, OwnNode> =>
   onOwnNode((client) => {
     const { to } = checked("saveSnapshot", options, "to")
-    if (typeof to !== "string") throw GivenOptions.refusal("`to` must be the path of a new file")
+    if (typeof to !== "string") throw OptionArguments.refusal("`to` must be the path of a new file")
     return withoutSteps(Effect.provide(SnapshotSave.toFile(client, to), NodeFileSystem.layer))
   })
 
@@ -149,7 +150,7 @@ const checked = <Options extends object>(
   call: string,
   options: Options,
   ...names: ReadonlyArray<string>
-): Options => GivenOptions.ofProcedure(call, options, ...names, "raiseLevel")
+): Options => OptionArguments.ofProcedure(call, options, ...names, "raiseLevel")
 
 const withoutSteps = <A, E>(work: Effect.Effect<A, E>): Procedure.Procedure<A, never, E> =>
   Procedure.make<A, never, E, never>(() => work)

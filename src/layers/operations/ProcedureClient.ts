@@ -1,7 +1,7 @@
 /** The client through which procedures send requests. Both the command line and the library use it. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { ClientWay } from "../client/ClientWay.ts"
+import { ClientTransport } from "../client/ClientTransport.ts"
 import * as Idempotent from "../client/Idempotent.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 
@@ -17,9 +17,9 @@ export const untilKnown = <A, E extends { readonly _tag: string }>(
 /** Adapts a procedure for the library API, by giving it a client from the caller's `SealogClient` layer. */
 export const inProgram = <A, E>(
   procedure: (client: Client) => Stream.Stream<A, E>
-): Stream.Stream<A, E, ClientWay> =>
+): Stream.Stream<A, E, ClientTransport> =>
   Stream.unwrap(
-    Effect.map(ClientWay, ({ deadlineMillis, way }) =>
+    Effect.map(ClientTransport, ({ deadlineMillis, way }) =>
       procedure({ ...RpcClientSocket.clientOf(way), deadlineMillis })
     )
   )

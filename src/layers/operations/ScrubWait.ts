@@ -10,7 +10,7 @@ import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import { ScrubHeldUp, ScrubNotDone } from "../../domain/scrub/Errors.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import type { Report } from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 

@@ -35,8 +35,8 @@ import { Csprng } from "../../services/node/Csprng.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as KeystoreLive from "../encryption/KeystoreLive.ts"
-import * as GivenOptions from "../GivenOptions.ts"
 import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
@@ -145,7 +145,7 @@ export const restoreSnapshot = (
 ): Procedure.Procedure<Restored, Event, Failure, KekProvider> =>
   Stream.suspend(() =>
     fromProgram(
-      GivenOptions.ofProcedure(
+      OptionArguments.ofProcedure(
         "restoreSnapshot",
         options,
         "from",

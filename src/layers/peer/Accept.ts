@@ -26,11 +26,11 @@ import { Invitations } from "../../services/admission/Invitations.ts"
 import { Capability } from "../../services/encryption/Capability.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as OpenRequests from "../socket/OpenRequests.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import type { PeerIdentity } from "./Identity.ts"
-import * as Introduced from "./Introduced.ts"
+import * as IntroductionHandler from "./IntroductionHandler.ts"
 import type { PeerSocket } from "./Socket.ts"
 import type { PeerTable } from "./Table.ts"
 import * as Transfer from "./Transfer.ts"
@@ -124,7 +124,7 @@ const makeAnswerIntroduction = Effect.gen(function* () {
   const door = yield* makeDoor
   const nodeIdentity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   return (socket: PeerSocket, frame: Frame) => {
-    const answer = Introduced.answerTo(frame, socket, door, nodeIdentity)
+    const answer = IntroductionHandler.answerTo(frame, socket, door, nodeIdentity)
     if (answer === undefined) return undefined
     socket.endWith(answer.type, answer.body)
     return awaitClose(socket, peerConnectTimeoutMillis)
@@ -135,27 +135,29 @@ const makeAnswerIntroduction = Effect.gen(function* () {
  * Builds the handlers for introductions. Founders and invited nodes sign their introductions. An unsigned
  * introduction is accepted only from this machine, and its sender waits until an operator runs `member add`.
  */
-const makeDoor: Effect.Effect<Introduced.Door, never, Introductions> = Effect.gen(function* () {
-  const { answer } = yield* Introductions
-  const nodeIdentity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
-  const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
-  if (nodeIdentity === undefined || invitations === undefined) return { answer }
-  const { claims, foundingKey, letIn } = invitations
-  return {
-    answer,
-    answerProven: (introduction, by) => {
-      if (foundingKey !== undefined && NodeKey.publicOf(foundingKey).equals(by)) {
-        return { answer: answer(introduction), key: foundingKey }
+const makeDoor: Effect.Effect<IntroductionHandler.Door, never, Introductions> = Effect.gen(
+  function* () {
+    const { answer } = yield* Introductions
+    const nodeIdentity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
+    const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
+    if (nodeIdentity === undefined || invitations === undefined) return { answer }
+    const { claims, foundingKey, letIn } = invitations
+    return {
+      answer,
+      answerProven: (introduction, by) => {
+        if (foundingKey !== undefined && NodeKey.publicOf(foundingKey).equals(by)) {
+          return { answer: answer(introduction), key: foundingKey }
+        }
+        const isInvited = claims(by, introduction)
+        const reply = answer(introduction, isInvited)
+        const key = nodeIdentity.privateKey
+        if (!isInvited || reply._tag !== "Waiting") return { answer: reply, key }
+        const why = letIn(by, introduction)?.slice(0, AdmissionAnswer.whyBytesMax / 4)
+        return { answer: { ...reply, why }, key }
       }
-      const isInvited = claims(by, introduction)
-      const reply = answer(introduction, isInvited)
-      const key = nodeIdentity.privateKey
-      if (!isInvited || reply._tag !== "Waiting") return { answer: reply, key }
-      const why = letIn(by, introduction)?.slice(0, AdmissionAnswer.whyBytesMax / 4)
-      return { answer: { ...reply, why }, key }
     }
   }
-})
+)
 
 /**
  * Answers capability challenges. Once the members' TLS keys are pinned, only members get an answer, because

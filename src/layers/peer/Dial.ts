@@ -16,7 +16,7 @@ import type { Frame } from "../../domain/peer/Frame.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { Signature } from "../../domain/peer/Signature.ts"
 import type { Peer } from "../../services/peer/Transport.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import { PeerSocket } from "./Socket.ts"
 import * as Tls from "./Tls.ts"
 

@@ -14,11 +14,11 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
 import { PeerRefused } from "../../domain/peer/Errors.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
-import { Opening } from "../../services/admission/Opening.ts"
-import { PeerOpenings } from "../../services/admission/PeerOpenings.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { PeerBoots } from "../../services/admission/PeerBoots.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import type { Manners } from "./Dial.ts"
 import type { PeerSocket } from "./Socket.ts"
 import type { PeerTable } from "./Table.ts"
@@ -58,9 +58,8 @@ export interface Options {
 }
 
 export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Options) {
-  const { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId } =
-    yield* Opening
-  const openings = yield* PeerOpenings
+  const { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId } = yield* Boot
+  const openings = yield* PeerBoots
   const { report } = yield* Telemetry
   const keys = yield* Tls.ownKeys
   const trust = yield* PeerTrust.make(table)

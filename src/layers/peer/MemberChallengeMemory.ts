@@ -4,14 +4,14 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { Capability } from "../../services/encryption/Capability.ts"
 import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
 import type { MemoryNetwork } from "./MemoryNetwork.ts"
 
 const make = Effect.fnUntraced(function* ({ network }: { readonly network: MemoryNetwork }) {
   const capability = yield* Capability
-  const { nodeName: from } = yield* Opening
+  const { nodeName: from } = yield* Boot
   yield* network.answers(from, capability)
   return MemberChallenge.of({
     ask: ({ nodeName: to }, challenge) => network.challenge({ from, to }, challenge)
@@ -21,5 +21,5 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
 /** Provides `MemberChallenge` on a memory network. The node's name comes from `Opening`. */
 export const layer = (options: {
   readonly network: MemoryNetwork
-}): Layer.Layer<MemberChallenge, never, Capability | Opening> =>
+}): Layer.Layer<MemberChallenge, never, Capability | Boot> =>
   Layer.effect(MemberChallenge, make(options))

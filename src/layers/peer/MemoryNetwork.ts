@@ -13,7 +13,7 @@ import type { CapabilityAnswer } from "../../domain/capability/CapabilityAnswer.
 import type { Challenge } from "../../domain/capability/Challenge.ts"
 import type { UnreachableDetail } from "../../domain/capability/Reason.ts"
 import type { ClusterId, GroupId, Incarnation, MemberId, NodeName, Pin } from "../../domain/Ids.ts"
-import * as Standing from "../../domain/members/Standing.ts"
+import * as MembershipVerdict from "../../domain/members/MembershipVerdict.ts"
 import type { SnapshotTransferFailure } from "../../domain/peer/Errors.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
@@ -53,7 +53,7 @@ export interface Station {
    */
   readonly hears: (caller: Caller, proof: Proof, seenOf: Handshake.Local["seenOf"]) => boolean
   /** Returns what this node knows about the membership of the newcomer `id`. */
-  readonly standingOf: (id: MemberId, shown: Pin) => Standing.Standing
+  readonly standingOf: (id: MemberId, shown: Pin) => MembershipVerdict.MembershipVerdict
   /** Whether this node vouches for the sender by signing the sender's key. A node signs only known keys. */
   readonly vouchesFor: (from: MemberId, shown: Pin | undefined) => boolean
   /** Receives a snapshot. Ends when the installation has succeeded or failed. */
@@ -165,7 +165,7 @@ export class MemoryNetwork {
     const answers = members
       .filter((member) => this.reaches(to, member))
       .map((member) => this.stations.get(member)?.standingOf(from, shown))
-    const standing = Standing.agreed(answers)
+    const standing = MembershipVerdict.agreed(answers)
     return standing === undefined ? this.accepts(from) : standing === "member"
   }
 

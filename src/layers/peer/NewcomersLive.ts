@@ -10,11 +10,11 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { MemberId } from "../../domain/Ids.ts"
 import { NewcomerUnknown } from "../../domain/members/Errors.ts"
-import * as Standing from "../../domain/members/Standing.ts"
+import * as MembershipVerdict from "../../domain/members/MembershipVerdict.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { type Ask, type Decision, type Newcomer, Newcomers } from "../../services/peer/Newcomers.ts"
 import { PeerKeys } from "../../services/storage/PeerKeys.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 /**
  * The maximum number of newcomers tracked. At the limit, the oldest newcomer is forgotten. If it reconnects,
@@ -63,7 +63,7 @@ const make = Effect.gen(function* () {
         (member) => Effect.timeoutOption(askMember(member, newcomer), answerMillisMax),
         { concurrency: "unbounded" }
       )
-      const decision = Standing.agreed(answers.map(Option.getOrUndefined)) ?? "unanswered"
+      const decision = MembershipVerdict.agreed(answers.map(Option.getOrUndefined)) ?? "unanswered"
       const newest = cases.get(keyOf(newcomer))
       if (newest !== undefined) {
         const decidedAtMillis = nowMillis()

@@ -21,8 +21,8 @@ import { SendQueue } from "../../domain/peer/SendQueue.ts"
 import type { Message } from "../../domain/raft/Message.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 import type { Connection, Peer } from "../../services/peer/Transport.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import * as Silence from "../socket/Silence.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as IdleTimeout from "../socket/IdleTimeout.ts"
 import * as Dial from "./Dial.ts"
 import type { PeerSocket } from "./Socket.ts"
 
@@ -197,7 +197,7 @@ export class PeerSender {
     const sendKeepAlive = Effect.sync(() => {
       if (!this.isBlocked) this.isBlocked = !socket.send("messages", noMessages)
     })
-    const pause = Effect.sleep(this.parts.settings.peerStallMillis / Silence.beats)
+    const pause = Effect.sleep(this.parts.settings.peerStallMillis / IdleTimeout.beats)
     return Effect.forever(Effect.andThen(sendKeepAlive, pause))
   }
 
@@ -210,7 +210,7 @@ export class PeerSender {
     const progress = () =>
       this.parts.heard(openingId) ?? (this.isBlocked ? this.drainedCount : undefined)
     return Effect.andThen(
-      Silence.of(progress, this.parts.settings.peerStallMillis),
+      IdleTimeout.of(progress, this.parts.settings.peerStallMillis),
       Effect.sync(this.parts.fellSilent)
     )
   }

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { Pin } from "../../domain/Ids.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import * as Proven from "../../domain/peer/Proven.ts"
+import * as SignedMessage from "../../domain/peer/SignedMessage.ts"
 import { type KeyPair, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 
@@ -108,5 +108,9 @@ export const accepted = (
 /** Returns a secret that is unique to this TLS connection, or `undefined` on a plaintext connection. */
 export const bindingOf = (socket: Socket): Buffer | undefined =>
   socket instanceof tls.TLSSocket
-    ? socket.exportKeyingMaterial(Proven.bindingBytes, "EXPORTER-sealog-join", Buffer.alloc(0))
+    ? socket.exportKeyingMaterial(
+        SignedMessage.bindingBytes,
+        "EXPORTER-sealog-join",
+        Buffer.alloc(0)
+      )
     : undefined

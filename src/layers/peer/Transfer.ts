@@ -19,7 +19,7 @@ import type { Frame } from "../../domain/peer/Frame.ts"
 import * as PeerMessages from "../../domain/peer/PeerMessages.ts"
 import type { InstallSnapshot } from "../../domain/raft/Message.ts"
 import type { Receiver } from "../../services/peer/Transport.ts"
-import * as Silence from "../socket/Silence.ts"
+import * as IdleTimeout from "../socket/IdleTimeout.ts"
 import type { PeerSocket } from "./Socket.ts"
 
 /** The receiver pauses the socket once it has buffered this many bytes. */
@@ -71,7 +71,7 @@ export const send = Effect.fnUntraced(function* <E>(
   }
   const failOnClose = Effect.andThen(socket.closed, Deferred.fail(outcome, failure(peer, "broken")))
   const failOnStall = Effect.andThen(
-    Silence.of(() => socket.bytesSent + socket.bytesReceived, stallMillis),
+    IdleTimeout.of(() => socket.bytesSent + socket.bytesReceived, stallMillis),
     Deferred.fail(outcome, failure(peer, "stalled"))
   )
   yield* Effect.forkScoped(Effect.race(failOnClose, failOnStall))
@@ -210,7 +210,7 @@ class Inbox {
     return Effect.gen({ self: this }, function* () {
       if (holds()) return
       // The peer is silent while it reads the snapshot from its disk, so wait twice as long as `stallMillis`.
-      const silence = Silence.of(() => this.socket.bytesReceived, 2 * stallMillis)
+      const silence = IdleTimeout.of(() => this.socket.bytesReceived, 2 * stallMillis)
       const failOnStall = Effect.andThen(silence, Effect.fail(failure(this.peer, "stalled")))
       yield* Effect.raceFirst(awaitWake, failOnStall)
       if (!holds()) return yield* failure(this.peer, "broken")

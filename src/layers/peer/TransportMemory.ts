@@ -9,11 +9,11 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import type { Standing } from "../../domain/members/Standing.ts"
+import type { MembershipVerdict } from "../../domain/members/MembershipVerdict.ts"
 import { SnapshotTransferFailure } from "../../domain/peer/Errors.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { type Known, type Peer, type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
@@ -21,7 +21,7 @@ import type { Caller, MemoryNetwork, Proof, Station } from "./MemoryNetwork.ts"
 import { TransferSlots } from "./Transfer.ts"
 
 const make = Effect.fnUntraced(function* ({ network }: { readonly network: MemoryNetwork }) {
-  const opening = yield* Opening
+  const opening = yield* Boot
   const { snapshotTransfersMax } = yield* NodeConfig
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const fibres = yield* FiberSet.make<void, unknown>()
@@ -97,7 +97,7 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
 
 /** Builds this node's identity. Its addresses are empty, because a memory network routes by member id. */
 const callerOf = (
-  { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId }: Opening["Service"],
+  { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId }: Boot["Service"],
   identity: NodeIdentity["Service"] | undefined
 ): Caller => {
   const node = { memberId, nodeName, incarnation, bootCount, openingId, endpoint: "", address: "" }
@@ -174,7 +174,7 @@ class KnownPeers {
     return isConfirmed ? undefined : "notConfirmed"
   }
 
-  standingOf(id: MemberId, shown: Pin): Standing {
+  standingOf(id: MemberId, shown: Pin): MembershipVerdict {
     if (id >= this.nextMemberId) return "unknown"
     const peer = this.peers.get(id)
     if (peer === undefined) return "removed"
@@ -240,4 +240,4 @@ const makeTakeIn =
 /** Provides `Transport` on a memory network. The node's identity comes from `Opening`. */
 export const layer = (options: {
   readonly network: MemoryNetwork
-}): Layer.Layer<Transport, never, NodeConfig | Opening> => Layer.effect(Transport, make(options))
+}): Layer.Layer<Transport, never, NodeConfig | Boot> => Layer.effect(Transport, make(options))

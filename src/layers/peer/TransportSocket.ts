@@ -18,9 +18,9 @@ import type * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { SnapshotTransferFailure } from "../../domain/peer/Errors.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import type { Introductions } from "../../services/admission/Introductions.ts"
-import { Opening } from "../../services/admission/Opening.ts"
-import { PeerOpenings } from "../../services/admission/PeerOpenings.ts"
+import { PeerBoots } from "../../services/admission/PeerBoots.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { type Peer, type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
@@ -48,7 +48,7 @@ export interface Options {
 
 const make = Effect.fnUntraced(function* (options: Options) {
   const { clientEndpoint } = options
-  const openings = yield* PeerOpenings
+  const openings = yield* PeerBoots
   const identity: PeerIdentity.PeerIdentity = yield* PeerIdentity.make({
     clientEndpoint,
     table: () => table
@@ -92,7 +92,7 @@ const makeStartSender = Effect.fnUntraced(function* (
 ) {
   const settings = yield* NodeConfig
   const { report } = yield* Telemetry
-  const { groupId, nodeName: node } = yield* Opening
+  const { groupId, nodeName: node } = yield* Boot
   const context = yield* Effect.context<never>()
   const running = new Set<Fiber.Fiber<never>>()
   yield* Effect.addFinalizer(() => Fiber.interruptAll(running))
@@ -188,7 +188,7 @@ export const layer = (
 ): Layer.Layer<
   Transport,
   ListenFailure,
-  Introductions | NodeConfig | Opening | PeerOpenings | Telemetry
+  Introductions | NodeConfig | Boot | PeerBoots | Telemetry
 > =>
   Layer.effect(
     Transport,

@@ -17,7 +17,7 @@ import type { PeerRefusedReason } from "../../domain/peer/Errors.ts"
 import type * as Handshake from "../../domain/peer/Handshake.ts"
 import * as Signature from "../../domain/peer/Signature.ts"
 import * as Voucher from "../../domain/peer/Voucher.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { type Decision, Newcomers } from "../../services/peer/Newcomers.ts"
 import type { Peer } from "../../services/peer/Transport.ts"
 import { type KeyPair, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
@@ -76,8 +76,8 @@ const keyPairsOf = (identity: NodeIdentity["Service"] | undefined): ReadonlyArra
 
 export const make = Effect.fnUntraced(function* (
   table: () => PeerTable
-): Effect.fn.Return<PeerTrust, never, Opening> {
-  const { clusterId, incarnation, memberId } = yield* Opening
+): Effect.fn.Return<PeerTrust, never, Boot> {
+  const { clusterId, incarnation, memberId } = yield* Boot
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))

@@ -22,8 +22,8 @@ import {
   type PutOptions,
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
-import * as GivenBytes from "../GivenBytes.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as ByteArguments from "../decorators/ByteArguments.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as KvPages from "./KvPages.ts"
 import * as Text from "./Text.ts"
 
@@ -149,7 +149,7 @@ export interface TxnOptions extends WriteOptions {
 
 const resolve = <Part>(parts: Parts<Part> | undefined) =>
   Effect.forEach(
-    GivenBytes.listOf(parts),
+    ByteArguments.listOf(parts),
     (part) =>
       (Effect.isEffect(part) ? part : Effect.succeed(part)) as Effect.Effect<
         Part,
@@ -175,7 +175,7 @@ export const txn = Effect.fnUntraced(function* (
   KvReadFailure | KvWriteFailure | Errors.TxnRefusal | Errors.TxnReadTooLarge | Schema.SchemaError,
   KvStore
 > {
-  const options = GivenOptions.ofTxn(input)
+  const options = OptionArguments.ofTxn(input)
   const store = yield* KvStore
   return yield* store.txn({
     compares: yield* resolve(options.compares),

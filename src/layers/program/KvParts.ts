@@ -9,12 +9,12 @@ import * as Result from "effect/Result"
 import type { LeaseId, Revision } from "../../domain/Ids.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import type { Compare, Operation, Operator } from "../../domain/kv/Txn.ts"
-import * as GivenBytes from "../GivenBytes.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as ByteArguments from "../decorators/ByteArguments.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as Text from "./Text.ts"
 
 const bytesOf = (input: Text.TextOrBytes, what: "key" | "value" = "key"): Uint8Array =>
-  GivenBytes.of(
+  ByteArguments.of(
     Result.getOrThrowWith(Text.bytesOf(input), (error) => error),
     what
   )
@@ -67,7 +67,7 @@ export const KvCompare = {
   /** Holds if the key was neither written nor deleted since you read `found`. */
   unchanged: (found: FoundKey): KvCompare => {
     if (found?.key === undefined) {
-      throw GivenOptions.refusal(
+      throw OptionArguments.refusal(
         'KvCompare.unchanged needs an entry with its key, from `find` or a range. After `get`, use KvCompare.revision(key, "equal", found?.revision ?? 0)'
       )
     }
@@ -107,7 +107,7 @@ export const KvOperation = {
     _tag: "Put",
     key: bytesOf(key),
     value: bytesOf(value, "value"),
-    lease: GivenOptions.of("a put", options, GivenOptions.leased).lease
+    lease: OptionArguments.of("a put", options, OptionArguments.leased).lease
   }),
   /** Deletes a key. A missing key is not an error. */
   delete: (key: Text.TextOrBytes): KvOperation => ({ _tag: "Delete", key: bytesOf(key) }),

@@ -30,7 +30,7 @@ import {
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
 import type { Watch, WatchFailure } from "../../services/requests/Watch.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as KeyText from "./KeyText.ts"
 import * as KvFollowing from "./KvFollowing.ts"
 import * as KvModify from "./KvModify.ts"
@@ -273,7 +273,10 @@ function writesOf<A>(
     Effect.flatMap(encodeKey(key), (bytes) =>
       KvModify.run<A, E | Malformed | Schema.SchemaError, R>(
         store,
-        { key: bytes, lease: GivenOptions.of("an update", options, GivenOptions.leased).lease },
+        {
+          key: bytes,
+          lease: OptionArguments.of("an update", options, OptionArguments.leased).lease
+        },
         (entry) => {
           if (entry === undefined) return create ? replacementOf(create()) : Effect.undefined
           const current = Effect.fromResult(decodeEntry(key, entry))

@@ -16,7 +16,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
 import type { KvStore } from "../../services/requests/KvStore.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as Steps from "./CircuitSteps.ts"
 import * as ExpiringRecords from "./ExpiringRecords.ts"
 import * as FailureLog from "./FailureLog.ts"
@@ -40,7 +40,9 @@ export interface Options {
 export const layer = (
   options: Options = {}
 ): Layer.Layer<CircuitBreaker.CircuitBreakerStore, never, KvStore> =>
-  Layer.fresh(Layer.effect(CircuitBreaker.CircuitBreakerStore, make(GivenOptions.ofLayer(options))))
+  Layer.fresh(
+    Layer.effect(CircuitBreaker.CircuitBreakerStore, make(OptionArguments.ofLayer(options)))
+  )
 
 const make = Effect.fnUntraced(function* ({
   idleTimeToLive = "1 hour",

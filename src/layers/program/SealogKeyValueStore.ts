@@ -17,7 +17,7 @@ import * as KeyValueStore from "effect/persistence/KeyValueStore"
 import * as Result from "effect/Result"
 import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as CacheExpiry from "./CacheExpiry.ts"
 import * as KeyText from "./KeyText.ts"
 import * as KvModify from "./KvModify.ts"
@@ -37,7 +37,7 @@ export interface Options {
  * layer is not memoized, so a program that runs several Sealog nodes gets a separate store for each.
  */
 export const layer = (options: Options): Layer.Layer<KeyValueStore.KeyValueStore, never, KvStore> =>
-  Layer.fresh(Layer.effect(KeyValueStore.KeyValueStore, make(GivenOptions.ofLayer(options))))
+  Layer.fresh(Layer.effect(KeyValueStore.KeyValueStore, make(OptionArguments.ofLayer(options))))
 
 const make = Effect.fnUntraced(function* ({ prefix, removeExpired = true }: Options) {
   const store = makeStore(yield* KvStore, prefix)

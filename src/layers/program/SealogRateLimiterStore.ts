@@ -15,7 +15,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as RateLimiter from "effect/persistence/RateLimiter"
 import type { KvStore } from "../../services/requests/KvStore.ts"
-import * as GivenOptions from "../GivenOptions.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ExpiringRecords from "./ExpiringRecords.ts"
 import * as Steps from "./RateLimitSteps.ts"
 
@@ -35,7 +35,7 @@ export interface Options {
 export const layer = (
   options: Options = {}
 ): Layer.Layer<RateLimiter.RateLimiterStore, never, KvStore> =>
-  Layer.fresh(Layer.effect(RateLimiter.RateLimiterStore, make(GivenOptions.ofLayer(options))))
+  Layer.fresh(Layer.effect(RateLimiter.RateLimiterStore, make(OptionArguments.ofLayer(options))))
 
 const make = Effect.fnUntraced(function* ({ prefix = "rate-limiter/", timeout }: Options) {
   const under = (name: string) => ({ prefix: `${prefix}${name}/`, timeout })

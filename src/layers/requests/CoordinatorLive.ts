@@ -38,7 +38,7 @@ import {
   type ProposeFailure
 } from "../../services/requests/Coordinator.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import { failureOf, makeAdminister, type Unapplied } from "./AdminProposals.ts"
 import type { Answer, Answered, Asked, OutcomeOfOne, TakenIn } from "./ProposalIntake.ts"
 import * as ProposalIntake from "./ProposalIntake.ts"

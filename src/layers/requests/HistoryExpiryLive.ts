@@ -13,7 +13,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState

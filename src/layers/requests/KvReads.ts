@@ -4,7 +4,7 @@
  *
  * All rows of a page are read from the same state. A linearizable read waits until this node has applied the
  * log up to the read index.
- * Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/AnswerRoom.test.ts`, `test/e2e/LargeReads.test.ts`.
+ * Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/ResponseBudget.test.ts`, `test/e2e/LargeReads.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
@@ -18,7 +18,7 @@ import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { AppliedState } from "../../services/engine/AppliedState.ts"
 import type { RangeOptions, RangePage, ReadOptions, Room } from "../../services/requests/KvStore.ts"
-import * as ThreadTurns from "../ThreadTurns.ts"
+import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 import type * as ReplicaLive from "./ReplicaLive.ts"
 
 /** How many rows to decode between checks of the clock. Decoding a row takes a few microseconds. */
@@ -29,7 +29,7 @@ type Reader = Pick<Effect.Success<typeof ReplicaLive.make>, "caughtUp" | "view">
 type Freshness = Pick<ReadOptions, "atLeast" | "stale">
 
 export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
-  const thread = yield* ThreadTurns.make
+  const thread = yield* SharedTimeSlice.make
   /**
    * Lets only one range read build its page at a time. Interleaving them would use more memory and save no
    * time.

@@ -22,7 +22,7 @@ import * as Level from "../../domain/level/Level.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import { TooManySessions } from "../../domain/session/Errors.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import {
@@ -32,8 +32,8 @@ import {
 } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import { getWithLease } from "../GetWithLease.ts"
-import { attempt } from "../SynchronousFailure.ts"
+import { getWithLease } from "../decorators/GetWithLease.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as KvReads from "./KvReads.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
 
@@ -169,7 +169,7 @@ type Outcome = Effect.Success<ReturnType<Coordinator["Service"]["proposeAll"]>>[
 /** Limits the number of sessions per client, so that one client cannot use up all sessions. */
 const makeInRoomForSession = Effect.gen(function* () {
   const { reader } = yield* StateStore
-  const { groupId } = yield* Opening
+  const { groupId } = yield* Boot
   const { ownedSessionsMax: sessionsMax } = Limits
   /**
    * The sessions that are proposed but not applied yet. They count towards the limit, so that concurrent

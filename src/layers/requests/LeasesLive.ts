@@ -19,18 +19,18 @@ import { LeaseTimeOutOfRange, LeaseUnknown, TooManyLeases } from "../../domain/l
 import * as LeaseTable from "../../domain/lease/LeaseTable.ts"
 import { LeaseTimes } from "../../domain/lease/LeaseTimes.ts"
 import * as Level from "../../domain/level/Level.ts"
-import { shareOf } from "../../domain/shares/Shares.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { shareOf } from "../../domain/shares/Quotas.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import { attempt } from "../SynchronousFailure.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as LeaseTimesRecorded from "./LeaseTimesRecorded.ts"
-import * as WatchableLevel from "./WatchableLevel.ts"
+import * as WatchLevelGuard from "./WatchLevelGuard.ts"
 
 /**
  * The interval between checks for expired leases. A gap of more than `stepMillisMax` between two checks means
@@ -54,7 +54,7 @@ const entryKeysMax = Limits.leaseKeysMax
 const ownedLeasesMax = shareOf(Limits.leasesMax)
 
 const make = Effect.gen(function* () {
-  const hasLevel = yield* WatchableLevel.make
+  const hasLevel = yield* WatchLevelGuard.make
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
@@ -124,7 +124,7 @@ const makeTimes = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const { reader } = yield* StateStore
-  const { groupId } = yield* Opening
+  const { groupId } = yield* Boot
   const nowMillis = yield* MonotonicClock.now
   const times = new LeaseTimes({ stepMillisMax })
   const find = (leaseId: LeaseId) =>
@@ -241,7 +241,7 @@ const keepScanning = Effect.fnUntraced(function* (
 /** Reads all leases, and yields to other fibers between pages. */
 const readAll = (
   reader: StateStore["Service"]["reader"],
-  groupId: Opening["Service"]["groupId"]
+  groupId: Boot["Service"]["groupId"]
 ): Effect.Effect<ReadonlyArray<LeaseTable.KnownLease>> =>
   Effect.gen(function* () {
     const leases: Array<LeaseTable.KnownLease> = []

@@ -27,7 +27,7 @@ import {
   type ReplicaWriteFailure
 } from "../../services/requests/Replica.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /**
  * Builds the replica, without retries (`ReplicaFront` adds those). The result also has `view`, through which

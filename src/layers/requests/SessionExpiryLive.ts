@@ -11,13 +11,13 @@ import * as Layer from "effect/Layer"
 import type { IdleSession } from "../../domain/log/Payload.ts"
 import { IdleSessions } from "../../domain/session/IdleSessions.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import * as RunningClock from "../RunningClock.ts"
-import { attempt } from "../SynchronousFailure.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 
 /** The number of sessions read at a time. Small, so that the scan does not delay the engine's loop. */
 const pageSessions = 256
@@ -58,7 +58,7 @@ const make = Effect.gen(function* () {
 /** Lists all sessions, a page at a time. */
 const makeList = Effect.gen(function* () {
   const { reader } = yield* StateStore
-  const { groupId } = yield* Opening
+  const { groupId } = yield* Boot
   return Effect.gen(function* () {
     const sessions: Array<IdleSession> = []
     for (;;) {

@@ -14,11 +14,11 @@ import * as Option from "effect/Option"
 import * as References from "effect/References"
 import * as Tracer from "effect/Tracer"
 import { Timeline } from "../../domain/engine/Timeline.ts"
+import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import type { SlowRequest } from "../../domain/telemetry/NodeEvent.ts"
-import { Pace } from "../../domain/telemetry/Pace.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** The fields of a request that are needed to report it as slow. */
 export interface Timed {
@@ -40,7 +40,7 @@ export const currentContext = (): Context.Context<never> =>
 /** Times the requests of one coordinator. Mutable. Uses the clock of the fiber that creates it. */
 export class SlowRequests {
   private readonly clock = Context.get(currentContext(), Clock.Clock)
-  private readonly pace = new Pace()
+  private readonly pace = new LogThrottle()
   private readonly slowMillis: number
   private readonly report: Telemetry["Service"]["report"]
 

@@ -28,12 +28,12 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import * as ThreadTurns from "../ThreadTurns.ts"
-import * as WorkTurn from "../WorkTurn.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
+import * as TimeSlice from "../runtime/TimeSlice.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
-import * as WatchableLevel from "./WatchableLevel.ts"
 import { WatchGroups } from "./WatchGroups.ts"
+import * as WatchLevelGuard from "./WatchLevelGuard.ts"
 
 /**
  * How many watchers are woken immediately when an entry is applied, before the writing client gets its
@@ -51,7 +51,7 @@ const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const { view } = yield* ReplicaLive.make
-  const thread = yield* ThreadTurns.make
+  const thread = yield* SharedTimeSlice.make
   const keep = yield* makeKeep
   const wakeSoon = yield* makeWakeSoon
   // Wake all watchers when the engine halts, so that they fail instead of waiting forever.
@@ -159,7 +159,7 @@ const make = Effect.gen(function* () {
 const makeKeep = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
-  const hasLevel = yield* WatchableLevel.make
+  const hasLevel = yield* WatchLevelGuard.make
   const { historyIdleMillis } = yield* NodeConfig
   const nowMillis = yield* MonotonicClock.now
   let renewedAt = Number.NEGATIVE_INFINITY
@@ -192,7 +192,7 @@ const makeKeep = Effect.gen(function* () {
  * watchers together would block the thread.
  */
 const makeWakeSoon = Effect.gen(function* () {
-  const turn = yield* WorkTurn.make
+  const turn = yield* TimeSlice.make
   const isAny = yield* Latch.make(false)
   let waiting: Array<() => void> = []
   const wakeAll = Effect.gen(function* () {

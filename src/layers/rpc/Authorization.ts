@@ -14,8 +14,8 @@ import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import type { SuccessValue } from "effect/rpc/RpcMiddleware"
 import * as Schema from "effect/Schema"
+import * as AccessPolicy from "../../domain/access/AccessPolicy.ts"
 import * as CallerHeader from "../../domain/access/CallerHeader.ts"
-import * as Judgement from "../../domain/access/Judgement.ts"
 import { Judged } from "../../domain/api/AccessApi.ts"
 import * as Operations from "../../domain/api/Operations.ts"
 import { grantOf } from "../../domain/grants/Access.ts"
@@ -24,13 +24,13 @@ import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as OpenRequests from "../socket/OpenRequests.ts"
-import * as AdministeredReport from "./AdministeredReport.ts"
-import { CallJudge } from "./CallJudge.ts"
-import type { ClientShares } from "./ClientShares.ts"
+import * as AdminEventFields from "./AdminEventFields.ts"
+import { CallAuthorizer } from "./CallAuthorizer.ts"
+import type { ClientQuotas } from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DeniedRequests from "./DeniedRequests.ts"
-import { type Asked, judge, refusalFails, whileAllowed } from "./OnBehalf.ts"
-import * as RequestsUnderWay from "./RequestsUnderWay.ts"
+import * as InFlightLimit from "./InFlightLimit.ts"
+import { type Asked, judge, refusalFails, whileAllowed } from "./PermissionGuard.ts"
 
 const stranger = { _tag: "Stranger" } as const
 
@@ -44,8 +44,8 @@ const makeReporter =
       Effect.sync(() => {
         const failure = Result.getOrUndefined(Exit.findError(exit))
         if (failure instanceof AccessDenied) return
-        const what = AdministeredReport.subjectOf(payload)
-        const outcome = AdministeredReport.outcomeOf(exit)
+        const what = AdminEventFields.subjectOf(payload)
+        const outcome = AdminEventFields.outcomeOf(exit)
         report({ _tag: "Administered", request, caller, outcome, what })
       })
     )
@@ -57,7 +57,7 @@ const makeReporter =
 const make = Effect.gen(function* () {
   const { confirmed, current, isClosed } = yield* AccessAdmin
   const { report } = yield* Telemetry
-  const countRequest = yield* RequestsUnderWay.make
+  const countRequest = yield* InFlightLimit.make
   const logDenial = yield* DeniedRequests.make
   const serveFrame = yield* makeServeFrame(logDenial)
 
@@ -72,11 +72,11 @@ const make = Effect.gen(function* () {
   ): Handler<E> =>
     Effect.suspend(() => {
       const { caller, payload, request } = incoming
-      const refusal = Judgement.refusalOf(current(), caller, request, payload)
+      const refusal = AccessPolicy.refusalOf(current(), caller, request, payload)
       if (refusal !== undefined) return onRefusal(refusal)
       const recheck = Effect.orDie(judge(current, incoming))
       // Authorize a read again when it ends, because the caller may have lost access while the read waited.
-      return Judgement.isRead(request, payload)
+      return AccessPolicy.isRead(request, payload)
         ? Effect.tap(handler, () => recheck)
         : whileAllowed(recheck)(handler)
     })
@@ -106,7 +106,7 @@ const make = Effect.gen(function* () {
           ? Effect.fail(tooMany as never)
           : Effect.die(tooMany)
       }
-      if (Judgement.isFrame(request)) {
+      if (AccessPolicy.isFrame(request)) {
         const frame = serveFrame(handler, incoming, isFromMember)
         return isFromMember ? Effect.provideService(frame, RequestCaller, caller) : frame
       }
@@ -120,17 +120,18 @@ const make = Effect.gen(function* () {
           ? withReport(
               response,
               incoming,
-              `${Judgement.nameOf(access, caller)}, forwarded by a member`
+              `${AccessPolicy.nameOf(access, caller)}, forwarded by a member`
             )
           : response
         return Effect.provideService(reportedResponse, RequestCaller, caller)
       }
       const response = refusalFails(authorize(handler, incoming), (refusal) => {
         // Every client sends `AdminStatus` as a liveness probe, so denials of this request are not logged.
-        if (request !== "AdminStatus") logDenial(request, Judgement.nameOf(access, caller), refusal)
+        if (request !== "AdminStatus")
+          logDenial(request, AccessPolicy.nameOf(access, caller), refusal)
       })
       return Operations.isReported(request)
-        ? withReport(response, incoming, Judgement.nameOf(access, caller))
+        ? withReport(response, incoming, AccessPolicy.nameOf(access, caller))
         : response
     })
   )
@@ -148,12 +149,12 @@ const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
     Effect.suspend(() => {
       const access = current()
       let name: string | undefined
-      const judgedHandler = Effect.provideService(handler, CallJudge, {
-        now: () => Judgement.judgeOf(current(), caller),
+      const judgedHandler = Effect.provideService(handler, CallAuthorizer, {
+        now: () => AccessPolicy.judgeOf(current(), caller),
         // If a member forwarded this batch of calls, that member logs the refusal.
         refused: (request, refusal) => {
           if (isFromMember) return
-          name ??= Judgement.nameOf(access, caller)
+          name ??= AccessPolicy.nameOf(access, caller)
           logDenial(request, name, refusal)
         }
       })
@@ -162,5 +163,5 @@ const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
     })
 })
 
-export const layer: Layer.Layer<Judged, never, AccessAdmin | ClientShares | Telemetry> =
+export const layer: Layer.Layer<Judged, never, AccessAdmin | ClientQuotas | Telemetry> =
   Layer.effect(Judged, make)

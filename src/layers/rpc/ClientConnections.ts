@@ -9,15 +9,15 @@ import type { Socket as NetSocket } from "node:net"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { Caller } from "../../domain/access/Judgement.ts"
+import type { Caller } from "../../domain/access/AccessPolicy.ts"
 import type { HangUpReason } from "../../domain/telemetry/Counters.ts"
-import { Pace } from "../../domain/telemetry/Pace.ts"
+import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import { SocketWriter } from "../socket/Writer.ts"
-import { ClientPlaces } from "./ClientPlaces.ts"
-import { ClientShares } from "./ClientShares.ts"
+import { ClientQuotas } from "./ClientQuotas.ts"
+import { ConnectionQuotas } from "./ConnectionQuotas.ts"
 
 /**
  * The listener that accepted a connection. Each listener has its own connection limit, so a full listener
@@ -102,10 +102,10 @@ const make = Effect.gen(function* () {
   const { clientConnectionsMax, clientSilenceMillis, clientStallMillis } = settings
   const { counters, depths, report } = yield* Telemetry
   const nowMillis = yield* RunningClock.now
-  const clientShares = yield* ClientShares
+  const clientShares = yield* ClientQuotas
   const open = new Set<ClientConnection>()
   const counts = { member: 0, operator: 0 }
-  const pace = new Pace()
+  const pace = new LogThrottle()
   depths.clientConnectionCount = () => open.size
 
   const hangUp = (socket: NetSocket, reason: HangUpReason) => {
@@ -133,7 +133,7 @@ const make = Effect.gen(function* () {
   )
 
   const connectionsMax = clientConnectionsMax
-  const places = new ClientPlaces({ ...clientShares, connectionsMax, refuse })
+  const places = new ConnectionQuotas({ ...clientShares, connectionsMax, refuse })
 
   return ClientConnections.of({
     leaveStalled: Effect.sync(() => {
@@ -162,5 +162,5 @@ const make = Effect.gen(function* () {
   })
 })
 
-export const layer: Layer.Layer<ClientConnections, never, ClientShares | NodeConfig | Telemetry> =
+export const layer: Layer.Layer<ClientConnections, never, ClientQuotas | NodeConfig | Telemetry> =
   Layer.effect(ClientConnections, make)

@@ -5,9 +5,9 @@
  */
 import * as Effect from "effect/Effect"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
-import { Pace } from "../../domain/telemetry/Pace.ts"
+import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 /**
  * A safety limit on the number of rate limiters. Each operation has one rate limiter, and the API has too few
@@ -22,9 +22,9 @@ const pacesMax = 100
 export const make = Effect.gen(function* () {
   const { report } = yield* Telemetry
   const nowMillis = yield* MonotonicClock.now
-  const paces = new Map<string, Pace>()
+  const paces = new Map<string, LogThrottle>()
   return (request: string, caller: string, { reason }: AccessDenied): void => {
-    const pace = paces.get(request) ?? new Pace()
+    const pace = paces.get(request) ?? new LogThrottle()
     if (paces.size < pacesMax) paces.set(request, pace)
     const unreportedCount = pace.toReport(nowMillis())
     if (unreportedCount === undefined) return

@@ -22,11 +22,11 @@ import * as DirectMessage from "../../domain/api/DirectMessage.ts"
 import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
 import { SealogApi } from "../../domain/api/SealogApi.ts"
 import * as DirectReader from "../wire/DirectReader.ts"
-import * as AnswerRoom from "./AnswerRoom.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import { DirectWatchers, type Write } from "./DirectWatchers.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as KvFrames from "./KvFrames.ts"
+import * as ResponseBudget from "./ResponseBudget.ts"
 
 type Tag = keyof KvFrames.Handlers
 type Served = Effect.Effect<SuccessOf<Tag>, FailureOf<Tag>>
@@ -69,7 +69,7 @@ export const make = Effect.gen(function* () {
       Effect.andThen(write(encodeResponse(id, exit)), exit)
     )
     // As in RPC, a shutdown waits for the request, and its memory stays reserved, until the response is sent.
-    const tracked = drain.count(AnswerRoom.answering(exchange))
+    const tracked = drain.count(ResponseBudget.answering(exchange))
     return isTraced ? withSpan(tracked, tag) : tracked
   }
 

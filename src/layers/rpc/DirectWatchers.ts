@@ -14,8 +14,8 @@ import * as DirectMessage from "../../domain/api/DirectMessage.ts"
 import type { Room } from "../../services/requests/KvStore.ts"
 import type { WatchSink } from "../../services/requests/WatchSink.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
-import { AnswerRoom, type RequestRooms } from "./AnswerRoom.ts"
-import { smallBytesMax } from "./AnswersAhead.ts"
+import { type RequestRooms, ResponseBudget } from "./ResponseBudget.ts"
+import { smallBytesMax } from "./StreamWindow.ts"
 
 /** Sends bytes, and returns once the connection has accepted them. */
 export type Write = (bytes: Uint8Array) => Effect.Effect<void, unknown>
@@ -71,7 +71,7 @@ export class DirectWatchers {
   /** Adds the watcher of the current request, until the scope closes. */
   open(id: number): Effect.Effect<DirectWatcher, never, Scope.Scope> {
     return Effect.gen({ self: this }, function* () {
-      const rooms = yield* AnswerRoom
+      const rooms = yield* ResponseBudget
       const check = yield* stillAllowed
       const window = new Window()
       yield* Effect.acquireRelease(

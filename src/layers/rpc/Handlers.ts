@@ -27,13 +27,13 @@ import type { Watch } from "../../services/requests/Watch.ts"
 import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { FaultReport } from "../../services/telemetry/FaultReport.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as ServiceSpans from "../ServiceSpans.ts"
+import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import type * as RpcConnection from "../wire/Connection.ts"
 import * as AccessHandlers from "./AccessHandlers.ts"
 import * as AdminHandlers from "./AdminHandlers.ts"
 import * as AuditHandlers from "./AuditHandlers.ts"
 import * as Authorization from "./Authorization.ts"
-import * as ClientShares from "./ClientShares.ts"
+import * as ClientQuotas from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as RpcDrain from "./Drain.ts"
 import * as KvHandlers from "./KvHandlers.ts"
@@ -84,7 +84,7 @@ export const buildInProcess = (kind: "client" | "member") =>
   Layer.merge(layer, Authorization.layer).pipe(
     // The handlers look up these services once, at construction, and not on each call.
     Layer.provideMerge(
-      Layer.mergeAll(RpcDrain.layer, ClientShares.layer, Layer.succeed(ConnectionKind, kind))
+      Layer.mergeAll(RpcDrain.layer, ClientQuotas.layer, Layer.succeed(ConnectionKind, kind))
     ),
     Layer.provideMerge(ServiceSpans.serverTracer),
     Layer.fresh,

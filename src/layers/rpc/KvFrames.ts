@@ -6,7 +6,7 @@
  * Proof: `test/layers/rpc/KvFrames.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as Judgement from "../../domain/access/Judgement.ts"
+import * as AccessPolicy from "../../domain/access/AccessPolicy.ts"
 import * as OwnedSession from "../../domain/access/OwnedSession.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
@@ -15,11 +15,11 @@ import type { SessionId } from "../../domain/log/Request.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
-import { AnswerRoom } from "./AnswerRoom.ts"
-import { CallJudge, type CallJudging } from "./CallJudge.ts"
+import { CallAuthorizer, type CallJudging } from "./CallAuthorizer.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import type { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
+import { ResponseBudget } from "./ResponseBudget.ts"
 
 type Answers = ReadonlyArray<KvFrame.Answer>
 type Served = Effect.Effect<{ readonly answers: Answers }>
@@ -68,15 +68,15 @@ export const write = (
   Effect.withFiber((fiber) => {
     if (together === undefined) return unknownRequest("KvWriteAll")
     if (writes.length === 0) return Effect.succeed({ answers: [] })
-    const judging = fiber.getRef(CallJudge)
+    const judging = fiber.getRef(CallAuthorizer)
     const isFromMember = fiber.getRef(ConnectionKind) === "member"
     const ownedWrites = isFromMember ? writes : ownedBy(fiber.getRef(RequestCaller), writes)
     const judge = () => {
       const refusalOf = judging.now()
-      return ({ command }: KvFrame.Write) => refusalOf(Judgement.tagOf(command), command)
+      return ({ command }: KvFrame.Write) => refusalOf(AccessPolicy.tagOf(command), command)
     }
     return Effect.map(together.writeAll(ownedWrites, judge), (answers) =>
-      reportRefusals(judging, answers, (place) => Judgement.tagOf(writes[place]!.command))
+      reportRefusals(judging, answers, (place) => AccessPolicy.tagOf(writes[place]!.command))
     )
   })
 
@@ -85,7 +85,7 @@ export const write = (
  * the ids are already mapped.
  */
 function ownedBy(
-  caller: Judgement.Caller,
+  caller: AccessPolicy.Caller,
   writes: ReadonlyArray<KvFrame.Write>
 ): ReadonlyArray<KvFrame.Write> {
   if (caller._tag !== "Client") return writes
@@ -105,11 +105,11 @@ export const get = (
 ): Served =>
   Effect.withFiber((fiber) => {
     if (together === undefined) return unknownRequest("KvGetAll")
-    const judging = fiber.getRef(CallJudge)
+    const judging = fiber.getRef(CallAuthorizer)
     const answers: Array<KvFrame.Answer> = refusalsOf(judging, keys)
     const allowedPlaces = [...keys.keys()].filter((place) => answers[place] === undefined)
     const allowedKeys = allowedPlaces.map((place) => keys[place]!)
-    const { read: room } = fiber.getRef(AnswerRoom)
+    const { read: room } = fiber.getRef(ResponseBudget)
     const read =
       allowedKeys.length === 0 ? Effect.succeed([]) : together.getAll(allowedKeys, { stale, room })
     return read.pipe(

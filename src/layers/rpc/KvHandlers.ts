@@ -14,11 +14,11 @@ import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import { TooManySessions } from "../../domain/session/Errors.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
-import { AnswerRoom } from "./AnswerRoom.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DirectServer from "./DirectServer.ts"
 import * as KvFrames from "./KvFrames.ts"
 import * as Requests from "./Requests.ts"
+import { ResponseBudget } from "./ResponseBudget.ts"
 
 export const layer = KvApi.toLayer(
   Effect.gen(function* () {
@@ -36,13 +36,13 @@ export const layer = KvApi.toLayer(
           serve(request, withoutSessionLimit(store.delete(key, { session })))
         ),
       KvGet: ({ key, stale }, request) =>
-        Effect.flatMap(AnswerRoom, ({ read: room }) =>
+        Effect.flatMap(ResponseBudget, ({ read: room }) =>
           Effect.map(serve(request, store.get(key, { stale, room })), (stored) =>
             stored === undefined ? {} : { found: stored }
           )
         ),
       KvRange: (range, request) =>
-        Effect.flatMap(AnswerRoom, ({ read: room }) =>
+        Effect.flatMap(ResponseBudget, ({ read: room }) =>
           serve(request, store.range({ ...range, room }))
         ),
       KvTxn: ({ session: requestSession, ...txn }, request) => {
@@ -53,7 +53,7 @@ export const layer = KvApi.toLayer(
         )
         return bytesMax === 0
           ? result
-          : Effect.flatMap(AnswerRoom, ({ written }) =>
+          : Effect.flatMap(ResponseBudget, ({ written }) =>
               Effect.andThen(written.take(bytesMax), result)
             )
       },

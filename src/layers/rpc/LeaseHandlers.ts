@@ -3,10 +3,10 @@
  * §23).
  *
  * Proof: `test/e2e/Leases.test.ts`, `test/security/OneClient.test.ts`,
- * `test/domain/access/Judgement.test.ts`.
+ * `test/domain/access/AccessPolicy.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { Caller } from "../../domain/access/Judgement.ts"
+import type { Caller } from "../../domain/access/AccessPolicy.ts"
 import * as OwnedLease from "../../domain/access/OwnedLease.ts"
 import { LeaseApi } from "../../domain/api/LeaseApi.ts"
 import * as Access from "../../domain/grants/Access.ts"

@@ -15,7 +15,7 @@ import {
   NodeNotIntroduced
 } from "../../domain/members/Errors.ts"
 import * as Members from "../../domain/members/Members.ts"
-import * as Standing from "../../domain/members/Standing.ts"
+import * as MembershipVerdict from "../../domain/members/MembershipVerdict.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
 import { Invitations } from "../../services/admission/Invitations.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -98,9 +98,10 @@ const makeStandingOf = Effect.gen(function* () {
   const applied = Option.getOrUndefined(yield* Effect.serviceOption(AppliedState))
   const replica = yield* Replica
   const { capabilityTimeoutMillis } = yield* NodeConfig
-  return (newcomer: Parameters<typeof Standing.standingOf>[1]) =>
+  return (newcomer: Parameters<typeof MembershipVerdict.standingOf>[1]) =>
     Effect.gen(function* () {
-      const readStanding = () => Standing.standingOf(applied?.members ?? Members.empty, newcomer)
+      const readStanding = () =>
+        MembershipVerdict.standingOf(applied?.members ?? Members.empty, newcomer)
       if (readStanding() !== "removed") {
         yield* Effect.ignore(Effect.timeout(replica.caughtUp, capabilityTimeoutMillis))
       }

@@ -14,7 +14,7 @@ import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import { RpcDrain } from "./Drain.ts"
 

@@ -22,16 +22,16 @@ import type { ListenFailure, ListenRefused } from "../../domain/api/Errors.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
-import * as ServiceSpans from "../ServiceSpans.ts"
-import * as AnswerRoom from "./AnswerRoom.ts"
-import * as AnswersAhead from "./AnswersAhead.ts"
+import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import * as Authorization from "./Authorization.ts"
 import * as ClientConnections from "./ClientConnections.ts"
-import * as ClientShares from "./ClientShares.ts"
+import * as ClientQuotas from "./ClientQuotas.ts"
 import * as DirectServer from "./DirectServer.ts"
-import * as Doors from "./Doors.ts"
 import * as RpcDrain from "./Drain.ts"
 import * as Handlers from "./Handlers.ts"
+import * as Listeners from "./Listeners.ts"
+import * as ResponseBudget from "./ResponseBudget.ts"
+import * as StreamWindow from "./StreamWindow.ts"
 
 /**
  * An abrupt disconnect is routine, so it is only logged at debug level. Any other failure is a bug, and
@@ -42,13 +42,13 @@ const ignoreDisconnect = <E>(cause: Cause.Cause<E>) =>
     ? Effect.logDebug("a connection ended abruptly")
     : Effect.failCause(cause)
 
-const listening = (options: Doors.Options) =>
+const listening = (options: Listeners.Options) =>
   Layer.effect(
     SocketServer.SocketServer,
     Effect.gen(function* () {
-      const withRoom = yield* AnswerRoom.make
+      const withRoom = yield* ResponseBudget.make
       const withDirectPath = yield* DirectServer.makeOnSocket
-      const { address, run } = yield* Doors.make(options)
+      const { address, run } = yield* Listeners.make(options)
       return {
         address,
         run: (handler) =>
@@ -67,7 +67,7 @@ const makeTrackRequest = Effect.map(
   RpcDrain.RpcDrain,
   (drain) =>
     <A, E, R>(response: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-      drain.count(AnswerRoom.answering(response))
+      drain.count(ResponseBudget.answering(response))
 )
 
 /**
@@ -82,9 +82,9 @@ const authorization = Layer.effect(
     const trackRequest = yield* makeTrackRequest
     const judge = yield* Judged
     return Judged.of((handler, options) =>
-      Effect.flatMap(AnswerRoom.AnswerRoom, (rooms) => {
+      Effect.flatMap(ResponseBudget.ResponseBudget, (rooms) => {
         const response = judge(handler, options)
-        return rooms === AnswerRoom.endlessRooms ? trackRequest(response) : response
+        return rooms === ResponseBudget.endlessRooms ? trackRequest(response) : response
       })
     )
   })
@@ -99,7 +99,7 @@ const server = Layer.effectDiscard(
     yield* Effect.forkScoped(RpcServer.make(SealogApi, options))
   })
 ).pipe(
-  Layer.provide(Layer.provide(AnswersAhead.layer, RpcServer.layerProtocolSocketServer)),
+  Layer.provide(Layer.provide(StreamWindow.layer, RpcServer.layerProtocolSocketServer)),
   Layer.provide(RpcSerialization.layerSchemaBinary({ maxFrameSize: frameBytesMax })),
   Layer.provide(Handlers.layer)
 )
@@ -131,12 +131,12 @@ const drainFirst = Layer.effectDiscard(
  */
 export const layer = (
   listen: Endpoint.Endpoint | undefined,
-  options: Omit<Doors.Options, "listen"> = {}
+  options: Omit<Listeners.Options, "listen"> = {}
 ): Layer.Layer<SocketServer.SocketServer, ListenFailure | ListenRefused, Handlers.Services> =>
   drainFirst.pipe(
     Layer.provide(server),
     Layer.provideMerge(listening({ listen, ...options })),
     Layer.provide(authorization),
     Layer.provide([RpcDrain.layer, ClientConnections.layer]),
-    Layer.provide([ClientShares.layer, ServiceSpans.serverTracer])
+    Layer.provide([ClientQuotas.layer, ServiceSpans.serverTracer])
   )

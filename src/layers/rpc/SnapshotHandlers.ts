@@ -11,9 +11,9 @@ import { SnapshotApi } from "../../domain/api/SnapshotApi.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import * as RunningClock from "../RunningClock.ts"
-import { AnswerRoom } from "./AnswerRoom.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Requests from "./Requests.ts"
+import { ResponseBudget } from "./ResponseBudget.ts"
 
 export const layer = SnapshotApi.toLayer(
   Effect.gen(function* () {
@@ -36,7 +36,7 @@ export const layer = SnapshotApi.toLayer(
           yield* Effect.forkScoped(
             Effect.forever(Effect.andThen(Effect.sleep(clientStallMillis / 4), checkStall))
           )
-          const { streamed: room } = yield* AnswerRoom
+          const { streamed: room } = yield* ResponseBudget
           return Stream.transformPull(pieces, (pull) =>
             Effect.succeed(
               Effect.gen(function* () {

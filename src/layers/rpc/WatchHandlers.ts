@@ -19,10 +19,10 @@ import type { Room } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
-import { AnswerRoom } from "./AnswerRoom.ts"
 import * as DirectServer from "./DirectServer.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
+import { ResponseBudget } from "./ResponseBudget.ts"
 
 export const layer = WatchApi.toLayer(
   Effect.gen(function* () {
@@ -48,7 +48,7 @@ export const layer = WatchApi.toLayer(
     const open = Effect.fnUntraced(function* ({ directId, ...options }: PayloadOf<"Watch">) {
       const connection = yield* DirectServer.Current
       if (directId === undefined || connection === undefined) {
-        return responses(options, (yield* AnswerRoom).streamed)
+        return responses(options, (yield* ResponseBudget).streamed)
       }
       const { room, send, sink } = yield* connection.watchers.open(directId)
       return Stream.runForEach(responses(options, room), (sets) =>

@@ -9,10 +9,10 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Socket from "effect/socket/Socket"
-import * as MonotonicClock from "../MonotonicClock.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as DuplexSocket from "./DuplexSocket.ts"
-import * as Silence from "./Silence.ts"
+import * as IdleTimeout from "./IdleTimeout.ts"
 import * as SocketWriter from "./Writer.ts"
 
 /** An effect that connects a socket, which the caller then owns. A failed attempt leaves nothing open. */
@@ -92,6 +92,6 @@ export const opening = <A extends NetSocket>(open: () => A, event: string) =>
  */
 const destroyWhenSilent = (socket: NetSocket, silenceMillisMax: number): Effect.Effect<void> =>
   Effect.andThen(
-    Silence.of(() => socket.bytesRead, silenceMillisMax),
+    IdleTimeout.of(() => socket.bytesRead, silenceMillisMax),
     Effect.sync(() => socket.destroy(new Error("the connection went silent")))
   )

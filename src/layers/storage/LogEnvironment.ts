@@ -27,12 +27,12 @@ import { RecentEntries } from "../../domain/log/RecentEntries.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { FormatVersionUnknown } from "../../domain/state/Errors.ts"
+import * as FileCreationRecord from "../../domain/state/FileCreationRecord.ts"
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
-import * as WrittenAnew from "../../domain/state/WrittenAnew.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { type LogWrite, RaftLogStore } from "../../services/storage/RaftLogStore.ts"
-import type { Cursor } from "./LogBeginning.ts"
-import * as LogBeginning from "./LogBeginning.ts"
+import type { Cursor } from "./LogPrefix.ts"
+import * as LogPrefix from "./LogPrefix.ts"
 import * as LogReading from "./LogReading.ts"
 import type { LogChanges, LogTables, RecordName } from "./LogTables.ts"
 
@@ -105,7 +105,7 @@ function isNew(groupId: GroupId, tables: LogTables, mayBeMoved: boolean): boolea
 }
 
 const formatChange = (groupId: GroupId, operation: string, format?: number): LogChanges =>
-  LogBeginning.changesOf(operation, undefined, [
+  LogPrefix.changesOf(operation, undefined, [
     { name: "formatVersion", record: FormatVersion.encode("log", groupId, format) }
   ])
 
@@ -169,7 +169,7 @@ function makeRaftLogStore(
 
   const hardState = () => LogReading.readHardState(groupId, tables)
   const { commit } = writer
-  const beginning = LogBeginning.make({ groupId, cursor, commit, term, hardState })
+  const beginning = LogPrefix.make({ groupId, cursor, commit, term, hardState })
 
   const store: RaftLogStore["Service"] = {
     reader: {
@@ -233,7 +233,7 @@ function makeLocalStore(
     },
     write: (record) =>
       Effect.suspend(() =>
-        commit(LogBeginning.changesOf("write local record", undefined, [recordOf(record)]))
+        commit(LogPrefix.changesOf("write local record", undefined, [recordOf(record)]))
       ),
     found: (record, entries) =>
       Effect.suspend(() => {
@@ -259,11 +259,11 @@ const fileOf = (
   { writeAnew }: Writer
 ): Pick<RaftLogStore["Service"], "writeAnew" | "writtenAnew"> => ({
   writeAnew: writeAnew(() =>
-    WrittenAnew.encode("log", groupId, LogReading.firstHeldOf(groupId, tables))
+    FileCreationRecord.encode("log", groupId, LogReading.firstHeldOf(groupId, tables))
   ),
   writtenAnew: () => {
     const record = tables.record("writtenAnew")
-    return record && Result.getOrThrow(WrittenAnew.decode("log", groupId, record))
+    return record && Result.getOrThrow(FileCreationRecord.decode("log", groupId, record))
   }
 })
 
@@ -277,8 +277,8 @@ const removeReplaced = (groupId: GroupId, tables: LogTables, { commit }: Writer)
     ({ extent, pointer }) => {
       if (extent === undefined || extent.first > pointer.index) return Effect.void
       const until = Position.after(Position.smaller(pointer.index, extent.last))
-      const batchSize = LogBeginning.removedAtOnce(extent)
-      return LogBeginning.removeBelow(commit, { from: extent.first, until }, batchSize)
+      const batchSize = LogPrefix.removedAtOnce(extent)
+      return LogPrefix.removeBelow(commit, { from: extent.first, until }, batchSize)
     }
   )
 

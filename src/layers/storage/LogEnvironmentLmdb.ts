@@ -15,7 +15,7 @@ import * as Layer from "effect/Layer"
 import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
-import * as WrittenAnew from "../../domain/state/WrittenAnew.ts"
+import * as FileCreationRecord from "../../domain/state/FileCreationRecord.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { LocalStore } from "../../services/storage/LocalStore.ts"
@@ -114,6 +114,6 @@ const recordKeys: Readonly<Record<LogEnvironment.RecordName, Buffer>> = {
   formatVersion: Buffer.from("formatVersion"),
   hardState: Buffer.from("hardState"),
   snapshotPointer: Buffer.from("snapshotPointer"),
-  writtenAnew: Buffer.from(WrittenAnew.key),
+  writtenAnew: Buffer.from(FileCreationRecord.key),
   local: Buffer.from("local")
 }

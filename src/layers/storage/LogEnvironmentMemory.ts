@@ -14,8 +14,8 @@ import type { GroupId, LogIndex } from "../../domain/Ids.ts"
 import { DataDirectoryLocked } from "../../domain/state/Errors.ts"
 import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import type { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
-import * as LogBeginning from "./LogBeginning.ts"
 import * as LogEnvironment from "./LogEnvironment.ts"
+import * as LogPrefix from "./LogPrefix.ts"
 import type { MemoryDisk } from "./MemoryDisk.ts"
 
 export interface MemoryLogOptions {
@@ -79,7 +79,7 @@ const logTables = (disk: MemoryDisk, opening: number): LogEnvironment.LogTables 
     writeAnew: (recordOf) =>
       Effect.suspend(() => {
         const record = { name: "writtenAnew", record: recordOf() } as const
-        return commit(LogBeginning.changesOf("copy to a new file", undefined, [record]))
+        return commit(LogPrefix.changesOf("copy to a new file", undefined, [record]))
       })
   }
 }

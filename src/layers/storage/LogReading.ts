@@ -15,7 +15,7 @@ import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.t
 import type * as Entry from "../../domain/raft/Entry.ts"
 import * as HardState from "../../domain/raft/HardState.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import { Cursor } from "./LogBeginning.ts"
+import { Cursor } from "./LogPrefix.ts"
 import type { LogTables } from "./LogTables.ts"
 
 /**

@@ -2,7 +2,7 @@
  * Provides the private key of an in-memory node that runs alone. The key is derived from the node's name, so
  * it is not secret. That is safe because the node has no peers.
  *
- * Proof: `test/layers/cleanup/Resealing.test.ts`.
+ * Proof: `test/layers/cleanup/Rewriter.test.ts`.
  */
 import { createHash } from "node:crypto"
 import * as Effect from "effect/Effect"

@@ -31,9 +31,9 @@ import {
   type FormatVersionUnknown,
   StateWriteFailure
 } from "../../domain/state/Errors.ts"
+import * as FileCreationRecord from "../../domain/state/FileCreationRecord.ts"
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { type Table, tables } from "../../domain/state/StateTransaction.ts"
-import * as WrittenAnew from "../../domain/state/WrittenAnew.ts"
 import type { StateSize, StateSnapshot } from "../../services/storage/StateStore.ts"
 import type { TableDatabase } from "./LmdbEnvironment.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
@@ -91,13 +91,15 @@ export class StateEnvironment {
    * with the other writes that are issued in this turn of the event loop.
    */
   noteWrittenAnew(begunAt: LogIndex): Promise<boolean> {
-    const record = WrittenAnew.encode("state", this.options.groupId, begunAt)
+    const record = FileCreationRecord.encode("state", this.options.groupId, begunAt)
     return this.meta.put(writtenAnewKey, record)
   }
 
   writtenAnew(): LogIndex | undefined {
     const record = this.meta.get(writtenAnewKey)
-    return record && Result.getOrThrow(WrittenAnew.decode("state", this.options.groupId, record))
+    return (
+      record && Result.getOrThrow(FileCreationRecord.decode("state", this.options.groupId, record))
+    )
   }
 
   /** Returns the size of the named tables. An empty list means all tables. Free pages are not counted. */
@@ -207,7 +209,7 @@ export const open = (
     )
   })
 
-const writtenAnewKey = Buffer.from(WrittenAnew.key)
+const writtenAnewKey = Buffer.from(FileCreationRecord.key)
 
 const checkFormat = (
   groupId: GroupId,

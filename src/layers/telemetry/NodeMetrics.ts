@@ -15,7 +15,7 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { RenouncedReason } from "../../domain/engine/Candidacy.ts"
 import { version } from "../../domain/Version.ts"
-import { Opening } from "../../services/admission/Opening.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { ServerCertificate } from "../../services/encryption/ServerCertificate.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -153,7 +153,7 @@ const raft = Effect.gen(function* () {
  * in memory.
  */
 const makeFlushedIndex = Effect.gen(function* () {
-  const { groupId } = yield* Opening
+  const { groupId } = yield* Boot
   const { durable } = yield* StateStore
   return () =>
     Result.match(ReplicatedState.appliedOf(durable, groupId), {
@@ -167,7 +167,7 @@ const makeFlushedIndex = Effect.gen(function* () {
 const encryption = Effect.gen(function* () {
   const { counters } = yield* Telemetry
   const sidecar = yield* Sidecar
-  const opening = yield* Opening
+  const opening = yield* Boot
   return [
     {
       name: "sealog_seals_total",
@@ -267,7 +267,7 @@ const clients = ({ counters, depths }: Telemetry["Service"]): Families => [
 ]
 
 const identity = Effect.gen(function* () {
-  const { bootCount } = yield* Opening
+  const { bootCount } = yield* Boot
   return [
     gauge(
       "sealog_boot_count",
@@ -337,7 +337,7 @@ export const families = Effect.gen(function* () {
 /** Registers the metrics while the node is open. */
 export const layer = Layer.effectDiscard(
   Effect.gen(function* () {
-    const { groupId, nodeName } = yield* Opening
+    const { groupId, nodeName } = yield* Boot
     const labels = { node: nodeName, group: String(groupId) }
     yield* MetricFamily.register(yield* families, labels)
   })

@@ -23,12 +23,12 @@ import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as SocketDial from "../socket/Dial.ts"
-import * as Silence from "../socket/Silence.ts"
+import * as IdleTimeout from "../socket/IdleTimeout.ts"
 import type { SocketWriter } from "../socket/Writer.ts"
 import { DirectClient } from "./DirectClient.ts"
-import { RpcPulse } from "./Pulse.ts"
+import { RpcPulse } from "./Liveness.ts"
 
 /** How long a connection may take to open. */
 const connectMillisMax = 3_000
@@ -148,7 +148,7 @@ export const open = Effect.fnUntraced(function* (
       unreachable(`no answer: ${cause}`)
     ),
     silence: Effect.andThen(
-      Silence.of(() => pulse.heardCount, Silence.beats * pingMillis),
+      IdleTimeout.of(() => pulse.heardCount, IdleTimeout.beats * pingMillis),
       Effect.fail(lost)
     ),
     isOpen: () => !Deferred.isDoneUnsafe(ended),

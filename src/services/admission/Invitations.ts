@@ -5,7 +5,7 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { Caller } from "../../domain/access/Judgement.ts"
+import type { Caller } from "../../domain/access/AccessPolicy.ts"
 import type { InvitationRefused } from "../../domain/members/Errors.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import type { JoinKey } from "../../domain/peer/JoinSecret.ts"

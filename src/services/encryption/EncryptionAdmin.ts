@@ -16,7 +16,7 @@ import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { KeyId, LogIndex, NodeName, Pin } from "../../domain/Ids.ts"
 import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
-import type { RewriteBegun, RewriteFailure } from "../cleanup/Resealing.ts"
+import type { RewriteBegun, RewriteFailure } from "../cleanup/Rewriter.ts"
 import type { ReadRejection } from "../engine/RaftEngine.ts"
 import type { ProposeFailure } from "../requests/Coordinator.ts"
 

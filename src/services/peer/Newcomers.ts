@@ -11,7 +11,7 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { Incarnation, MemberId, NodeName, Pin } from "../../domain/Ids.ts"
 import type { NewcomerUnknown } from "../../domain/members/Errors.ts"
-import type { Standing } from "../../domain/members/Standing.ts"
+import type { MembershipVerdict } from "../../domain/members/MembershipVerdict.ts"
 
 /**
  * A peer that is missing from this node's member list, but presents a voucher. A voucher is a known member's
@@ -29,10 +29,13 @@ export interface Newcomer {
  * What the known members say about a newcomer. `asking` means that the first round of questions has not
  * finished. `unanswered` means that the last round got no answer.
  */
-export type Decision = Exclude<Standing, "unknown"> | "asking" | "unanswered"
+export type Decision = Exclude<MembershipVerdict, "unknown"> | "asking" | "unanswered"
 
 /** Asks one member about a newcomer. Returns `undefined` if the member does not answer. */
-export type Ask = (member: MemberId, newcomer: Newcomer) => Effect.Effect<Standing | undefined>
+export type Ask = (
+  member: MemberId,
+  newcomer: Newcomer
+) => Effect.Effect<MembershipVerdict | undefined>
 
 export class Newcomers extends Context.Service<
   Newcomers,

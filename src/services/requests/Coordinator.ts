@@ -8,7 +8,7 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { DateKeys } from "../../domain/encryption/KeyDates.ts"
-import type { ResealCommand, ResealOutcome } from "../../domain/encryption/ResealCommand.ts"
+import type { ResealOutcome, RewriteCommand } from "../../domain/encryption/RewriteCommand.ts"
 import type { SidecarOutcome } from "../../domain/encryption/SidecarState.ts"
 import type { ProposalSuperseded, ProposalTimedOut, SpaceLow } from "../../domain/engine/Errors.ts"
 import type { RequestOutcome, SessionRefusal } from "../../domain/engine/Outcome.ts"
@@ -20,7 +20,7 @@ import type { LevelOutcome, RaiseLevel } from "../../domain/level/Level.ts"
 import type { IdleSession } from "../../domain/log/Payload.ts"
 import type { Request, SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import type { SequenceOutOfRange, TooManySessions } from "../../domain/session/Errors.ts"
-import type { Turn } from "../administration/AdministrationTurn.ts"
+import type { Turn } from "../administration/AdminLock.ts"
 import type { ProposeRejection } from "../engine/RaftEngine.ts"
 
 /**
@@ -114,7 +114,7 @@ export class Coordinator extends Context.Service<
     ) => Effect.Effect<LevelOutcome, ProposeFailure>
     /** Like `administer`, for one step of a rewrite. A rewrite encrypts stored rows with the active key. */
     readonly reseal: (
-      command: ResealCommand,
+      command: RewriteCommand,
       administering: Administering
     ) => Effect.Effect<ResealOutcome, ProposeFailure>
     /**

@@ -7,7 +7,7 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type { Caller } from "../../domain/access/Judgement.ts"
+import type { Caller } from "../../domain/access/AccessPolicy.ts"
 
 export const RequestCaller: Context.Reference<Caller> = Context.Reference<Caller>(
   "sealog/RequestCaller",

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest"
 import { NodeName } from "../../../src/domain/Ids.ts"
-import * as FounderAbility from "../../../src/domain/members/FounderAbility.ts"
+import * as FounderCapabilities from "../../../src/domain/members/FounderCapabilities.ts"
 import * as Founding from "../../../src/domain/members/Founding.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
 import type { Introduction } from "../../../src/domain/peer/Introduction.ts"
@@ -37,7 +37,7 @@ const answerTo = (introduction: Introduction, before = having()) => {
 describe("a founding", () => {
   it("tells a node that did not present its key that it is not counted yet", () => {
     const before = Founding.begin(list, { ...founder, pin: "a".repeat(64) as never })
-    const softwareVersion = FounderAbility.format("1", { level: 11, kekId: undefined })
+    const softwareVersion = FounderCapabilities.format("1", { level: 11, kekId: undefined })
     const { answer, founding } = Founding.introduce(before, introductionOf(2, { softwareVersion }))
     expect(founding).toBe(before)
     expect(answer).toMatchObject({ _tag: "Waiting", why: expect.stringContaining("key") })

@@ -6,7 +6,7 @@
  * leases and grants, and seals it in place.
  */
 import * as Result from "effect/Result"
-import * as ResealingRecord from "../../../src/domain/apply/ResealingRecord.ts"
+import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
@@ -168,12 +168,12 @@ export class FileModel {
     if (choice === 2) return { table: "leases", key: Buffer.alloc(16, below(5)), value }
     if (choice === 3) {
       const index = 1 as LogIndex
-      const progress = ResealingRecord.encode(groupId, {
+      const progress = RewriteRecord.encode(groupId, {
         ...{ keyId: 1 as KeyId, begunIndex: index, endedIndex: 0 as LogIndex, clearUntil: index },
         seenCount: 0,
         next: { table: "kv", from: name }
       })
-      return { table: "sidecar", key: ResealingRecord.key, value: progress }
+      return { table: "sidecar", key: RewriteRecord.key, value: progress }
     }
     if (choice < 8) return { table: choice < 6 ? "leases" : "history", key: name, value }
     if (choice === 8) return { table: "kv", key: name, value }

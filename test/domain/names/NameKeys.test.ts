@@ -3,7 +3,7 @@ import { createCipheriv, createHmac, hkdfSync } from "node:crypto"
 import { inspect } from "node:util"
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import * as ResealingRecord from "../../../src/domain/apply/ResealingRecord.ts"
+import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import type { ClusterId, GroupId, KeyId, LogIndex } from "../../../src/domain/Ids.ts"
@@ -119,7 +119,7 @@ describe("the envelopes of a sealed file", () => {
 
   it("a plaintext private record is never taken for a sealed one", () => {
     const index = 1 as LogIndex
-    const progress = ResealingRecord.encode(groupId, {
+    const progress = RewriteRecord.encode(groupId, {
       ...{ keyId: 0x80808080 as KeyId, begunIndex: index, endedIndex: index, clearUntil: index },
       seenCount: 0,
       next: { table: "kv", from: Buffer.of(0x80) }

@@ -4,7 +4,7 @@ import * as Result from "effect/Result"
 import * as Invitation from "../../../src/domain/peer/Invitation.ts"
 import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
-import * as Proven from "../../../src/domain/peer/Proven.ts"
+import * as SignedMessage from "../../../src/domain/peer/SignedMessage.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 import { describeTotalDecoder } from "../bytes/Decoding.ts"
 
@@ -82,7 +82,7 @@ describe("an invitation", () => {
   })
 })
 
-const place: Proven.Place = {
+const place: SignedMessage.Place = {
   direction: "introduction",
   binding: Buffer.alloc(32, 1),
   pin: identityOf(1).pin
@@ -91,31 +91,32 @@ const said = Buffer.from("hello")
 
 describe("a proof", () => {
   it("counts for its connection, direction, node and words only", () => {
-    const proven = Proven.by(secretFilledWith(7).key, place, said)
-    expect(Proven.isGood(proven, place)).toBe(true)
-    const others: ReadonlyArray<Partial<Proven.Place>> = [
+    const proven = SignedMessage.by(secretFilledWith(7).key, place, said)
+    expect(SignedMessage.isGood(proven, place)).toBe(true)
+    const others: ReadonlyArray<Partial<SignedMessage.Place>> = [
       { direction: "answer" },
       { binding: Buffer.alloc(32, 2) },
       { pin: identityOf(2).pin }
     ]
-    for (const other of others) expect(Proven.isGood(proven, { ...place, ...other })).toBe(false)
-    expect(Proven.isGood({ ...proven, said: Buffer.from("hullo") }, place)).toBe(false)
-    const { by } = Proven.by(secretFilledWith(8).key, place, said).signature
+    for (const other of others)
+      expect(SignedMessage.isGood(proven, { ...place, ...other })).toBe(false)
+    expect(SignedMessage.isGood({ ...proven, said: Buffer.from("hullo") }, place)).toBe(false)
+    const { by } = SignedMessage.by(secretFilledWith(8).key, place, said).signature
     const claimed = { ...proven, signature: { ...proven.signature, by } }
-    expect(Proven.isGood(claimed, place)).toBe(false)
+    expect(SignedMessage.isGood(claimed, place)).toBe(false)
   })
 
   it("is read as it was written", () => {
-    const proven = Proven.by(secretFilledWith(7).key, place, said)
-    expect(Result.getOrThrow(Proven.decode(Proven.encode(proven)))).toEqual(proven)
+    const proven = SignedMessage.by(secretFilledWith(7).key, place, said)
+    expect(Result.getOrThrow(SignedMessage.decode(SignedMessage.encode(proven)))).toEqual(proven)
   })
 })
 
 describeTotalDecoder("proven introduction", {
-  decode: Proven.decode,
-  encode: Proven.encode,
+  decode: SignedMessage.decode,
+  encode: SignedMessage.encode,
   valid: [Buffer.alloc(0), said].map((words) =>
-    Proven.encode(Proven.by(secretFilledWith(7).key, place, words))
+    SignedMessage.encode(SignedMessage.by(secretFilledWith(7).key, place, words))
   ),
   failures: ["Malformed"]
 })

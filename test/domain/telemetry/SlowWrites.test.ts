@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { reportMillisMin } from "../../../src/domain/telemetry/Pace.ts"
+import { reportMillisMin } from "../../../src/domain/telemetry/LogThrottle.ts"
 import { SlowWrites, slowMillisMin } from "../../../src/domain/telemetry/SlowWrites.ts"
 
 it("reports the first slow write, then one in a while with the number of those between", () => {

@@ -24,8 +24,8 @@ import * as Payload from "../../../src/domain/log/Payload.ts"
 import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as SnapshotPointerRecord from "../../../src/domain/log/SnapshotPointerRecord.ts"
+import * as FileCreationRecord from "../../../src/domain/state/FileCreationRecord.ts"
 import * as FormatVersion from "../../../src/domain/state/FormatVersion.ts"
-import * as WrittenAnew from "../../../src/domain/state/WrittenAnew.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
 
@@ -186,12 +186,12 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "written-anew-record",
-    modules: ["domain/state/WrittenAnew.ts"],
-    seeds: [bodyOf(WrittenAnew.encode("log", groupId, index))],
+    modules: ["domain/state/FileCreationRecord.ts"],
+    seeds: [bodyOf(FileCreationRecord.encode("log", groupId, index))],
     seal: sealedAs("writtenAnew/log"),
     refusals: corrupted,
-    decode: (bytes) => WrittenAnew.decode("log", groupId, bytes),
-    encode: (index) => WrittenAnew.encode("log", groupId, index)
+    decode: (bytes) => FileCreationRecord.decode("log", groupId, bytes),
+    encode: (index) => FileCreationRecord.encode("log", groupId, index)
   }),
   codec({
     name: "registration",

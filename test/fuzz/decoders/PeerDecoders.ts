@@ -21,8 +21,8 @@ import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as PeerKeysRecord from "../../../src/domain/peer/PeerKeysRecord.ts"
 import * as PeerMessages from "../../../src/domain/peer/PeerMessages.ts"
-import * as Proven from "../../../src/domain/peer/Proven.ts"
 import * as SealedNodeKey from "../../../src/domain/peer/SealedNodeKey.ts"
+import * as SignedMessage from "../../../src/domain/peer/SignedMessage.ts"
 import * as Membership from "../../../src/domain/raft/Membership.ts"
 import * as MembershipRecord from "../../../src/domain/raft/MembershipRecord.ts"
 import type { Message } from "../../../src/domain/raft/Message.ts"
@@ -252,11 +252,11 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "proven-introduction",
-    modules: ["domain/peer/Proven.ts"],
-    seeds: [Proven.encode({ signature: voucher, said: Introduction.encode(introduction) })],
+    modules: ["domain/peer/SignedMessage.ts"],
+    seeds: [SignedMessage.encode({ signature: voucher, said: Introduction.encode(introduction) })],
     refusals: malformed,
-    decode: Proven.decode,
-    encode: Proven.encode
+    decode: SignedMessage.decode,
+    encode: SignedMessage.encode
   }),
   codec({
     name: "peer-keys",

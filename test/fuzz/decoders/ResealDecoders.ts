@@ -1,7 +1,7 @@
 /** The log commands and state records of the rewrite (SPEC §7, §8, §18). */
-import * as ResealingRecord from "../../../src/domain/apply/ResealingRecord.ts"
+import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import * as SealsRecord from "../../../src/domain/apply/SealsRecord.ts"
-import * as ResealCommand from "../../../src/domain/encryption/ResealCommand.ts"
+import * as RewriteCommand from "../../../src/domain/encryption/RewriteCommand.ts"
 import type { KeyId, LogIndex } from "../../../src/domain/Ids.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
@@ -9,7 +9,7 @@ import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
 const keyId = 7 as KeyId
 const index = 6 as LogIndex
 const corrupted = ["RecordCorrupted"]
-const resealing: ResealingRecord.Resealing = {
+const resealing: RewriteRecord.Resealing = {
   ...{
     keyId,
     begunIndex: 9 as LogIndex,
@@ -23,23 +23,23 @@ const resealing: ResealingRecord.Resealing = {
 export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "reseal-command",
-    modules: ["domain/encryption/ResealCommand.ts"],
+    modules: ["domain/encryption/RewriteCommand.ts"],
     seeds: [
-      ResealCommand.encode({ _tag: "BeginReseal", keyId }),
-      ResealCommand.encode({ _tag: "Reseal", keyId, rowsMax: 5, bytesMax: 900 })
+      RewriteCommand.encode({ _tag: "BeginReseal", keyId }),
+      RewriteCommand.encode({ _tag: "Reseal", keyId, rowsMax: 5, bytesMax: 900 })
     ],
     refusals: ["Malformed", "UnknownOpcode"],
-    decode: ResealCommand.decode,
-    encode: ResealCommand.encode
+    decode: RewriteCommand.decode,
+    encode: RewriteCommand.encode
   }),
   codec({
     name: "resealing",
-    modules: ["domain/apply/ResealingRecord.ts"],
-    seeds: [bodyOf(ResealingRecord.encode(groupId, resealing))],
+    modules: ["domain/apply/RewriteRecord.ts"],
+    seeds: [bodyOf(RewriteRecord.encode(groupId, resealing))],
     seal: sealedAs("sidecar/resealing"),
     refusals: corrupted,
-    decode: (record) => ResealingRecord.decode(groupId, record),
-    encode: (value) => ResealingRecord.encode(groupId, value)
+    decode: (record) => RewriteRecord.decode(groupId, record),
+    encode: (value) => RewriteRecord.encode(groupId, value)
   }),
   codec({
     name: "seals",

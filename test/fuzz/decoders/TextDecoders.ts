@@ -2,12 +2,12 @@
 import * as Result from "effect/Result"
 import * as AccessFile from "../../../src/domain/access/AccessFile.ts"
 import * as Target from "../../../src/domain/api/Target.ts"
-import * as SavedText from "../../../src/domain/bytes/SavedText.ts"
+import * as TextLines from "../../../src/domain/bytes/TextLines.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
 import * as ForeignFormats from "../../../src/domain/kv/ForeignFormats.ts"
 import { KeyValueCsvReader } from "../../../src/domain/kv/KeyValueCsv.ts"
 import { KeyValueReader } from "../../../src/domain/kv/KeyValueLines.ts"
-import * as FounderAbility from "../../../src/domain/members/FounderAbility.ts"
+import * as FounderCapabilities from "../../../src/domain/members/FounderCapabilities.ts"
 import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
 import { type Decoder, piecesOf, refused, type Verdict } from "../Decoder.ts"
 
@@ -16,7 +16,7 @@ const littleEndian = Buffer.from(`\u{feff}${content}`, "utf16le")
 const lineBytesMax = 64 * 1024
 
 function readLines(pieces: ReadonlyArray<Uint8Array>): { verdict: Verdict; text: string } {
-  const reader = new SavedText.SavedTextReader({ lineBytesMax })
+  const reader = new TextLines.SavedTextReader({ lineBytesMax })
   const lines: Array<string> = []
   const steps = [...pieces.map((piece) => () => reader.feed(piece)), () => reader.end()]
   for (const step of steps) {
@@ -90,7 +90,7 @@ const textOf = (
 export const decoders: ReadonlyArray<Decoder> = [
   {
     name: "saved-text",
-    modules: ["domain/bytes/SavedText.ts"],
+    modules: ["domain/bytes/TextLines.ts"],
     seeds: [Buffer.from(content), littleEndian, Buffer.from(littleEndian).swap16()],
     extremes: () => [
       Buffer.alloc(100_000, "\n"),
@@ -104,7 +104,7 @@ export const decoders: ReadonlyArray<Decoder> = [
         return { _tag: "Contradiction", says: "another text in pieces than at once" }
       }
       const { verdict } = whole
-      const decoded = SavedText.decode(bytes)
+      const decoded = TextLines.decode(bytes)
       return verdict._tag === "Accepted" && Result.getOrUndefined(decoded) !== whole.text
         ? { _tag: "Contradiction", says: "another text in lines than as a whole" }
         : verdict
@@ -124,9 +124,9 @@ export const decoders: ReadonlyArray<Decoder> = [
   textOf("target", "domain/api/Target.ts", ["10.0.0.1:7070", "/data/SOCKET"], Target.parse),
   textOf(
     "founder-ability",
-    "domain/members/FounderAbility.ts",
-    ["1.2.3+10", FounderAbility.format("1.2.3", { level: 10, kekId: "0123456789abcdef" })],
-    FounderAbility.parse
+    "domain/members/FounderCapabilities.ts",
+    ["1.2.3+10", FounderCapabilities.format("1.2.3", { level: 10, kekId: "0123456789abcdef" })],
+    FounderCapabilities.parse
   ),
   {
     name: "key-value-lines",

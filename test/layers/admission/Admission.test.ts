@@ -15,7 +15,7 @@ import * as AdmissionJoin from "../../../src/layers/admission/AdmissionJoin.ts"
 import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import * as PeerIntroduced from "../../../src/layers/peer/Introduced.ts"
+import * as IntroductionHandler from "../../../src/layers/peer/IntroductionHandler.ts"
 import * as PeerListener from "../../../src/layers/peer/Listener.ts"
 import * as MemberChallengeSocket from "../../../src/layers/peer/MemberChallengeSocket.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
@@ -80,7 +80,7 @@ const listening = (
   PeerListener.listen({ host: "127.0.0.1", port }, (socket) =>
     Effect.gen(function* () {
       const frame = yield* socket.first
-      const answered = frame && PeerIntroduced.answerTo(frame, socket, { answer }, undefined)
+      const answered = frame && IntroductionHandler.answerTo(frame, socket, { answer }, undefined)
       if (answered === undefined) return
       socket.endWith(answered.type, answered.body)
       yield* socket.closed

@@ -14,7 +14,7 @@ import * as AdmissionBootstrap from "../../../src/layers/admission/AdmissionBoot
 import * as IntroductionDial from "../../../src/layers/admission/IntroductionDial.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import * as PeerIntroduced from "../../../src/layers/peer/Introduced.ts"
+import * as IntroductionHandler from "../../../src/layers/peer/IntroductionHandler.ts"
 import * as PeerListener from "../../../src/layers/peer/Listener.ts"
 import * as PeerTls from "../../../src/layers/peer/Tls.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
@@ -132,7 +132,7 @@ const introduction = {
 /** Starts member 1, which has created an invitation with this secret. */
 const inviting = Effect.fnUntraced(function* (key = secretOf(1)) {
   const heard: Array<unknown> = []
-  const door: PeerIntroduced.Door = {
+  const door: IntroductionHandler.Door = {
     answerProven: (said, by) => {
       heard.push([said.pin, by.toString("hex")])
       return { answer: { _tag: "Waiting", leader: undefined }, key }
@@ -141,7 +141,7 @@ const inviting = Effect.fnUntraced(function* (key = secretOf(1)) {
   const { port } = yield* PeerListener.listen({ host: "127.0.0.1", port: 0 }, (socket) =>
     Effect.gen(function* () {
       const frame = yield* socket.first
-      const answer = frame && PeerIntroduced.answerTo(frame, socket, door, identityOf(1))
+      const answer = frame && IntroductionHandler.answerTo(frame, socket, door, identityOf(1))
       if (answer === undefined) return
       socket.endWith(answer.type, answer.body)
       yield* socket.closed

@@ -6,8 +6,8 @@ import * as TestClock from "effect/testing/TestClock"
 import { type MemberId, NodeName } from "../../../src/domain/Ids.ts"
 import type { Introduction } from "../../../src/domain/peer/Introduction.ts"
 import * as IntroductionsLive from "../../../src/layers/admission/IntroductionsLive.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { Introductions } from "../../../src/services/admission/Introductions.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
 import { incarnationOf, openingOf } from "../../support/PeerIdentities.ts"
 
 const introductionOf = (id: number): Introduction => ({
@@ -26,7 +26,7 @@ const memberOf = (id: number) => ({
   address: { host: "h", port: id }
 })
 
-const live = IntroductionsLive.layer.pipe(Layer.provide(Layer.succeed(Opening, openingOf(1))))
+const live = IntroductionsLive.layer.pipe(Layer.provide(Layer.succeed(Boot, openingOf(1))))
 
 const waiting = { _tag: "Waiting", leader: undefined }
 

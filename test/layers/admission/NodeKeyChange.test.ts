@@ -9,7 +9,7 @@ import * as Level from "../../../src/domain/level/Level.ts"
 import type { Member } from "../../../src/domain/members/Member.ts"
 import * as NodeKeyChange from "../../../src/layers/admission/NodeKeyChange.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
@@ -46,7 +46,7 @@ const start = Effect.gen(function* () {
     Layer.succeed(AppliedState, {
       members: { byId: new Map([[member.id, member]]), level: Level.sealedKeys }
     } as never),
-    Layer.succeed(Opening, { memberId: 1 } as never),
+    Layer.succeed(Boot, { memberId: 1 } as never),
     Layer.succeed(NodeIdentity, { sealing } as never),
     Layer.succeed(RaftEngine, { status: () => ({ role: "Leader" }) } as never),
     Layer.succeed(StateStore, { flush: world.disk.await } as never),

@@ -15,7 +15,7 @@ import * as Members from "../../../src/domain/members/Members.ts"
 import type { Entry } from "../../../src/domain/raft/Entry.ts"
 import * as MembershipChange from "../../../src/domain/raft/MembershipChange.ts"
 import * as PeerAddressLive from "../../../src/layers/admission/PeerAddressLive.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { PeerAddress } from "../../../src/services/admission/PeerAddress.ts"
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
@@ -55,7 +55,7 @@ const resolveAddress = ({ applied = [], log = [] }: Known, options: PeerAddressL
   }
   const position = { index: 0 as LogIndex, term: 0 as Term }
   const parts = Layer.mergeAll(
-    Layer.succeed(Opening, openingOf(2)),
+    Layer.succeed(Boot, openingOf(2)),
     Layer.succeed(AppliedState, { members, position } as unknown as AppliedState["Service"]),
     Layer.succeed(RaftLogStore, { reader } as unknown as RaftLogStore["Service"])
   )

@@ -22,7 +22,7 @@ import {
   TooManySessions
 } from "../../../src/domain/session/Errors.ts"
 import * as KeyWrites from "../../../src/layers/client/KeyWrites.ts"
-import * as Pauses from "../../../src/layers/client/Pauses.ts"
+import * as RetrySchedule from "../../../src/layers/client/RetrySchedule.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { wayTo } from "../../support/WayToNode.ts"
 
@@ -372,7 +372,7 @@ it.effect("what a client rides out is in its log, at the level Debug", () => {
     node.sessions.clear()
     yield* withTimePassing(put("b"))
     yield* withTimePassing(Effect.flip(put("c")))
-    const repeated = (failure: unknown) => ["Debug", [Pauses.repetitionMessage, failure]]
+    const repeated = (failure: unknown) => ["Debug", [RetrySchedule.repetitionMessage, failure]]
     const gone = expect.objectContaining({ _tag: "SessionUnknown" })
     expect(logged).toEqual([repeated(notReady), repeated(leaderLost), repeated(gone)])
   }).pipe(

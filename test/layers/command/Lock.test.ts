@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
 import * as Lock from "../../../src/layers/command/Lock.ts"
-import { OutageReport } from "../../../src/layers/Outage.ts"
+import { OutageReport } from "../../../src/layers/runtime/OutageRetry.ts"
 
 it.effect("reports each silence of the node once, and nothing while the node answers", () =>
   Effect.gen(function* () {

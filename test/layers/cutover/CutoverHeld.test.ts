@@ -23,7 +23,7 @@ import type {
   NodeName,
   Term
 } from "../../../src/domain/Ids.ts"
-import * as AdministrationTurnLive from "../../../src/layers/administration/AdministrationTurnLive.ts"
+import * as AdminLockLive from "../../../src/layers/administration/AdminLockLive.ts"
 import * as CutoverLive from "../../../src/layers/cutover/CutoverLive.ts"
 import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
 import * as WrapFlagLive from "../../../src/layers/cutover/WrapFlagLive.ts"
@@ -65,10 +65,7 @@ const makeHeld = () => {
         engine.layer,
         Layer.succeed(Sidecar, sidecar),
         Layer.mock(CapabilityGate, { check: Effect.void }),
-        Layer.provideMerge(
-          Layer.mergeAll(space, AdministrationTurnLive.layer),
-          NodeConfigLive.layer()
-        ),
+        Layer.provideMerge(Layer.mergeAll(space, AdminLockLive.layer), NodeConfigLive.layer()),
         QuiescenceBarrierLive.layer,
         WrapFlagLive.layer,
         TelemetryLive.layer(named)

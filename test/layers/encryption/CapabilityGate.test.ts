@@ -21,7 +21,7 @@ import * as CapabilityGateLive from "../../../src/layers/encryption/CapabilityGa
 import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as MemberChallengeSocket from "../../../src/layers/peer/MemberChallengeSocket.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { Capability } from "../../../src/services/encryption/Capability.ts"
 import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
@@ -95,7 +95,7 @@ const withGate = <A, E>(
       state: () => SidecarState.initial(clusterId),
       registry: () => WriterRegistry.empty
     }),
-    Layer.succeed(Opening, { clusterId, memberId: self.id } as Opening["Service"]),
+    Layer.succeed(Boot, { clusterId, memberId: self.id } as Boot["Service"]),
     Layer.succeed(RaftEngine, { isMembershipPending: () => false } as RaftEngine["Service"]),
     NodeConfigLive.layer({}),
     MemberChallengeSocket.layer,

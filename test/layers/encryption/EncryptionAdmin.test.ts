@@ -8,7 +8,7 @@ import * as Payload from "../../../src/domain/log/Payload.ts"
 import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { Applier } from "../../../src/services/engine/Applier.ts"
@@ -84,7 +84,7 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
   it.effect("goes on from a bootstrap whose enabling was never proposed", () =>
     Effect.gen(function* () {
       yield* ready
-      const { clusterId, nodeName, incarnation } = yield* Opening
+      const { clusterId, nodeName, incarnation } = yield* Boot
       const keystore = yield* Keystore
       const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: new Set() })
       const taken = new Set([storage.keyId])
@@ -145,7 +145,7 @@ describe("status (SPEC §2)", () => {
   it.effect("of a plaintext node", () =>
     Effect.gen(function* () {
       yield* ready
-      const { incarnation } = yield* Opening
+      const { incarnation } = yield* Boot
       expect(yield* status).toEqual({
         nodeName: "n1",
         memberId: 1,
@@ -182,7 +182,7 @@ describe("status (SPEC §2)", () => {
       const sealedValues = {
         nodeName: "n1",
         memberId: 1,
-        incarnation: (yield* Opening).incarnation,
+        incarnation: (yield* Boot).incarnation,
         appliedIndex: position.index,
         phase: 1,
         hasKek: true,

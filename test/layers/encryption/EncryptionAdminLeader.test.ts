@@ -9,14 +9,14 @@ import * as WriterRegistry from "../../../src/domain/encryption/WriterRegistry.t
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { ClusterId, KeyId, Term } from "../../../src/domain/Ids.ts"
 import * as Members from "../../../src/domain/members/Members.ts"
-import * as AdministrationTurnLive from "../../../src/layers/administration/AdministrationTurnLive.ts"
+import * as AdminLockLive from "../../../src/layers/administration/AdminLockLive.ts"
 import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
 import * as WrapFlagLive from "../../../src/layers/cutover/WrapFlagLive.ts"
 import * as EncryptionAdminLive from "../../../src/layers/encryption/EncryptionAdminLive.ts"
 import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
-import { Resealing } from "../../../src/services/cleanup/Resealing.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
+import { Rewriter } from "../../../src/services/cleanup/Rewriter.ts"
 import { Cutover } from "../../../src/services/cutover/Cutover.ts"
 import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
 import { ClusterKey } from "../../../src/services/encryption/ClusterKey.ts"
@@ -78,11 +78,11 @@ class FakeNode {
           all: () => [],
           keyIdOf: () => undefined
         }),
-        Layer.mock(Resealing, { begin: Effect.die("not asked"), status: () => undefined }),
-        Layer.succeed(Opening, {} as Opening["Service"]),
+        Layer.mock(Rewriter, { begin: Effect.die("not asked"), status: () => undefined }),
+        Layer.succeed(Boot, {} as Boot["Service"]),
         QuiescenceBarrierLive.layer,
         WrapFlagLive.layer,
-        Layer.provide(AdministrationTurnLive.layer, NodeConfigLive.layer())
+        Layer.provide(AdminLockLive.layer, NodeConfigLive.layer())
       ]),
       Layer.provide(Layer.provide(KeystoreLive.layer, [csprng(1), kek()]))
     )

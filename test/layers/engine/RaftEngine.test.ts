@@ -14,7 +14,7 @@ import * as HardStateRecord from "../../../src/domain/log/HardStateRecord.ts"
 import * as LocalRecord from "../../../src/domain/log/LocalRecord.ts"
 import * as Payload from "../../../src/domain/log/Payload.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { Applier } from "../../../src/services/engine/Applier.ts"
 import { type Proposal, RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { settled, start } from "../../support/Fibers.ts"
@@ -94,7 +94,7 @@ describe("the registration of an opening (SPEC §6)", () => {
           yield* Effect.gen(function* () {
             yield* ready
             yield* sealingReady
-            const { currentEpoch, incarnation, nodeName, openingId } = yield* Opening
+            const { currentEpoch, incarnation, nodeName, openingId } = yield* Boot
             const keyId = (yield* Applier).sidecar.active.raft
             expect((yield* kinds).slice(-2)).toEqual(["noop", "registration"])
             for (let at = 0; at < 5; at++) yield* put(`k${at}`, "v")
@@ -175,7 +175,7 @@ describe("an opening that cannot register (SPEC §6)", () => {
       yield* Effect.gen(function* () {
         yield* neverLeads
         expect(yield* status).toMatchObject({ localEpoch: 2 })
-        const { openingId } = yield* Opening
+        const { openingId } = yield* Boot
         expect((yield* registrations).at(-1)).toMatchObject({ epoch: 2, openingId })
         const row = (yield* Applier).registry.rows.find((known) => known.keyId === keyId)
         expect(row).toMatchObject({ lastEpoch: 2 })
@@ -205,7 +205,7 @@ describe("an opening that cannot register (SPEC §6)", () => {
       yield* Effect.gen(function* () {
         yield* neverLeads
         expect((yield* kinds).at(-1), "it has not led: no noop of its own").toBe("normal")
-        expect((yield* Opening).currentEpoch(keyId)).toBeUndefined()
+        expect((yield* Boot).currentEpoch(keyId)).toBeUndefined()
       }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
     })
   )

@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import { RequestDied } from "../../../src/domain/api/Errors.ts"
-import * as SeenKeys from "../../../src/domain/grants/SeenKeys.ts"
+import * as UsedClusterKeys from "../../../src/domain/grants/UsedClusterKeys.ts"
 import type { KeyId } from "../../../src/domain/Ids.ts"
 import * as KeyRetirementFront from "../../../src/layers/front/KeyRetirementFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
@@ -57,7 +57,7 @@ it.effect("gives a member of an earlier release the time to record its clients",
   Effect.gen(function* () {
     const unknown = new RequestDied({ endpoint: "n2:1", cause: "Unknown request tag: AccessUsers" })
     const asking = yield* Effect.forkChild(recordWith(Effect.fail(unknown)))
-    yield* TestClock.adjust(SeenKeys.notedWithinMillis - 1)
+    yield* TestClock.adjust(UsedClusterKeys.notedWithinMillis - 1)
     expect(asking.pollUnsafe()).toBeUndefined()
     yield* TestClock.adjust(1)
     expect(yield* Fiber.join(asking)).toEqual(["at n1"])

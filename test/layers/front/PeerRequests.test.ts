@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import type { MemberId, NodeName } from "../../../src/domain/Ids.ts"
 import { PeerRefused } from "../../../src/domain/peer/Errors.ts"
-import * as LeaderAnswer from "../../../src/layers/front/LeaderAnswer.ts"
+import * as ForwardedOutcome from "../../../src/layers/front/ForwardedOutcome.ts"
 import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
 import * as PeerRequests from "../../../src/layers/socket/PeerRequests.ts"
 import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
@@ -57,7 +57,7 @@ const open = Effect.fnUntraced(function* (script: Stub.Script) {
 describeMemberConnection("the way to the leader behind the keys of both", open)
 
 const put = (connection: MemberConnection["Service"]) =>
-  LeaderAnswer.ask(connection, 2 as never, (rpc) =>
+  ForwardedOutcome.ask(connection, 2 as never, (rpc) =>
     rpc.KvPut({ key: new Uint8Array([1]), value: new Uint8Array([2]) })
   )
 

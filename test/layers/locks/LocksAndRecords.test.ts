@@ -20,7 +20,7 @@ import {
   SealogLocks,
   Watch
 } from "../../../src/index.ts"
-import * as LeasedPlace from "../../../src/layers/locks/LeasedPlace.ts"
+import * as RemoteLockWaiter from "../../../src/layers/locks/RemoteLockWaiter.ts"
 import { text } from "../../support/NodeCalls.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 import { servedNode } from "../../support/ServedNode.ts"
@@ -115,7 +115,7 @@ describe("a key without a lease", () => {
   onNode("gives a remote caller no earlier place", function* () {
     const leaseId = yield* newLease
     const { revision } = yield* Kv.put(`job/${leaseId}`, "")
-    const { fencing } = yield* (yield* LeasedPlace.make).take({ name: "job", leaseId })
+    const { fencing } = yield* (yield* RemoteLockWaiter.make).take({ name: "job", leaseId })
     expect(fencing).toBeGreaterThan(revision)
   })
 })
@@ -177,7 +177,7 @@ describe("a typed view", () => {
 })
 
 onNode("an empty name is refused", function* () {
-  const places = yield* LeasedPlace.make
+  const places = yield* RemoteLockWaiter.make
   const place = { name: "", leaseId: yield* newLease }
   const failures = [
     yield* Effect.flip(isFree("")),

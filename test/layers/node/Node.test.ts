@@ -6,7 +6,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
@@ -77,7 +77,7 @@ describe("a node (SPEC §7, §9, §11)", () => {
       yield* Effect.gen(function* () {
         yield* ready
         for (let at = 0; at < 20; at++) expect(yield* get(`k${at}`)).toBe(`v${at}`)
-        expect((yield* Opening).bootCount).toBe(2)
+        expect((yield* Boot).bootCount).toBe(2)
         expect(yield* put("k", "v")).toEqual({ revision: 21 })
       }).pipe(Effect.provide(node))
     })

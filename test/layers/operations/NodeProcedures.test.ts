@@ -26,7 +26,7 @@ import {
   Sealog,
   StateMachine
 } from "../../../src/index.ts"
-import { ClientWay } from "../../../src/layers/client/ClientWay.ts"
+import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { randomWord, Scanner } from "../../processes/Scanner.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
@@ -161,9 +161,10 @@ describe("encryptEverything", () => {
         return node
       }).pipe(Effect.scoped)
       expect((yield* Effect.flip(Effect.provide(encrypt, closed)))._tag).toBe("NodeStopped")
-      expect(Context.getOption(closed, ClientWay)._tag, "a node never stands in for a client").toBe(
-        "None"
-      )
+      expect(
+        Context.getOption(closed, ClientTransport)._tag,
+        "a node never stands in for a client"
+      ).toBe("None")
     }).pipe(Effect.provide([KekProviderNone.layer, quiet]), inTime)
   )
 })

@@ -12,14 +12,14 @@ import type { NodeEvent } from "../../../src/domain/telemetry/NodeEvent.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as PeerIdentity from "../../../src/layers/peer/Identity.ts"
 import { PeerTable } from "../../../src/layers/peer/Table.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
-import { PeerOpenings } from "../../../src/services/admission/PeerOpenings.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
+import { PeerBoots } from "../../../src/services/admission/PeerBoots.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { member } from "../../contracts/Transport.ts"
 import { openingOf } from "../../support/PeerIdentities.ts"
 
 /** Returns the greeting that a newer member with this opening sends to member 1. */
-const greetingOf = (opening: Partial<Opening["Service"]>): Greeting => {
+const greetingOf = (opening: Partial<Boot["Service"]>): Greeting => {
   const { clusterId, groupId, ...node } = openingOf(2, opening)
   return { clusterId, groupId, node: { ...node, endpoint: "", address: "" }, to: member(1) }
 }
@@ -35,7 +35,7 @@ const makeIdentity = Effect.fnUntraced(function* (
   })
   table.setPeers([], { nextMemberId: member(1) })
   const opening = openingOf(1)
-  const openings = PeerOpenings.of({
+  const openings = PeerBoots.of({
     seenOf: (incarnation) => seen.get(incarnation),
     know: () => {},
     remember: ({ incarnation, seen: opened }) =>
@@ -49,8 +49,8 @@ const makeIdentity = Effect.fnUntraced(function* (
       )
   })
   const parts = Layer.mergeAll(
-    Layer.succeed(Opening, opening),
-    Layer.succeed(PeerOpenings, openings),
+    Layer.succeed(Boot, opening),
+    Layer.succeed(PeerBoots, openings),
     NodeConfigLive.layer({}),
     Layer.succeed(Telemetry, { report: (event: NodeEvent) => void events.push(event) } as never)
   )

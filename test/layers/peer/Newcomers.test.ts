@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { TestClock } from "effect/testing"
 import type { NodeName } from "../../../src/domain/Ids.ts"
-import type { Standing } from "../../../src/domain/members/Standing.ts"
+import type { MembershipVerdict } from "../../../src/domain/members/MembershipVerdict.ts"
 import type { PinTable } from "../../../src/domain/peer/PinTable.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as NewcomersLive from "../../../src/layers/peer/NewcomersLive.ts"
@@ -23,7 +23,7 @@ const newcomerOf = (id: number, nodeName = `n${id}`): Newcomer => ({
 
 /** A node that knows members 1 and 2, and the answers that they currently give. */
 class FakePeers {
-  answers: ReadonlyArray<Effect.Effect<Standing | undefined>> = []
+  answers: ReadonlyArray<Effect.Effect<MembershipVerdict | undefined>> = []
   told: PinTable = new Map()
   count = 0
 

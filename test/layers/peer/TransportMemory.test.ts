@@ -8,7 +8,7 @@ import type { ClusterId, OpeningId } from "../../../src/domain/Ids.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { type Caller, MemoryNetwork } from "../../../src/layers/peer/MemoryNetwork.ts"
 import * as TransportMemory from "../../../src/layers/peer/TransportMemory.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { Transport } from "../../../src/services/peer/Transport.ts"
 import * as SnapshotTransferContract from "../../contracts/SnapshotTransfer.ts"
 import * as TransportContract from "../../contracts/Transport.ts"
@@ -21,7 +21,7 @@ const openOn = (network: MemoryNetwork, count: number) =>
     Array.from({ length: count }, (_, at) => at + 1),
     Effect.fnUntraced(function* (id) {
       const opening = Layer.merge(
-        Layer.succeed(Opening, openingOf(id)),
+        Layer.succeed(Boot, openingOf(id)),
         NodeConfigLive.layer({ snapshotTransfersMax: 2 })
       )
       const context = yield* Layer.build(

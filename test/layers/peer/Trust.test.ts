@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
-import type { Standing } from "../../../src/domain/members/Standing.ts"
+import type { MembershipVerdict } from "../../../src/domain/members/MembershipVerdict.ts"
 import type { PinTable } from "../../../src/domain/peer/PinTable.ts"
 import type * as Signature from "../../../src/domain/peer/Signature.ts"
 import * as Voucher from "../../../src/domain/peer/Voucher.ts"
@@ -108,7 +108,7 @@ describe("a member that came later than this node knows", () => {
 
   live("is refused while no member confirms it, and accepted once one does", () =>
     Effect.gen(function* () {
-      let standing: Standing | undefined
+      let standing: MembershipVerdict | undefined
       const one = yield* lagging(keysOf(), () => Effect.sync(() => standing))
       const four = yield* newer(one, keysOf(new Map(), [voucherOf(4, 2)]))
       yield* until(() => reasons(four).length > 0)

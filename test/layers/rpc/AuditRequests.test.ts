@@ -6,7 +6,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as SocketDial from "../../../src/layers/socket/Dial.ts"
-import * as Silence from "../../../src/layers/socket/Silence.ts"
+import * as IdleTimeout from "../../../src/layers/socket/IdleTimeout.ts"
 import * as RpcConnection from "../../../src/layers/wire/Connection.ts"
 import { serve } from "../../support/StubNode.ts"
 
@@ -14,7 +14,7 @@ describe("a request for an audit", () => {
   it.live("lasts longer than a member may be silent", () =>
     Effect.gen(function* () {
       const pingMillis = 100
-      const lastingMillis = 3 * Silence.beats * pingMillis
+      const lastingMillis = 3 * IdleTimeout.beats * pingMillis
       const audit = Effect.delay(Effect.die("looked at everything"), lastingMillis)
       const at = yield* serve({ audit, beforeWrite: Effect.void })
       const connection = yield* RpcConnection.open("stub", SocketDial.inClear(at), { pingMillis })

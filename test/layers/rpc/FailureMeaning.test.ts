@@ -13,7 +13,7 @@ import * as RpcEndpoints from "../../../src/layers/client/Endpoints.ts"
 import * as RpcIdempotent from "../../../src/layers/client/Idempotent.ts"
 import * as Writes from "../../../src/layers/client/Writes.ts"
 import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
-import * as Patience from "../../../src/layers/front/Patience.ts"
+import * as RetryPolicies from "../../../src/layers/front/RetryPolicies.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { serve } from "../../support/StubNode.ts"
 import { wayTo } from "../../support/WayToNode.ts"
@@ -88,7 +88,7 @@ const writing: Ask = (attempt) => {
 type Endpoints = Effect.Success<ReturnType<typeof RpcEndpoints.make>>
 
 const policiesFor = Effect.fnUntraced(function* (tag: string, endpoints: Endpoints) {
-  const patience = yield* Patience.make
+  const patience = yield* RetryPolicies.make
   const client =
     (repeat: RpcEndpoints.Repeat): Ask =>
     (attempt) =>

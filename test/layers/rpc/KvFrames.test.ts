@@ -8,7 +8,7 @@ import * as SocketServer from "effect/socket/SocketServer"
 import type { Grant, Role } from "../../../src/domain/grants/Access.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
-import * as ClientWay from "../../../src/layers/client/ClientWay.ts"
+import * as ClientTransport from "../../../src/layers/client/ClientTransport.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
@@ -66,7 +66,7 @@ const served = Effect.gen(function* () {
       const key = keyOf(seed)
       access.set(name, { name, role, prefix: bytes(prefix), pin: NodeKey.pinOf(key) })
       const fingerprint = NodeKey.pinOf(cluster)
-      const way = ClientWay.layer({
+      const way = ClientTransport.layer({
         ...{ endpoints, credentials: { key, fingerprint }, deadlineMillis: 1_000 }
       })
       return Context.get(yield* Layer.build(Layer.provide(KvStoreClient.layer, way)), KvStore)

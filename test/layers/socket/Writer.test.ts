@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Limits from "../../../src/domain/Limits.ts"
-import * as MonotonicClock from "../../../src/layers/MonotonicClock.ts"
+import * as MonotonicClock from "../../../src/layers/runtime/MonotonicClock.ts"
 import { SocketWriter } from "../../../src/layers/socket/Writer.ts"
 import * as Sockets from "../../support/Sockets.ts"
 

@@ -9,7 +9,7 @@ import * as TestClock from "effect/testing/TestClock"
 import type { GroupId, NodeName } from "../../../src/domain/Ids.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
-import { Opening } from "../../../src/services/admission/Opening.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
@@ -247,7 +247,7 @@ describe("the log of a node", () => {
       yield* ready
       yield* put("a", "1")
       expect((yield* Applier).position.index).toBe(3)
-      expect((yield* Opening).bootCount).toBe(1)
+      expect((yield* Boot).bootCount).toBe(1)
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), loggers: [broken] })))
   })
 

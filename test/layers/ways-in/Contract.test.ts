@@ -19,11 +19,11 @@ import {
   Sealog,
   Watch
 } from "../../../src/index.ts"
-import { ClientWay } from "../../../src/layers/client/ClientWay.ts"
+import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
 import * as WatchClient from "../../../src/layers/client/WatchClient.ts"
-import * as GivenBytes from "../../../src/layers/GivenBytes.ts"
+import * as ByteArguments from "../../../src/layers/decorators/ByteArguments.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
@@ -225,11 +225,13 @@ describe("the contract of all ways in", () => {
         const ask: typeof way.ask = (repeat, call) =>
           RpcClient.withHeaders(way.ask(repeat, call), { path: "rpc" })
         const services = Layer.merge(KvStoreClient.layer, WatchClient.layer).pipe(
-          Layer.provide(Layer.succeed(ClientWay, { way: { ...way, ask }, deadlineMillis: 30_000 }))
+          Layer.provide(
+            Layer.succeed(ClientTransport, { way: { ...way, ask }, deadlineMillis: 30_000 })
+          )
         )
         const context = yield* Layer.build(Layer.fresh(services))
         const [store, watch] = yield* Effect.provideContext(Effect.all([KvStore, Watch]), context)
-        return Ways.services(GivenBytes.kvStore(store), watch)
+        return Ways.services(ByteArguments.kvStore(store), watch)
       })
     )
   )

@@ -8,7 +8,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Level from "../../../src/domain/level/Level.ts"
-import { ClientWay } from "../../../src/layers/client/ClientWay.ts"
+import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
@@ -167,5 +167,5 @@ const writer = (world: World) => {
       )
       yield* Effect.sleep(world.sim.numbers.below(800))
     }
-  }).pipe(Effect.provide(Layer.provide(KvStoreClient.layer, Layer.effect(ClientWay, way))))
+  }).pipe(Effect.provide(Layer.provide(KvStoreClient.layer, Layer.effect(ClientTransport, way))))
 }

@@ -26,7 +26,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   levelRisesUnreported: {
     edits: [
       {
-        file: "layers/administration/LevelRise.ts",
+        file: "layers/administration/LevelUpgrade.ts",
         from: "{ nodes, level: applied.members.level }",
         to: "{ nodes }"
       }

@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { KeyId } from "../../../domain/Ids.ts"
-import * as Pauses from "../../client/Pauses.ts"
+import * as RetrySchedule from "../../client/RetrySchedule.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import type * as Output from "../Output.ts"
 
@@ -23,20 +23,23 @@ export const answerOf = Effect.fnUntraced(function* (
     return waitsFor.length === 0 ? Effect.void : Effect.fail({ waitsFor })
   })
   const retired = `key ${keyId} is retired`
-  return yield* Effect.match(Effect.retry(requireDropped, yield* Pauses.until(applyMillisMax)), {
-    onSuccess: () => ({
-      json: { keyId },
-      text: `${retired}${locksOutClients ? "," : ": nothing needs it,"} and no node can decrypt with it any more`
-    }),
-    onFailure: (failure) =>
-      "waitsFor" in failure
-        ? {
-            json: { keyId, waitsFor: failure.waitsFor },
-            text: `${retired}, but ${failure.waitsFor.join(", ")} might still hold it; a member drops the key when it catches up`
-          }
-        : {
-            json: { keyId },
-            text: `${retired}; \`sealog encryption status\` shows whether every member has dropped it`
-          }
-  })
+  return yield* Effect.match(
+    Effect.retry(requireDropped, yield* RetrySchedule.until(applyMillisMax)),
+    {
+      onSuccess: () => ({
+        json: { keyId },
+        text: `${retired}${locksOutClients ? "," : ": nothing needs it,"} and no node can decrypt with it any more`
+      }),
+      onFailure: (failure) =>
+        "waitsFor" in failure
+          ? {
+              json: { keyId, waitsFor: failure.waitsFor },
+              text: `${retired}, but ${failure.waitsFor.join(", ")} might still hold it; a member drops the key when it catches up`
+            }
+          : {
+              json: { keyId },
+              text: `${retired}; \`sealog encryption status\` shows whether every member has dropped it`
+            }
+    }
+  )
 })

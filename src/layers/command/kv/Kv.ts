@@ -11,9 +11,9 @@ import type * as Stdio from "effect/Stdio"
 import * as Delete from "./Delete.ts"
 import * as Get from "./Get.ts"
 import * as History from "./History.ts"
+import * as ImportExport from "./ImportExport.ts"
 import * as Put from "./Put.ts"
 import * as Range from "./Range.ts"
-import * as Transfer from "./Transfer.ts"
 import * as Txn from "./Txn.ts"
 import * as Watch from "./Watch.ts"
 
@@ -32,7 +32,7 @@ export const command: Command.Command<"kv", object, object, Error, Environment> 
     Watch.command,
     History.command,
     Txn.command,
-    Transfer.exportation,
-    Transfer.importation
+    ImportExport.exportation,
+    ImportExport.importation
   ])
 )

@@ -10,7 +10,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { OperationResult } from "../../../domain/api/KvApi.ts"
-import * as SavedText from "../../../domain/bytes/SavedText.ts"
+import * as TextLines from "../../../domain/bytes/TextLines.ts"
 import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
 import * as Limits from "../../../domain/Limits.ts"
 import * as InputFile from "../../operations/InputFile.ts"
@@ -51,7 +51,7 @@ const description = Effect.fnUntraced(function* (file: Option.Option<string>) {
   const bytes = yield* Effect.mapError(Progress.metered(read), (error) =>
     error._tag === "DescriptionTooLarge" ? error : toFailure(error)
   )
-  const text = yield* Effect.fromResult(SavedText.decode(bytes))
+  const text = yield* Effect.fromResult(TextLines.decode(bytes))
   return yield* Effect.fromResult(TxnDescription.parse(text))
 })
 

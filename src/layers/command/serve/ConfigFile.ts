@@ -10,7 +10,7 @@ import * as Flag from "effect/cli/Flag"
 import * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as SavedText from "../../../domain/bytes/SavedText.ts"
+import * as TextLines from "../../../domain/bytes/TextLines.ts"
 import * as Limits from "../../../domain/Limits.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Flags from "../Flags.ts"
@@ -78,7 +78,7 @@ const read = (path: string) =>
       try: () => readBytes(path),
       catch: (cause) => invalid((cause as Error).message)
     })
-    const text = yield* Effect.mapError(Effect.fromResult(SavedText.decode(bytes)), ({ message }) =>
+    const text = yield* Effect.mapError(Effect.fromResult(TextLines.decode(bytes)), ({ message }) =>
       invalid(message)
     )
     const lines = ConfigLines.of(text)

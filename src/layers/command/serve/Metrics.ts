@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
-import * as Judgement from "../../../domain/access/Judgement.ts"
+import * as AccessPolicy from "../../../domain/access/AccessPolicy.ts"
 import * as Operations from "../../../domain/api/Operations.ts"
 import type * as Endpoint from "../../../domain/Endpoint.ts"
 import { AccessDenied } from "../../../domain/grants/Errors.ts"
@@ -39,14 +39,14 @@ const makeAccessCheck = Effect.gen(function* () {
   const { saw } = yield* AccessAdmin
   return (pin: Pin | undefined, hostName: string): AccessDenied | undefined => {
     const { access } = applied.members
-    const caller: Judgement.Caller | undefined = pin && { _tag: "Client", pin }
+    const caller: AccessPolicy.Caller | undefined = pin && { _tag: "Client", pin }
     const refusal =
-      caller === undefined ? notProven : Judgement.refusalOf(access, caller, request, undefined)
+      caller === undefined ? notProven : AccessPolicy.refusalOf(access, caller, request, undefined)
     if (pin !== undefined) saw(pin, hostName)
     if (refusal === undefined) return undefined
     reportDenial(
       request,
-      caller === undefined ? "a stranger" : Judgement.nameOf(access, caller),
+      caller === undefined ? "a stranger" : AccessPolicy.nameOf(access, caller),
       refusal
     )
     return refusal

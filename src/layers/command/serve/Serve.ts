@@ -21,8 +21,8 @@ import { AdmissionRefused } from "../../../domain/peer/Errors.ts"
 import type { Join } from "../../../domain/peer/Join.ts"
 import { PeerAddress } from "../../../services/admission/PeerAddress.ts"
 import { RaftEngine } from "../../../services/engine/RaftEngine.ts"
-import * as AdmissionWatched from "../../admission/AdmissionWatched.ts"
-import * as WayIn from "../../admission/WayIn.ts"
+import * as AdmissionProgress from "../../admission/AdmissionProgress.ts"
+import * as PeerOptions from "../../admission/PeerOptions.ts"
 import * as CertificateFile from "../../encryption/CertificateFile.ts"
 import * as NodeFront from "../../front/NodeFront.ts"
 import * as Node from "../../node/Node.ts"
@@ -35,11 +35,11 @@ import { ofStart, TlsFileMissing } from "../Failure.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Output from "../Output.ts"
 import * as ConfigFile from "./ConfigFile.ts"
+import * as GcTuning from "./GcTuning.ts"
 import * as KekWait from "./KekWait.ts"
 import * as LogLevel from "./LogLevel.ts"
 import * as LogOutput from "./LogOutput.ts"
 import * as Metrics from "./Metrics.ts"
-import * as NodeGarbage from "./NodeGarbage.ts"
 import * as StopDeadline from "./StopDeadline.ts"
 import * as UnknownSettings from "./UnknownSettings.ts"
 
@@ -114,7 +114,7 @@ const certificateOf = ({
 
 const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effect.Effect<void>) {
   yield* StopDeadline.ofProcess(stopMillisMax)
-  yield* NodeGarbage.ofProcess
+  yield* GcTuning.ofProcess
   const { advertise, directory, nodeName } = options
   for (const finding of yield* ConfigFile.findingsFor(options)) {
     yield* LogOutput.warnAtOnce(ConfigFile.warningOf(finding))
@@ -122,7 +122,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   const hasKek = KekSource.isGiven(options)
   const listen = yield* Serving.listenOf({ ...options, hasKek })
   const kek = Layer.provide(KekWait.layer, yield* KekSource.layerOf(options))
-  const peers = yield* WayIn.peersOf({ ...options, hasKek })
+  const peers = yield* PeerOptions.peersOf({ ...options, hasKek })
   const { compactionEntries, compactionTailEntries, keyDays } = options
   const keyAgeMaxMillis = Duration.toMillis(Duration.days(keyDays))
   const settings = { compactionEntries, compactionTailEntries, keyAgeMaxMillis }
@@ -130,7 +130,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   const clientEndpoint = Deferred.await(clientAddress)
   const { health, metrics, opened } = yield* Metrics.make(options)
   let wasMember = true
-  const admission = AdmissionWatched.layer(peers.admission, {
+  const admission = AdmissionProgress.layer(peers.admission, {
     begin: Effect.gen(function* () {
       wasMember = false
       // A failed first start can leave a directory that exists, but has no cluster yet.

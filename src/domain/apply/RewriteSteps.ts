@@ -1,0 +1,119 @@
+/**
+ * Applies the steps of the rewrite. The rewrite finds every row that is still in plaintext or sealed under an
+ * old storage DEK, and seals it under the active DEK (SPEC §18).
+ *
+ * Each step is a log entry, so every replica seals the same rows at the same index. Clients can keep writing
+ * between steps, because new values are sealed under the active DEK anyway. The rewrite changes only the
+ * encryption: values, revisions and the results kept for retries all read the same afterwards.
+ *
+ * The rewrite ends only after it has visited every row. A replica that finds a damaged row leaves the row
+ * unchanged. The row still counts as visited, because progress must be the same on every replica.
+ * Proof: `test/domain/apply/RewriteSteps.test.ts`.
+ */
+import type { ResealOutcome, RewriteCommand } from "../encryption/RewriteCommand.ts"
+import type { LogIndex } from "../Ids.ts"
+import * as Level from "../level/Level.ts"
+import * as SessionRecord from "../session/SessionRecord.ts"
+import * as SessionTable from "../session/SessionTable.ts"
+import { behind, type Row, type StateTransaction } from "../state/StateTransaction.ts"
+import * as HistoryRecord from "../watch/HistoryRecord.ts"
+import type { ReplicatedState } from "./ReplicatedState.ts"
+import type { Place, Resealing } from "./RewriteRecord.ts"
+import * as SealedValueStore from "./SealedValueStore.ts"
+
+/** Applies a rewrite command, and updates `state` in place. */
+export function apply(
+  command: RewriteCommand,
+  index: LogIndex,
+  state: ReplicatedState,
+  { reading, transaction }: Parts
+): ResealOutcome {
+  const { members, resealing, sidecar } = state
+  if (members.level < Level.resealable) return { _tag: "LevelTooLow" }
+  if (sidecar.storageEnvelopeIndex === 0 || command.keyId !== sidecar.active.storage) {
+    return { _tag: "Stale" }
+  }
+  const hasBegun = resealing?.keyId === command.keyId
+  if (command._tag === "BeginReseal") {
+    if (hasBegun) return { _tag: "AlreadySo" }
+    state.resealing = {
+      ...{ keyId: command.keyId, begunIndex: index, endedIndex: 0 as LogIndex },
+      clearUntil: resealing?.clearUntil ?? (0 as LogIndex),
+      ...{ seenCount: 0, next: tableStarts.kv }
+    }
+    return { _tag: "Applied", sealedCount: 0 }
+  }
+  if (!hasBegun || resealing.endedIndex !== 0) return { _tag: "Stale" }
+  const { from, table } = resealing.next
+  const { bytesMax, rowsMax: limit } = command
+  const rows = transaction.range(table, { from, limit, bytesMax })
+  const sealedCount = reseal(table, rows, { transaction, reading })
+  const hasHistory = state.history !== undefined
+  state.resealing = progressAfter(resealing, rows, { index, hasHistory })
+  // Count every visited row as sealed, because this count must be the same on all replicas. The number of
+  // resealed rows can differ between replicas, because a replica skips its damaged rows.
+  state.sealed("storage", rows.length)
+  return { _tag: "Applied", sealedCount }
+}
+
+interface Parts {
+  readonly transaction: StateTransaction
+  /** The data keys and the encryption state at the entry that is being applied. */
+  readonly reading: SealedValueStore.Reading
+}
+
+const tableStarts: Readonly<Record<Place["table"], Place>> = {
+  kv: { table: "kv", from: new Uint8Array(0) },
+  sessions: { table: "sessions", from: SessionRecord.resultsFrom },
+  history: { table: "history", from: new Uint8Array(0) }
+}
+
+/** Where to continue after the end of each table. The last table has no successor. */
+const nextTableStarts: Readonly<Partial<Record<Place["table"], Place>>> = {
+  kv: tableStarts.sessions,
+  sessions: tableStarts.history
+}
+
+function progressAfter(
+  before: Resealing,
+  rows: ReadonlyArray<Row>,
+  {
+    hasHistory,
+    index
+  }: {
+    readonly index: LogIndex
+    /** If false, the `history` table is skipped, because members on earlier releases lack that table. */
+    readonly hasHistory: boolean
+  }
+): Resealing {
+  const { table } = before.next
+  const last = rows.at(-1)
+  const progress = { ...before, seenCount: before.seenCount + rows.length }
+  // The table is finished only when a page is empty. A short page might just have hit the byte limit.
+  if (last !== undefined)
+    return { ...progress, next: { table, from: Uint8Array.from(behind(last.key)) } }
+  const next = hasHistory || table === "kv" ? nextTableStarts[table] : undefined
+  return next === undefined
+    ? { ...progress, endedIndex: index, clearUntil: before.clearUntil || index }
+    : { ...progress, next }
+}
+
+/** Seals the rows under the active DEK. Returns the number of rows that changed. */
+function reseal(
+  table: Place["table"],
+  rows: ReadonlyArray<Row>,
+  { reading, transaction }: Parts
+): number {
+  if (table === "sessions") return SessionTable.reseal(transaction, reading, rows)
+  let count = 0
+  for (const row of rows) {
+    // A sealed value is bound to the name of its key. In the table `kv`, that name is the row's key. In the
+    // table `history`, the name must be extracted from the row.
+    const key = table === "kv" ? row.key : HistoryRecord.keyOf(row)
+    const sealedValue = SealedValueStore.resealed({ key, value: row.value }, reading)
+    if (sealedValue === undefined) continue
+    transaction.put(table, row.key, sealedValue)
+    count += 1
+  }
+  return count
+}

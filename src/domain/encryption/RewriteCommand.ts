@@ -1,0 +1,85 @@
+/**
+ * The commands of a rewrite. A rewrite uses the active storage key to seal every row that is plaintext or
+ * sealed under an old key (SPEC §18).
+ *
+ * The rewrite proceeds in steps. A step's command says only how many rows to process. Each replica reads the
+ * rows from its own state, starting where the previous step ended.
+ * Proof: `Payload.test.ts`.
+ *
+ * Payload shapes (numbers in parentheses are sizes in bytes):
+ * - the start of a rewrite: `0x09 ‖ 0x01 ‖ keyId(4)`
+ * - one step: `0x09 ‖ 0x02 ‖ keyId(4) ‖ rowsMax(4) ‖ bytesMax(4)`
+ */
+import * as Result from "effect/Result"
+import { ByteReader } from "../bytes/ByteReader.ts"
+import { ByteWriter } from "../bytes/ByteWriter.ts"
+import type { Malformed } from "../bytes/Errors.ts"
+import { UnknownOpcode } from "../bytes/Errors.ts"
+import type { KeyId } from "../Ids.ts"
+
+/** Begins a rewrite of the whole state under this storage key. */
+export interface BeginReseal {
+  readonly _tag: "BeginReseal"
+  readonly keyId: KeyId
+}
+
+/**
+ * One step of a rewrite, which re-encrypts stored rows. The step stops after `rowsMax` rows, or once it has
+ * processed `bytesMax` bytes.
+ */
+export interface Reseal {
+  readonly _tag: "Reseal"
+  readonly keyId: KeyId
+  readonly rowsMax: number
+  readonly bytesMax: number
+}
+
+export type RewriteCommand = BeginReseal | Reseal
+
+/** The result of applying a command. Only `Applied` changes the state. */
+export type ResealOutcome =
+  | {
+      readonly _tag: "Applied"
+      /** The number of rows that this step sealed. A replica with a damaged row reports a lower count. */
+      readonly sealedCount: number
+    }
+  | {
+      readonly _tag: /** A rewrite under that key has already begun. */
+        | "AlreadySo"
+        /** The command's data key is not the active storage key, or the rewrite is finished. */
+        | "Stale"
+        /** The cluster's level is too low, so some members might not support this command. */
+        | "LevelTooLow"
+    }
+
+export const opcode = 0x09
+const subTags = { begin: 1, step: 2 } as const
+
+export const encode = (command: RewriteCommand): Buffer =>
+  command._tag === "BeginReseal"
+    ? ByteWriter.allocate(6).u8(opcode).u8(subTags.begin).u32(command.keyId).done()
+    : ByteWriter.allocate(14)
+        .u8(opcode)
+        .u8(subTags.step)
+        .u32(command.keyId)
+        .u32(command.rowsMax)
+        .u32(command.bytesMax)
+        .done()
+
+export function decode(body: Uint8Array): Result.Result<RewriteCommand, Malformed | UnknownOpcode> {
+  const reader = new ByteReader("reseal command", body)
+  reader.choice(opcode, opcode, "unknownTag")
+  const subTag = reader.u8()
+  if (body.length > 1 && subTag !== subTags.begin && subTag !== subTags.step) {
+    return Result.fail(new UnknownOpcode({ opcode, subTag }))
+  }
+  const keyId = reader.within("u32", 1, 0xffffffff) as KeyId
+  if (subTag === subTags.begin) return reader.end({ _tag: "BeginReseal", keyId })
+  const rowsMax = reader.within("u32", 1, 0xffffffff)
+  return reader.end({
+    _tag: "Reseal",
+    keyId,
+    rowsMax,
+    bytesMax: reader.within("u32", 1, 0xffffffff)
+  })
+}

@@ -1,0 +1,64 @@
+/**
+ * Cleans up after a client whose access is removed (SPEC §21). The leader ends the client's sessions
+ * immediately. The client's leases expire on their own.
+ *
+ * Proof: `test/layers/administration/AccessAdmin.test.ts`, `test/security/OneClient.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Owner from "../../domain/grants/Owner.ts"
+import type { Pin } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
+import * as LeaseTable from "../../domain/lease/LeaseTable.ts"
+import type { SessionId } from "../../domain/log/Request.ts"
+import * as SessionTable from "../../domain/session/SessionTable.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { Coordinator } from "../../services/requests/Coordinator.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
+
+/** The maximum number of sessions to end in one log entry. The entry also deletes their stored results. */
+const entrySessionsMax = 64
+
+export interface Leased {
+  readonly leaseCount: number
+  /** The number of keys that are attached to these leases. The keys are deleted when the leases end. */
+  readonly leasedKeyCount: number
+}
+
+export const make = Effect.gen(function* () {
+  const coordinator = yield* Coordinator
+  const { groupId } = yield* Boot
+  const { reader } = yield* StateStore
+  return {
+    /**
+     * Counts the client's leases and the keys attached to them. Returns zeros if a lease record is damaged,
+     * so that the client can still be removed.
+     */
+    leasedBy: (pin: Pin): Effect.Effect<Leased> =>
+      attempt(() => LeaseTable.ownedBy(reader, groupId, pin)).pipe(
+        Effect.map((leases) => ({
+          leaseCount: leases.length,
+          leasedKeyCount: leases.reduce((count, { keyCount }) => count + keyCount, 0)
+        })),
+        Effect.orElseSucceed(() => ({ leaseCount: 0, leasedKeyCount: 0 }))
+      ),
+    /** Ends the client's sessions. Failures are only logged, because an idle session expires anyway. */
+    endSessions: (pin: Pin): Effect.Effect<void> =>
+      Effect.gen(function* () {
+        const owner = Owner.of(pin)
+        const page = { after: Owner.before(owner) as SessionId, limit: Limits.ownedSessionsMax }
+        const sessions = yield* attempt(() => SessionTable.list(reader, groupId, page))
+        const ownedSessions = sessions.filter(({ sessionId }) => Owner.ownerIn(sessionId) === owner)
+        for (let from = 0; from < ownedSessions.length; from += entrySessionsMax) {
+          yield* coordinator.expireSessions(ownedSessions.slice(from, from + entrySessionsMax))
+        }
+      }).pipe(
+        Effect.catch((cause) =>
+          Effect.logDebug(
+            "could not end the client's sessions; they will expire once they are idle",
+            cause
+          )
+        )
+      )
+  }
+})

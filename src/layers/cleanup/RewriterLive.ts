@@ -1,0 +1,207 @@
+/**
+ * Runs a rewrite, which encrypts the stored values with the active data key. The leader proposes one small
+ * entry at a time, and pauses between entries to leave time for user requests (SPEC §18).
+ *
+ * The progress is part of the replicated state, so the next leader continues the rewrite. A rewrite never
+ * blocks users or a cutover, and a rejected step never stops the node.
+ * Proof: `test/layers/cleanup/Rewriter.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Layer from "effect/Layer"
+import type { Resealing as Progress } from "../../domain/apply/RewriteRecord.ts"
+import { StorageEnvelopeNotEnabled } from "../../domain/encryption/Errors.ts"
+import type { RewriteCommand } from "../../domain/encryption/RewriteCommand.ts"
+import { RewritePace } from "../../domain/encryption/RewritePace.ts"
+import type { SidecarState } from "../../domain/encryption/SidecarState.ts"
+import { invariant } from "../../domain/Invariant.ts"
+import * as Limits from "../../domain/Limits.ts"
+import * as Level from "../../domain/level/Level.ts"
+import type { Members } from "../../domain/members/Members.ts"
+import { Rewriter } from "../../services/cleanup/Rewriter.ts"
+import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { Coordinator } from "../../services/requests/Coordinator.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import * as LeadingTerm from "../administration/LeadingTerm.ts"
+import * as LevelUpgrade from "../administration/LevelUpgrade.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+
+/** The maximum size of one step of a rewrite. A replica applies a step of this size in a few milliseconds. */
+const rowsMax = 1_024
+const bytesMax = 256 * Limits.kibibyte
+/**
+ * The fraction of the node's time that the rewrite may use. The fraction is `sealing` while the rewrite
+ * encrypts rows, and `passing` while the rewrite only skips rows that are already encrypted.
+ */
+const share = { sealing: 0.1, passing: 0.5 }
+const pauseMillis = { min: 10, max: 1_000 }
+const checkIntervalMillis = 1_000
+
+const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const sidecar = yield* Sidecar
+  const { sizeOf } = yield* StateStore
+  const coordinator = yield* Coordinator
+  const leading = yield* LeadingTerm.make
+  const raiseLevel = yield* LevelUpgrade.make
+  const runSteps = yield* makeRunSteps
+  const pace = new RewritePace()
+  const nowMillis = yield* MonotonicClock.now
+
+  const measure = Effect.sync(() => {
+    const { resealing } = applied
+    if (resealing?.endedIndex !== 0) return
+    pace.look({ atMillis: nowMillis(), count: resealing.seenCount })
+  })
+  const { appliedBeyond } = yield* RaftEngine
+  // While no rewrite is running, wait for the next applied entry, because only an entry can start a rewrite.
+  const nextCheck = Effect.suspend(() =>
+    applied.resealing?.endedIndex === 0 ? Effect.void : appliedBeyond(applied.position.index)
+  ).pipe(Effect.andThen(Effect.sleep(checkIntervalMillis)))
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(measure, nextCheck)))
+  // A rejected step or a lost leadership is not fatal. Log the failure, and let the loop below try again.
+  const runOrLog = Effect.catch(runSteps, (cause) =>
+    Effect.logDebug("the rewrite is paused and will be retried", cause)
+  )
+  const startSignal = Latch.makeUnsafe(false)
+  const wakeUp = Effect.raceFirst(startSignal.await, nextCheck)
+  const loop = Effect.andThen(
+    wakeUp,
+    Effect.andThen(
+      Effect.sync(() => startSignal.closeUnsafe()),
+      runOrLog
+    )
+  )
+  yield* Effect.forkScoped(Effect.forever(loop))
+
+  return Rewriter.of({
+    begin: Effect.gen(function* () {
+      yield* leading
+      if (sidecar.state().storageEnvelopeIndex === 0)
+        return yield* new StorageEnvelopeNotEnabled({})
+      if (applied.members.level < Level.resealable) yield* raiseLevel(Level.resealable)
+      const term = yield* leading
+      const outcome = yield* Effect.repeat(
+        Effect.suspend(() => {
+          const keyId = sidecar.state().active.storage
+          return coordinator.reseal({ _tag: "BeginReseal", keyId }, { term })
+        }),
+        { while: ({ _tag }) => _tag === "Stale", times: staleTimesMax }
+      )
+      const { resealing } = applied
+      invariant(resealing !== undefined, `a rewrite has begun (outcome: ${outcome._tag})`)
+      startSignal.openUnsafe()
+      const { begunIndex: index, keyId } = resealing
+      return { keyId, index, wasAlreadyBegun: outcome._tag === "AlreadySo" }
+    }),
+    status: () => {
+      const progress = applied.resealing ?? sealedFromStart(applied.members, sidecar.state())
+      return (
+        progress && statusOf(progress, sizeOf("kv", "sessions", "history").rowCount, pace.rate())
+      )
+    }
+  })
+})
+
+/** The maximum number of retries after a concurrent key rotation. */
+const staleTimesMax = 8
+
+/**
+ * Proposes the steps of a rewrite, for as long as this node leads and the rewrite can continue.
+ *
+ * A table is finished only when a step finds no more rows in it. If users keep adding rows, every step might
+ * find new rows, and the rewrite would never end. To prevent this, two steps are proposed together after any
+ * step that had nothing to encrypt. No write can add a row between those two steps. So if the first step
+ * reaches the table's last row, the second step finds no rows and finishes the table.
+ */
+const makeRunSteps = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const sidecar = yield* Sidecar
+  const coordinator = yield* Coordinator
+  const barrier = yield* QuiescenceBarrier
+  const engine = yield* RaftEngine
+  const space = yield* FreeSpace
+  const nowMillis = yield* MonotonicClock.now
+
+  /** Returns the next command to propose, or `undefined` if the rewrite is finished or must wait. */
+  const next = (): RewriteCommand | undefined => {
+    const { resealing } = applied
+    if (resealing?.endedIndex !== 0 || barrier.state().isClosed) return undefined
+    const keyId = sidecar.state().active.storage
+    // If the storage data key was rotated during the rewrite, start over. The rows that were rewritten so far
+    // use the old data key.
+    if (resealing.keyId !== keyId) return { _tag: "BeginReseal", keyId }
+    return { _tag: "Reseal", keyId, rowsMax, bytesMax }
+  }
+  let isSealing = true
+  const step = Effect.suspend(() => {
+    const intake = engine.intake()
+    const command = next()
+    if (intake._tag === "Shut" || command === undefined) return Effect.succeed(false)
+    const stepCount = isSealing ? 1 : 2
+    const reservedBytes = stepCount * bytesMax
+    const refusal = space.reserve(reservedBytes)
+    if (refusal !== undefined) return Effect.fail(refusal)
+    const startedAt = nowMillis()
+    const propose = coordinator.reseal(command, { term: intake.term })
+    return Effect.all(
+      Array.from({ length: stepCount }, () => propose),
+      { concurrency: 2 }
+    ).pipe(
+      Effect.ensuring(Effect.sync(() => space.release(reservedBytes))),
+      Effect.andThen((outcomes) =>
+        Effect.suspend(() => {
+          isSealing = outcomes.some(
+            (outcome) => outcome._tag === "Applied" && outcome.sealedCount > 0
+          )
+          const delayMillis =
+            (nowMillis() - startedAt) * (1 / (isSealing ? share.sealing : share.passing) - 1)
+          return Effect.sleep(Math.min(pauseMillis.max, Math.max(pauseMillis.min, delayMillis)))
+        })
+      ),
+      Effect.as(true)
+    )
+  })
+  return Effect.repeat(step, { while: (shouldContinue) => shouldContinue })
+})
+
+type RewriteProgress = Pick<Progress, "begunIndex" | "endedIndex" | "keyId" | "seenCount">
+
+/**
+ * A cluster that was encrypted from the start has never held plaintext, so it needs no rewrite. For such a
+ * cluster, this function returns a progress record as if a rewrite had already finished.
+ */
+const sealedFromStart = (
+  { isSealedFromStart }: Members,
+  { keys, storageEnvelopeIndex: index }: SidecarState
+): RewriteProgress | undefined => {
+  const key = keys.find(
+    ({ createdIndex, purpose }) => purpose === "storage" && createdIndex < index
+  )
+  return isSealedFromStart && key !== undefined
+    ? { keyId: key.id, begunIndex: index, endedIndex: index, seenCount: 0 }
+    : undefined
+}
+
+/**
+ * Builds the status of a rewrite. `rowCount` is an estimate, because rows may be added and deleted meanwhile.
+ */
+const statusOf = (
+  { begunIndex, endedIndex, keyId, seenCount }: RewriteProgress,
+  storedCount: number,
+  rate: number | undefined
+) => {
+  const rowCount = Math.max(storedCount, seenCount)
+  return {
+    ...{ keyId, begunIndex, endedIndex, seenCount, rowCount },
+    ...(endedIndex === 0 && rate !== undefined && rate > 0
+      ? { rowsPerSecond: rate, secondsLeft: (rowCount - seenCount) / rate }
+      : {})
+  }
+}
+
+export const layer = Layer.effect(Rewriter, make)

@@ -1,0 +1,144 @@
+/**
+ * Scrubs the state: copies it into a new file while the node keeps applying entries, then switches to the new
+ * file (SPEC §18).
+ *
+ * Rows that change during the copy are copied again. Once only a few changed rows remain, the engine is
+ * paused, and those rows are copied. A single commit to the log environment then switches the node to the new
+ * file.
+ *
+ * The copy misses no change, so the switch never takes the node back to an older state. Memory use does not
+ * depend on the size of the state. Proof: `test/layers/cleanup/StateScrub.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
+import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import type { NodeStopped, SpaceLow } from "../../domain/engine/Errors.ts"
+import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
+import { StateCopy } from "../../domain/snapshot/StateCopy.ts"
+import type { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as TimeSlice from "../runtime/TimeSlice.ts"
+
+/** Once at most this many rows are left to copy, the scrub pauses the engine and copies the rest. */
+const restCountMax = 256
+/**
+ * A row that changes after it was copied must be copied again. When this many changed rows have piled up, the
+ * scrub interrupts its scan to copy them.
+ */
+const notedCountSoft = 32_768
+/**
+ * The scrub gives up if more than this many rows wait to be copied again. Such a backlog means that rows
+ * change faster than the scrub can copy them.
+ */
+const notedCountMax = 1_048_576
+/** The time limit for copying the changed rows again, counted from the end of the scan. */
+const catchUpMillisMax = 120_000
+
+/** The scrub gave up, because rows changed faster than it could copy them. The old state stays in use. */
+export interface Outpaced {
+  readonly _tag: "Outpaced"
+}
+
+/** The scrub gave up, because a snapshot has replaced the state or is about to replace it. */
+export interface Replaced {
+  readonly _tag: "Replaced"
+}
+
+type Failure =
+  | DataDirectoryFailure
+  | NodeStopped
+  | Outpaced
+  | RecordCorrupted
+  | Replaced
+  | SpaceLow
+  | StateWriteFailure
+
+/** Copies rows until the remainder is small enough to copy while the engine is paused. */
+const copyBulk = Effect.fnUntraced(function* (
+  copy: StateCopy,
+  staging: Staging,
+  onProgress: (rowCount: number) => void
+) {
+  const turn = yield* TimeSlice.make
+  const nowMillis = yield* MonotonicClock.now
+  let scanEndedAt: number | undefined
+  while (!copy.isThrough || copy.notedCount > restCountMax) {
+    const isRecopy = copy.isThrough || copy.notedCount >= notedCountSoft
+    const rows = turn.portion(() => (isRecopy ? copy.again() : copy.next()))
+    yield* staging.write(rows)
+    if (!isRecopy) onProgress(rows.length)
+    if (copy.isThrough) scanEndedAt ??= nowMillis()
+    const isLate = scanEndedAt !== undefined && nowMillis() - scanEndedAt > catchUpMillisMax
+    if (isLate || copy.notedCount > notedCountMax) {
+      return yield* Effect.fail<Outpaced>({ _tag: "Outpaced" })
+    }
+    yield* turn.pause
+  }
+})
+
+/** Copies the remaining rows and installs the copy. The engine is paused, so the state cannot change. */
+const finishCopy = Effect.fnUntraced(function* (
+  copy: StateCopy,
+  staging: Staging,
+  sourceGeneration: StateGeneration
+) {
+  const log = yield* RaftLogStore
+  const store = yield* StateStore
+  if (log.snapshotPointer().generation !== sourceGeneration || !staging.isFirst()) {
+    return yield* Effect.fail<Replaced>({ _tag: "Replaced" })
+  }
+  while (copy.notedCount > 0) yield* staging.write(copy.again())
+  yield* staging.complete
+  yield* store.install(staging, log.replaceState(staging.generation))
+})
+
+type Refusal = DataDirectoryFailure | Replaced | SpaceLow
+
+const asResult = (failure: Refusal): Effect.Effect<Result.Result<void, Refusal>> =>
+  Effect.succeed(Result.fail(failure))
+
+const scrubState = Effect.fnUntraced(function* (
+  groupId: GroupId,
+  onProgress: (rowCount: number) => void
+) {
+  const { betweenRounds } = yield* RaftEngine
+  const log = yield* RaftLogStore
+  const store = yield* StateStore
+  const { generation: sourceGeneration } = log.snapshotPointer()
+  const staging = yield* store.stage
+  const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(store.reader, groupId))
+  if (applied !== undefined) staging.begunAt(applied.index)
+  const copy = new StateCopy(store.reader)
+  yield* Effect.acquireRelease(
+    Effect.sync(() => store.watch((changes) => copy.changed(changes))),
+    (end) => Effect.sync(end)
+  )
+  yield* copyBulk(copy, staging, onProgress)
+  const rest = finishCopy(copy, staging, sourceGeneration).pipe(
+    Effect.provideService(RaftLogStore, log),
+    Effect.provideService(StateStore, store),
+    // `betweenRounds` stops the node if its effect fails. Only a failed write should stop the node, so return
+    // the other failures as values.
+    Effect.map((): Result.Result<void, Refusal> => Result.void),
+    Effect.catchTags({
+      DataDirectoryFailure: asResult,
+      Replaced: asResult,
+      SpaceLow: asResult
+    })
+  )
+  yield* Effect.flatMap(betweenRounds(rest), Effect.fromResult)
+})
+
+/**
+ * Copies the state into a new file, and switches to that file. A failure or interruption before the switch
+ * leaves the old state in use. `onProgress` receives the number of rows in each page of the scan.
+ */
+export const renew = (
+  groupId: GroupId,
+  onProgress: (rowCount: number) => void = () => {}
+): Effect.Effect<void, Failure, RaftEngine | RaftLogStore | StateStore> =>
+  Effect.scoped(scrubState(groupId, onProgress))

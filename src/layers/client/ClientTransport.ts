@@ -1,0 +1,48 @@
+/** The connections from one client to its nodes. All services of that client share these connections. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
+import type * as Target from "../../domain/api/Target.ts"
+import * as Endpoints from "./Endpoints.ts"
+import * as LeaderWay from "./LeaderWay.ts"
+
+/** Sends requests to a node, and switches to another node if the connection fails. */
+export type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
+
+export interface Options extends Pick<Endpoints.Options, "credentials"> {
+  readonly endpoints: ReadonlyArray<Target.Target>
+  /** How long a request is retried. It is always tried at least once. */
+  readonly deadlineMillis: number
+}
+
+/**
+ * A client's connections to its nodes. Procedures such as `changeKek` require this service, and
+ * `SealogClient.layer` provides it. You do not need to use the service directly.
+ */
+export class ClientTransport extends Context.Service<
+  ClientTransport,
+  {
+    /** The connections, which all services of the client share. */
+    readonly way: Way
+    /** Carries writes and linearizable gets to the leader. If it is absent, they use `way`. */
+    readonly leaderWay?: Way
+    /** How long a request is retried. It is always tried at least once. */
+    readonly deadlineMillis: number
+  }
+>()("sealog/ClientWay") {}
+
+/** Connects to the first node that answers, or fails. */
+export const layer = ({
+  credentials,
+  deadlineMillis,
+  endpoints
+}: Options): Layer.Layer<ClientTransport, EndpointUnreachable> =>
+  Layer.effect(
+    ClientTransport,
+    Effect.gen(function* () {
+      const way = yield* Endpoints.make(endpoints, { credentials, deadlineMillis })
+      const leaderWay = yield* LeaderWay.make(way, endpoints, { credentials })
+      return { way, leaderWay, deadlineMillis }
+    })
+  )

@@ -1,0 +1,33 @@
+/**
+ * The retry schedule of a client. Pauses double up to a limit, and no retry starts after the deadline. The
+ * first attempt is always made, even if the deadline has passed.
+ *
+ * Each retry is logged at the Debug level, with the failure that caused it. Proof:
+ * `test/layers/client/Idempotent.test.ts`, `test/layers/client/Sessions.test.ts`.
+ */
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as RunningClock from "../runtime/RunningClock.ts"
+
+const pauseMillis = { min: 10, max: 500 }
+
+/**
+ * Returns a retry schedule that ends `deadlineMillis` from now. Requests that use the same schedule share
+ * that deadline.
+ */
+export const until = Effect.fnUntraced(function* (deadlineMillis: number) {
+  const now = yield* RunningClock.now
+  const deadline = now() + deadlineMillis
+  const pauses = [Schedule.exponential(pauseMillis.min), Schedule.spaced(pauseMillis.max)] as const
+  return Schedule.min(pauses).pipe(
+    Schedule.while(({ duration }) => now() + Duration.toMillis(duration) <= deadline),
+    Schedule.tap(({ input }) => logRepetition(input))
+  )
+})
+
+export const repetitionMessage = "a request failed; retrying"
+
+/** Logs the reason for a retry. Without this log message, a user would see only an unexplained delay. */
+export const logRepetition = (failure: unknown): Effect.Effect<void> =>
+  Effect.logDebug(repetitionMessage, failure)

@@ -1,0 +1,148 @@
+/**
+ * Reports which members do not answer. This is used by `status --check`, and after a command has failed
+ * because the cluster has no leader or no quorum.
+ *
+ * After such a failure, this module briefly checks which members are unreachable. It adds their names to the
+ * error message, but never changes the error's name or the exit code.
+ * Proof: `test/layers/command/QuorumDiagnosis.test.ts`, `test/e2e/Quorum.test.ts`.
+ */
+import * as Context from "effect/Context"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import { ImportStopped } from "../operations/KvImport.ts"
+import * as MemberSurvey from "./MemberSurvey.ts"
+import * as Progress from "./Progress.ts"
+
+/** Whether a member votes, and whether it answered a status request. */
+export interface Presence {
+  readonly nodeName: string
+  readonly votes: boolean
+  readonly isReachable: boolean
+}
+
+/** The node `nodeName` cannot reach a majority of the voters. */
+export class QuorumMissing extends Data.TaggedError("QuorumMissing")<{
+  readonly nodeName: string
+  readonly members: ReadonlyArray<Presence>
+}> {
+  override get message() {
+    const voters = this.members.filter(({ votes }) => votes)
+    if (voters.length === 0)
+      return `${this.nodeName} does not know the cluster's voters yet; ask another node`
+    const count = voters.filter(({ isReachable }) => !isReachable).length
+    return `${this.nodeName} cannot reach a quorum: ${count} of ${voters.length} voters ${count === 1 ? "does" : "do"} not answer. Start ${absentOf(this.members).join(", ")}, or check the network. If those nodes are permanently lost, see \`sealog recover --help\``
+  }
+}
+
+const absentOf = (members: ReadonlyArray<Presence>) =>
+  members.filter(({ isReachable }) => !isReachable).map(({ nodeName }) => nodeName)
+
+export const presenceOf = (survey: ReadonlyArray<MemberSurvey.Surveyed>): ReadonlyArray<Presence> =>
+  survey.map(({ member, status }) => ({
+    nodeName: member.nodeName,
+    votes: member.role === "voter",
+    isReachable: status !== undefined
+  }))
+
+export const hasQuorum = (members: ReadonlyArray<Presence>): boolean => {
+  const voters = members.filter(({ votes }) => votes)
+  return 2 * voters.filter(({ isReachable }) => isReachable).length > voters.length
+}
+
+/** Lists the unreachable members in one sentence. Returns `undefined` if `nodeName` can reach them all. */
+export const sentenceOf = (nodeName: string, members: ReadonlyArray<Presence>) => {
+  const absent = absentOf(members)
+  if (absent.length === 0) return undefined
+  if (!hasQuorum(members)) return new QuorumMissing({ nodeName, members }).message
+  return `${absent.join(", ")} ${absent.length === 1 ? "does" : "do"} not answer`
+}
+
+/**
+ * A failure whose message also names the unreachable members. The field `cause` holds the original failure.
+ * The command still prints the error name of that original failure.
+ */
+export class FailureWithAbsence extends Data.TaggedError("FailureWithAbsence")<{
+  readonly cause: Error
+  readonly sentence: string
+}> {
+  override get message() {
+    return `${this.cause.message}; ${this.sentence}`
+  }
+}
+
+type Connect = Effect.Effect<RpcClientSocket.Client, unknown, Scope.Scope>
+
+/**
+ * A command passes its way of connecting to the cluster to this callback. If the command fails, its own
+ * connection closes, so the function `explain` must reconnect to find the unreachable members.
+ */
+export const Connected: Context.Reference<(connect: Connect) => void> = Context.Reference(
+  "sealog/Connected",
+  { defaultValue: () => (_connect: Connect) => {} }
+)
+
+/**
+ * The errors that can occur because a member is unreachable. The function `explain` adds the names of the
+ * unreachable members to the messages of these errors.
+ */
+const tags: ReadonlySet<unknown> = new Set<FailureMeaning.Tag>([
+  "CutoverOutcomeUnknown",
+  "DrainTimedOut",
+  "LeaderLost",
+  "LeaderNotReady",
+  "LeadershipTransferFailed",
+  "LearnerLagging",
+  "MembershipOutcomeUnknown",
+  "NotLeader",
+  "ProposalSuperseded",
+  "ProposalTimedOut",
+  "QuorumWouldBeLost",
+  "RotationOutcomeUnknown",
+  "WriteOutcomeUnknown"
+])
+
+const canBeAbsence = (error: unknown): error is Error =>
+  error instanceof ImportStopped
+    ? canBeAbsence(error.cause)
+    : error instanceof Error && "_tag" in error && tags.has(error._tag)
+
+const surveyMillisMax = 5_000
+
+const surveyed = Effect.fnUntraced(
+  function* (connect: Connect) {
+    const client = yield* connect
+    const status = yield* client.status
+    // If the connected node was removed from the cluster, do not report the members as unreachable. A removed
+    // node cannot reach any member, even if all members are healthy.
+    if (status.unready?.reason === "Removed") return undefined
+    return sentenceOf(status.nodeName, presenceOf(yield* MemberSurvey.survey(client, status)))
+  },
+  Progress.during("asking which members answer"),
+  Effect.timeout(surveyMillisMax),
+  Effect.orElseSucceed(() => undefined)
+)
+
+/**
+ * Runs `command`. If the failure may be due to unreachable members, adds their names to the error message.
+ */
+export const explain = <A, E, R>(
+  command: Effect.Effect<A, E, R>
+): Effect.Effect<A, E | FailureWithAbsence, R> =>
+  Effect.suspend(() => {
+    let connect: Connect | undefined
+    const remember = (given: Connect) => {
+      connect = given
+    }
+    const withAbsence = (error: E): Effect.Effect<never, E | FailureWithAbsence> =>
+      connect === undefined || !canBeAbsence(error)
+        ? Effect.fail(error)
+        : Effect.flatMap(surveyed(connect), (sentence) =>
+            Effect.fail(
+              sentence === undefined ? error : new FailureWithAbsence({ cause: error, sentence })
+            )
+          )
+    return Effect.catch(Effect.provideService(command, Connected, remember), withAbsence)
+  })

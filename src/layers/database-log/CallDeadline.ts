@@ -1,0 +1,44 @@
+/**
+ * Limits how long a node waits for a `SharedLog` call: minutes while it runs, and one second at shutdown
+ * (SPEC §25).
+ *
+ * Proof: `test/layers/database-log/CallDeadline.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
+import type { SharedLog } from "../../services/database-log/SharedLog.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import { defaultPatienceMillis, retry } from "./Retry.ts"
+
+const closingMillisMax = 1_000
+
+class SharedLogAbandoned extends Data.TaggedError("SharedLogAbandoned") {
+  override readonly message =
+    "the log was closed before the database answered; the last write may still commit"
+}
+
+/** Retries a call while the database is unavailable. Every call of `SharedLog` is safe to retry. */
+export const patiently = <A, E>(
+  { patienceMillis = defaultPatienceMillis }: SharedLog["Service"],
+  call: Effect.Effect<A, E>,
+  isPatient: () => boolean = () => true
+): Effect.Effect<A, E> =>
+  retry(call, patienceMillis, (error) => error instanceof SharedLogUnavailable && isPatient())
+
+/** Abandons the call shortly after `closing` completes. An abandoned write may still commit. */
+export const untilClosed = <A, E>(
+  shared: SharedLog["Service"],
+  call: Effect.Effect<A, E>,
+  closing: Deferred.Deferred<void>
+) =>
+  Effect.raceFirst(
+    patiently(shared, call, () => !Deferred.isDoneUnsafe(closing)),
+    Effect.flatMap(Deferred.await(closing), () =>
+      RunningClock.timeoutOrElse(Effect.never, {
+        duration: closingMillisMax,
+        orElse: () => Effect.fail(new SharedLogAbandoned())
+      })
+    )
+  )

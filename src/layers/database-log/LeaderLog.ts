@@ -1,0 +1,406 @@
+/**
+ * The leader's view of a log in a database. Every entry that the log still holds is cached in memory. A write
+ * goes to the database first and then to the cache (SPEC §25).
+ *
+ * This class takes the place of LMDB under `LogEnvironment`, so it stores the same records as a log on disk.
+ * Every cached entry is also in the database. A process reads the whole log before it writes.
+ * Proof: `test/layers/node/SharedNode.test.ts`.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
+import {
+  type SharedLogFenced,
+  SharedLogMoving,
+  type SharedLogRolledBack,
+  type SharedLogTrimmed,
+  type SharedLogUnavailable
+} from "../../domain/database-log/Errors.ts"
+import { nextTerm, nextTermBytes } from "../../domain/database-log/NextTerm.ts"
+import type { GroupId, LogIndex, StateGeneration, Term } from "../../domain/Ids.ts"
+import { invariant } from "../../domain/Invariant.ts"
+import * as Limits from "../../domain/Limits.ts"
+import * as EntryRecord from "../../domain/log/EntryRecord.ts"
+import { LogWriteFailure } from "../../domain/log/Errors.ts"
+import * as HardStateRecord from "../../domain/log/HardStateRecord.ts"
+import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
+import * as Entry from "../../domain/raft/Entry.ts"
+import * as Position from "../../domain/raft/Position.ts"
+import {
+  type Head,
+  idleMillis,
+  type Lead,
+  moving,
+  SharedLog,
+  type Snapshot
+} from "../../services/database-log/SharedLog.ts"
+import { Csprng } from "../../services/node/Csprng.ts"
+import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
+import * as LogPrefix from "../storage/LogPrefix.ts"
+import { patiently, untilClosed } from "./CallDeadline.ts"
+import { isSameLead, isSamePosition } from "./Rules.ts"
+
+/** The errors of opening a log in a database. */
+export type OpenFailure =
+  | LogWriteFailure
+  | SharedLogFenced
+  | SharedLogMoving
+  | SharedLogRolledBack
+  | SharedLogTrimmed
+  | SharedLogUnavailable
+
+export type Needs = Csprng | SharedLog
+
+const pageBytes = 4 * Limits.mebibyte
+
+/** Makes this process the leader of the log. The database then rejects the previous leader's writes. */
+const begin = Effect.fnUntraced(function* () {
+  const shared = yield* SharedLog
+  const csprng = yield* Csprng
+  const leader = csprng.bytes(16).toString("hex")
+  const { last, lead: previousLead } = yield* patiently(shared, shared.head)
+  const newest = Math.max(previousLead.term, last.term) as Term
+  const term = nextTerm(newest, csprng.bytes(nextTermBytes))
+  const own: Lead = { term, leader }
+  return { own, head: yield* patiently(shared, shared.lead(own)) }
+})
+
+/** Reads all entries, and encodes them as entry records. */
+const entriesOf = Effect.fnUntraced(function* (
+  groupId: GroupId,
+  own: Lead,
+  { last, trimmed }: Head
+) {
+  const shared = yield* SharedLog
+  const entries = new Map<LogIndex, Buffer>()
+  let after: Position.Position = trimmed
+  while (after.index < last.index) {
+    const page = yield* patiently(shared, shared.read({ after, bytesMax: pageBytes }))
+    if (!isSameLead(page.head.lead, own)) yield* patiently(shared, shared.lead(own))
+    for (const entry of page.entries) entries.set(entry.index, EntryRecord.encode(groupId, entry))
+    const newest = page.entries.at(-1)
+    invariant(newest !== undefined, "the database returns every entry up to the log's last index")
+    after = { term: newest.term, index: newest.index }
+  }
+  return entries
+})
+
+interface Options {
+  /**
+   * Returns true if the log was moved here from this node's directory. `local` is the log's `LocalRecord`.
+   */
+  readonly isOfDirectory: (local: Uint8Array | undefined) => boolean
+  readonly groupId: GroupId
+  /**
+   * Returns the generation (directory number) of the local state. The generation recorded in the database may
+   * belong to another machine.
+   */
+  readonly generation: () => StateGeneration
+}
+
+/** The leader's mutable view of the log. A new instance is created each time the log is opened. */
+export class LeaderLog {
+  readonly failure = Deferred.makeUnsafe<never, LogWriteFailure>()
+  private readonly shared: SharedLog["Service"]
+  private readonly options: Options
+  private readonly entries: Map<LogIndex, Buffer>
+  private readonly records: Map<string, Uint8Array>
+  /** The highest index covered by any snapshot that this process has saved. */
+  private keptIndex: number = Position.noIndex
+  /** The records that are held back until the next commit; see `isDeferred`. */
+  private deferredRecords = new Map<string, Buffer>()
+  private readonly oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
+  private readonly closing = Deferred.makeUnsafe<void>()
+  private bytes = 0
+  private own: Lead
+  private commits = 0
+  private last: Position.Position
+
+  constructor(
+    options: Options,
+    opened: {
+      readonly shared: SharedLog["Service"]
+      readonly own: Lead
+      readonly last: Position.Position
+      readonly entries: Map<LogIndex, Buffer>
+      readonly records: ReadonlyMap<string, Uint8Array>
+    }
+  ) {
+    this.options = options
+    this.shared = opened.shared
+    this.own = opened.own
+    this.last = opened.last
+    this.entries = opened.entries
+    this.records = new Map(opened.records)
+    for (const record of opened.entries.values()) this.bytes += record.length
+  }
+
+  /** Gives each running or later `asLeader` call one more second to finish. Run this when the node closes. */
+  readonly giveUp: Effect.Effect<void> = Effect.asVoid(Deferred.succeed(this.closing, undefined))
+
+  get lastIndex(): LogIndex {
+    return this.last.index
+  }
+
+  /** Saves a snapshot next to the log. The entries that it covers may then be trimmed. */
+  keep(snapshot: Snapshot<never>): Effect.Effect<void, LogWriteFailure> {
+    const save = Effect.suspend(() => this.shared.saveSnapshot(this.own, snapshot))
+    return Effect.map(this.asLeader("save a snapshot", save), () => {
+      this.keptIndex = Math.max(this.keptIndex, snapshot.at.index)
+    })
+  }
+
+  /** Marks the log's move into the database as complete, so that other processes may open the log. */
+  readonly finish: Effect.Effect<void, LogWriteFailure> = Effect.suspend(() =>
+    this.oneAtATime(this.append("finish the move", [], [], new Map([[moving, new Uint8Array()]])))
+  )
+
+  /** Checks that the database still has the entry at position `after`, and has trimmed no later entry. */
+  confirm(after: Position.Position): ReturnType<SharedLog["Service"]["read"]> {
+    return patiently(this.shared, this.shared.read({ after, bytesMax: 0 }))
+  }
+
+  /** Runs an operation that only the leader may perform. After one failure, all later operations fail too. */
+  asLeader<A>(
+    operation: string,
+    work: Effect.Effect<A, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
+  ): Effect.Effect<A, LogWriteFailure> {
+    // Never write after a failure. The failed append may have committed. The next append would reuse its
+    // sequence number, so the database would ignore it as a duplicate.
+    return Effect.suspend(() =>
+      Deferred.isDoneUnsafe(this.failure)
+        ? Deferred.await(this.failure)
+        : this.orStop(operation, untilClosed(this.shared, work, this.closing))
+    )
+  }
+
+  private orStop<A>(operation: string, work: Effect.Effect<A, unknown>) {
+    return work.pipe(
+      Effect.mapError((cause) => new LogWriteFailure({ operation, cause })),
+      Effect.tapError((failure) => Deferred.fail(this.failure, failure))
+    )
+  }
+
+  /**
+   * Waits for the next periodic read of the log's head, and returns whether `check` must run. `check` can be
+   * skipped if the head still shows this process as the leader and has the expected last entry.
+   */
+  readonly needsCheck: Effect.Effect<boolean, LogWriteFailure> = Effect.suspend(() => {
+    const { nextHead } = this.shared
+    if (nextHead === undefined) return Effect.as(Effect.sleep(idleMillis), true)
+    return Effect.map(
+      this.orStop("confirm leadership", patiently(this.shared, nextHead)),
+      ({ last, lead }) => !isSameLead(lead, this.own) || !isSamePosition(last, this.last)
+    )
+  })
+
+  /** Confirms that this process is still the leader, and that the database has lost no acknowledged entry. */
+  readonly check: Effect.Effect<void, LogWriteFailure> = Effect.suspend(() => {
+    const { own } = this
+    return this.asLeader(
+      "confirm leadership",
+      Effect.catchTag(this.shared.confirm(own, this.last), "SharedLogFenced", (failure) =>
+        // `SharedLogFenced` also occurs if this process raised its own term during the call. The process is
+        // then still the leader, so check again.
+        own === this.own && failure.leader !== own.leader
+          ? Effect.fail(failure)
+          : this.oneAtATime(Effect.suspend(() => this.shared.confirm(this.own, this.last)))
+      )
+    )
+  })
+
+  readonly tables: LogTables = {
+    entry: (index) => copyOf(this.entries.get(index)),
+    extent: () => {
+      const count = this.entries.size
+      if (count === 0) return undefined
+      const last = this.last.index
+      return { first: (last - count + 1) as LogIndex, last, count, bytes: this.bytes }
+    },
+    record: (name) => {
+      const record = this.records.get(name)
+      return record && this.adaptToOpening(name, Buffer.from(record))
+    },
+    commit: (changes) => this.oneAtATime(Effect.suspend(() => this.commit(changes))),
+    // A scrub only records that it ran: Sealog cannot erase deleted rows from the database's files.
+    writeAnew: (recordOf) =>
+      Effect.suspend(() => {
+        const record = { name: "writtenAnew", record: recordOf() } as const
+        return this.tables.commit(LogPrefix.changesOf("record a scrub", undefined, [record]))
+      })
+  }
+
+  /**
+   * Adjusts a record that another process may have written. If this process took over the log in term T, the
+   * hard state is changed to term T - 1, so that Raft's next election is for term T. The snapshot pointer is
+   * changed to refer to this machine's state directory (generation).
+   */
+  private adaptToOpening(name: RecordName, record: Buffer): Buffer {
+    const { generation, groupId } = this.options
+    if (name === "hardState") {
+      const hardState = Result.getOrThrow(HardStateRecord.decode(groupId, record))
+      if (hardState.term >= this.own.term) return record
+      const term = (this.own.term - 1) as Term
+      return HardStateRecord.encode(groupId, { ...hardState, term, vote: undefined })
+    }
+    if (name !== "snapshotPointer") return record
+    const pointer = Result.getOrThrow(SnapshotPointerRecord.decode(groupId, record))
+    return SnapshotPointerRecord.encode(groupId, { ...pointer, generation: generation() })
+  }
+
+  private commit(changes: LogChanges): Effect.Effect<void, LogWriteFailure> {
+    const { operation, records, remove } = changes
+    const isBeginning = remove === undefined || remove.until <= this.last.index + 1
+    invariant(
+      isBeginning && (remove === undefined || changes.entries.length === 0),
+      "the entries of a log in a database are never overwritten"
+    )
+    const hasOnlyRecords = changes.entries.length === 0 && remove === undefined
+    if (hasOnlyRecords && records.every(({ name }) => isDeferred(name))) {
+      for (const { name, record } of records) {
+        this.records.set(name, record)
+        this.deferredRecords.set(name, record)
+      }
+      return Effect.void
+    }
+    return Effect.gen({ self: this }, function* () {
+      const term = this.termOf(records)
+      if (term > this.own.term) yield* this.leadOn(term)
+      // The database must keep every entry that the saved snapshot does not cover. Just after the log moves
+      // into the database, `remove` can include such entries. The range is then removed only from the cache.
+      const isCoveredBySnapshot = remove === undefined || remove.until <= this.keptIndex + 1
+      for (const [at, batch] of isCoveredBySnapshot ? batchesOf(changes).entries() : []) {
+        yield* this.append(operation, batch, at === 0 ? records : [])
+      }
+      if (remove === undefined) return
+      for (let index = remove.from; index < remove.until; index++) this.forget(index)
+      if (!isCoveredBySnapshot) return
+      yield* this.asLeader(operation, this.shared.trim(this.own, (remove.until - 1) as LogIndex))
+    })
+  }
+
+  /** Stores this leader's new term in the database, after Raft has started another election. */
+  private leadOn(term: Term): Effect.Effect<void, LogWriteFailure> {
+    const next: Lead = { ...this.own, term }
+    return Effect.map(this.asLeader("start a new term", this.shared.lead(next)), () => {
+      this.own = next
+      this.commits = 0
+    })
+  }
+
+  private termOf(records: LogChanges["records"]): Term {
+    const hardState = records.find(({ name }) => name === "hardState")
+    if (hardState === undefined) return this.own.term
+    return Result.getOrThrow(HardStateRecord.decode(this.options.groupId, hardState.record)).term
+  }
+
+  private append(
+    operation: string,
+    entryRecords: LogChanges["entries"],
+    records: LogChanges["records"],
+    marks: ReadonlyMap<string, Uint8Array> = new Map()
+  ): Effect.Effect<void, LogWriteFailure> {
+    const entries = entryRecords.map(({ index, record }) =>
+      Result.getOrThrow(EntryRecord.decode(this.options.groupId, index, record))
+    )
+    const recordsByName = new Map<string, Uint8Array>([...this.deferredRecords, ...marks])
+    for (const { name, record } of records) {
+      if (name !== "hardState" || this.changesTermOrVote(record)) recordsByName.set(name, record)
+    }
+    const { last: after, own } = this
+    const commit = this.commits + 1
+    const append = this.shared.append({ lead: own, commit, after, entries, records: recordsByName })
+    return Effect.map(this.asLeader(operation, append), () => {
+      this.commits = commit
+      this.deferredRecords = new Map()
+      const last = entries.at(-1)
+      if (last !== undefined) this.last = { term: last.term, index: last.index }
+      for (const { index, record } of entryRecords) this.entries.set(index, record)
+      for (const [name, record] of recordsByName) this.records.set(name, record)
+      this.bytes += bytesOf(entryRecords)
+    })
+  }
+
+  /**
+   * Whether this hard state has a new term or vote. A new commit index alone is not worth a write, because
+   * every entry in the database already counts as committed.
+   */
+  private changesTermOrVote(record: Buffer): boolean {
+    const storedRecord = this.records.get("hardState")
+    if (storedRecord === undefined) return true
+    const [before, now] = [storedRecord, record].map((bytes) =>
+      Result.getOrThrow(HardStateRecord.decode(this.options.groupId, bytes))
+    )
+    return before?.term !== now?.term || before?.vote !== now?.vote
+  }
+
+  private forget(index: LogIndex): void {
+    this.bytes -= this.entries.get(index)?.length ?? 0
+    this.entries.delete(index)
+  }
+}
+
+/**
+ * Whether this record can wait for the node's next write, which saves a commit when the log is opened. The
+ * records `local` and `formatVersion` can wait, because they are not needed until that write is stored.
+ */
+const isDeferred = (name: RecordName): boolean => name === "local" || name === "formatVersion"
+
+const bytesOf = (entryRecords: ReadonlyArray<{ readonly record: Buffer }>): number =>
+  entryRecords.reduce((bytes, { record }) => bytes + record.length, 0)
+
+/**
+ * Splits a write into batches that each fit in one commit. The records go with the first batch. A crash
+ * between batches is safe, because the log then looks as if the leader had proposed fewer entries.
+ */
+function batchesOf({ entries, records }: LogChanges): ReadonlyArray<LogChanges["entries"]> {
+  const bytesMax = Limits.sharedCommitBytesMax - bytesOf(records)
+  const batches: Array<LogChanges["entries"]> = []
+  let from = 0
+  let bytes = 0
+  for (const [at, { record }] of entries.entries()) {
+    bytes += Entry.overheadBytes + record.length
+    if (bytes <= bytesMax || at === from) continue
+    batches.push(entries.slice(from, at))
+    from = at
+    bytes = Entry.overheadBytes + record.length
+  }
+  return [...batches, entries.slice(from)]
+}
+
+const copyOf = (bytes: Buffer | undefined): Buffer | undefined => bytes && Buffer.from(bytes)
+
+/**
+ * Takes over a log in the database and empties it, so that a directory's log can be moved there. The first
+ * entry will follow position `after`. No process can open the database's log until the move is finished. An
+ * unfinished move can always be restarted.
+ */
+export const beginAfter = Effect.fnUntraced(function* (options: Options, after: Position.Position) {
+  const shared = yield* SharedLog
+  const { own } = yield* begin()
+  yield* patiently(shared, shared.begin(own, after))
+  return new LeaderLog(options, {
+    shared,
+    own,
+    last: after,
+    entries: new Map(),
+    records: new Map()
+  })
+})
+
+/** Takes over the log and reads all of it. */
+export const open = Effect.fnUntraced(function* (options: Options) {
+  const shared = yield* SharedLog
+  const { head, own } = yield* begin()
+  const entries = yield* entriesOf(options.groupId, own, head)
+  const records = yield* patiently(shared, shared.records)
+  const log = new LeaderLog(options, { shared, own, last: head.last, entries, records })
+  if ((records.get(moving)?.length ?? 0) === 0) return log
+  // The move into the database is unfinished. This node may finish the move only if the log came from its
+  // directory, and that directory is marked as moved. The mark proves that everything has been copied.
+  if (!options.isOfDirectory(records.get("local")))
+    return yield* new SharedLogMoving({ leader: own.leader })
+  yield* log.finish
+  return log
+})

@@ -1,0 +1,148 @@
+/**
+ * Retries requests that were rejected only temporarily, so that the caller sees a pause instead of an error
+ * (SPEC §9, §10, §13).
+ *
+ * A request is retried only if `domain/api/FailureMeaning` says that nothing was applied, so no write is
+ * applied twice. The exceptions are `untilKnown` and `acrossLeaders`. They also retry unknown outcomes, so
+ * use them only for idempotent requests.
+ *
+ * Suppose that one attempt may have been applied, and its retry is rejected. The caller then gets the first
+ * attempt's error, which says that the outcome is unknown. The retry's rejection would wrongly suggest that
+ * nothing was applied.
+ * Proof: `test/layers/front/RetryPolicies.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import { CutoverInFlight, RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
+import { NotLeader } from "../../domain/engine/Errors.ts"
+import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+
+type Passing = NonNullable<FailureMeaning.Meaning["passes"]>
+
+/**
+ * Whether the error is temporary, and its cause is listed in `kinds`.
+ *
+ * `NotLeader` is temporary only during an election. If a `NotLeader` identifies the leader or says that this
+ * node was removed, waiting would not help, so the result is false.
+ */
+const isTemporary = (error: unknown, ...kinds: ReadonlyArray<Passing>): boolean => {
+  if (error instanceof NotLeader && (error.leader ?? error.detail) !== undefined) return false
+  const { passes } = FailureMeaning.of(error as Failure)
+  return passes !== undefined && kinds.includes(passes)
+}
+
+const isOpen = (error: unknown): boolean => FailureMeaning.isOpen(error as Failure)
+
+interface Failure {
+  readonly _tag: string
+}
+
+/** The answer to one call in a batch (`KvFrame`) is either bytes or an error. */
+const isFailure = (answer: unknown): answer is Failure => answer instanceof Error
+
+const pauseMillisMax = 50
+/**
+ * The number of retries that only yield to other fibers. Later retries sleep. The first retries avoid
+ * sleeping because an in-memory node may run on a test clock, where a sleep might never end.
+ */
+const yieldsMax = 32
+
+const pause = (attempt: number): Effect.Effect<void> =>
+  attempt < yieldsMax
+    ? Effect.yieldNow
+    : Effect.sleep(Math.min(2 ** (attempt - yieldsMax), pauseMillisMax))
+
+/**
+ * Returns the retry policies. Each policy gives up on a permanent rejection, or after
+ * `NodeConfig.proposalTimeoutMillis`, and then fails with the last rejection. If an earlier attempt had an
+ * unknown outcome, the policy fails with that attempt's error instead.
+ */
+export const make = Effect.gen(function* () {
+  const clock = yield* Clock.Clock
+  const barrier = yield* QuiescenceBarrier
+  const { proposalTimeoutMillis } = yield* NodeConfig
+  const now = () => RunningClock.nowMillisUnsafe(clock)
+
+  /**
+   * Waits before a retry. The wait is brief, unless a cutover has blocked the request. In that case, the wait
+   * lasts until writes resume.
+   */
+  const awaitRetry = (refusal: unknown, attempt: number) => {
+    const isHeldOff = refusal instanceof CutoverInFlight && barrier.state().isClosed
+    return isHeldOff ? barrier.opened : pause(attempt)
+  }
+
+  const retryWhile =
+    (isPending: (error: unknown) => boolean) =>
+    <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+      Effect.suspend(() => {
+        const deadline = now() + proposalTimeoutMillis
+        let unknownOutcome: E | undefined
+        const attemptFrom = (attempt: number): Effect.Effect<A, E, R> =>
+          Effect.catch(request, (refusal) => {
+            if (isPending(refusal) && isOpen(refusal)) unknownOutcome = refusal
+            const remainingMillis = MonotonicClock.remainingMillis(deadline, now())
+            const isLast = !isPending(refusal) || remainingMillis === 0
+            if (isLast) return Effect.fail(unknownOutcome ?? refusal)
+            return awaitRetry(refusal, attempt).pipe(
+              Effect.timeoutOption(remainingMillis),
+              Effect.andThen(attemptFrom(attempt + 1))
+            )
+          })
+        return attemptFrom(0)
+      })
+
+  /**
+   * Like `retryWhile`, for a batch in which each call has its own answer. Only the rejected calls are sent
+   * again.
+   */
+  const retryEachWhile =
+    (isPending: (error: unknown) => boolean) =>
+    <Call, Answer>(
+      calls: ReadonlyArray<Call>,
+      ask: (calls: ReadonlyArray<Call>) => Effect.Effect<ReadonlyArray<Answer>>
+    ): Effect.Effect<ReadonlyArray<Answer>> =>
+      Effect.suspend(() => {
+        const deadline = now() + proposalTimeoutMillis
+        const answers: Array<Answer> = []
+        const attemptFrom = (
+          attempt: number,
+          places: ReadonlyArray<number>
+        ): Effect.Effect<ReadonlyArray<Answer>> =>
+          Effect.flatMap(ask(places.map((place) => calls[place]!)), (results) => {
+            for (const [at, place] of places.entries()) answers[place] = results[at]!
+            const pending = places.filter((place) => isPending(answers[place]))
+            const remainingMillis = MonotonicClock.remainingMillis(deadline, now())
+            if (pending.length === 0 || remainingMillis === 0) return Effect.succeed(answers)
+            return awaitRetry(answers[pending[0]!], attempt).pipe(
+              Effect.timeoutOption(remainingMillis),
+              Effect.andThen(attemptFrom(attempt + 1, pending))
+            )
+          })
+        return attemptFrom(0, [...calls.keys()])
+      })
+
+  const passesWithCutover = (error: unknown) =>
+    isTemporary(error, "cutover", "election") && !isOpen(error)
+
+  return {
+    /** Retries while an election or a cutover is in progress. Reads and writes use this policy. */
+    duringCutover: retryWhile(passesWithCutover),
+    eachDuringCutover: retryEachWhile((answer) => isFailure(answer) && passesWithCutover(answer)),
+    /**
+     * Like `duringCutover`, but also retries after an unknown outcome. Use it only for idempotent requests.
+     */
+    untilKnown: retryWhile(
+      (error) =>
+        isTemporary(error, "cutover", "election") || error instanceof RotationOutcomeUnknown
+    ),
+    /** Like `untilKnown`, but does not retry a request that was rejected because of a cutover. */
+    acrossLeaders: retryWhile((error) => isTemporary(error, "election")),
+    /** Retries only while an election is in progress. */
+    duringElection: retryWhile((error) => isTemporary(error, "election") && !isOpen(error))
+  }
+})

@@ -1,0 +1,418 @@
+/**
+ * A first-come, first-served line of processes, which underlies both locks and elections (SPEC §23).
+ *
+ * Each waiter stores a key that is attached to the waiter's lease, and waits until the earlier keys are
+ * deleted. The revision at which the key was created is both the waiter's position and its fencing number.
+ * New waiters always join at the end. So if a read of the line returns a waiter's key, it also returns the
+ * keys of all waiters still ahead. This is true even of a stale read.
+ *
+ * At most one waiter is at the front. A waiter with no predecessor always reaches the front.
+ * Proof: `test/layers/locks/Locks.test.ts`, the simulator.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import type { LeaseId, Revision } from "../../domain/Ids.ts"
+import { KeyEmpty } from "../../domain/kv/Errors.ts"
+import * as Span from "../../domain/kv/Span.ts"
+import * as Limits from "../../domain/Limits.ts"
+import { LeaseUnknown, LockLost } from "../../domain/lease/Errors.ts"
+import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
+import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
+import type { Held, LockFailure } from "../../services/locks/Locks.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
+import { Watch, type WatchFailure } from "../../services/requests/Watch.ts"
+import * as OutageRetry from "../runtime/OutageRetry.ts"
+import * as HeldLease from "./HeldLease.ts"
+
+type Lease = HeldLease.HeldLease
+
+/** One waiter's place in the line for a lock. The place is stored as a key under the waiter's lease. */
+interface Place extends Pick<Held, "fencing"> {
+  readonly key: Uint8Array
+  /** The random id at the end of the key. The whole key has the form `name/id`. */
+  readonly id: string
+  readonly lease: Lease
+  /** Completes when this waiter leaves the line. The value is true if the waiter had reached the front. */
+  readonly departure: Deferred.Deferred<boolean>
+  isFirst: boolean
+}
+
+const encoder = new TextEncoder()
+/** Returns the span that contains the keys of the line for `name`. */
+export const spanOf = (name: string): Span.Span => ({
+  _tag: "Prefix",
+  prefix: encoder.encode(`${name}/`)
+})
+
+/**
+ * Recognizes the keys of this lock's waiters. Other keys can have the same prefix, such as user data or the
+ * waiters for a lock called `name/other`.
+ */
+const isPlace = (name: string) => {
+  const keyBytes = encoder.encode(name).length + WaiterKey.suffixBytes
+  return ({ key }: KeyedValue) => key.length === keyBytes && WaiterKey.hasForm(key)
+}
+
+/** Refuses an empty name, which usually comes from a variable that was not set. */
+export const requireName = (name: string): Effect.Effect<void, KeyEmpty> =>
+  name === "" ? Effect.fail(new KeyEmpty()) : Effect.void
+
+/** Runs `use` for the waiter at the front of the line. Interrupts `use` if the lease may have ended. */
+const holding = <A, E, R>(
+  name: string,
+  { fencing, lease }: Place,
+  use: (held: Held) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E | LockLost, R> => {
+  const lost = Effect.fail(new LockLost({ name }))
+  if (lease.isLost()) return lost
+  return Effect.raceFirst(use({ fencing, lost: lease.ended }), Effect.andThen(lease.ended, lost))
+}
+
+/** A wrapper, such as a tracing span, around the wait to reach the front of the line. */
+export type AroundWait = <A, E, R>(wait: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+
+/** Builds the operations for waiting in a line. `times` configures the lease that all waiters share. */
+export const make = Effect.fnUntraced(function* (
+  times: HeldLease.Times,
+  drawId = HeldLease.drawId,
+  aroundWait: AroundWait = (wait) => wait
+) {
+  const store = yield* KvStore
+  const currentLease = yield* HeldLease.makeRenewed(times, drawId)
+  const places = yield* makePlaces(drawId)
+  let isOpen = true
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      isOpen = false
+    })
+  )
+
+  const enter = (name: string, value: Uint8Array) =>
+    Effect.flatMap(Effect.andThen(requireName(name), currentLease), (lease) =>
+      acquireInBackground(places.enter(name, value, lease), places.leave)
+    )
+
+  /**
+   * Waits until the caller is first in line, and holds that place until the scope closes. After the caller
+   * has joined the line, a cluster outage does not make the wait fail.
+   */
+  const front = (
+    name: string,
+    value: Uint8Array,
+    isRejoining = false
+  ): Effect.Effect<Place, LockFailure, Scope.Scope> =>
+    Effect.gen(function* () {
+      const place = yield* OutageRetry.outlasting(enter(name, value), () => isRejoining && isOpen)
+      const moveUp = OutageRetry.outlasting(places.moveUp(name, place), () => isOpen)
+      const reachFront = Effect.repeat(moveUp, { until: (isFirst) => isFirst })
+      place.isFirst = yield* Effect.raceFirst(reachFront, Effect.as(place.lease.lost, false))
+      if (place.isFirst && !place.lease.isLost()) return place
+      yield* places.leave(place)
+    }).pipe(
+      Effect.catchIf(
+        (failure) => failure instanceof LeaseUnknown,
+        () => Effect.undefined
+      ),
+      // If the lease ended during the wait, rejoin at the back of the line.
+      Effect.flatMap((place) =>
+        place === undefined ? Effect.suspend(() => front(name, value, true)) : Effect.succeed(place)
+      )
+    )
+
+  return {
+    /** Returns the places in line, front first. */
+    inLine: (name: string) => lineOf(store, name, false),
+    /** Runs `use` at the front of the line, and interrupts `use` if the place might be lost. */
+    atFront: <A, E, R>(name: string, value: string, use: (held: Held) => Effect.Effect<A, E, R>) =>
+      Effect.scoped(
+        Effect.flatMap(aroundWait(front(name, encoder.encode(value))), (place) =>
+          holding(name, place, use)
+        )
+      ) as Effect.Effect<A, E | LockFailure | LockLost, R>,
+    ifAtFront: ifAtFront(enter, places.isAtFront),
+    front: (name: string, value: Uint8Array) => aroundWait(front(name, value))
+  }
+})
+
+/** Builds a function that joins a line, and runs `use` only if no other place is ahead. */
+const ifAtFront =
+  (
+    enter: (name: string, value: Uint8Array) => Effect.Effect<Place, LockFailure, Scope.Scope>,
+    isAtFront: (name: string, place: Place) => Effect.Effect<boolean, LockFailure>
+  ) =>
+  <A, E, R>(name: string, use: (held: Held) => Effect.Effect<A, E, R>) =>
+    Effect.gen(function* () {
+      // Retry once with a new lease, because the shared lease may have expired without this program noticing.
+      const place = yield* Effect.retry(enter(name, new Uint8Array(0)), {
+        while: (failure) => failure instanceof LeaseUnknown,
+        times: 1
+      })
+      place.isFirst = yield* isAtFront(name, place)
+      return place.isFirst ? Option.some(yield* holding(name, place, use)) : Option.none()
+    }).pipe(Effect.scoped) as Effect.Effect<Option.Option<A>, E | LockFailure | LockLost, R>
+
+/** Like `acquireRelease`, but interruptible. If `enter` succeeds after an interruption, `leave` runs. */
+const acquireInBackground = <E>(
+  enter: Effect.Effect<Place, E>,
+  leave: (place: Place) => Effect.Effect<unknown>
+): Effect.Effect<Place, E, Scope.Scope> =>
+  Effect.uninterruptibleMask((restore) =>
+    Effect.flatMap(Effect.forkDetach(enter, { startImmediately: true }), (fiber) =>
+      restore(Fiber.join(fiber)).pipe(
+        Effect.onInterrupt(() => Effect.forkDetach(Effect.flatMap(Fiber.join(fiber), leave))),
+        Effect.tap((place) => Effect.addFinalizer(() => leave(place)))
+      )
+    )
+  )
+
+const pauseMillis = 100
+
+/** Builds the operations that join a line, move up in it, and leave it. */
+const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
+  const store = yield* KvStore
+  const watch = yield* Watch
+  const scope = yield* Effect.scope
+  /** This program's places, by fencing number. A place is removed when its key is deleted. */
+  const localPlaces = new Map<Revision, Place>()
+  const ahead = yield* makeAhead(localPlaces)
+  const addDoubtful = yield* makeDoubtfulPlaces((lease) =>
+    [...localPlaces.values()].some((place) => place.lease === lease)
+  )
+  /**
+   * The ids of waiters that have left the line, kept for reuse. Always using new ids would leave many deleted
+   * keys behind, which range reads must skip.
+   */
+  const freeIds: Array<string> = []
+
+  const enter = Effect.fnUntraced(function* (name: string, value: Uint8Array, lease: Lease) {
+    const id = freeIds.pop() ?? drawId()
+    const key = encoder.encode(`${name}/${id}`)
+    const put = store.put(key, value, { lease: lease.leaseId })
+    const { revision: fencing } = yield* Effect.tapError(put, (failure) => {
+      if (failure instanceof LeaseUnknown) return lease.giveUp
+      return FailureMeaning.isOpen(failure) ? addDoubtful(key, lease) : Effect.void
+    })
+    const place: Place = {
+      key,
+      id,
+      lease,
+      fencing,
+      departure: Deferred.makeUnsafe(),
+      isFirst: false
+    }
+    localPlaces.set(fencing, place)
+    return place
+  })
+
+  /** Waits for the predecessor to leave. Returns true if `place` is now first. On false, call again. */
+  const moveUp = Effect.fnUntraced(function* (name: string, place: Place) {
+    const predecessor = ahead.rememberedPredecessor(name, place)
+    if (predecessor !== undefined) {
+      yield* gone(watch, predecessor.entry, predecessor.revision)
+      return false
+    }
+    const { entries, revision } = yield* ahead.of(name, place)
+    const nearest = entries.at(-1)
+    if (nearest === undefined) return true
+    const isNext = entries.length === 1
+    const neighbour = localPlaces.get(nearest.createRevision)
+    if (neighbour === undefined || neighbour.lease.isLost()) {
+      return (yield* gone(watch, nearest, revision)) && isNext
+    }
+    // The predecessor is in this program. Wait for `departure`, which completes before the key is deleted.
+    return yield* Effect.raceFirst(
+      Effect.map(Deferred.await(neighbour.departure), (wasFirst) => wasFirst || isNext),
+      Effect.as(neighbour.lease.lost, false)
+    )
+  })
+
+  /**
+   * Leaves the line, and deletes the key in the background. If the next waiter is in this program,
+   * {@link Place.departure} wakes it. Otherwise the next waiter wakes when it sees the deletion.
+   */
+  const leave = ({ fencing, id, isFirst, key, lease, departure }: Place) =>
+    Effect.suspend(() => {
+      if (!Deferred.doneUnsafe(departure, Effect.succeed(isFirst))) return Effect.void
+      const deleteKey = store.delete(key)
+      // Keep retrying: a leftover key would block the line for as long as this program renews its lease.
+      const retryDelete = Effect.retry(deleteKey, {
+        schedule: Schedule.spaced(pauseMillis),
+        while: () => !lease.isLost()
+      })
+      return deleteKey.pipe(
+        // Reuse the id only on success. A failed delete could be applied later and remove a new waiter's key.
+        Effect.andThen(Effect.sync(() => freeIds.push(id))),
+        Effect.catch(() => Effect.ignore(retryDelete)),
+        Effect.ensuring(Effect.sync(() => localPlaces.delete(fencing))),
+        // Do not wait for the delete, so that it can share a log entry with the caller's next write.
+        Effect.forkIn(scope)
+      )
+    })
+
+  const isAtFront = (name: string, place: Place) =>
+    Effect.map(ahead.of(name, place), ({ entries }) => entries.length === 0)
+
+  return { enter, isAtFront, moveUp, leave }
+})
+
+/**
+ * The maximum number of keys that `makeDoubtfulPlaces` cleans up at a time. Above this limit, the program
+ * removes a key by giving up the key's lease. The other locks under that lease are then lost too.
+ */
+const doubtfulPlacesMax = 64
+const pollMillis = 1_000
+
+/**
+ * Returns a function that removes a waiter's key after the `put` of that key had an unknown outcome. The key
+ * must never be used again.
+ *
+ * The put may be applied at any later time, and the key would then block the line while its lease lives.
+ * Giving up the lease at once would remove the key, but would also lose the program's other locks. So the
+ * function deletes the key whenever it appears, and gives up the lease once no other place uses the lease.
+ * Proof: `test/layers/locks/LockEntry.test.ts`.
+ */
+const makeDoubtfulPlaces = Effect.fnUntraced(function* (isInUse: (lease: Lease) => boolean) {
+  const store = yield* KvStore
+  const scope = yield* Effect.scope
+  let count = 0
+  const keepRemoved = Effect.fnUntraced(function* (key: Uint8Array, lease: Lease) {
+    count += 1
+    const remove = Effect.flatMap(store.get(key), (entry) =>
+      entry === undefined ? Effect.void : store.delete(key)
+    )
+    while (count <= doubtfulPlacesMax && isInUse(lease) && !lease.isLost()) {
+      yield* Effect.ignore(remove)
+      yield* Effect.sleep(pollMillis)
+    }
+    count -= 1
+    yield* lease.giveUp
+  })
+  return (key: Uint8Array, lease: Lease): Effect.Effect<void> =>
+    Effect.asVoid(Effect.forkIn(keepRemoved(key, lease), scope, { startImmediately: true }))
+})
+
+/** Builds the functions that find the waiters ahead of a place. `localPlaces` has this program's places. */
+const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision, Place>) {
+  const store = yield* KvStore
+  const readLocalLine = yield* makeReadLocalLine
+  /**
+   * The waiter that was last in line when this program last got a lock. If the program asks for that lock
+   * again, it will be behind this waiter, and can start waiting without reading the line.
+   */
+  let lastTail: { name: string; entry: KeyedValue; revision: Revision } | undefined
+
+  /** Returns all places ahead of this place. The list may also include waiters that have just left. */
+  const of = Effect.fnUntraced(function* (name: string, { fencing }: Place) {
+    const localLine = yield* readLocalLine(name)
+    // A stale read may not include this place's own key yet. In that case, read again linearizably.
+    const isRecentEnough = localLine.revision >= fencing
+    const line = isRecentEnough ? localLine : yield* lineOf(store, name, false)
+    const { candidates, revision } = line
+    // If this place's own key shows no lease, the holder's key may show none either. So count every key.
+    const isInLine = line.entries.some(({ createRevision }) => createRevision === fencing)
+    const entries = isInLine ? line.entries : candidates
+    const isBefore = ({ createRevision }: KeyedValue) => {
+      const neighbour = localPlaces.get(createRevision)
+      const hasLeft = neighbour !== undefined && Deferred.isDoneUnsafe(neighbour.departure)
+      return createRevision < fencing && !hasLeft
+    }
+    const predecessors = entries.filter(isBefore)
+    const entry = entries.at(-1)
+    if (predecessors.length === 0 && entry !== undefined) lastTail = { name, entry, revision }
+    return { entries: predecessors, revision }
+  })
+
+  /**
+   * Returns the waiter in `lastTail`, if it is ahead of this place. The caller can then wait for that waiter
+   * without reading the whole line.
+   */
+  const rememberedPredecessor = (name: string, { fencing }: Place) => {
+    const tail = lastTail
+    lastTail = undefined
+    if (tail?.name !== name || localPlaces.has(tail.entry.createRevision)) return undefined
+    return tail.entry.createRevision < fencing ? tail : undefined
+  }
+
+  return { rememberedPredecessor, of }
+})
+
+type Line = Effect.Success<ReturnType<typeof lineOf>>
+type LineFailure = Effect.Error<ReturnType<typeof lineOf>>
+
+/**
+ * Builds a function that performs a stale read of a line. The first call schedules a read. Further calls for
+ * the same line share that read if it has not started yet.
+ */
+const makeReadLocalLine = Effect.gen(function* () {
+  const store = yield* KvStore
+  const scope = yield* Effect.scope
+  const pendingReads = new Map<string, Deferred.Deferred<Line, LineFailure>>()
+  return (name: string) =>
+    Effect.suspend(() => {
+      const pendingRead = pendingReads.get(name)
+      if (pendingRead !== undefined) return Deferred.await(pendingRead)
+      const answer = Deferred.makeUnsafe<Line, LineFailure>()
+      pendingReads.set(name, answer)
+      const read = Effect.suspend(() => {
+        pendingReads.delete(name)
+        return lineOf(store, name, true)
+      })
+      return Effect.andThen(
+        Effect.forkIn(Deferred.into(read, answer), scope),
+        Deferred.await(answer)
+      )
+    })
+})
+
+/**
+ * Returns the places in line, front first. The list is complete as of the returned `revision`.
+ *
+ * `candidates` has every key of a waiter's form. `entries` omits the keys that are known to have no lease. An
+ * earlier release or a custom store does not show leases, and the two lists are then equal.
+ */
+export const lineOf = Effect.fnUntraced(function* (
+  store: KvStore["Service"],
+  name: string,
+  stale: boolean
+) {
+  yield* requireName(name)
+  const query = { span: spanOf(name), limit: Limits.rangeEntriesMax, stale, withLease: true }
+  let page = yield* store.range(query)
+  let { revision } = page
+  const entries = [...page.entries]
+  while (page.continuation !== undefined) {
+    page = yield* store.range({ ...query, continuation: page.continuation })
+    entries.push(...page.entries)
+    revision = Math.min(revision, page.revision) as Revision
+  }
+  const candidates = entries
+    .filter(isPlace(name))
+    .sort((a, b) => a.createRevision - b.createRevision)
+  return { candidates, entries: candidates.filter(({ lease }) => lease !== null), revision }
+})
+
+/**
+ * Waits until the key is deleted. Returns false if the watch ends first, for example after a compaction. Also
+ * returns false if the key is written, because the write may have detached the key from its lease.
+ */
+export const gone = (watch: Watch["Service"], { key }: KeyedValue, revision: Revision) => {
+  const outcome = Deferred.makeUnsafe<boolean, WatchFailure>()
+  const removals = watch.changes({ span: Span.only(key), from: (revision + 1) as Revision }).pipe(
+    Stream.filter(({ changes }) => changes.length > 0),
+    Stream.runForEach(({ changes }) => Deferred.succeed(outcome, changes[0]!._tag === "Delete")),
+    Effect.as(false),
+    Effect.catchTag("Compacted", () => Effect.succeed(false))
+  )
+  return Effect.acquireUseRelease(
+    Effect.forkDetach(Deferred.into(removals, outcome)),
+    () => Deferred.await(outcome),
+    // Interrupt without waiting, so that the caller does not wait for the watch to shut down.
+    (fiber) => Effect.sync(() => fiber.interruptUnsafe())
+  )
+}

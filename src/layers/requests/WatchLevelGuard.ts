@@ -1,0 +1,30 @@
+/**
+ * Ensures that the cluster's level supports watches and leases (SPEC §15). A cluster that was upgraded from
+ * an earlier release may still be below that level.
+ *
+ * If the level is too low, it is raised automatically when an operator or an embedding program uses a watch
+ * or a lease. A client with an access file gets `UpgradeUnfinished` instead, because raising the level cannot
+ * be undone.
+ * Proof: `test/layers/requests/WatchLevelGuard.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Level from "../../domain/level/Level.ts"
+import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import * as LevelUpgrade from "../administration/LevelUpgrade.ts"
+
+export const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const raiseLevel = yield* LevelUpgrade.make
+  const failUnfinished = () => Effect.fail(new UpgradeUnfinished({}))
+  const raise = Effect.catchTags(raiseLevel(Level.watchable), {
+    CapabilityCheckFailed: failUnfinished,
+    MembershipChangeInProgress: failUnfinished
+  })
+  return Effect.gen(function* () {
+    if (applied.members.level >= Level.watchable) return
+    if ((yield* RequestCaller)._tag === "Client") return yield* new UpgradeUnfinished({})
+    yield* raise
+  })
+})

@@ -1,0 +1,231 @@
+/**
+ * Accepts connections to a node and identifies the caller on each connection (SPEC §9, §21). There are three
+ * listeners, or "doors": the client port, the operator's socket in the data directory, and the peer port.
+ * Members use the peer port to forward requests.
+ *
+ * A connection is served only under the identity that it has proven. Proof:
+ * `test/layers/wire/ClientTls.test.ts`, `test/e2e/Access.test.ts`.
+ */
+import type { Socket as NetSocket } from "node:net"
+import { TLSSocket } from "node:tls"
+import * as NodeSocket from "@effect/platform-node/NodeSocket"
+import * as NodeSocketServer from "@effect/platform-node/NodeSocketServer"
+import * as Effect from "effect/Effect"
+import * as NetAddress from "effect/net/NetAddress"
+import * as Option from "effect/Option"
+import * as Socket from "effect/socket/Socket"
+import type { Caller } from "../../domain/access/AccessPolicy.ts"
+import { ListenFailure, ListenRefused } from "../../domain/api/Errors.ts"
+import * as Endpoint from "../../domain/Endpoint.ts"
+import { grantOf } from "../../domain/grants/Access.ts"
+import type { Pin } from "../../domain/Ids.ts"
+import { invariant } from "../../domain/Invariant.ts"
+import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import { ClusterKey } from "../../services/encryption/ClusterKey.ts"
+import { ServerCertificate } from "../../services/encryption/ServerCertificate.ts"
+import { Replica } from "../../services/requests/Replica.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import * as DuplexSocket from "../socket/DuplexSocket.ts"
+import * as LocalSocket from "../socket/LocalSocket.ts"
+import * as NameLookup from "../socket/NameLookup.ts"
+import { PeerRequests } from "../socket/PeerRequests.ts"
+import { ServerKeys } from "../socket/ServerKeys.ts"
+import * as ClientTls from "../wire/ClientTls.ts"
+import { ClientConnections, type Door } from "./ClientConnections.ts"
+import { ConnectionKind } from "./ConnectionKind.ts"
+import * as FingerprintTracker from "./FingerprintTracker.ts"
+import * as RequestReader from "./RequestReader.ts"
+
+export interface Options {
+  /** The address for clients. Without it, only members and operators can connect. */
+  readonly listen: Endpoint.Endpoint | undefined
+  /** The path of the socket in the data directory. Without it, no socket is created. */
+  readonly socketPath?: string | undefined
+}
+
+/** Serves one connection. */
+type Serve<E, R> = (socket: Socket.Socket) => Effect.Effect<void, E, R>
+
+type Reading = Pick<Socket.Socket, "reader">
+
+/** An identified connection: its caller, and the socket to read from and write to. */
+interface Visitor {
+  readonly caller: Caller
+  readonly socket: NetSocket
+  /** The reader of the connection. If this field is absent, a reader is created from `socket`. */
+  readonly reading?: Reading | undefined
+}
+
+/** A connection that has not presented a key within this time is closed. */
+const handshakeMillisMax = 5_000
+
+/** A placeholder address, for a member that has no listener for clients or operators. */
+const noAddress = NetAddress.inetAddressUnsafe(NetAddress.ipv4Unspecified, 0)
+
+const operator: Caller = { _tag: "Operator" }
+
+export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options) {
+  const connections = yield* ClientConnections
+  const read = yield* RequestReader.make
+  const cluster = Option.getOrUndefined(yield* Effect.serviceOption(ClusterKey))
+  const certificate = Option.getOrUndefined(yield* Effect.serviceOption(ServerCertificate))
+  const requests = Option.getOrUndefined(yield* Effect.serviceOption(PeerRequests))
+  const isLocal = listen === undefined || Endpoint.isLoopback(listen)
+  // Plaintext is never served beyond this machine.
+  if (cluster === undefined && !isLocal) {
+    return yield* new ListenRefused({ listen: Endpoint.format(listen), reason: "local" })
+  }
+  const server = listen && (yield* openTcpServer(listen))
+  const local = socketPath === undefined ? undefined : yield* openLocalServer(socketPath)
+  const serverKeys = new ServerKeys({ cluster, certificate })
+  const accept = ClientTls.makeAccepted(serverKeys, { isLocal, caughtUp: yield* makeCaughtUp })
+  const reportOldKey = yield* makeReportOldKey
+  const noteClient = yield* FingerprintTracker.make
+  /** Performs the handshake. A time-out applies only if other machines can reach the listener. */
+  const acceptInTime = isLocal
+    ? accept
+    : (netSocket: NetSocket) =>
+        RunningClock.timeoutOrElse(accept(netSocket), {
+          duration: handshakeMillisMax,
+          orElse: () => Effect.fail(undefined)
+        })
+  const identify = (netSocket: NetSocket, reading: Reading) =>
+    Effect.map(acceptInTime(netSocket), ({ pin, socket }): Visitor => {
+      const isPlaintext = socket === netSocket
+      if (pin !== undefined) {
+        const hostName = serverNameOf(socket)
+        noteClient(socket, { pin, hostName })
+        if (serverKeys.isOutdated(hostName)) reportOldKey(pin)
+      }
+      return { socket, caller: callerOf(pin), reading: isPlaintext ? reading : undefined }
+    })
+  /**
+   * Identifies a connection's caller, and then serves the connection. Closes the connection if the caller
+   * cannot be identified.
+   */
+  const makeTake =
+    <E, R>(serve: Serve<E, R>) =>
+    (door: Door, netSocket: NetSocket, identification: Effect.Effect<Visitor, void>) =>
+      connections.accept(netSocket, door, (writes) =>
+        Effect.gen(function* () {
+          const visitor = Option.getOrUndefined(yield* Effect.option(identification))
+          if (visitor === undefined) return
+          const { caller, reading, socket } = visitor
+          const reader = read(reading ?? (yield* DuplexSocket.make(Effect.succeed(socket))), {
+            caller,
+            socket
+          })
+          const serving = serve(
+            Socket.make({ reader, writer: Effect.succeed(writes(socket)) })
+          ).pipe(Effect.provideService(RequestCaller, caller))
+          yield* door === "client" ? connections.identified(netSocket, caller, serving) : serving
+        })
+      )
+  return {
+    address: (server ?? local)?.address ?? noAddress,
+    run: <E, R>(serve: Serve<E, R>) => {
+      const take = makeTake(serve)
+      const clientLoop =
+        server?.run((reading) =>
+          Effect.flatMap(netSocketOf, (socket) => take("client", socket, identify(socket, reading)))
+        ) ?? Effect.never
+      const operatorLoop =
+        local?.run((reading) =>
+          Effect.flatMap(netSocketOf, (socket) =>
+            take("operator", socket, Effect.succeed({ socket, caller: operator, reading }))
+          )
+        ) ?? Effect.never
+      const all = Effect.raceFirst(clientLoop, operatorLoop)
+      if (requests === undefined) return all
+      return Effect.scoped(Effect.andThen(serveMembers(requests, take), all))
+    }
+  }
+})
+
+/** Waits for the node to catch up with the leader, for at most half of the handshake's time-out. */
+const makeCaughtUp = Effect.map(Replica, ({ caughtUp }) =>
+  Effect.ignore(Effect.timeout(caughtUp, handshakeMillisMax / 2))
+)
+
+/** Returns the host name that the client sent by SNI, or an empty string. */
+const serverNameOf = (socket: NetSocket): string =>
+  (socket instanceof TLSSocket && socket.servername) || ""
+
+/**
+ * Logs the name of a client that uses an old cluster key, so that the operator can renew that client's access
+ * file.
+ */
+const makeReportOldKey = Effect.gen(function* () {
+  const { current } = yield* AccessAdmin
+  const { report } = yield* Telemetry
+  const nowMillis = yield* MonotonicClock.now
+  const pace = new LogThrottle()
+  return (pin: Pin): void => {
+    const client = grantOf(current(), pin)?.name
+    const unreportedCount = client === undefined ? undefined : pace.toReport(nowMillis())
+    if (client === undefined || unreportedCount === undefined) return
+    report({ _tag: "ClientKnowsOldKey", client, unreportedCount })
+  }
+})
+
+/** A connection that presents no key belongs to an anonymous local user. */
+const callerOf = (pin: Pin | undefined): Caller =>
+  pin === undefined ? { _tag: "Anybody" } : { _tag: "Client", pin }
+
+/**
+ * Opens the operator's socket. If that fails, the node runs without the socket. For example, some file
+ * systems do not support sockets.
+ */
+const openLocalServer = Effect.fnUntraced(function* (path: string) {
+  const { report } = yield* Telemetry
+  return yield* LocalSocket.listening(path, (shortPath) =>
+    openServer({ path: shortPath }, path)
+  ).pipe(
+    Effect.catch(({ cause }) => {
+      report({ _tag: "LocalSocketMissing", cause })
+      return Effect.undefined
+    })
+  )
+})
+
+const openTcpServer = (listen: Endpoint.Endpoint) => {
+  const { host, port } = Endpoint.toBind(listen)
+  return NameLookup.awaited(openServer({ host, port, noDelay: true }, Endpoint.format(listen)))
+}
+
+const openServer = (options: Parameters<typeof NodeSocketServer.make>[0], name: string) =>
+  Effect.mapError(NodeSocketServer.make(options), ({ cause }) => {
+    const reason = cause instanceof Error ? cause.message : String(cause)
+    return new ListenFailure({ listen: name, cause: reason })
+  })
+
+const netSocketOf = Effect.map(Effect.serviceOption(NodeSocket.NetSocket), (netSocket) => {
+  invariant(Option.isSome(netSocket), "a Node.js socket server provides the net.Socket")
+  return netSocket.value
+})
+
+/**
+ * Serves the connections of other members on the peer port. Each request has a header that identifies the
+ * original caller.
+ */
+const serveMembers = Effect.fnUntraced(function* <E, R>(
+  requests: PeerRequests["Service"],
+  take: (
+    door: Door,
+    socket: NetSocket,
+    identification: Effect.Effect<Visitor>
+  ) => Effect.Effect<void, E, R>
+) {
+  const context = yield* Effect.context<R>()
+  yield* requests.serve((socket) =>
+    take("member", socket, Effect.succeed({ socket, caller: operator })).pipe(
+      Effect.provideService(ConnectionKind, "member"),
+      Effect.provideContext(context),
+      Effect.ignoreCause
+    )
+  )
+})

@@ -1,0 +1,123 @@
+/**
+ * Reads requests from clients, and bounds the memory that incomplete requests use (SPEC §9).
+ *
+ * A large request is read only after memory is reserved for the whole request. A client without access cannot
+ * reserve memory. Clients therefore cannot fill the memory with unfinished requests, and a slow client cannot
+ * keep other clients waiting. Proof: `test/layers/rpc/RequestReader.test.ts`, `test/security/Strangers.test.ts`.
+ */
+import type { Socket as NetSocket } from "node:net"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as Socket from "effect/socket/Socket"
+import type { Caller } from "../../domain/access/AccessPolicy.ts"
+import { FrameCollector } from "../../domain/api/FrameCollector.ts"
+import { frameBytesMax } from "../../domain/api/SealogApi.ts"
+import * as Limits from "../../domain/Limits.ts"
+import { ByteBudget, ConnectionBudget } from "../../domain/shares/ByteBudget.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import { ClientQuotas } from "./ClientQuotas.ts"
+
+/** Requests up to this size need no reservation. Any client may send several at once. */
+const smallBytesMax = 64 * Limits.kibibyte
+/** The size of the largest frame, with its header. */
+const largestBytes = frameBytesMax + 8
+const nodeBytesMax = 16 * largestBytes
+
+/** This failure closes the connection when a client without access sends a large request. */
+const noAccess = Effect.fail(
+  new Socket.SocketError({
+    reason: new Socket.SocketReadError({ cause: new Error("the client has no access") })
+  })
+)
+
+/** A large request that is still arriving. */
+interface Arriving {
+  readonly socket: NetSocket
+  readonly since: number
+  readonly bytes: number
+}
+
+export const make = Effect.gen(function* () {
+  const { confirmed } = yield* AccessAdmin
+  const { holderOf } = yield* ClientQuotas
+  /**
+   * The time within which a large request must arrive in full. A connection that takes longer is closed, but
+   * only if other connections are waiting for memory.
+   */
+  const { clientStallMillis } = yield* NodeConfig
+  const nowMillis = yield* RunningClock.now
+  const budget = new ByteBudget({ connection: largestBytes, node: nodeBytesMax })
+  const arriving = new Set<Arriving>()
+
+  const closeOverdue = Effect.sync(() => {
+    for (const { since, socket } of arriving) {
+      if (nowMillis() - since >= clientStallMillis) socket.destroy()
+    }
+  })
+  const whileWaiting = Effect.repeat(closeOverdue, Schedule.spaced(clientStallMillis / 4))
+
+  /** Wraps the reader of one connection, so that it delivers only complete requests. */
+  return (
+    { reader }: Pick<Socket.Socket, "reader">,
+    { caller, socket }: { readonly caller: Caller; readonly socket: NetSocket }
+  ): Socket.Socket["reader"] =>
+    Effect.gen(function* () {
+      const { pull, upgrade } = yield* reader
+      const connection = new ConnectionBudget(caller._tag === "Client" ? caller.pin : undefined)
+      const collector = new FrameCollector()
+      let current: Arriving | undefined
+      let isTooLarge = false
+
+      const release = () => {
+        if (current === undefined) return
+        arriving.delete(current)
+        budget.giveBack(connection, current.bytes)
+        current = undefined
+      }
+      yield* Effect.addFinalizer(() => Effect.sync(release))
+
+      const hasAccess = () => holderOf(caller) !== "strangers"
+      const roomFor = (bytes: number) => {
+        const reserve = Effect.callback<void>((resume) => {
+          const granted = () => {
+            current = { socket, since: nowMillis(), bytes }
+            arriving.add(current)
+            resume(Effect.void)
+          }
+          const reservation = { bytes, granted }
+          if (budget.take(connection, reservation)) return granted()
+          return Effect.sync(() => budget.withdraw(connection, reservation))
+        })
+        const room = Effect.raceFirst(reserve, Effect.andThen(whileWaiting, Effect.never))
+        if (hasAccess()) return room
+        // The client may have been granted access just now, in a log entry that this node has not applied
+        // yet. So let this node catch up, and then check again.
+        return Effect.andThen(
+          confirmed,
+          Effect.suspend(() => (hasAccess() ? room : noAccess))
+        )
+      }
+      const receive: typeof pull = Effect.flatMap(pull, (chunks) => {
+        const complete: Array<Uint8Array> = []
+        for (const chunk of chunks) {
+          const frames = collector.add(typeof chunk === "string" ? Buffer.from(chunk) : chunk)
+          if (frames.length > 0) complete.push(frames)
+        }
+        if (complete.length > 0) release()
+        const [first, ...others] = complete
+        return first === undefined ? requests : Effect.succeed([first, ...others])
+      })
+      const requests: typeof pull = Effect.suspend(() => {
+        const bytes = collector.frameBytes
+        if (isTooLarge) return pull
+        if (bytes <= smallBytesMax || current !== undefined) return receive
+        if (bytes <= largestBytes) return Effect.andThen(roomFor(bytes), receive)
+        // The request is too large. Pass its bytes on to the parser, which rejects it.
+        isTooLarge = true
+        return Effect.succeed([collector.takeRest()])
+      })
+      return { pull: requests, upgrade }
+    })
+})

@@ -1,0 +1,140 @@
+/**
+ * Reserves memory for responses to clients. A request reserves the memory before it builds its response. The
+ * memory is released when the response has been sent or the connection has closed (SPEC §9).
+ *
+ * Every response in memory is charged to a budget, and every reservation is eventually released.
+ * Proof: `test/layers/rpc/ResponseBudget.test.ts`.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { ByteBudget, ConnectionBudget } from "../../domain/shares/ByteBudget.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { Room } from "../../services/requests/KvStore.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+
+/** The bytes that one request has reserved from a budget. Mutable. */
+class RequestRoom implements Room {
+  private readonly budget: ByteBudget
+  private readonly connection: ConnectionBudget
+  /** Runs when a reservation is granted that had to wait. */
+  private readonly afterWait: Effect.Effect<void>
+  private bytes = 0
+
+  constructor(budget: ByteBudget, connection: ConnectionBudget, afterWait = Effect.void) {
+    this.afterWait = afterWait
+    this.budget = budget
+    this.connection = connection
+  }
+
+  take(bytes: number): Effect.Effect<void> {
+    return Effect.callback((resume) => {
+      const granted = (next: Effect.Effect<void> = this.afterWait) => {
+        this.bytes += bytes
+        resume(next)
+      }
+      const reservation = { bytes, granted }
+      if (this.budget.take(this.connection, reservation)) return granted(Effect.void)
+      return Effect.sync(() => this.budget.withdraw(this.connection, reservation))
+    })
+  }
+
+  settle(bytes: number): void {
+    const rest = Math.max(0, this.bytes - bytes)
+    this.bytes -= rest
+    if (rest > 0) this.budget.giveBack(this.connection, rest)
+  }
+}
+
+/** The reservations of one request. */
+export interface RequestRooms {
+  /** The reservation for the result of a read. The read starts only after the memory is reserved. */
+  readonly read: Room
+  /** The reservation for the result of a write. It covers the largest result that the write can have. */
+  readonly written: Room
+  /**
+   * The reservation for the next response of a stream, from the budget of `read`. `AnswersAhead` releases
+   * it once the response is sent.
+   */
+  readonly streamed: Room
+  /**
+   * Reserves bytes from the budget of `read` without waiting, for a response that several requests share.
+   * Returns the function that releases the bytes, or `undefined` if the budget has no room.
+   */
+  readonly reserveNow: (bytes: number) => (() => void) | undefined
+}
+
+const unlimited: Room = { take: () => Effect.void, settle: () => {} }
+/**
+ * The default for a request: every reservation succeeds at once. `answering` replaces this default with
+ * reservations that count against the node's memory budget.
+ */
+export const endlessRooms: RequestRooms = {
+  read: unlimited,
+  written: unlimited,
+  streamed: unlimited,
+  reserveNow: () => () => {}
+}
+
+/** The reservations of the request that the current fiber serves. */
+export const ResponseBudget = Context.Reference<RequestRooms>("sealog/AnswerRoom", {
+  defaultValue: () => endlessRooms
+})
+
+/** Runs a request and sends its response, and then releases all memory that the request reserved. */
+type Answering = <A, E, R>(request: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+
+/** The `Answering` function of the current connection. It reserves memory from that connection's budget. */
+const ConnectionRoom = Context.Reference<Answering>("sealog/ConnectionRoom", {
+  defaultValue: () => (request) => request
+})
+
+export const answering: Answering = (request) =>
+  Effect.flatMap(ConnectionRoom, (inRoom) => inRoom(request))
+
+/** Creates the budgets of a node. Returns a wrapper that gives each connection a share of those budgets. */
+export const make = Effect.gen(function* () {
+  const { answerBytesMax, writtenAnswerBytesMax } = yield* NodeConfig
+  const { depths } = yield* Telemetry
+  const reads = new ByteBudget(answerBytesMax)
+  const writes = new ByteBudget(writtenAnswerBytesMax)
+  depths.answerBytes = () => reads.bytesTaken + writes.bytesTaken
+  return <A, E, R>(connectionHandler: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+    Effect.flatMap(RequestCaller, (caller) => {
+      const client = caller._tag === "Client" ? caller.pin : undefined
+      const [connectionReads, connectionWrites] = [
+        new ConnectionBudget(client),
+        new ConnectionBudget(client)
+      ]
+      const reserveNow = (bytes: number) => {
+        if (bytes > answerBytesMax.connection) return undefined
+        let isGranted = false
+        const granted = () => {
+          isGranted = true
+        }
+        const reservation = { bytes, granted }
+        if (reads.take(connectionReads, reservation) || isGranted) {
+          return () => reads.giveBack(connectionReads, bytes)
+        }
+        reads.withdraw(connectionReads, reservation)
+        return undefined
+      }
+      const inRoom: Answering = (request) =>
+        Effect.suspend(() => {
+          const rooms = {
+            read: new RequestRoom(reads, connectionReads),
+            written: new RequestRoom(writes, connectionWrites),
+            // Thousands of watches can wait for room. Resuming them all in one turn would block the thread.
+            streamed: new RequestRoom(reads, connectionReads, Effect.yieldNow),
+            reserveNow
+          }
+          const release = Effect.sync(() => {
+            rooms.read.settle(0)
+            rooms.written.settle(0)
+            rooms.streamed.settle(0)
+          })
+          return Effect.ensuring(Effect.provideService(request, ResponseBudget, rooms), release)
+        })
+      return Effect.provideService(connectionHandler, ConnectionRoom, inRoom)
+    })
+})

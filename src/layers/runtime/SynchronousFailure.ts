@@ -1,0 +1,30 @@
+/**
+ * Runs synchronous code. If the code throws a typed error, that error becomes an Effect failure.
+ *
+ * The Raft core, the applier and the stores are plain functions, so they report fatal errors by throwing. An
+ * exception that is not one of those typed errors is a bug, and becomes an Effect defect.
+ */
+import * as Effect from "effect/Effect"
+import { isApplyFailure } from "../../domain/apply/Errors.ts"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import { LogCorrupted } from "../../domain/log/Errors.ts"
+import { StateWriteFailure } from "../../domain/state/Errors.ts"
+import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
+
+type Thrown = Exclude<EngineFailure, { readonly _tag: "LogWriteFailure" }>
+
+const isThrown = (error: unknown): error is Thrown =>
+  error instanceof LogCorrupted ||
+  error instanceof RecordCorrupted ||
+  error instanceof StateWriteFailure ||
+  isApplyFailure(error)
+
+/** Runs `body` once. A typed exception becomes a failure, and any other exception a defect. */
+export const attempt = <A>(body: () => A): Effect.Effect<A, Thrown> =>
+  Effect.suspend(() => {
+    try {
+      return Effect.succeed(body())
+    } catch (error) {
+      return isThrown(error) ? Effect.fail(error) : Effect.die(error)
+    }
+  })

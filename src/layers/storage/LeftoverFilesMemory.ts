@@ -1,0 +1,20 @@
+/**
+ * An in-memory version of `RemainsDirectory`. The only possible leftovers on a {@link MemoryDisk} are other
+ * state generations.
+ *
+ * Proof: `test/contracts/Audit.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Remain } from "../../domain/audit/MemberAudit.ts"
+import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
+import type { MemoryDisk } from "./MemoryDisk.ts"
+
+export const layer = ({ disk }: { readonly disk: MemoryDisk }): Layer.Layer<LeftoverFiles> =>
+  Layer.succeed(LeftoverFiles, {
+    read: Effect.sync(() =>
+      disk.generations
+        .filter((generation) => generation !== disk.generation)
+        .map((generation): Remain => ({ path: `state/${generation}`, kind: "otherState" }))
+    )
+  })

@@ -1,0 +1,76 @@
+/** SPEC §21: the cluster records which of its keys each client needs, with few log entries. */
+import { describe, expect, it } from "vitest"
+import * as UsedClusterKeys from "../../../src/domain/grants/UsedClusterKeys.ts"
+import type { KeyId } from "../../../src/domain/Ids.ts"
+
+const key = (id: number) => id as KeyId
+const [first, second] = [key(7), key(3)]
+
+/** Records a client's uses, each a key and a day, while `current` is the cluster's key. */
+const withUses = (
+  seen: UsedClusterKeys.UsedClusterKeys | undefined,
+  current: KeyId,
+  ...uses: ReadonlyArray<readonly [KeyId, number]>
+) =>
+  uses.reduce<UsedClusterKeys.UsedClusterKeys | undefined>(
+    (before, [keyId, day]) => UsedClusterKeys.withUse(before, { keyId, day }, current),
+    seen
+  )
+
+const stateOf = (
+  seen: UsedClusterKeys.UsedClusterKeys | undefined,
+  current: KeyId,
+  today: number
+) => UsedClusterKeys.fileStateOf(seen, { current, today })
+
+describe("by which keys a client knows the cluster", () => {
+  it("is known from the access file on, and is written again only when it changes", () => {
+    const initial = UsedClusterKeys.given(first)
+    expect(stateOf(initial, first, 1)).toBe("current")
+    const used = withUses(initial, first, [first, 100])
+    expect(used).toEqual([{ keyId: first, day: 100 }])
+    expect(withUses(used, first, [first, 101], [first, 300])).toBe(used)
+    // Once the key is outdated, further uses on the same day do not change the record either.
+    const old = withUses(used, second, [first, 301])
+    expect(old).toEqual([{ keyId: first, day: 301 }])
+    expect(withUses(old, second, [first, 301], [first, 301])).toBe(old)
+  })
+
+  it("says that the old key is needed until the client has used the new one", () => {
+    const moment = { current: second, today: 9_000 }
+    for (const seen of [UsedClusterKeys.given(first), withUses(undefined, first, [first, 100])!]) {
+      expect(UsedClusterKeys.needs(seen, first, moment)).toBe(true)
+      expect(stateOf(seen, second, 9_000)).toBe("outdated")
+      const moved = withUses(seen, second, [second, 9_000])!
+      expect(UsedClusterKeys.needs(moved, first, moment)).toBe(false)
+      expect(stateOf(moved, second, 9_000)).toBe("current")
+    }
+    expect(stateOf(undefined, second, 9_000)).toBe("unknown")
+  })
+
+  it("says that both are needed while a client uses two files, with one entry a day", () => {
+    let seen = withUses(UsedClusterKeys.given(first), second, [second, 100], [first, 100])
+    expect(stateOf(seen, second, 100)).toBe("both")
+    let writeCount = 0
+    for (let use = 0; use < 1_000; use++) {
+      const day = 100 + Math.floor(use / 100)
+      const next = withUses(seen, second, [use % 2 === 0 ? first : second, day])
+      if (next !== seen) writeCount += 1
+      seen = next
+    }
+    expect(writeCount).toBe(9)
+    expect(stateOf(seen, second, 115)).toBe("both")
+    expect(stateOf(seen, second, 116)).toBe("current")
+  })
+
+  it("has no key for a scraper that trusts the certificate of the operator", () => {
+    const { certificate } = UsedClusterKeys
+    const scraper = withUses(UsedClusterKeys.given(first), first, [certificate, 100])
+    expect(scraper).toEqual([{ keyId: certificate, day: 100 }])
+    expect(stateOf(scraper, second, 200)).toBe("current")
+    // Another program uses the same access file, and does need a key.
+    const both = withUses(scraper, first, [first, 100], [certificate, 101])
+    expect(stateOf(both, second, 200)).toBe("outdated")
+    expect(stateOf(withUses(both, second, [second, 200]), second, 200)).toBe("current")
+  })
+})

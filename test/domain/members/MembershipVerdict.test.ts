@@ -1,0 +1,34 @@
+/** SPEC §9: what a member answers when a peer asks about a node that the peer does not know. */
+import { expect, it } from "@effect/vitest"
+import type { MemberId } from "../../../src/domain/Ids.ts"
+import type { Member } from "../../../src/domain/members/Member.ts"
+import * as MembershipVerdict from "../../../src/domain/members/MembershipVerdict.ts"
+import { identityOf } from "../../support/NodeIdentities.ts"
+import { incarnationOf } from "../../support/PeerIdentities.ts"
+
+const subjectOf = (id: number, keyOf = id) => ({
+  id: id as MemberId,
+  incarnation: incarnationOf(id),
+  pin: identityOf(keyOf).pin
+})
+
+const rows = {
+  byId: new Map([[4 as MemberId, subjectOf(4) as unknown as Member]]),
+  nextMemberId: 6 as MemberId
+}
+
+it("a member is the node that its row describes, and may have a newer key; a removal is final", () => {
+  expect(MembershipVerdict.standingOf(rows, subjectOf(4))).toBe("member")
+  expect(MembershipVerdict.standingOf(rows, subjectOf(5))).toBe("removed")
+  expect(MembershipVerdict.standingOf(rows, subjectOf(6))).toBe("unknown")
+  expect(MembershipVerdict.standingOf(rows, subjectOf(4, 9))).toBe("unknown")
+  const incarnation = incarnationOf(9)
+  expect(MembershipVerdict.standingOf(rows, { ...subjectOf(4), incarnation })).toBe("removed")
+})
+
+it("one member that knows of a removal outweighs all others", () => {
+  expect(MembershipVerdict.agreed(["member", "removed", undefined])).toBe("removed")
+  expect(MembershipVerdict.agreed(["unknown", "member", undefined])).toBe("member")
+  expect(MembershipVerdict.agreed(["unknown", undefined])).toBeUndefined()
+  expect(MembershipVerdict.agreed([])).toBeUndefined()
+})

@@ -1,0 +1,21 @@
+import { expect, it } from "vitest"
+import { EventLoopStalls } from "../../../src/domain/telemetry/EventLoopStalls.ts"
+import { reportMillisMin } from "../../../src/domain/telemetry/LogThrottle.ts"
+
+it("sums up by how much a timer was late, and what it is late already", () => {
+  const held = new EventLoopStalls({ intervalMillis: 100, startedAt: 1_000 })
+  expect(held.totalAt(1_100)).toBe(0)
+  expect(held.fired(1_100)).toBeUndefined()
+  expect(held.fired(1_230), "a little late").toBeUndefined()
+  expect(held.totalAt(1_230)).toBe(30)
+  expect(held.totalAt(2_330), "has not fired for a second").toBe(1_030)
+  expect(held.fired(2_330)).toEqual({ millis: 1_000, unreportedCount: 0 })
+  expect(held.totalAt(2_430)).toBe(1_030)
+})
+
+it("reports once in a while, with the number of those between", () => {
+  const held = new EventLoopStalls({ intervalMillis: 100, startedAt: 0 })
+  expect(held.fired(600)).toEqual({ millis: 500, unreportedCount: 0 })
+  expect(held.fired(1_200)).toBeUndefined()
+  expect(held.fired(600 + reportMillisMin)).toMatchObject({ unreportedCount: 1 })
+})

@@ -1,0 +1,33 @@
+/** What a command says about members that do not answer. */
+import { expect, it } from "vitest"
+import * as QuorumDiagnosis from "../../../src/layers/command/QuorumDiagnosis.ts"
+
+/** `V` is a voter and `L` is a learner. Lower case means that the member does not answer. */
+const membersOf = (letters: string): ReadonlyArray<QuorumDiagnosis.Presence> =>
+  [...letters].map((letter, at) => ({
+    nodeName: `n${at + 1}`,
+    votes: letter.toUpperCase() === "V",
+    isReachable: letter === letter.toUpperCase()
+  }))
+
+it.each([
+  ["V", true],
+  ["VVv", true],
+  ["Vll", true],
+  ["Vv", false],
+  ["VVvv", false],
+  ["VvvLL", false],
+  ["", false]
+])("a quorum is a majority of the voters: %j, %s", (letters, hasQuorum) => {
+  expect(QuorumDiagnosis.hasQuorum(membersOf(letters))).toBe(hasQuorum)
+})
+
+it("the sentence names every absent member", () => {
+  const sentenceOf = (letters: string) => QuorumDiagnosis.sentenceOf("n1", membersOf(letters))
+  expect(sentenceOf("VVV")).toBeUndefined()
+  expect(sentenceOf("VVv")).toBe("n3 does not answer")
+  expect(sentenceOf("VVvl")).toBe("n3, n4 do not answer")
+  expect(sentenceOf("Vvv")).toMatch(
+    /^n1 cannot reach a quorum: 2 of 3 voters do not .* Start n2, n3,/
+  )
+})

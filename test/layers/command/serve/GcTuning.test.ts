@@ -1,0 +1,26 @@
+import { execFile } from "node:child_process"
+import { fileURLToPath } from "node:url"
+import { promisify } from "node:util"
+import { describe, expect, it } from "vitest"
+import * as Limits from "../../../../src/domain/Limits.ts"
+import * as GcTuning from "../../../../src/layers/command/serve/GcTuning.ts"
+
+const root = fileURLToPath(new URL("../../../..", import.meta.url))
+
+describe("NodeGarbage", () => {
+  it("leaves a large heap to V8", () => {
+    expect(GcTuning.growthPercentOf(100 * Limits.mebibyte)).toBe(300)
+    expect(GcTuning.growthPercentOf(600 * Limits.mebibyte)).toBe(0)
+  })
+
+  it("asks V8 for what this version of it knows", async () => {
+    const program = `
+      import * as Effect from "effect/Effect"
+      import * as NodeGarbage from "./src/layers/command/serve/GcTuning.ts"
+      await Effect.runPromise(Effect.scoped(NodeGarbage.ofProcess))`
+    const options = ["--input-type=module", "-e", program]
+    // V8 says so on stderr, and goes on, if it knows no such flag.
+    const { stderr } = await promisify(execFile)(process.execPath, options, { cwd: root })
+    expect(stderr).not.toContain("unrecognized flag")
+  })
+})

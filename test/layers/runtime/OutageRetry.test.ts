@@ -1,0 +1,55 @@
+/** Whoever waits without a limit asks again through an outage, says so once in a while, and not for ever. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
+import { NodeStopped, NotLeader } from "../../../src/domain/engine/Errors.ts"
+import { LeaseUnknown } from "../../../src/domain/lease/Errors.ts"
+import * as OutageRetry from "../../../src/layers/runtime/OutageRetry.ts"
+
+const notLeader = new NotLeader({ leader: undefined, detail: "nobody leads" })
+
+it.effect("asks until it is answered, and says once a minute why it has to", () => {
+  const told: Array<string> = []
+  return Effect.gen(function* () {
+    let isOver = false
+    const asked = Effect.suspend(() => (isOver ? Effect.succeed("answer") : Effect.fail(notLeader)))
+    const waiting = yield* Effect.forkChild(OutageRetry.outlasting(asked))
+    for (let second = 0; second < 150; second++) yield* TestClock.adjust("1 second")
+    expect(told).toHaveLength(3)
+    expect(told[0]).toMatch(/nobody leads.*; retrying until there is an answer/)
+    isOver = true
+    yield* TestClock.adjust("1 second")
+    expect(yield* Fiber.join(waiting)).toBe("answer")
+  }).pipe(
+    Effect.provideService(OutageRetry.OutageReport, (message) =>
+      Effect.sync(() => told.push(message))
+    )
+  )
+})
+
+it.effect("outlasts a node that was stopped in good order", () =>
+  Effect.gen(function* () {
+    const stopped = new NodeStopped({ reason: "it is shutting down", nodeName: "n1" as never })
+    const waiting = yield* Effect.forkChild(OutageRetry.outlasting(Effect.fail(stopped)))
+    for (let second = 0; second < 300; second++) yield* TestClock.adjust("1 second")
+    expect(waiting.pollUnsafe()).toBeUndefined()
+    yield* Fiber.interrupt(waiting)
+  })
+)
+
+it.effect.each([
+  new NodeStopped({ reason: "a bug" }),
+  new LeaseUnknown({ leaseId: "ab".repeat(16) as never })
+])("fails where waiting is no help: $_tag", (failure) =>
+  Effect.gen(function* () {
+    expect(yield* Effect.flip(OutageRetry.outlasting(Effect.fail(failure)))).toBe(failure)
+  })
+)
+
+it.effect("fails at once before anything has begun", () =>
+  Effect.gen(function* () {
+    const asked = OutageRetry.outlasting(Effect.fail(notLeader), () => false)
+    expect(yield* Effect.flip(asked)).toBe(notLeader)
+  })
+)

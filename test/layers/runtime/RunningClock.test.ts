@@ -1,0 +1,95 @@
+/** SPEC §9: a pause of the process does not fail a call that can still be answered. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as References from "effect/References"
+import * as TestClock from "effect/testing/TestClock"
+import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import { KekProviderNone, KvStore, MemoryDisk, NodeName, Sealog } from "../../../src/index.ts"
+import * as Gets from "../../../src/layers/client/Gets.ts"
+import * as RetrySchedule from "../../../src/layers/client/RetrySchedule.ts"
+import * as Writes from "../../../src/layers/client/Writes.ts"
+import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
+import * as RetryPolicies from "../../../src/layers/front/RetryPolicies.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
+import * as RunningClock from "../../../src/layers/runtime/RunningClock.ts"
+
+/** Blocks the thread: as under SIGSTOP, time passes and no timer fires. */
+const pause = (millis: number) =>
+  Effect.sync(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, millis))
+const start = Effect.forkChild({ startImmediately: true })
+
+const deadlineMillis = 3_000
+const settings = { proposalTimeoutMillis: deadlineMillis }
+const key = Buffer.from("key")
+
+describe("a paused process", () => {
+  it.live("goes on with the calls of its node and its client", () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      const store = yield* KvStore
+      yield* store.put(key, key)
+      disk.logWriteMillis = 100
+      let hasPaused = false
+      /** Is refused until the pause is over, and once more after it. */
+      const election = <A>(answer: A) => {
+        let isOver = false
+        return Effect.suspend(() => {
+          if (isOver) return Effect.succeed(answer)
+          isOver = hasPaused
+          return Effect.fail(new NotLeader({ leader: undefined }))
+        })
+      }
+      const way = () => {
+        const answers = election([key])
+        return { ask: () => answers } as never
+      }
+      const { duringElection } = yield* RetryPolicies.make
+      const get = yield* Gets.make(way(), { deadlineMillis, stale: false })
+      const write = yield* Writes.make(way(), { deadlineMillis, isPatient: true })
+      const session = { sessionId: "0".repeat(32), sequence: 1 } as never
+      const calls: Record<string, Effect.Effect<unknown, { readonly _tag: string }>> = {
+        proposal: store.put(key, key),
+        patience: duringElection(election(key)),
+        request: Effect.retry(election(key), yield* RetrySchedule.until(deadlineMillis)),
+        get: get(key),
+        write: write({ _tag: "Delete", key }, session)
+      }
+      const running = yield* Effect.forEach(Object.entries(calls), ([name, call]) =>
+        start(Effect.match(call, { onSuccess: () => [], onFailure: ({ _tag }) => [name, _tag] }))
+      )
+      yield* pause(deadlineMillis + 100)
+      hasPaused = true
+      expect((yield* Fiber.joinAll(running)).flat()).toEqual([])
+    }).pipe(
+      Effect.scoped,
+      Effect.provide([
+        Layer.provide(
+          Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1"), settings }),
+          KekProviderNone.layer
+        ),
+        NodeConfigLive.layer(settings),
+        QuiescenceBarrierLive.layer
+      ]),
+      Effect.provideService(References.MinimumLogLevel, "None")
+    )
+  })
+
+  it.live("still ends a wait that gets no answer", () =>
+    Effect.gen(function* () {
+      const waiting = yield* start(RunningClock.timeoutOption(Effect.never, 600))
+      yield* pause(700)
+      expect(yield* Fiber.join(waiting)).toEqual(Option.none())
+    })
+  )
+
+  it.effect("does not mistake a step of a test clock for a pause", () =>
+    Effect.gen(function* () {
+      const before = yield* RunningClock.nowMillis
+      yield* TestClock.adjust(60_000)
+      expect((yield* RunningClock.nowMillis) - before).toBe(60_000)
+    })
+  )
+})

@@ -1,0 +1,89 @@
+/** Long work gives the thread back, by its time at work and not before. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type { LogIndex } from "../../../src/domain/Ids.ts"
+import * as TimeSlice from "../../../src/layers/runtime/TimeSlice.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { Applier } from "../../../src/services/engine/Applier.ts"
+import { memoryNode } from "../../support/MemoryNode.ts"
+import { entriesOf, put, ready } from "../../support/NodeCalls.ts"
+
+/** Each look at it takes so long. */
+const slowClock = Effect.map(Clock.Clock, (clock) => {
+  const slow = { millisPerLook: 1 }
+  let nanos = 0n
+  const monotonicTimeNanosUnsafe = () => {
+    nanos += BigInt(slow.millisPerLook * 1e6)
+    return nanos
+  }
+  return { slow, clock: { ...clock, monotonicTimeNanosUnsafe } satisfies Clock.Clock }
+})
+
+/** Does another fibre run meanwhile? */
+const givesWay = (effect: Effect.Effect<void>) =>
+  Effect.gen(function* () {
+    let hasRun = false
+    const other = yield* Effect.forkChild(
+      Effect.sync(() => {
+        hasRun = true
+      })
+    )
+    yield* effect
+    const gaveWay = hasRun
+    yield* Fiber.join(other)
+    return gaveWay
+  })
+
+describe("work in portions", () => {
+  it.effect("pauses when it has held the thread for long enough, and then counts anew", () =>
+    Effect.gen(function* () {
+      const { clock, slow } = yield* slowClock
+      slow.millisPerLook = TimeSlice.workMillisMax / 2
+      const turn = new TimeSlice.TimeSlice(clock)
+      const looks = turn.portion((isOver) => [isOver(), isOver(), isOver()])
+      expect(looks).toEqual([false, true, true])
+      expect(yield* givesWay(turn.pause)).toBe(true)
+      expect(yield* givesWay(turn.pause)).toBe(false)
+      turn.portion(() => {})
+      expect(yield* givesWay(turn.pause), "half the time").toBe(false)
+      turn.portion(() => {})
+      expect(yield* givesWay(turn.pause), "what is left of it").toBe(true)
+    })
+  )
+
+  it.effect("does not pause while no time passes", () =>
+    Effect.gen(function* () {
+      const turn = yield* TimeSlice.make
+      for (let portions = 0; portions < 100; portions++) turn.portion(() => {})
+      expect(yield* givesWay(turn.pause)).toBe(false)
+    })
+  )
+
+  it.effect("a node that has much to apply when it is opened does other things meanwhile", () => {
+    const disk = new MemoryDisk()
+    const filled = Effect.gen(function* () {
+      yield* ready
+      for (let at = 0; at < 60; at++) yield* put("k", `${at}`)
+      return (yield* entriesOf).at(-1)!.index
+    }).pipe(Effect.provide(memoryNode({ disk })))
+    const seenUntil = (last: LogIndex) =>
+      Effect.gen(function* () {
+        const applier = yield* Applier
+        const positions = new Set<LogIndex>()
+        while (applier.position.index < last) {
+          positions.add(applier.position.index)
+          yield* Effect.yieldNow
+        }
+        return positions
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    return Effect.gen(function* () {
+      const last = yield* filled
+      disk.crash({ keptCommits: 0 })
+      const { clock } = yield* slowClock
+      const positions = yield* Effect.provideService(seenUntil(last), Clock.Clock, clock)
+      expect(positions.size, "ten entries at a time").toBeGreaterThanOrEqual(5)
+    })
+  })
+})

@@ -1,0 +1,57 @@
+/** SPEC §8, §18: stray files in a node's directory are reported, and the node's own files are not. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { dirname, join } from "node:path"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import type { NodeName } from "../../../src/domain/Ids.ts"
+import * as Node from "../../../src/layers/node/Node.ts"
+import { LeftoverFiles } from "../../../src/services/storage/LeftoverFiles.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { put, ready } from "../../support/NodeCalls.ts"
+
+const remains = Effect.flatMap(LeftoverFiles, ({ read }) => read)
+
+it.live("names what a crash or an operator has left, and nothing that the node keeps", () => {
+  const directory = mkdtempSync(join(tmpdir(), "sealog-remains-"))
+  const leave = (path: string) => {
+    mkdirSync(dirname(join(directory, path)), { recursive: true })
+    writeFileSync(join(directory, path), "a canary in clear")
+  }
+  const open = Node.layer({ directory, nodeName: "n1" as NodeName }).pipe(
+    Layer.provide(kek()),
+    Layer.provide(Logger.layer([]))
+  )
+  return Effect.gen(function* () {
+    yield* ready
+    yield* put("k", "v")
+    for (const own of ["BALLAST", "PEER-KEYS", "NODE-KEY"]) leave(own)
+    expect(yield* remains).toEqual([])
+    for (const path of [
+      "state/3/data.mdb",
+      "state/4.unfinished/data.mdb",
+      "state/0/copy.mdb",
+      "log.unfinished/data.mdb",
+      "log/new.unfinished/data.mdb",
+      "log.old/data.mdb",
+      "log/lost+found/#12"
+    ]) {
+      leave(path)
+    }
+    mkdirSync(join(directory, "state/lost+found"))
+    expect([...(yield* remains)].sort((a, b) => a.path.localeCompare(b.path))).toEqual([
+      { path: "log.old", kind: "unknown" },
+      { path: "log.unfinished", kind: "unfinished" },
+      { path: "log/lost+found", kind: "unknown" },
+      { path: "log/new.unfinished", kind: "unfinished" },
+      { path: "state/0/copy.mdb", kind: "unknown" },
+      { path: "state/3", kind: "otherState" },
+      { path: "state/4.unfinished", kind: "unfinished" }
+    ])
+  }).pipe(
+    Effect.provide(open),
+    Effect.ensuring(Effect.sync(() => rmSync(directory, { recursive: true })))
+  )
+})
