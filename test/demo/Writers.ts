@@ -76,7 +76,7 @@ export class Ledger {
 
   /** The number of failed writes that may or may not have been applied. */
   get unanswered(): number {
-    const open = [...this.errors].filter(([_tag]) => FailureMeaning.isOpen({ _tag }))
+    const open = [...this.errors].filter(([_tag]) => FailureMeaning.isOutcomeUnknown({ _tag }))
     return open.reduce((sum, [, count]) => sum + count, 0)
   }
 

@@ -99,7 +99,7 @@ describe("sealog encryption audit", () => {
       const before = yield* Effect.promise(() => ReleasedPrograms.commandOf(released))
       if (before === undefined)
         return context.skip(`no history here, reason: ${released} is not in it`)
-      const cluster = yield* OperatedCluster.start({ launch: atLevel(Level.renewable) })
+      const cluster = yield* OperatedCluster.start({ launch: atLevel(Level.clusterKeyRenewal) })
       yield* cluster.leader
       const [first, , third] = cluster.names as unknown as readonly [string, string, string]
       yield* cluster.end(third, "SIGTERM")

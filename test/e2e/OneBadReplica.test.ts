@@ -63,7 +63,7 @@ describe("one bad replica of three", () => {
     Effect.gen(function* () {
       // At higher levels the node's own key may already be sealed, and a wrong KEK is then refused at
       // start-up.
-      const cluster = yield* SealedCluster.start(atLevel(Level.sealedKeys - 1))
+      const cluster = yield* SealedCluster.start(atLevel(Level.sealedNodeKeys - 1))
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("plain", "of phase 0")
       const bad = yield* cluster.follower
@@ -129,7 +129,7 @@ describe("one bad replica of three", () => {
   it.live("halts at an entry that was changed in its own log, and the cluster does not", () =>
     Effect.gen(function* () {
       // At higher levels members get new keys in the background, so the last entry might be a key change.
-      const cluster = yield* SealedCluster.start(atLevel(Level.sealedKeys - 1))
+      const cluster = yield* SealedCluster.start(atLevel(Level.sealedNodeKeys - 1))
       yield* cluster.cutOver
       const client = yield* cluster.clientOf(...cluster.names)
       const bad = yield* cluster.follower

@@ -65,7 +65,7 @@ describe("an acknowledgement leaves after the sync", () => {
         }, Effect.scoped),
         // At higher levels the node changes its key in the background, in an entry that no client waits
         // for.
-        atLevel(Level.sealedKeys - 1).environment
+        atLevel(Level.sealedNodeKeys - 1).environment
       )
       const inPlain = StraceSyncOrder.check(events, { file, canaries: plain, entry: "canary" })
       assert.deepStrictEqual(inPlain.violations, [])

@@ -85,7 +85,7 @@ const always = <E extends { readonly _tag: string }>(
 }
 
 describe("the yearly change of the data keys", () => {
-  for (const level of [Level.seenKeys - 1, Level.newest]) {
+  for (const level of [Level.fingerprintTracking - 1, Level.newest]) {
     it.live(`locks no client out, at level ${level}`, () =>
       Effect.scoped(
         Effect.gen(function* () {
@@ -141,7 +141,7 @@ describe("the yearly change of the data keys", () => {
             }
             return Object.fromEntries(clients.map((each) => [each.name, each.accessFile])) as Files
           })
-          const isRecorded = level >= Level.seenKeys
+          const isRecorded = level >= Level.fingerprintTracking
 
           const status = json(yield* sealog("encryption", "status", "--json", ...operator))
           const old = (status as Status).keys.filter(({ isActive }) => isActive)

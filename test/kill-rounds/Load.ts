@@ -47,7 +47,7 @@ const clientOf = Effect.fnUntraced(function* (options: LoadOptions, client: numb
     if (answer._tag === "Success") {
       ledger.acknowledge(key, value)
       options.onAcknowledged()
-    } else if (!FailureMeaning.isOpen(answer.failure)) {
+    } else if (!FailureMeaning.isOutcomeUnknown(answer.failure)) {
       ledger.refuse(key)
       yield* Effect.sleep("5 millis")
     } else {

@@ -88,7 +88,7 @@ export class Recorder {
     const tag = failure._tag ?? "Interrupted"
     this.failures.set(tag, (this.failures.get(tag) ?? 0) + 1)
     const reason = `${tag}: ${failure.message ?? ""}`
-    const isOpen = writes.length > 0 && FailureMeaning.isOpen({ _tag: tag })
+    const isOpen = writes.length > 0 && FailureMeaning.isOutcomeUnknown({ _tag: tag })
     return isOpen ? { _tag: "Unknown", reason } : { _tag: "Refused", reason }
   }
 }

@@ -68,7 +68,7 @@ describe("a client that marks its request as a member does", () => {
         const refusals: Array<string> = []
         for (const { listen } of all) {
           const at = Endpoint.parse(listen)!
-          const connection = yield* RpcConnection.open(listen, SocketDial.inClear(at))
+          const connection = yield* RpcConnection.open(listen, SocketDial.withoutTls(at))
           refusals.push((yield* forge(connection)).message)
         }
         assert.match(refusals.join("\n"), refusal)

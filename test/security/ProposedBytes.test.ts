@@ -163,7 +163,7 @@ describe("what a caller sends", () => {
     Effect.gen(function* () {
       const { node, send, status } = yield* startNode
       const { lastIndex, level } = status()
-      assert.isBelow(level!, Level.watchable)
+      assert.isBelow(level!, Level.watchesAndLeases)
       const write = { key: Buffer.from("k"), value: Buffer.from("v"), lease: "1e".repeat(16) }
       const { lease: leaseId } = write
       const command = { _tag: "Put", ...write } as unknown as Command.Put

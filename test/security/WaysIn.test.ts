@@ -182,11 +182,11 @@ const startServerWith = Effect.fnUntraced(function* (script: Partial<Stub.Script
       return RpcConnection.open("client", ClientTls.dialled(credentials, at))
     },
     memberAt: { host: "127.0.0.1", port: memberPort.port },
-    inClear: RpcConnection.open("clear", SocketDial.inClear(at)),
+    inClear: RpcConnection.open("clear", SocketDial.withoutTls(at)),
     atSocket: RpcConnection.open("socket", LocalSocket.dialled(socketPath)),
     asMember: RpcConnection.open(
       "member",
-      SocketDial.inClear({ host: "127.0.0.1", port: memberPort.port })
+      SocketDial.withoutTls({ host: "127.0.0.1", port: memberPort.port })
     )
   }
 })

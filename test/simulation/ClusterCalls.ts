@@ -38,4 +38,4 @@ export const gateReasonsOf = (cause: Cause.Cause<unknown>): ReadonlyArray<string
 
 /** Returns true if this attempt of a write was not applied and never will be. */
 export const isDefinite = (cause: Cause.Cause<unknown>): boolean =>
-  !FailureMeaning.isOpen({ _tag: tagOf(cause) })
+  !FailureMeaning.isOutcomeUnknown({ _tag: tagOf(cause) })

@@ -138,7 +138,7 @@ export class LockHolders {
         if (answer === "lost") return yield* new LeaderLost({ leader: 0, cause: "no answer" })
         if (answer !== undefined) {
           if (Exit.isSuccess(answer)) return answer.value
-          const isTransient = FailureMeaning.passes({ _tag: tagOf(answer.cause) })
+          const isTransient = FailureMeaning.isTemporary({ _tag: tagOf(answer.cause) })
           if (!isTransient || !isDefinite(answer.cause)) {
             return yield* Effect.fail(Cause.squash(answer.cause))
           }

@@ -26,7 +26,7 @@ import { Invitations } from "../../src/services/admission/Invitations.ts"
 import { PeerAddress } from "../../src/services/admission/PeerAddress.ts"
 import {
   type Ask,
-  type Asked,
+  type MemberCall,
   MemberConnection
 } from "../../src/services/front/MemberConnection.ts"
 import { RequestCaller } from "../../src/services/rpc/RequestCaller.ts"
@@ -147,7 +147,7 @@ export class SimulatedRpc {
           const marked = RpcConnection.marked({ clusterId, memberId }, request(server.member))
           const call = Effect.provideService(marked, RequestCaller, yield* RequestCaller)
           return yield* this.carry(to, server, isLinked, RpcConnection.answered(to, call))
-        }) as Asked<A, E>
+        }) as MemberCall<A, E>
     })
   }
 

@@ -111,7 +111,7 @@ export class Watchers {
         yield* Effect.sleep(50)
         const name = cluster.readyLeader()
         if (name === undefined) continue
-        if (cluster.applier(name).members.level < Level.watchable) continue
+        if (cluster.applier(name).members.level < Level.watchesAndLeases) continue
         const keepHistory = Effect.flatMap(Coordinator, (it) => it.keepHistory(bytesKept))
         const answer = yield* this.world.call(name, keepHistory)
         if (answer !== "lost" && Exit.isSuccess(answer)) return

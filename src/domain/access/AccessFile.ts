@@ -42,7 +42,7 @@ export const format = (content: Omit<Content, "version">): string =>
 
 const decode = Schema.decodeUnknownOption(Schema.fromJsonString(Content))
 
-/** Parses an access file, in any encoding that `SavedText` accepts. Returns `undefined` if it is invalid. */
+/** Parses an access file, in any encoding that `TextLines` accepts. Returns `undefined` if it is invalid. */
 export function parse(bytes: Uint8Array): AccessFile | undefined {
   const text = Result.getOrUndefined(TextLines.decode(bytes))
   const content = text === undefined ? undefined : Option.getOrUndefined(decode(text))

@@ -15,7 +15,7 @@ import { MembershipChangeInProgress } from "../members/Errors.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
 /** The authorization middleware. It runs before every handler. */
-export class Judged extends RpcMiddleware.Service<Judged>()("sealog/Judged", {
+export class AuthMiddleware extends RpcMiddleware.Service<AuthMiddleware>()("sealog/Judged", {
   error: AccessDenied
 }) {}
 

@@ -146,8 +146,9 @@ export const of = ({ _tag }: { readonly _tag: string }): Meaning =>
   Object.hasOwn(meanings, _tag) ? meanings[_tag as Tag] : unknown
 
 /** Returns true if the failure is temporary, so that a retry may succeed. */
-export const passes = (failure: { readonly _tag: string }): boolean =>
+export const isTemporary = (failure: { readonly _tag: string }): boolean =>
   of(failure).passes !== undefined
 
 /** Returns true if this attempt may have applied the write. */
-export const isOpen = (failure: { readonly _tag: string }): boolean => of(failure).write === "open"
+export const isOutcomeUnknown = (failure: { readonly _tag: string }): boolean =>
+  of(failure).write === "open"

@@ -24,7 +24,7 @@ export type SuccessOf<T extends Tag> = Rpc.Success<RpcOf<T>>
 /** The failures of an operation, including those that end a stream of responses. */
 export type FailureOf<T extends Tag> = Rpc.ErrorExit<RpcOf<T>>
 /** The arguments of a call. An operation without a payload takes none. */
-export type Given<T extends Tag> = PayloadOf<T> extends void ? [] : [payload: PayloadOf<T>]
+export type Arguments<T extends Tag> = PayloadOf<T> extends void ? [] : [payload: PayloadOf<T>]
 
 /**
  * Whether a client may retry a request that got no response:

@@ -8,7 +8,7 @@
  */
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
-import { AccessApi, Judged } from "./AccessApi.ts"
+import { AccessApi, AuthMiddleware } from "./AccessApi.ts"
 import { AdminApi } from "./AdminApi.ts"
 import { AuditApi } from "./AuditApi.ts"
 import { KvApi } from "./KvApi.ts"
@@ -29,7 +29,7 @@ export const SealogApi = KvApi.merge(
   ScrubApi,
   WatchApi,
   LeaseApi
-).middleware(Judged)
+).middleware(AuthMiddleware)
 
 /** The size limit of an RPC message, for client and server. The largest request or response fits. */
 export const frameBytesMax = 8 * Limits.mebibyte

@@ -295,7 +295,7 @@ export class Applier {
             if (payload.level > this.parts.logFormat()) throw new NeedsFormat(payload.level)
             const { members, outcome } = Members.raised(state.members, payload)
             state.members = members
-            if (members.level === Level.resealable) state.beginCounting()
+            if (members.level === Level.rewrite) state.beginCounting()
             return { _tag: "Level", outcome }
           }
           case "GrantAccess":
@@ -367,7 +367,10 @@ export class Applier {
     })
   }
 
-  private changing(state: ReplicatedState, transaction: StateTransaction): StoreChanges.Changing {
+  private changing(
+    state: ReplicatedState,
+    transaction: StateTransaction
+  ): StoreChanges.CommitContext {
     const { counters, groupId, keys } = this.parts
     return { counters, groupId, keys, feed: this.feed, state, transaction }
   }
@@ -393,7 +396,7 @@ export class Applier {
 
   private context({ members, sidecar }: ReplicatedState) {
     const { groupId, keys } = this.parts
-    return { groupId, keys, sidecar, gathers: members.level >= Level.gathered }
+    return { groupId, keys, sidecar, gathers: members.level >= Level.packedResults }
   }
 }
 

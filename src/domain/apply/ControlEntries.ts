@@ -65,7 +65,7 @@ export function changeAccess(
     return { _tag: "Access", outcome: { _tag: "KeyUnknown" } }
   }
   const { level } = state.members
-  if (command._tag === "RevokeAccess" && level >= Level.closable) {
+  if (command._tag === "RevokeAccess" && level >= Level.accessStaysClosed) {
     const pin = state.members.access.get(command.name)?.pin
     const ttlMillis = Limits.orphanedLeaseMillis
     if (pin !== undefined) LeaseTable.shorten(transaction, state.groupId, { pin, ttlMillis })
@@ -91,8 +91,8 @@ export function changeEncryption(
   if (missingKeys.length > 0) throw new NeedsKeys(missingKeys)
   state.changeSidecar(sidecar)
   // If the cutover happens in the Raft term in which the cluster was founded, the log never held plaintext
-  // user data. The flag `isSealedFromStart` records that fact. The flag requires `Level.closable` or higher.
-  if (command._tag === "EnableRaftEnvelope" && state.members.level >= Level.closable) {
+  // user data. The flag `isSealedFromStart` records that fact. The flag requires `Level.accessStaysClosed` or higher.
+  if (command._tag === "EnableRaftEnvelope" && state.members.level >= Level.accessStaysClosed) {
     state.members = { ...state.members, isSealedFromStart: term === Founding.term }
   }
   if (command._tag === "Bootstrap") {

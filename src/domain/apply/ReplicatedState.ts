@@ -34,7 +34,7 @@ export class ReplicatedState {
   applied: AppliedRecord.Applied
   /**
    * The number of items sealed under each active DEK. The field is `undefined` until the cluster reaches
-   * `Level.resealable`.
+   * `Level.rewrite`.
    */
   seals: SealsRecord.Seals | undefined
   /** The progress of the rewrite, or `undefined` if no rewrite was ever started. */

@@ -29,7 +29,7 @@ export function apply(
   { reading, transaction }: Parts
 ): ResealOutcome {
   const { members, resealing, sidecar } = state
-  if (members.level < Level.resealable) return { _tag: "LevelTooLow" }
+  if (members.level < Level.rewrite) return { _tag: "LevelTooLow" }
   if (sidecar.storageEnvelopeIndex === 0 || command.keyId !== sidecar.active.storage) {
     return { _tag: "Stale" }
   }

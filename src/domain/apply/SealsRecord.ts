@@ -1,7 +1,7 @@
 /**
  * The number of items sealed under each active DEK, stored in the table `sidecar` (SPEC §6, §8).
  *
- * Counting starts when the cluster reaches `Level.resealable`. Every replica has the same count. The count
+ * Counting starts when the cluster reaches `Level.rewrite`. Every replica has the same count. The count
  * lets the cluster rotate a key before a nonce collision becomes likely. Proof:
  * `test/domain/apply/RewriteSteps.test.ts`.
  *

@@ -19,7 +19,7 @@ import type { ReplicatedState } from "./ReplicatedState.ts"
 import { SealedValueStore } from "./SealedValueStore.ts"
 
 /** The context of the commit in progress. */
-export interface Changing {
+export interface CommitContext {
   readonly groupId: GroupId
   readonly keys: KeyLookup
   readonly counters: Counters
@@ -33,7 +33,7 @@ export interface Changing {
  * Runs `body` against the store as one request. Then saves the new revision, and records the changes so that
  * watchers can read them.
  */
-export function change<A>(changing: Changing, body: (store: SealedValueStore) => A): A {
+export function change<A>(changing: CommitContext, body: (store: SealedValueStore) => A): A {
   const { counters, feed, groupId, keys, state, transaction } = changing
   const { history, sidecar } = state
   const changeLog = History.isKept(history) ? new NotedChanges() : undefined
@@ -52,7 +52,7 @@ export function change<A>(changing: Changing, body: (store: SealedValueStore) =>
 
 /** Applies a history command or a lease command. */
 export function apply(
-  changing: Changing,
+  changing: CommitContext,
   command: KeepHistory | LeaseCommand,
   index: LogIndex
 ): AppliedOutcome {
@@ -76,7 +76,7 @@ export function apply(
 /**
  * Removes each lease and its keys. Each lease gets its own revision. Returns the number of leases removed.
  */
-function endLeases(changing: Changing, { leaseIds }: EndLeases): number {
+function endLeases(changing: CommitContext, { leaseIds }: EndLeases): number {
   const { groupId, transaction } = changing
   let count = 0
   for (const leaseId of leaseIds) {

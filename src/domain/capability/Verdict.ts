@@ -15,7 +15,7 @@ import * as Formats from "./Formats.ts"
 import type { CapabilityReason, IdentityDifference, UnreachableDetail } from "./Reason.ts"
 
 /** The node that was challenged. `member` is `undefined` for a node that is waiting to join. */
-export interface Asked extends WriterIdentity {
+export interface ChallengedNode extends WriterIdentity {
   readonly member: { readonly clusterId: ClusterId; readonly id: MemberId } | undefined
 }
 
@@ -44,14 +44,18 @@ export const unreachable = ({ nodeName }: WriterIdentity, detail: UnreachableDet
   reason: { _tag: "Unreachable", detail }
 })
 
-export const judge = (node: Asked, answer: CapabilityAnswer, facts: Facts): Report => ({
+export const judge = (node: ChallengedNode, answer: CapabilityAnswer, facts: Facts): Report => ({
   nodeName: node.nodeName,
   answer,
   reason: identityReason(node, answer) ?? keysReason(answer, facts) ?? epochReason(answer, facts)
 })
 
 /** Checks that the node can read the formats that the cluster uses at `level`. The check needs no keys. */
-export const judgeLevel = (node: Asked, answer: CapabilityAnswer, level: number): Report => ({
+export const judgeLevel = (
+  node: ChallengedNode,
+  answer: CapabilityAnswer,
+  level: number
+): Report => ({
   nodeName: node.nodeName,
   answer,
   reason: identityReason(node, answer, Formats.ofLevel(level))
@@ -62,7 +66,7 @@ export const refused = (reports: ReadonlyArray<Pick<Report, "nodeName" | "reason
   reports.flatMap(({ nodeName, reason }) => (reason === undefined ? [] : [{ nodeName, reason }]))
 
 function identityReason(
-  node: Asked,
+  node: ChallengedNode,
   answer: CapabilityAnswer,
   needed = Formats.formats
 ): CapabilityReason | undefined {

@@ -21,7 +21,7 @@ export interface Facts {
   readonly isBarrierClosed: boolean
 }
 
-export interface Asked {
+export interface RotationRequest {
   readonly purpose: KeyPurpose
   /** The data key to replace. */
   readonly replaces: KeyId
@@ -45,7 +45,7 @@ export type Decision =
 
 export function decide(
   { isBarrierClosed, sidecar }: Facts,
-  { purpose, replaces }: Asked
+  { purpose, replaces }: RotationRequest
 ): Decision {
   if (sidecar.active[purpose] === 0) return refuse(new EncryptionNotBootstrapped({}))
   if (keyOf(sidecar, replaces)?.purpose !== purpose) {
@@ -68,7 +68,7 @@ export function decide(
  */
 export function rotatedOf(
   sidecar: SidecarState,
-  { purpose, replaces }: Asked
+  { purpose, replaces }: RotationRequest
 ): Rotated | undefined {
   const keyId = sidecar.active[purpose]
   const active = keyId === replaces ? undefined : keyOf(sidecar, keyId)

@@ -64,8 +64,8 @@ export function among(
 function encryptionOf(facts: Facts): ReadonlyArray<Unfinished> {
   const { clearUntil, members, nodeName, sidecar } = facts
   const { raftEnvelopeCutoverIndex: cutoverIndex, storageEnvelopeIndex } = sidecar
-  // Below `Level.resealable`, the command would raise the level, and so end the way back to an older release.
-  if (storageEnvelopeIndex === 0 || members.isSealedFromStart || members.level < Level.resealable) {
+  // Below `Level.rewrite`, the command would raise the level, and so end the way back to an older release.
+  if (storageEnvelopeIndex === 0 || members.isSealedFromStart || members.level < Level.rewrite) {
     return []
   }
   const missing = (step: string, what: string) => [

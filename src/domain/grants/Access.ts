@@ -35,7 +35,7 @@ export interface Grant {
   readonly pin: Pin
   /**
    * The cluster keys with which this client verifies the cluster. The field is absent until the first such
-   * key is recorded. A cluster below `Level.seenKeys` does not record these keys.
+   * key is recorded. A cluster below `Level.fingerprintTracking` does not record these keys.
    */
   readonly seen?: UsedClusterKeys
 }

@@ -149,7 +149,7 @@ export function isReadOnly(command: Command): boolean {
 
 /**
  * Returns the first lease that the command uses, if any. A command with a lease requires a cluster at
- * `Level.watchable` or higher, because older releases cannot decode such a command.
+ * `Level.watchesAndLeases` or higher, because older releases cannot decode such a command.
  */
 export function leaseOf(command: Command): LeaseId | undefined {
   if (command._tag === "Put") return command.lease

@@ -1,5 +1,5 @@
 /**
- * Splits CSV into rows of cells (RFC 4180), in any encoding that `SavedText` accepts.
+ * Splits CSV into rows of cells (RFC 4180), in any encoding that `TextLines` accepts.
  *
  * A row ends in CR LF, LF or CR. A quoted cell keeps its line ends unchanged. A quote inside an unquoted cell
  * is an ordinary character, as in spreadsheets. The reader holds at most one row and one piece of input in

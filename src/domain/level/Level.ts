@@ -49,32 +49,32 @@ export const open = 12
  */
 export const commonToPinned = 9
 /** At this level or higher, each member has a pin, which is the hash of its public key. */
-export const pinned = 2
+export const memberPins = 2
 /** At this level or higher, the replicated state lists the clients that have access. */
-export const accessible = 3
+export const clientGrants = 3
 /** At this level or higher, the cluster key can be renewed, and the role `backup` exists. */
-export const renewable = 4
+export const clusterKeyRenewal = 4
 /** At this level or higher, a rewrite can re-encrypt the stored rows under the active key. */
-export const resealable = 5
+export const rewrite = 5
 /** At this level or higher, several KEKs can decrypt the data keys, each through its own key slot. */
-export const slotted = 6
+export const kekSlots = 6
 /** At this level or higher, a session stores the small results of its writes together in one record. */
-export const gathered = 7
+export const packedResults = 7
 /** At this level or higher, the log stores a large entry in pieces. */
-export const pieced = 8
+export const splitEntries = 8
 /** At this level or higher, changes are kept for watchers, and keys can expire with leases. */
-export const watchable = 9
+export const watchesAndLeases = 9
 /** At this level or higher, a member encrypts its private key on disk, and can replace its key pair. */
-export const sealedKeys = 10
+export const sealedNodeKeys = 10
 
 /** At this level or higher, the cluster tracks which cluster key each client uses. */
-export const seenKeys = 10
+export const fingerprintTracking = 10
 
 /**
  * At this level or higher, access control stays on when the last client is removed. Also, the leases of a
  * removed client end within a minute.
  */
-export const closable = 10
+export const accessStaysClosed = 10
 
 /** At this level or higher, the creation date of each data key is stored. */
 export const datedKeys = 11

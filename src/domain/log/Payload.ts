@@ -11,7 +11,7 @@
  * - `0x06 0x02` expires sessions: `count(4)`, then `sessionId(16) ‖ lastIndex(8)` for each session
  * - `0x07` the cluster's level: `level/Level`
  * - `0x08` client access: `grants/AccessCommand`
- * - `0x09` the rewrite: `encryption/ResealCommand`
+ * - `0x09` the rewrite: `encryption/RewriteCommand`
  * - `0x0a` the history kept for watchers: `watch/HistoryCommand`
  * - `0x0b` leases: `lease/LeaseCommand`
  * - `0x0c` the creation dates of data keys: `encryption/KeyDates`

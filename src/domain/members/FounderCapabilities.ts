@@ -19,7 +19,7 @@ export interface FounderCapabilities {
 }
 
 /** The defaults for a node whose version string has no level and no KEK id, such as an earlier release. */
-export const unsaid: FounderCapabilities = { level: Level.watchable, kekId: undefined }
+export const defaults: FounderCapabilities = { level: Level.watchesAndLeases, kekId: undefined }
 
 const shape = /\+(\d{1,3})(?:\.([0-9a-f]{16}))?$/
 

@@ -71,7 +71,7 @@ export function introduce(
   }
   const next = new Map(introduced).set(nodeName, {
     ...{ incarnation, pin, hasKek },
-    ability: ability ?? FounderCapabilities.unsaid
+    ability: ability ?? FounderCapabilities.defaults
   })
   return { founding: { ...founding, introduced: next }, answer: waiting }
 }

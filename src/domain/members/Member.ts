@@ -28,7 +28,7 @@ export interface Member extends WriterIdentity.WriterIdentity {
   readonly address: Endpoint.Endpoint | undefined
   /**
    * The pin (SHA-256 hash) of the node's public key. Members have no pin while the cluster's level is below
-   * `Level.pinned`.
+   * `Level.memberPins`.
    */
   readonly pin?: Pin | undefined
   /**

@@ -33,10 +33,10 @@ export interface Members {
   readonly access: Access.Access
   /**
    * If true, access control stays on even when the list of clients is empty. Even users on a node's own
-   * machine then need an access file. Always false below `Level.closable`.
+   * machine then need an access file. Always false below `Level.accessStaysClosed`.
    */
   readonly isClosed: boolean
-  /** True if the cluster was encrypted before its first write. Always false below `Level.closable`. */
+  /** True if the cluster was encrypted before its first write. Always false below `Level.accessStaysClosed`. */
   readonly isSealedFromStart: boolean
   /**
    * The id of the DEK from which the cluster key is derived (SPEC §21). 0 stands for the oldest storage DEK.
@@ -148,7 +148,7 @@ export function apply(
 
 /** Returns `isClosed` at `level`. A grant closes a cluster, and only `OpenAccess` opens it. */
 export const isClosedAt = ({ access, isClosed }: Members, level: number): boolean =>
-  isClosed || (level >= Level.closable && access.size > 0)
+  isClosed || (level >= Level.accessStaysClosed && access.size > 0)
 
 /** Raises the cluster's level, and stores the pin (public key hash) of every member. */
 export function raised(
@@ -180,7 +180,7 @@ export function renewed(
   members: Members,
   clusterKeyId: KeyId
 ): { readonly outcome: Access.AccessOutcome; readonly members: Members } {
-  if (members.level < Level.renewable) return { outcome: { _tag: "Refused" }, members }
+  if (members.level < Level.clusterKeyRenewal) return { outcome: { _tag: "Refused" }, members }
   if (members.clusterKeyId === clusterKeyId) return { outcome: { _tag: "AlreadySo" }, members }
   return { outcome: { _tag: "Applied" }, members: { ...members, clusterKeyId } }
 }
@@ -195,10 +195,10 @@ export function accessed(
   currentKeyId?: KeyId
 ): { readonly outcome: Access.AccessOutcome; readonly members: Members } {
   const needsRenewableLevel = command._tag === "GrantAccess" && command.grant.role === "backup"
-  if (members.level < (needsRenewableLevel ? Level.renewable : Level.accessible)) {
+  if (members.level < (needsRenewableLevel ? Level.clusterKeyRenewal : Level.clientGrants)) {
     return { outcome: { _tag: "Refused" }, members }
   }
-  const isRecorded = members.level >= Level.seenKeys && currentKeyId !== undefined
+  const isRecorded = members.level >= Level.fingerprintTracking && currentKeyId !== undefined
   if (command._tag === "ClusterKeySeen") {
     if (!isRecorded) return { outcome: { _tag: "Refused" }, members }
     const { access, outcome } = Access.seen(members.access, command, currentKeyId)
@@ -220,7 +220,7 @@ export function accessed(
 }
 
 function openAccess(members: Members): ReturnType<typeof accessed> {
-  if (members.level < Level.closable || members.access.size > 0) {
+  if (members.level < Level.accessStaysClosed || members.access.size > 0) {
     return { outcome: { _tag: "Refused" }, members }
   }
   if (!members.isClosed) return { outcome: { _tag: "AlreadySo" }, members }
@@ -229,7 +229,7 @@ function openAccess(members: Members): ReturnType<typeof accessed> {
 
 /**
  * Checks the description of an added or updated member. Returns the reason to refuse the change, if any.
- * Below `Level.sealedKeys`, an update can change only the address. At that level or higher, it can also
+ * Below `Level.sealedNodeKeys`, an update can change only the address. At that level or higher, it can also
  * change the pin.
  */
 function descriptionRefusalOf(
@@ -245,7 +245,7 @@ function descriptionRefusalOf(
   }
   if (existing === undefined && isUpdate) return "memberNotDescribed"
   if (existing === undefined && id < nextMemberId) return "memberIdUsed"
-  if (level >= Level.pinned && description.pin === undefined) return "memberNotPinned"
+  if (level >= Level.memberPins && description.pin === undefined) return "memberNotPinned"
   const isTaken = [...rows.values()].some(
     (other) =>
       other.id !== id &&
@@ -257,6 +257,6 @@ function descriptionRefusalOf(
     existing !== undefined &&
     (existing.nodeName !== description.nodeName ||
       existing.incarnation !== description.incarnation ||
-      (existing.pin !== description.pin && !(isUpdate && level >= Level.sealedKeys)))
+      (existing.pin !== description.pin && !(isUpdate && level >= Level.sealedNodeKeys)))
   return isTaken || changesIdentity ? "memberTaken" : undefined
 }

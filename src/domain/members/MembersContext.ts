@@ -5,7 +5,7 @@
  * Shape: a version byte, a 2-byte count, and then the members in ascending order of id, as `Member` encodes
  * them. A context that describes no member is empty.
  *
- * Version 0x01 has no pins, and version 0x02 has pins. Below `Level.pinned`, some members might run a release
+ * Version 0x01 has no pins, and version 0x02 has pins. Below `Level.memberPins`, some members might run a release
  * that cannot read version 0x02. All replicas must reach the same result, so newer releases also reject
  * version 0x02 at those levels. Version 0x03 has the bytes of version 0x02, and describes joining learners.
  * It is rejected below `Level.joiningLearners`.
@@ -45,7 +45,7 @@ export function decode(
 ): ReadonlyArray<Member.Member> | undefined {
   if (bytes.length === 0) return []
   const reader = new ByteReader("member list in a membership change", bytes)
-  const newest = level < Level.pinned ? plain : level < Level.joiningLearners ? pinned : joining
+  const newest = level < Level.memberPins ? plain : level < Level.joiningLearners ? pinned : joining
   const version = reader.versionUpTo(newest)
   const members: Array<Member.Member> = []
   for (

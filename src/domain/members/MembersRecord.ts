@@ -164,16 +164,16 @@ const flagsOf = ({ isClosed, isSealedFromStart }: Members.Members): number =>
 function configurationRecord(groupId: GroupId, members: Members.Members): Buffer {
   const { access, clusterKeyId, configuration, level, nextMemberId } = members
   const levelBytes = level === Level.first ? 0 : 1
-  const countBytes = level < Level.accessible ? 0 : 2
-  const keyIdBytes = level < Level.renewable ? 0 : 4
-  const flagBytes = level < Level.closable ? 0 : 1
+  const countBytes = level < Level.clientGrants ? 0 : 2
+  const keyIdBytes = level < Level.clusterKeyRenewal ? 0 : 4
+  const flagBytes = level < Level.accessStaysClosed ? 0 : 1
   const headBytes = 9 + levelBytes + countBytes + keyIdBytes + flagBytes
   const writer = ByteWriter.allocate(headBytes + MembershipRecord.bytesOf(configuration))
   if (level === Level.first) writer.u8(plain)
   else writer.u8(raised).u8(level)
-  if (level >= Level.accessible) writer.u16(access.size)
-  if (level >= Level.renewable) writer.u32(clusterKeyId)
-  if (level >= Level.closable) writer.u8(flagsOf(members))
+  if (level >= Level.clientGrants) writer.u16(access.size)
+  if (level >= Level.clusterKeyRenewal) writer.u32(clusterKeyId)
+  if (level >= Level.accessStaysClosed) writer.u8(flagsOf(members))
   const body = MembershipRecord.write(writer.u64(nextMemberId), configuration).done()
   return Record.encode(identityOf(groupId, configurationKey), body)
 }
@@ -184,10 +184,10 @@ function decodeConfiguration(
   const reader = new ByteReader("configuration record", body)
   const isPlain = reader.versionUpTo(raised) === plain
   const level = isPlain ? Level.first : reader.within("u8", Level.first + 1, Level.open)
-  const grantCount = level < Level.accessible ? 0 : reader.within("u16", 0, Limits.grantsMax)
-  const clusterKeyId = (level < Level.renewable ? 0 : reader.u32()) as KeyId
+  const grantCount = level < Level.clientGrants ? 0 : reader.within("u16", 0, Limits.grantsMax)
+  const clusterKeyId = (level < Level.clusterKeyRenewal ? 0 : reader.u32()) as KeyId
   const flags =
-    level < Level.closable ? 0 : reader.choice(0, closed | sealedFromStart, "outOfRange")
+    level < Level.accessStaysClosed ? 0 : reader.choice(0, closed | sealedFromStart, "outOfRange")
   const isClosed = (flags & closed) !== 0
   const isSealedFromStart = (flags & sealedFromStart) !== 0
   const nextMemberId = reader.within("u64", 1, Number.MAX_SAFE_INTEGER) as MemberId

@@ -14,8 +14,8 @@ const kinds = ["connections", "requests", "bytes", "watches", "audits", "snapsho
  * A kind of resource that a client can hold. `bytes` is the total size of the writes that wait for a
  * response.
  */
-export type Held = (typeof kinds)[number]
-export type Load = Readonly<Partial<Record<Held, number>>>
+export type Resource = (typeof kinds)[number]
+export type Load = Readonly<Partial<Record<Resource, number>>>
 
 /**
  * The client that is charged for a resource. A client that was granted access is identified by the hash of
@@ -36,7 +36,7 @@ const partOf = (max: number, holder: Holder): number =>
 
 /** The limit that a request would exceed. */
 export interface Full {
-  readonly held: Held
+  readonly held: Resource
   readonly max: number
   /**
    * The current usage, without the refused request. For a per-client limit, this is the client's usage. For a
@@ -47,11 +47,11 @@ export interface Full {
 
 /** The resources in use on one node. Mutable. */
 export class Quotas {
-  private readonly max: Readonly<Record<Held, number>>
+  private readonly max: Readonly<Record<Resource, number>>
   private all: Load = {}
   private readonly holderLoads = new Map<Holder, Load>()
 
-  constructor(max: Readonly<Record<Held, number>>) {
+  constructor(max: Readonly<Record<Resource, number>>) {
     this.max = max
   }
 
@@ -94,7 +94,7 @@ const fits = (inUse: number | undefined, amount: number, max: number): boolean =
 
 /** Adds `load` to `inUse`, or subtracts it. The result omits any resource that drops to zero. */
 function sum(inUse: Load, load: Load, sign: 1 | -1): Load {
-  const all: Partial<Record<Held, number>> = { ...inUse }
+  const all: Partial<Record<Resource, number>> = { ...inUse }
   for (const held of kinds) {
     const amount = load[held]
     if (amount === undefined || amount === 0) continue

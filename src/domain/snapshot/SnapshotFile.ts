@@ -109,13 +109,13 @@ const slotsOf = ({ origin: { proofs, signature }, slot }: Head): ReadonlyArray<S
 }
 
 /**
- * Returns the file's format version. From `Level.sealedKeys` on, the version is the cluster's level. A Sealog
+ * Returns the file's format version. From `Level.sealedNodeKeys` on, the version is the cluster's level. A Sealog
  * release that is too old for that level therefore reports an unknown version instead of a damaged file.
  */
-const versionOf = (level: number): number => (level < Level.sealedKeys ? firstVersion : level)
+const versionOf = (level: number): number => (level < Level.sealedNodeKeys ? firstVersion : level)
 
 const isKnown = (version: number): boolean =>
-  version === firstVersion || (version >= Level.sealedKeys && version <= Level.open)
+  version === firstVersion || (version >= Level.sealedNodeKeys && version <= Level.open)
 
 function encodeHead(head: Head): Buffer {
   const slots = slotsOf(head)

@@ -108,7 +108,7 @@ export class ChangeFeed {
   }
 
   /**
-   * Calls `wake` once, when any key in `span` is changed (see {@link Interests}). Returns a function that
+   * Calls `wake` once, when any key in `span` is changed (see {@link WatcherIndex}). Returns a function that
    * cancels the wait. Cancelling works even while a commit is waking other watchers.
    *
    * `wake` receives `place`, the number of watchers that the same commit has already woken. If `place` is

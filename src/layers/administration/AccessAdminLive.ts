@@ -65,7 +65,7 @@ const make = Effect.gen(function* () {
       if (grant.prefix.length > 0 && !usesKeys) {
         return yield* new AccessRefused({ reason: "prefixUseless" })
       }
-      const requiredLevel = grant.role === "backup" ? Level.renewable : Level.accessible
+      const requiredLevel = grant.role === "backup" ? Level.clusterKeyRenewal : Level.clientGrants
       if (applied.members.level < requiredLevel) yield* raiseLevel(requiredLevel)
       const term = yield* leadingTerm
       const outcome = yield* coordinator.changeAccess({ _tag: "GrantAccess", grant }, { term })
@@ -80,7 +80,8 @@ const make = Effect.gen(function* () {
       const dekUnknown = new DekUnknown({ purpose: "storage", keyId })
       const dek = SidecarState.keyOf(sidecar.state(), keyId)
       if (dek?.purpose !== "storage") return yield* dekUnknown
-      if (applied.members.level < Level.renewable) yield* raiseLevel(Level.renewable)
+      if (applied.members.level < Level.clusterKeyRenewal)
+        yield* raiseLevel(Level.clusterKeyRenewal)
       const term = yield* leadingTerm
       // A late request can name a key that a removed member holds. The active key is never older.
       const { storage } = sidecar.state().active
@@ -93,7 +94,7 @@ const make = Effect.gen(function* () {
       const pin = applied.members.access.get(name)?.pin
       const leases = pin && (yield* remains.leasedBy(pin))
       const outcome = yield* coordinator.changeAccess({ _tag: "RevokeAccess", name }, { term })
-      // Count the clients that remain. If the cluster's level is below `Level.accessible`, the count is 0.
+      // Count the clients that remain. If the cluster's level is below `Level.clientGrants`, the count is 0.
       const clientCount = applied.members.access.size
       if (pin !== undefined) yield* remains.endSessions(pin)
       const { isClosed } = applied.members
@@ -120,7 +121,7 @@ interface Visit {
   readonly isOpen: () => boolean
 }
 
-/** Tracks which cluster key each client uses (`SeenKeys`). */
+/** Tracks which cluster key each client uses (`UsedClusterKeys`). */
 const makeSeenKeys = Effect.gen(function* () {
   const applied = yield* AppliedState
   const cluster = yield* ClusterKey
@@ -140,7 +141,8 @@ const makeSeenKeys = Effect.gen(function* () {
     const { access, level } = applied.members
     const current = clusterKeyIdOf(applied.members, sidecar.state())
     const grant = grantOf(access, pin)
-    if (level < Level.seenKeys || current === undefined || grant === undefined) return false
+    if (level < Level.fingerprintTracking || current === undefined || grant === undefined)
+      return false
     const isGone = SidecarState.keyOf(sidecar.state(), keyId) === undefined
     if (isGone && keyId !== UsedClusterKeys.certificate) return false
     return UsedClusterKeys.withUse(grant.seen, { keyId, day: today() }, current) !== grant.seen
@@ -168,7 +170,8 @@ const makeSeenKeys = Effect.gen(function* () {
       const { clusterKeyId, level } = applied.members
       const current = clusterKeyIdOf(applied.members, sidecar.state())
       // If the cluster key was never renewed, every access file has the current fingerprint.
-      if (current === undefined || (clusterKeyId === 0 && level < Level.seenKeys)) return "current"
+      if (current === undefined || (clusterKeyId === 0 && level < Level.fingerprintTracking))
+        return "current"
       return UsedClusterKeys.fileStateOf(seen, { current, today: today() })
     },
     saw: (pin, hostName, isOpen) => {

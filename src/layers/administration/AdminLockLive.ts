@@ -1,5 +1,5 @@
 /**
- * Implements `AdministrationTurn` as a lock in this process.
+ * Implements `AdminLock` as a lock in this process.
  *
  * In one synchronous step, a fiber checks that the lock is free and takes it. So the lock has at most one
  * holder. Releasing the lock only wakes the waiting fibers, which then try again. The lock is not handed

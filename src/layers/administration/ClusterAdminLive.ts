@@ -6,7 +6,7 @@
  *
  * Other operations, such as raising the cluster's level, first check that every member supports a feature,
  * and then propose a change. No member may join between those two steps. Those operations therefore hold the
- * `AdministrationTurn` lock, and adding or promoting a member needs the same lock. A removal does not need
+ * `AdminLock` lock, and adding or promoting a member needs the same lock. A removal does not need
  * the lock, because the engine allows only one membership change at a time.
  * Proof: `test/layers/administration/ClusterAdmin.test.ts`, `ClusterAdminCapable.test.ts`.
  */

@@ -1,7 +1,7 @@
 /**
  * Raises the cluster's format level, after every member has confirmed that it can read that level (SPEC §15).
  *
- * The operation holds the `AdministrationTurn` lock, so no member can join between that check and the
+ * The operation holds the `AdminLock` lock, so no member can join between that check and the
  * proposal.
  * Proof: `test/layers/administration/LevelUpgrade.test.ts`, `test/e2e/Upgrade.test.ts`.
  */

@@ -46,7 +46,7 @@ export const make = Effect.gen(function* () {
   const requireCapable = yield* makeRequireCapable(facts)
 
   /**
-   * Adds or promotes a member while holding the `AdministrationTurn` lock. Waits for any pending membership
+   * Adds or promotes a member while holding the `AdminLock` lock. Waits for any pending membership
    * change first, so that `decide` sees the current members.
    */
   const decideInTurn = <E>(
@@ -146,7 +146,7 @@ const resumeAdditions = Effect.fnUntraced(function* (
 /**
  * Builds the check that runs before a node is added or promoted (SPEC §15). If the cluster has DEKs, the
  * check verifies that the node can use them, and registers the node as a writer (a node that may encrypt log
- * entries). If the cluster's level is at least `Level.pinned`, the check returns the pin (public key hash) of
+ * entries). If the cluster's level is at least `Level.memberPins`, the check returns the pin (public key hash) of
  * a joining node.
  */
 const makeRequireCapable = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
@@ -163,7 +163,7 @@ const makeRequireCapable = Effect.fnUntraced(function* (facts: () => Administrat
   return Effect.fnUntraced(function* (member: Member, term: Term) {
     const { id, nodeName } = member
     const isMember = facts().members.byId.has(id)
-    const isPinned = isMember || applied.members.level < Level.pinned
+    const isPinned = isMember || applied.members.level < Level.memberPins
     const pin = isPinned ? undefined : yield* gate.pinOf({ ...member, memberId: undefined })
     if (sidecar.state().active.raft === 0) return pin
     yield* gate.checkNode({ ...member, memberId: isMember ? id : undefined })

@@ -50,7 +50,7 @@ export const makePropose = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { proposalTimeoutMillis: timeoutMillis } = yield* NodeConfig
   /**
-   * Proposes the change. Keeps the `AdministrationTurn` lock until the change is applied or fails, even if
+   * Proposes the change. Keeps the `AdminLock` lock until the change is applied or fails, even if
    * the caller is interrupted.
    */
   return (

@@ -59,7 +59,7 @@ export const make: Effect.Effect<NodeKeyWait, never, AppliedState | CapabilityGa
     const sealing = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.sealing
     const wait = Effect.suspend(() => {
       const { byId, level } = applied.members
-      const isSealing = level >= Level.sealedKeys && sidecar.state().storageEnvelopeIndex !== 0
+      const isSealing = level >= Level.sealedNodeKeys && sidecar.state().storageEnvelopeIndex !== 0
       if (sealing === undefined || !isSealing || byId.size <= 1) return Effect.succeed([])
       return untilApplied(gate, () => ({
         members: [...applied.members.byId.values()],

@@ -12,7 +12,7 @@ export const after = <A, E extends { readonly _tag: string; readonly message: st
   rest: Effect.Effect<A, E>
 ): Effect.Effect<A, E | LeaderLost> =>
   Effect.mapError(rest, (failure) =>
-    FailureMeaning.isOpen(failure)
+    FailureMeaning.isOutcomeUnknown(failure)
       ? failure
       : new LeaderLost({
           leader: 0,

@@ -124,7 +124,7 @@ const introductionOf = (
 
 /** Introduces this node to the founder until the cluster exists. */
 const follow = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
-  const reportWaiting = yield* AdmissionRetry.makeTell
+  const reportWaiting = yield* AdmissionRetry.makeWaitReporter
   const { address: founder, nodeName } = options.list[0]!
   const introduction = introductionOf(options, node)
   const attempt = Effect.gen(function* () {
@@ -173,7 +173,7 @@ const foundCluster = (options: ResolvedOptions, node: WriterIdentity) =>
 
 const collect = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
   const csprng = yield* Csprng
-  const reportWaiting = yield* AdmissionRetry.makeTell
+  const reportWaiting = yield* AdmissionRetry.makeWaitReporter
   const complete = yield* Deferred.make<ReadonlyArray<Member>>()
   const reportRefusal = yield* makeReportRefusal
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
@@ -232,9 +232,15 @@ const makeReportRefusal = Effect.gen(function* () {
  * Builds the handlers with which the founder answers introductions. If the founder has a secret, it answers
  * only introductions that are signed with that secret.
  */
-const doorOf = ({ key }: Options, answer: NonNullable<IntroductionHandler.Door["answer"]>) => {
+const doorOf = (
+  { key }: Options,
+  answer: NonNullable<IntroductionHandler.IntroductionHandlers["answer"]>
+) => {
   const foundingKey = key ?? openKey
-  const answerProven: IntroductionHandler.Door["answerProven"] = (introduction, by) =>
+  const answerProven: IntroductionHandler.IntroductionHandlers["answerProven"] = (
+    introduction,
+    by
+  ) =>
     by.equals(NodeKey.publicOf(foundingKey))
       ? { answer: answer(introduction), key: foundingKey }
       : undefined
@@ -246,7 +252,7 @@ const doorOf = ({ key }: Options, answer: NonNullable<IntroductionHandler.Door["
  * introductions.
  */
 const makeAccept = Effect.fnUntraced(function* (
-  door: IntroductionHandler.Door,
+  door: IntroductionHandler.IntroductionHandlers,
   identity: NodeIdentity["Service"] | undefined
 ) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
@@ -267,7 +273,7 @@ const makeAccept = Effect.fnUntraced(function* (
  */
 const probeOthers = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
   const reportRefusal = yield* makeReportRefusal
-  const reportWaiting = yield* AdmissionRetry.makeTell
+  const reportWaiting = yield* AdmissionRetry.makeWaitReporter
   const introduction = introductionOf(options, node)
   const others = options.list.filter(({ nodeName }) => nodeName !== options.own)
   const ask = Effect.fnUntraced(function* ({ address, nodeName }: BootstrapList.Listed) {

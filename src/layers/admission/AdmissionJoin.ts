@@ -48,7 +48,7 @@ const graceMillis = 4_000
 const make = Effect.fnUntraced(function* (options: Options) {
   const { address, hasKek, secret, target } = options
   const context = yield* Effect.context<Keystore | NodeConfig | Telemetry>()
-  const reportWaiting = yield* AdmissionRetry.makeTell
+  const reportWaiting = yield* AdmissionRetry.makeWaitReporter
   const admit = Effect.fnUntraced(function* ({ incarnation, nodeName }: WriterIdentity) {
     yield* Challenge.listen(options.listen ?? address, { nodeName, incarnation })
     const introduction: Introduction = {

@@ -22,7 +22,7 @@ const pauseFraction = 0.5
  * Returns a function that reports what the node is waiting for. The same reason is not reported twice in a
  * row.
  */
-export const makeTell = Effect.gen(function* () {
+export const makeWaitReporter = Effect.gen(function* () {
   const { report } = yield* Telemetry
   let lastDetail = ""
   return (detail: string): undefined => {

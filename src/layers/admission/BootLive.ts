@@ -105,7 +105,7 @@ const admit = Effect.fnUntraced(function* (record: LocalRecord) {
     pins: receivedPins,
     ...admitted
   } = yield* admission.admit(record)
-  const pins = limit < Level.pinned ? undefined : receivedPins
+  const pins = limit < Level.memberPins ? undefined : receivedPins
   // Store the members' key fingerprints (pins) first, so that the pins are durable before this node can vote.
   // Replace any pins from an earlier attempt, because those may belong to another cluster.
   const shouldStorePins = pins !== undefined || (keys?.told().size ?? 0) > 0

@@ -44,7 +44,7 @@ const membershipOf = (voters: ReadonlyArray<Member>): ReadonlyArray<Content> =>
  */
 const levelsOf = (voters: ReadonlyArray<Member>, last: number): ReadonlyArray<Content> => {
   const pins = PinTable.of(voters)
-  const levels = pins.size === 0 ? [] : Level.between(Level.pinned, last)
+  const levels = pins.size === 0 ? [] : Level.between(Level.memberPins, last)
   return levels.map((level) => proposalOf(Level.encode({ level, pins })))
 }
 

@@ -46,7 +46,7 @@ const make = Effect.fnUntraced(function* (foundingKey: JoinSecret.JoinKey | unde
       const refuse = (reason: InvitationRefused["reason"]) =>
         Effect.fail(new InvitationRefused({ reason }))
       if (address === undefined) return refuse("noPeerAddress")
-      if (applied.members.level < Level.pinned) return refuse("noKeys")
+      if (applied.members.level < Level.memberPins) return refuse("noKeys")
       const { key, text } = JoinSecret.make(csprng.bytes(NodeKey.seedBytes))
       if (!book.keep(NodeKey.publicOf(key), now(), host)) return refuse("tooMany")
       const join = Invitation.format(address, identity.pin, text)

@@ -49,7 +49,7 @@ export const make = Effect.gen(function* () {
   const { tickMillis } = yield* NodeConfig
   const sealing = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.sealing
   const isSealing = () =>
-    applied.members.level >= Level.sealedKeys && sidecar.state().storageEnvelopeIndex !== 0
+    applied.members.level >= Level.sealedNodeKeys && sidecar.state().storageEnvelopeIndex !== 0
   const runEachTick = (work: Effect.Effect<void>) =>
     Effect.suspend(() => (isSealing() ? work : Effect.void)).pipe(
       Effect.andThen(Effect.sleep(tickMillis)),

@@ -184,7 +184,7 @@ function auditNodeKey(
   isPlaintext: () => boolean | undefined,
   { members, sidecar }: ReplicatedState.ReplicatedState
 ): Effect.Effect<NonNullable<MemberAudit["nodeKey"]>> {
-  const isSealable = members.level >= Level.sealedKeys
+  const isSealable = members.level >= Level.sealedNodeKeys
   return Effect.repeat(
     Effect.map(Effect.sync(isPlaintext), (answer) => ({
       isSealed: answer === false,

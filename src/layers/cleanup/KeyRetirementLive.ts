@@ -42,7 +42,7 @@ const make = Effect.gen(function* () {
    */
   const renewUnused = Effect.fnUntraced(function* (keyId: KeyId, term: Term) {
     const { access, level } = applied.members
-    if (!isClusterKey(keyId) || access.size > 0 || level < Level.renewable) return
+    if (!isClusterKey(keyId) || access.size > 0 || level < Level.clusterKeyRenewal) return
     const { storage } = sidecar.state().active
     yield* coordinator.changeAccess({ _tag: "RenewClusterKey", keyId: storage }, { term })
   })

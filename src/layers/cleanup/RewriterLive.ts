@@ -83,7 +83,7 @@ const make = Effect.gen(function* () {
       yield* leading
       if (sidecar.state().storageEnvelopeIndex === 0)
         return yield* new StorageEnvelopeNotEnabled({})
-      if (applied.members.level < Level.resealable) yield* raiseLevel(Level.resealable)
+      if (applied.members.level < Level.rewrite) yield* raiseLevel(Level.rewrite)
       const term = yield* leading
       const outcome = yield* Effect.repeat(
         Effect.suspend(() => {

@@ -25,7 +25,7 @@ export const layer: Layer.Layer<
     const { nodeName } = yield* Boot
     const { sealing } = yield* NodeIdentity
     const seal = Effect.suspend(() => {
-      if (sealing === undefined || applied.members.level < Level.sealedKeys) return Effect.void
+      if (sealing === undefined || applied.members.level < Level.sealedNodeKeys) return Effect.void
       const { clusterId, keys } = sidecar.state()
       return Effect.mapError(
         sealing.seal(clusterId, keys[0]!.wrapped),

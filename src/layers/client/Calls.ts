@@ -16,18 +16,18 @@ export type Failure<T extends Operations.Tag> = Operations.FailureOf<T> | Endpoi
 
 export type Call = <T extends Tag>(
   tag: T,
-  ...args: Operations.Given<T>
+  ...args: Operations.Arguments<T>
 ) => Effect.Effect<Operations.SuccessOf<T>, Failure<T>>
 
-type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
+type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
 type Send<T extends Tag> = (
   payload: Operations.PayloadOf<T>
 ) => Effect.Effect<Operations.SuccessOf<T>, Operations.FailureOf<T> | RpcClientError>
 
 /** Returns a function that sends operations through `ask`. */
 export const make =
-  ({ ask }: Pick<Way, "ask">): Call =>
-  <T extends Tag>(tag: T, ...[payload]: Operations.Given<T>) => {
+  ({ ask }: Pick<Sender, "ask">): Call =>
+  <T extends Tag>(tag: T, ...[payload]: Operations.Arguments<T>) => {
     const requestPayload = payload as Operations.PayloadOf<T>
     const repeat = Operations.repeatOf(tag, requestPayload)
     const send = (rpc: RpcConnection.Rpc) => (rpc[tag] as unknown as Send<T>)(requestPayload)

@@ -8,7 +8,7 @@ import * as Endpoints from "./Endpoints.ts"
 import * as LeaderWay from "./LeaderWay.ts"
 
 /** Sends requests to a node, and switches to another node if the connection fails. */
-export type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
+export type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
 
 export interface Options extends Pick<Endpoints.Options, "credentials"> {
   readonly endpoints: ReadonlyArray<Target.Target>
@@ -24,9 +24,9 @@ export class ClientTransport extends Context.Service<
   ClientTransport,
   {
     /** The connections, which all services of the client share. */
-    readonly way: Way
+    readonly way: Sender
     /** Carries writes and linearizable gets to the leader. If it is absent, they use `way`. */
-    readonly leaderWay?: Way
+    readonly leaderWay?: Sender
     /** How long a request is retried. It is always tried at least once. */
     readonly deadlineMillis: number
   }

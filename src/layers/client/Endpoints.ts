@@ -58,7 +58,7 @@ export const isNodeFailure = (failure: Failure): boolean => {
  */
 const shouldRetry = (failure: Failure, repeat: Repeat): boolean =>
   (isNodeFailure(failure) || FailureMeaning.of(failure).passes === "cutover") &&
-  (repeat === "always" || !FailureMeaning.isOpen(failure))
+  (repeat === "always" || !FailureMeaning.isOutcomeUnknown(failure))
 
 /** While looking for a node that responds, the client waits this long before it also tries the next node. */
 const patienceMillis = 500
@@ -86,7 +86,7 @@ export const wayTo = (
 ): SocketDial.Connect => {
   if (Target.isLocalSocket(target)) return LocalSocket.dialled(target.path)
   return credentials === undefined
-    ? SocketDial.inClear(target)
+    ? SocketDial.withoutTls(target)
     : ClientTls.dialled(credentials, target)
 }
 

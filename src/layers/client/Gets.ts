@@ -10,7 +10,7 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
-import type { Way } from "./ClientTransport.ts"
+import type { Sender } from "./ClientTransport.ts"
 import type * as Endpoints from "./Endpoints.ts"
 import * as Outbox from "./Outbox.ts"
 
@@ -28,7 +28,7 @@ export interface Options {
 }
 
 /** Returns a function that sends a `get` for one key, and yields the state machine's encoded result. */
-export const make = Effect.fnUntraced(function* (way: Way, { deadlineMillis, stale }: Options) {
+export const make = Effect.fnUntraced(function* (way: Sender, { deadlineMillis, stale }: Options) {
   const nowMillis = yield* RunningClock.now
   const outbox = yield* Outbox.make<GetFailure, Get>({
     ask: (frame) => {
@@ -42,7 +42,7 @@ export const make = Effect.fnUntraced(function* (way: Way, { deadlineMillis, sta
       if (answer === undefined) return 0
       const pauseMillis = Outbox.pauseAfter(get.attemptCount)
       const isInTime = nowMillis() + pauseMillis <= get.startedAt + deadlineMillis
-      const isTemporary = !(answer instanceof Uint8Array) && FailureMeaning.passes(answer)
+      const isTemporary = !(answer instanceof Uint8Array) && FailureMeaning.isTemporary(answer)
       if (isTemporary && isInTime) return pauseMillis
       get.end(answer)
       return undefined

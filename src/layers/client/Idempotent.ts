@@ -25,22 +25,22 @@ interface Failure {
  * When the retries end, the request normally fails with the last error. However, a temporary error must not
  * hide that an earlier attempt may have been applied. So if the last error is temporary, the request fails
  * with the error of the latest attempt whose outcome is unknown, if there was one. This last check always
- * uses `FailureMeaning.passes`, not `isTemporary`.
+ * uses `FailureMeaning.isTemporary`, not `isTemporary`.
  */
 export const ask = Effect.fnUntraced(function* <A, E extends Failure>(
   request: Effect.Effect<A, E>,
   { deadlineMillis = 60_000 }: Options = {},
-  isTemporary: (failure: E) => boolean = FailureMeaning.passes
+  isTemporary: (failure: E) => boolean = FailureMeaning.isTemporary
 ): Effect.fn.Return<A, E> {
   const schedule = yield* RetrySchedule.until(deadlineMillis)
   let unknownOutcome: E | undefined
   const attempt = Effect.tapError(request, (failure) =>
     Effect.sync(() => {
-      if (FailureMeaning.isOpen(failure)) unknownOutcome = failure
+      if (FailureMeaning.isOutcomeUnknown(failure)) unknownOutcome = failure
     })
   )
   return yield* attempt.pipe(
     Effect.retry({ schedule, while: (failure) => isTemporary(failure) }),
-    Effect.mapError((last) => (FailureMeaning.passes(last) ? (unknownOutcome ?? last) : last))
+    Effect.mapError((last) => (FailureMeaning.isTemporary(last) ? (unknownOutcome ?? last) : last))
   )
 })

@@ -15,10 +15,10 @@ import * as Limits from "../../domain/Limits.ts"
 import * as LeaseErrors from "../../domain/lease/Errors.ts"
 import type { PutOptions, TxnOptions, WriteOptions } from "../../services/requests/KvStore.ts"
 import * as Calls from "./Calls.ts"
-import type { Way } from "./ClientTransport.ts"
+import type { Sender } from "./ClientTransport.ts"
 import * as Writes from "./Writes.ts"
 
-export const make = Effect.fnUntraced(function* (way: Way, options: Writes.Options) {
+export const make = Effect.fnUntraced(function* (way: Sender, options: Writes.Options) {
   const call = Calls.make(way)
   const write = yield* Writes.make(way, options)
   return {

@@ -18,7 +18,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as Endpoints from "./Endpoints.ts"
 
-type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
+type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
 
 /** The pause between two checks of the leader. It doubles for as long as the leader is out of reach. */
 const pauseMillis = { min: 5_000, max: 80_000 }
@@ -50,10 +50,10 @@ const routeOf = (parts: Pick<Route, "close" | "connection">): Route => ({
  * sockets and network addresses does not move, because its rights differ between the two.
  */
 export const make = Effect.fnUntraced(function* (
-  way: Way,
+  way: Sender,
   endpoints: ReadonlyArray<Target.Target>,
   options: Endpoints.Options
-): Effect.fn.Return<Way, never, Scope.Scope> {
+): Effect.fn.Return<Sender, never, Scope.Scope> {
   const isMixed = new Set(endpoints.map(Target.isLocalSocket)).size > 1
   if (endpoints.length === 1 || isMixed) return way
   const scope = yield* Effect.scope
@@ -66,7 +66,7 @@ export const make = Effect.fnUntraced(function* (
     !route.hasFailed && route.connection?.isAnswering() === true && route.connection.isOpen()
       ? route
       : home
-  const ask: Way["ask"] = (repeat, call) =>
+  const ask: Sender["ask"] = (repeat, call) =>
     Effect.suspend(() => {
       if (repeat !== "never") return way.ask(repeat, call)
       if (move !== undefined) return Effect.andThen(Deferred.await(move), ask(repeat, call))

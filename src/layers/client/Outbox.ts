@@ -83,7 +83,7 @@ export const orFailure = (
   answers: ReadonlyArray<KvFrame.Answer>
 ): Effect.Effect<ReadonlyArray<KvFrame.Answer>, KvFrame.CallFailure> => {
   const isTemporaryFailure = (answer: KvFrame.Answer) =>
-    answer instanceof Error && FailureMeaning.passes(answer)
+    answer instanceof Error && FailureMeaning.isTemporary(answer)
   const [first] = answers
   return first instanceof Error && answers.every(isTemporaryFailure)
     ? Effect.fail(first)

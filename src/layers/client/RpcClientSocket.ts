@@ -39,13 +39,13 @@ export const connect = Effect.fnUntraced(function* (
 
 export type Client = ReturnType<typeof clientOf>
 
-type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
+type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
 
 /**
  * Builds the client that the command line uses, with one method per request, on top of an `Endpoints`
  * connection.
  */
-export const clientOf = ({ ask, endpoint }: Way) => {
+export const clientOf = ({ ask, endpoint }: Sender) => {
   const call = Calls.make({ ask })
   return {
     call,

@@ -57,7 +57,8 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
       return Effect.as(options.open(sessionId), sessionId)
     })
     const shouldRetry = (failure: F) =>
-      FailureMeaning.passes(failure) && (options.isPatient || FailureMeaning.isOpen(failure))
+      FailureMeaning.isTemporary(failure) &&
+      (options.isPatient || FailureMeaning.isOutcomeUnknown(failure))
     const sessionId = yield* Effect.retry(attempt, { schedule, while: shouldRetry })
     windows.add(new SessionWindow(sessionId))
   })

@@ -58,10 +58,10 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
         attempt.pipe(
           Effect.retry({
             schedule,
-            while: (failure) => !hasResponse && FailureMeaning.passes(failure)
+            while: (failure) => !hasResponse && FailureMeaning.isTemporary(failure)
           }),
           Effect.catch((failure) =>
-            hasResponse && FailureMeaning.passes(failure)
+            hasResponse && FailureMeaning.isTemporary(failure)
               ? watchAcrossNodes
               : Effect.fail(ClientFailure.ofQuestion(failure))
           )
@@ -69,7 +69,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
       )
     )
     const watching = isPatient
-      ? OutageRetry.outlasting(watchAcrossNodes, () => hasBegun)
+      ? OutageRetry.retryDuringOutage(watchAcrossNodes, () => hasBegun)
       : watchAcrossNodes
     return Effect.catchCause(watching, (cause) => handover.fail(cause))
   }

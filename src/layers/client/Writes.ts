@@ -12,7 +12,7 @@ import type { SessionSequence } from "../../domain/log/Request.ts"
 import type { TooManySessions } from "../../domain/session/Errors.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
-import type { Way } from "./ClientTransport.ts"
+import type { Sender } from "./ClientTransport.ts"
 import type * as Endpoints from "./Endpoints.ts"
 import * as Outbox from "./Outbox.ts"
 import * as Sessions from "./Sessions.ts"
@@ -38,7 +38,7 @@ export type WriteFailure =
 type Call = WriteCall<WriteFailure>
 
 /** Returns a function that sends a write and yields the state machine's encoded result. */
-export const make = Effect.fnUntraced(function* (way: Way, options: Options) {
+export const make = Effect.fnUntraced(function* (way: Sender, options: Options) {
   const nowMillis = yield* RunningClock.now
   const sessions = yield* Sessions.make<WriteFailure>({
     ...options,

@@ -40,8 +40,8 @@ export const given = <A>(flag: Flag.Flag<A>): Flag.Flag<A | undefined> =>
 
 /** The flags of every command that connects to a node. */
 export const flags: {
-  readonly endpoint: Flag.Flag<Given["endpoint"]>
-  readonly access: Flag.Flag<Given["access"]>
+  readonly endpoint: Flag.Flag<ConnectionFlags["endpoint"]>
+  readonly access: Flag.Flag<ConnectionFlags["access"]>
 } = {
   endpoint: given(Flags.endpoint),
   access: Flags.textFlag("access").pipe(
@@ -54,7 +54,7 @@ export const flags: {
 }
 
 /** The parsed connection flags. */
-export interface Given {
+export interface ConnectionFlags {
   readonly endpoint: ReadonlyArray<Target.Target> | undefined
   readonly access: string | undefined
 }
@@ -114,7 +114,7 @@ const withDefaultHint = ({ cause, endpoint }: EndpointUnreachable) =>
  * Connects to the nodes in `--endpoint`. Without that flag, uses the addresses in the access file, or else
  * the default address.
  */
-const openConnection = Effect.fnUntraced(function* ({ access, endpoint }: Given) {
+const openConnection = Effect.fnUntraced(function* ({ access, endpoint }: ConnectionFlags) {
   const file = access === undefined ? undefined : yield* read(access)
   const named = endpoint ?? file?.endpoints
   // An unreadable line might name the cluster, and the default address might belong to another.
@@ -144,11 +144,14 @@ const warnOfSocket = (access: string, targets: ReadonlyArray<Target.Target>) => 
       )
 }
 
-export const connect = (options: Given) =>
+export const connect = (options: ConnectionFlags) =>
   Effect.map(openConnection(options), ({ way }) => RpcClientSocket.clientOf(way))
 
 /** Connects only to the node at `endpoint`. Ignores the `--endpoint` flag, but still uses `--access`. */
-export const connectTo = Effect.fnUntraced(function* ({ access }: Given, endpoint: string) {
+export const connectTo = Effect.fnUntraced(function* (
+  { access }: ConnectionFlags,
+  endpoint: string
+) {
   const credentials = access === undefined ? undefined : yield* read(access)
   const address = Endpoint.parse(endpoint)
   if (address === undefined) return yield* new CommandLineInvalid()
@@ -163,13 +166,13 @@ const deadlineMillis = 30_000
  * that was rejected temporarily, because another node might accept the write. With a single address, the
  * client retries only a write whose outcome is unknown.
  */
-export const connectToWrite = Effect.fnUntraced(function* (options: Given) {
+export const connectToWrite = Effect.fnUntraced(function* (options: ConnectionFlags) {
   const { targets, way } = yield* openConnection(options)
   return yield* KeyWrites.make(way, { deadlineMillis, isPatient: targets.length > 1 })
 })
 
 /** The client services, connected to the nodes that the flags select. */
-const servicesAt = (options: Given) =>
+const servicesAt = (options: ConnectionFlags) =>
   Layer.mergeAll(KvStoreClient.layer, WatchClient.patient, LeasesClient.layer).pipe(
     Layer.provideMerge(
       Layer.effect(
@@ -179,10 +182,10 @@ const servicesAt = (options: Given) =>
     )
   )
 
-export const services = (options: Given) => Layer.build(servicesAt(options))
+export const services = (options: ConnectionFlags) => Layer.build(servicesAt(options))
 
 /** Connects, and returns one of the client services. */
 export const service = <Id extends KvStore | Leases | Watch, Shape>(
-  options: Given,
+  options: ConnectionFlags,
   key: Context.Key<Id, Shape>
 ) => Effect.map(services(options), (context) => Context.get(context, key))

@@ -18,7 +18,7 @@ import * as Flags from "./Flags.ts"
 import { CommandProcess } from "./Process.ts"
 
 /** The parsed KEK flags. */
-export interface Given {
+export interface KekFlags {
   readonly kekFile: string | undefined
   readonly kekVariable: string | undefined
   readonly kekCommand: string | undefined
@@ -28,7 +28,7 @@ export interface Given {
 const orUndefined = <A>(flag: Flag.Flag<Option.Option<A>>): Flag.Flag<A | undefined> =>
   Flag.map(flag, Option.getOrUndefined)
 
-export const flags: { readonly [Name in keyof Given]: Flag.Flag<Given[Name]> } = {
+export const flags: { readonly [Name in keyof KekFlags]: Flag.Flag<KekFlags[Name]> } = {
   kekFile: orUndefined(Flags.kekFile),
   kekVariable: orUndefined(Flags.kekVariable),
   kekCommand: orUndefined(Flags.kekCommand),
@@ -43,7 +43,7 @@ export class KekNotGiven extends Data.TaggedError("KekNotGiven") {
 }
 
 const sources = (
-  { kekCommand: command, kekFile, kekPkcs11, kekVariable: variable }: Given,
+  { kekCommand: command, kekFile, kekPkcs11, kekVariable: variable }: KekFlags,
   environment: NodeJS.ProcessEnv
 ) => [
   ...(kekFile === undefined ? [] : [KekProviderFile.layer({ path: kekFile })]),
@@ -52,10 +52,10 @@ const sources = (
   ...(kekPkcs11 === undefined ? [] : [KekProviderPkcs11.layer(kekPkcs11)])
 ]
 
-export const isGiven = (flags: Given): boolean => sources(flags, {}).length > 0
+export const isGiven = (flags: KekFlags): boolean => sources(flags, {}).length > 0
 
 /** Returns the KEK provider that the flags select. If no KEK flag was passed, the provider has no KEK. */
-export const layerOf = (flags: Given): Effect.Effect<Layer.Layer<KekProvider>, TwoKekSources> =>
+export const layerOf = (flags: KekFlags): Effect.Effect<Layer.Layer<KekProvider>, TwoKekSources> =>
   Effect.flatMap(CommandProcess, ({ env }) => {
     const [first = KekProviderNone.layer, second] = sources(flags, env)
     return second === undefined ? Effect.succeed(first) : Effect.fail(new TwoKekSources())
@@ -63,7 +63,7 @@ export const layerOf = (flags: Given): Effect.Effect<Layer.Layer<KekProvider>, T
 
 /** Loads the KEK. Fails if no KEK flag was passed. */
 export const load = (
-  flags: Given
+  flags: KekFlags
 ): Effect.Effect<KeyEncryptionKey, KekNotGiven | KekUnavailable | TwoKekSources> =>
   Effect.gen(function* () {
     const provider = yield* layerOf(flags)

@@ -71,7 +71,7 @@ const keep = Command.make(
     const renew = Effect.gen(function* () {
       // After the first successful renewal, keep retrying through an outage. The lease can survive the
       // outage, because leases do not expire while the cluster has no leader.
-      const renewal = OutageRetry.outlasting(leases.keepAlive(leaseId), () => hasBegun)
+      const renewal = OutageRetry.retryDuringOutage(leases.keepAlive(leaseId), () => hasBegun)
       const { ttlMillis } = yield* renewal
       hasBegun = !isOnce
       const text = `${leaseId} lives for ${ttlMillis / 1_000} s`

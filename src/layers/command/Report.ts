@@ -30,7 +30,7 @@ export class ReportNotWritten extends Data.TaggedError("ReportNotWritten")<{
  * Collects the node's diagnostics. If a request to the node fails, the error goes into the report and the
  * command continues. `sealog report` must work even when the node is broken.
  */
-const queryNode = Effect.fnUntraced(function* (options: Client.Given) {
+const queryNode = Effect.fnUntraced(function* (options: Client.ConnectionFlags) {
   const client = yield* Client.connect(options)
   const orError = <A, E>(answer: Effect.Effect<A, E>) =>
     Effect.catch(answer, (failure) => Effect.succeed(Failure.jsonOf(failure)))

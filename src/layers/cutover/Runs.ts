@@ -49,7 +49,7 @@ const termLeft = { _tag: "TermLeft" } as const
 
 /**
  * The inputs of a cutover attempt. `preceding` holds the durations of the checks before the attempt, and
- * `turn` is the `AdministrationTurn` lock.
+ * `turn` is the `AdminLock` lock.
  */
 interface RunStart {
   readonly term: Term
@@ -76,7 +76,7 @@ export class CutoverRuns {
   }
 
   /**
-   * Starts a cutover attempt and closes the barrier. The `AdministrationTurn` lock is held until the attempt
+   * Starts a cutover attempt and closes the barrier. The `AdminLock` lock is held until the attempt
    * ends, even if the caller stops waiting.
    */
   begin({ preceding, term, turn }: RunStart): CutoverRun {

@@ -20,7 +20,7 @@ class SharedLogAbandoned extends Data.TaggedError("SharedLogAbandoned") {
 }
 
 /** Retries a call while the database is unavailable. Every call of `SharedLog` is safe to retry. */
-export const patiently = <A, E>(
+export const retryWhileUnavailable = <A, E>(
   { patienceMillis = defaultPatienceMillis }: SharedLog["Service"],
   call: Effect.Effect<A, E>,
   isPatient: () => boolean = () => true
@@ -34,7 +34,7 @@ export const untilClosed = <A, E>(
   closing: Deferred.Deferred<void>
 ) =>
   Effect.raceFirst(
-    patiently(shared, call, () => !Deferred.isDoneUnsafe(closing)),
+    retryWhileUnavailable(shared, call, () => !Deferred.isDoneUnsafe(closing)),
     Effect.flatMap(Deferred.await(closing), () =>
       RunningClock.timeoutOrElse(Effect.never, {
         duration: closingMillisMax,

@@ -38,7 +38,7 @@ import {
 import { Csprng } from "../../services/node/Csprng.ts"
 import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
-import { patiently, untilClosed } from "./CallDeadline.ts"
+import { retryWhileUnavailable, untilClosed } from "./CallDeadline.ts"
 import { isSameLead, isSamePosition } from "./Rules.ts"
 
 /** The errors of opening a log in a database. */
@@ -59,11 +59,11 @@ const begin = Effect.fnUntraced(function* () {
   const shared = yield* SharedLog
   const csprng = yield* Csprng
   const leader = csprng.bytes(16).toString("hex")
-  const { last, lead: previousLead } = yield* patiently(shared, shared.head)
+  const { last, lead: previousLead } = yield* retryWhileUnavailable(shared, shared.head)
   const newest = Math.max(previousLead.term, last.term) as Term
   const term = nextTerm(newest, csprng.bytes(nextTermBytes))
   const own: Lead = { term, leader }
-  return { own, head: yield* patiently(shared, shared.lead(own)) }
+  return { own, head: yield* retryWhileUnavailable(shared, shared.lead(own)) }
 })
 
 /** Reads all entries, and encodes them as entry records. */
@@ -76,8 +76,8 @@ const entriesOf = Effect.fnUntraced(function* (
   const entries = new Map<LogIndex, Buffer>()
   let after: Position.Position = trimmed
   while (after.index < last.index) {
-    const page = yield* patiently(shared, shared.read({ after, bytesMax: pageBytes }))
-    if (!isSameLead(page.head.lead, own)) yield* patiently(shared, shared.lead(own))
+    const page = yield* retryWhileUnavailable(shared, shared.read({ after, bytesMax: pageBytes }))
+    if (!isSameLead(page.head.lead, own)) yield* retryWhileUnavailable(shared, shared.lead(own))
     for (const entry of page.entries) entries.set(entry.index, EntryRecord.encode(groupId, entry))
     const newest = page.entries.at(-1)
     invariant(newest !== undefined, "the database returns every entry up to the log's last index")
@@ -158,7 +158,7 @@ export class LeaderLog {
 
   /** Checks that the database still has the entry at position `after`, and has trimmed no later entry. */
   confirm(after: Position.Position): ReturnType<SharedLog["Service"]["read"]> {
-    return patiently(this.shared, this.shared.read({ after, bytesMax: 0 }))
+    return retryWhileUnavailable(this.shared, this.shared.read({ after, bytesMax: 0 }))
   }
 
   /** Runs an operation that only the leader may perform. After one failure, all later operations fail too. */
@@ -190,7 +190,7 @@ export class LeaderLog {
     const { nextHead } = this.shared
     if (nextHead === undefined) return Effect.as(Effect.sleep(idleMillis), true)
     return Effect.map(
-      this.orStop("confirm leadership", patiently(this.shared, nextHead)),
+      this.orStop("confirm leadership", retryWhileUnavailable(this.shared, nextHead)),
       ({ last, lead }) => !isSameLead(lead, this.own) || !isSamePosition(last, this.last)
     )
   })
@@ -379,7 +379,7 @@ const copyOf = (bytes: Buffer | undefined): Buffer | undefined => bytes && Buffe
 export const beginAfter = Effect.fnUntraced(function* (options: Options, after: Position.Position) {
   const shared = yield* SharedLog
   const { own } = yield* begin()
-  yield* patiently(shared, shared.begin(own, after))
+  yield* retryWhileUnavailable(shared, shared.begin(own, after))
   return new LeaderLog(options, {
     shared,
     own,
@@ -394,7 +394,7 @@ export const open = Effect.fnUntraced(function* (options: Options) {
   const shared = yield* SharedLog
   const { head, own } = yield* begin()
   const entries = yield* entriesOf(options.groupId, own, head)
-  const records = yield* patiently(shared, shared.records)
+  const records = yield* retryWhileUnavailable(shared, shared.records)
   const log = new LeaderLog(options, { shared, own, last: head.last, entries, records })
   if ((records.get(moving)?.length ?? 0) === 0) return log
   // The move into the database is unfinished. This node may finish the move only if the log came from its

@@ -29,7 +29,7 @@ const isLed = "head.name = $1 AND head.term = $2 AND head.leader = $3"
 
 /**
  * Turns PostgreSQL's warnings on for this commit, even if the role or session has turned them off. A warning
- * is the only sign that the commit stopped waiting for the standby (see `Warnings.ts`).
+ * is the only sign that the commit stopped waiting for the standby (see `CancelledCommits.ts`).
  */
 const showWarnings = "set_config('client_min_messages', 'warning', true)"
 

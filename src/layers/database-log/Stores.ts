@@ -29,7 +29,7 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import * as SnapshotInstall from "../engine/SnapshotInstall.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as LogEnvironment from "../storage/LogEnvironment.ts"
-import { patiently } from "./CallDeadline.ts"
+import { retryWhileUnavailable } from "./CallDeadline.ts"
 import * as LeaderLog from "./LeaderLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as SharedSnapshot from "./Snapshot.ts"
@@ -42,9 +42,9 @@ const inspect = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
   const shared = yield* SharedLog
   const { mode, stored } = yield* SharedSealing
   stored.firstIndex = log.tables.extent()?.first ?? log.lastIndex + 1
-  const snapshot = yield* patiently(shared, shared.snapshot)
+  const snapshot = yield* retryWhileUnavailable(shared, shared.snapshot)
   if (snapshot === undefined) return undefined
-  const isSealed = yield* patiently(shared, SharedSnapshot.isFile(snapshot.bytes))
+  const isSealed = yield* retryWhileUnavailable(shared, SharedSnapshot.isFile(snapshot.bytes))
   stored.hasSealedSnapshot = isSealed
   if (mode === "required" && !isSealed && (yield* PlantedBug) !== "acceptsPlaintextSnapshot") {
     return yield* new SharedLogNotSealed({ reason: "plaintextSnapshot" })

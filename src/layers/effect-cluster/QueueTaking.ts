@@ -161,7 +161,9 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
     })
     // A transaction with an unknown outcome might still take the items. Give up the lease to free the items.
     const { results, revision, succeeded } = yield* Effect.tapError(transaction, (failure) =>
-      FailureMeaning.isOpen(failure) || failure instanceof LeaseUnknown ? lease.giveUp : Effect.void
+      FailureMeaning.isOutcomeUnknown(failure) || failure instanceof LeaseUnknown
+        ? lease.giveUp
+        : Effect.void
     )
     if (!succeeded) return []
     return free.flatMap(({ placeKey }, at): ReadonlyArray<Taken> => {

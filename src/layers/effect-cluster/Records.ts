@@ -118,8 +118,8 @@ export const repeated = <A, E extends { readonly _tag: string }>(
     const deadline = nowMillis() + refusalsMillisMax
     return Effect.retry(effect, {
       while: (failure) =>
-        FailureMeaning.passes(failure) &&
-        (FailureMeaning.isOpen(failure) || nowMillis() < deadline),
+        FailureMeaning.isTemporary(failure) &&
+        (FailureMeaning.isOutcomeUnknown(failure) || nowMillis() < deadline),
       schedule: Schedule.spaced(100),
       times: attemptsMax
     })

@@ -162,7 +162,7 @@ const makePins = Effect.gen(function* () {
    * can then raise the level while the member is down, for example to replace a stolen KEK.
    */
   const knownPinOf = ({ pin }: Member, level: number): Pin | undefined =>
-    applied.members.level >= Level.pinned && level <= Level.commonToPinned ? pin : undefined
+    applied.members.level >= Level.memberPins && level <= Level.commonToPinned ? pin : undefined
   const pins = Effect.fnUntraced(function* (level: number) {
     yield* latestApplied
     const reports = yield* Effect.forEach(
@@ -182,7 +182,7 @@ const makePins = Effect.gen(function* () {
     // Prefer the pin that the member list already has. A member might answer with the pin of a new key pair,
     // but a stored pin must be replaced only through a membership change.
     const { byId, level: currentLevel } = applied.members
-    const mayDiffer = currentLevel >= Level.sealedKeys
+    const mayDiffer = currentLevel >= Level.sealedNodeKeys
     return new Map(reports.map(({ id, pin }) => [id, (mayDiffer && byId.get(id)?.pin) || pin!]))
   })
   const pinOf = Effect.fnUntraced(function* (node: Candidate) {

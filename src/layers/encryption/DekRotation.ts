@@ -74,12 +74,15 @@ const makePropose = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const coordinator = yield* Coordinator
   const drawKey = yield* makeDrawn
-  const proposeOnce = Effect.fnUntraced(function* (request: Rotation.Asked, term: Term) {
+  const proposeOnce = Effect.fnUntraced(function* (request: Rotation.RotationRequest, term: Term) {
     const { body, keyId } = yield* drawKey(request)
     const outcome = yield* coordinator.administer(body, { term })
     return { keyId, outcome }
   })
-  return (request: Rotation.Asked, term: Term): Effect.Effect<DekRotated, RotateFailure> =>
+  return (
+    request: Rotation.RotationRequest,
+    term: Term
+  ): Effect.Effect<DekRotated, RotateFailure> =>
     proposeOnce(request, term).pipe(
       Effect.repeat({
         while: ({ outcome }) => retryableOutcomes.has(outcome._tag),
@@ -111,11 +114,11 @@ const makePropose = Effect.gen(function* () {
     )
 })
 
-const failAsUnknown = (request: Rotation.Asked, cause: string) =>
+const failAsUnknown = (request: Rotation.RotationRequest, cause: string) =>
   Effect.fail(new RotationOutcomeUnknown({ ...request, cause }))
 
 const answerOf = (
-  { replaces: replacedKeyId }: Rotation.Asked,
+  { replaces: replacedKeyId }: Rotation.RotationRequest,
   { index, keyId }: Rotation.Rotated,
   wasAlreadyRotated: boolean
 ): DekRotated => ({ keyId, index, replacedKeyId, wasAlreadyRotated })
@@ -124,7 +127,7 @@ const answerOf = (
 export const makeDrawn = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const keystore = yield* Keystore
-  return ({ purpose, replaces }: Rotation.Asked) => {
+  return ({ purpose, replaces }: Rotation.RotationRequest) => {
     const { clusterId, keys, rewrappedIndex } = sidecar.state()
     const takenIds = new Set<KeyId>(keys.map(({ id }) => id))
     const replacedKey = keys.find(({ id }) => id === replaces)

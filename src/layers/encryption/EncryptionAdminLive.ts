@@ -87,7 +87,7 @@ const make = Effect.gen(function* () {
     ...rotation,
     ...(yield* SlotChange.make(rotation, { sealing })),
     rewrite: begin,
-    // Check leadership before taking the `AdministrationTurn` lock, so that a follower fails with `NotLeader`
+    // Check leadership before taking the `AdminLock` lock, so that a follower fails with `NotLeader`
     // instead of reporting that the lock is busy.
     enableStorageEnvelope: Effect.andThen(
       leading,
@@ -203,7 +203,7 @@ const makeIsKeyChangePending = Effect.fnUntraced(function* (sealing: KeySealing 
   return (): boolean => {
     const { members } = applied
     const isSealing =
-      members.level >= Level.sealedKeys && sidecar.state().storageEnvelopeIndex !== 0
+      members.level >= Level.sealedNodeKeys && sidecar.state().storageEnvelopeIndex !== 0
     if (!isSealing || members.byId.size <= 1) return false
     if (members !== durableMembers && rowsOf(store.durable).equals(rowsOf(store.reader))) {
       durableMembers = members

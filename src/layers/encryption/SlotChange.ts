@@ -84,7 +84,7 @@ export const make = Effect.fnUntraced(function* (
     return slots?.of(first.wrapped).slots ?? []
   })
   /**
-   * Runs `change` while holding the `AdministrationTurn` lock. The lock keeps a member from joining with a
+   * Runs `change` while holding the `AdminLock` lock. The lock keeps a member from joining with a
    * KEK that is about to be removed.
    */
   const inTurn = <A, E, R>(change: (turn: Turn, term: Term) => Effect.Effect<A, E, R>) =>
@@ -107,11 +107,11 @@ export const make = Effect.fnUntraced(function* (
         return { index: sidecar.state().rewrappedIndex, wasAlreadyThere }
       })
     )
-    if (applied.members.level >= Level.slotted) return yield* add
+    if (applied.members.level >= Level.kekSlots) return yield* add
     // Raising the level ends rollback, so refuse an invalid slot first.
     const problem = problemOf(yield* currentSlots, slot, slots !== undefined)
     if (problem !== undefined) return yield* problem
-    yield* raiseLevel(Level.slotted)
+    yield* raiseLevel(Level.kekSlots)
     return yield* PartlyDone.after("the level was raised", add)
   })
 
@@ -143,7 +143,7 @@ export const make = Effect.fnUntraced(function* (
   const resume = Effect.catch(
     inTurn(() => finish),
     (failure) =>
-      FailureMeaning.passes(failure)
+      FailureMeaning.isTemporary(failure)
         ? Effect.void
         : Effect.andThen(
             Effect.logWarning(`could not complete the removal of a KEK: ${failure.message}`),

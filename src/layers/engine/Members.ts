@@ -113,7 +113,7 @@ export class RaftEngineMembers {
   private setPeers(): void {
     const { applier, opening, transport } = this.parts
     const { byId, level, nextMemberId } = applier.members
-    const roster = { nextMemberId, isPinned: level >= Level.pinned }
+    const roster = { nextMemberId, isPinned: level >= Level.memberPins }
     transport.setPeers(peersOf(byId.values(), opening.memberId), roster)
   }
 

@@ -63,7 +63,7 @@ const isForwardingFailure = (failure: unknown): failure is ForwardingFailure =>
  * leader id that the other node suggested, because that id could point back to this node.
  */
 const translate = (leader: MemberId, failure: ForwardingFailure): LeaderLost | NotLeader =>
-  FailureMeaning.isOpen(failure)
+  FailureMeaning.isOutcomeUnknown(failure)
     ? new LeaderLost({
         leader,
         cause: "cause" in failure ? String(failure.cause) : failure.message

@@ -8,7 +8,11 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { EndpointUnknown } from "../../domain/api/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
-import { type Ask, type Asked, MemberConnection } from "../../services/front/MemberConnection.ts"
+import {
+  type Ask,
+  type MemberCall,
+  MemberConnection
+} from "../../services/front/MemberConnection.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Handlers from "../rpc/Handlers.ts"
 import * as RpcConnection from "../wire/Connection.ts"
@@ -31,7 +35,7 @@ export const layer = ({ members }: Options): Layer.Layer<MemberConnection, never
             const addressee = { clusterId, memberId: member }
             const marked = RpcConnection.marked(addressee, request(node))
             return yield* RpcConnection.answered(`member ${member}`, marked)
-          }) as Asked<A, E>
+          }) as MemberCall<A, E>
       })
     })
   )

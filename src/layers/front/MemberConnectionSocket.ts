@@ -18,7 +18,11 @@ import * as RcMap from "effect/RcMap"
 import { EndpointUnknown, EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { MemberId } from "../../domain/Ids.ts"
-import { type Ask, type Asked, MemberConnection } from "../../services/front/MemberConnection.ts"
+import {
+  type Ask,
+  type MemberCall,
+  MemberConnection
+} from "../../services/front/MemberConnection.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -54,7 +58,7 @@ const make = Effect.gen(function* () {
         const addressee = { clusterId, memberId: member }
         const answer = connection.ask((rpc) => RpcConnection.marked(addressee, request(rpc)))
         return yield* Effect.raceFirst(answer, connection.silence)
-      }).pipe(Effect.scoped) as Asked<A, E>
+      }).pipe(Effect.scoped) as MemberCall<A, E>
   })
 })
 
@@ -72,18 +76,18 @@ const requireResponsive = ({ answers, endpoint }: RpcConnection.RpcConnection) =
 const plaintextWayTo = (
   transport: Transport["Service"],
   member: MemberId
-): PeerRequests.Way | undefined => {
+): PeerRequests.Connector | undefined => {
   const endpoint = transport.connections().find(({ peer }) => peer === member)?.endpoint
   const at = endpoint === undefined ? undefined : Endpoint.parse(endpoint)
-  return at && { at, connect: SocketDial.inClear(at) }
+  return at && { at, connect: SocketDial.withoutTls(at) }
 }
 
 interface Link {
   readonly connection: RpcConnection.RpcConnection
-  readonly way: PeerRequests.Way
+  readonly way: PeerRequests.Connector
 }
 
-const openOnce = (way: PeerRequests.Way) =>
+const openOnce = (way: PeerRequests.Connector) =>
   Effect.map(
     RpcConnection.open(Endpoint.format(way.at), way.connect, { pingMillis }),
     (connection): Link => ({ connection, way })
@@ -91,7 +95,7 @@ const openOnce = (way: PeerRequests.Way) =>
 
 /** Keeps one connection per member: opens it on demand, and drops it as soon as it ends. */
 const makeConnections = Effect.fnUntraced(function* (
-  wayOf: (member: MemberId) => PeerRequests.Way | undefined
+  wayOf: (member: MemberId) => PeerRequests.Connector | undefined
 ) {
   const scope = yield* Effect.scope
   let forget = (_member: MemberId): Effect.Effect<void> => Effect.void
@@ -108,7 +112,7 @@ const makeConnections = Effect.fnUntraced(function* (
    * Connects to the member. Retries once if the address or the authentication keys changed during the failed
    * attempt.
    */
-  const open = (member: MemberId, way: PeerRequests.Way): ReturnType<typeof openOnce> =>
+  const open = (member: MemberId, way: PeerRequests.Connector): ReturnType<typeof openOnce> =>
     Effect.catch(openOnce(way), (failure) => {
       const currentWay = wayOf(member)
       return currentWay === undefined || PeerRequests.isSame(way, currentWay)

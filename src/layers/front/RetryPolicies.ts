@@ -35,7 +35,7 @@ const isTemporary = (error: unknown, ...kinds: ReadonlyArray<Passing>): boolean 
   return passes !== undefined && kinds.includes(passes)
 }
 
-const isOpen = (error: unknown): boolean => FailureMeaning.isOpen(error as Failure)
+const isOpen = (error: unknown): boolean => FailureMeaning.isOutcomeUnknown(error as Failure)
 
 interface Failure {
   readonly _tag: string

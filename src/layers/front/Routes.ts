@@ -39,11 +39,11 @@ type Sent<T extends Tag> = Effect.Effect<SuccessOf<T>, FailureOf<T> | RpcClientE
  */
 const answerMillisMax = (settings: NodeSettings): Readonly<Record<Takes, number>> => {
   const { capabilityTimeoutMillis, proposalTimeoutMillis, surveyTimeoutMillis } = settings
-  // A membership change waits for five things on the leader: the `AdministrationTurn` lock, the latest
+  // A membership change waits for five things on the leader: the `AdminLock` lock, the latest
   // configuration, the capability check, a writer registration, and the change itself.
   const change = 5 * proposalTimeoutMillis + capabilityTimeoutMillis
   return {
-    // The leader waits for the `AdministrationTurn` lock, and then for the proposal.
+    // The leader waits for the `AdminLock` lock, and then for the proposal.
     proposal: 2 * proposalTimeoutMillis,
     change,
     // Adding a member takes two membership changes, and the learner catches up between them.

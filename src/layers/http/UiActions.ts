@@ -26,7 +26,7 @@ export const Action = Schema.Union([
 ])
 export type Action = typeof Action.Type
 
-export interface Told {
+export interface ActionResult {
   readonly text: string
   /** Each node's answer in a dry run of the cutover. */
   readonly nodes?: ReadonlyArray<{ readonly name: string; readonly answer: string }>
@@ -35,7 +35,7 @@ export interface Told {
 }
 
 const rehearse = (client: RpcClientSocket.Client) =>
-  Effect.map(client.cutoverDryRun, ({ cutoverIndex, nodes }): Told => {
+  Effect.map(client.cutoverDryRun, ({ cutoverIndex, nodes }): ActionResult => {
     const isPossible =
       cutoverIndex === undefined && nodes.every(({ reason }) => reason === undefined)
     return {
@@ -58,30 +58,30 @@ export const run = (client: RpcClientSocket.Client, encryption: UiEncryption, ac
     case "Rehearse":
       return rehearse(client)
     case "EncryptEverything":
-      return Effect.as(encryption.start, { text: "Encryption has started" } satisfies Told)
+      return Effect.as(encryption.start, { text: "Encryption has started" } satisfies ActionResult)
     case "SealValues":
       return Effect.map(
         RpcIdempotent.ask(client.enableStorageEnvelope),
-        ({ index }): Told => ({ text: `Values written after index ${index} are sealed` })
+        ({ index }): ActionResult => ({ text: `Values written after index ${index} are sealed` })
       )
     case "SealLog":
       return Effect.map(
         RpcIdempotent.ask(client.enableRaftEnvelope),
-        ({ barrierClosedMillis, cutoverIndex }): Told => ({
+        ({ barrierClosedMillis, cutoverIndex }): ActionResult => ({
           text: `The log is sealed above index ${cutoverIndex}; writes waited ${barrierClosedMillis.toFixed(0)} ms`
         })
       )
     case "Rotate":
       return Effect.map(
         client.rotateDek({ purpose: action.purpose, replaces: action.replaces }),
-        ({ keyId, replacedKeyId }): Told => ({
+        ({ keyId, replacedKeyId }): ActionResult => ({
           text: `Key ${keyId} is active and replaces key ${replacedKeyId}`
         })
       )
     case "HandOver":
       return Effect.map(
         client.transferLeadership(action.to),
-        (): Told => ({ text: `${action.to} is now the leader` })
+        (): ActionResult => ({ text: `${action.to} is now the leader` })
       )
   }
 }

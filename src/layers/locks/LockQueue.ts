@@ -108,8 +108,11 @@ export const make = Effect.fnUntraced(function* (
     isRejoining = false
   ): Effect.Effect<Place, LockFailure, Scope.Scope> =>
     Effect.gen(function* () {
-      const place = yield* OutageRetry.outlasting(enter(name, value), () => isRejoining && isOpen)
-      const moveUp = OutageRetry.outlasting(places.moveUp(name, place), () => isOpen)
+      const place = yield* OutageRetry.retryDuringOutage(
+        enter(name, value),
+        () => isRejoining && isOpen
+      )
+      const moveUp = OutageRetry.retryDuringOutage(places.moveUp(name, place), () => isOpen)
       const reachFront = Effect.repeat(moveUp, { until: (isFirst) => isFirst })
       place.isFirst = yield* Effect.raceFirst(reachFront, Effect.as(place.lease.lost, false))
       if (place.isFirst && !place.lease.isLost()) return place
@@ -196,7 +199,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
     const put = store.put(key, value, { lease: lease.leaseId })
     const { revision: fencing } = yield* Effect.tapError(put, (failure) => {
       if (failure instanceof LeaseUnknown) return lease.giveUp
-      return FailureMeaning.isOpen(failure) ? addDoubtful(key, lease) : Effect.void
+      return FailureMeaning.isOutcomeUnknown(failure) ? addDoubtful(key, lease) : Effect.void
     })
     const place: Place = {
       key,

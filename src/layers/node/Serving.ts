@@ -83,7 +83,7 @@ export const start = Effect.fnUntraced(function* (options: Omit<Options, "hasKek
   yield* Effect.timeoutOption(engine.replayed, proposalTimeoutMillis)
   const { byId, level } = (yield* AppliedState).members
   const isRemote = listen !== undefined && !Endpoint.isLoopback(listen)
-  if (isRemote && byId.size > 1 && level < Level.pinned) {
+  if (isRemote && byId.size > 1 && level < Level.memberPins) {
     return yield* new ListenRefused({ listen: Endpoint.format(listen), reason: "noKeys" })
   }
   const socketPath = join(directory, LocalSocket.fileName)

@@ -95,7 +95,7 @@ export const changeKek = (
     const { kek } = checked("changeKek", options, "name", "kek", "keep")
     if (!(kek instanceof KeyEncryptionKey))
       throw OptionArguments.refusal("`kek` must be a KeyEncryptionKey")
-    return onOwnNode((client) => ChangeKek.make(client, options), Level.slotted, options)
+    return onOwnNode((client) => ChangeKek.make(client, options), Level.kekSlots, options)
   })
 
 /** The errors of `rotateDek`. */
@@ -126,7 +126,7 @@ export const retireDek = (
         Procedure.make((report: Procedure.Report<RetireDek.Event>) =>
           RetireDek.run(client, options, report)
         ),
-      Level.resealable,
+      Level.rewrite,
       options
     )
   })

@@ -58,6 +58,6 @@ function statusSince(client: Client, begunIndex: LogIndex) {
   return Idempotent.ask(
     read,
     client,
-    (failure) => failure._tag === "RewriteNotSeen" || FailureMeaning.passes(failure)
+    (failure) => failure._tag === "RewriteNotSeen" || FailureMeaning.isTemporary(failure)
   )
 }

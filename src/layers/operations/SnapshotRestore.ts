@@ -275,7 +275,7 @@ const writeState = Effect.fnUntraced(function* (
   invariant(old !== undefined, "a snapshot has a state")
   const keys = yield* generateKeys(life.clusterId, old.sidecar.keys, old.applied.index)
   const level = Math.max(life.level, old.members.level)
-  const sealsNodeKey = level >= Level.sealedKeys && old.sidecar.storageEnvelopeIndex !== 0
+  const sealsNodeKey = level >= Level.sealedNodeKeys && old.sidecar.storageEnvelopeIndex !== 0
   const pin = yield* createNodeKey(sealsNodeKey ? keys?.storage : undefined)
   const state = SnapshotState.begun(old, { ...life, keys, member: { ...life.member, pin } })
   if (keys !== undefined) {

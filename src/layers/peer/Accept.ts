@@ -135,8 +135,8 @@ const makeAnswerIntroduction = Effect.gen(function* () {
  * Builds the handlers for introductions. Founders and invited nodes sign their introductions. An unsigned
  * introduction is accepted only from this machine, and its sender waits until an operator runs `member add`.
  */
-const makeDoor: Effect.Effect<IntroductionHandler.Door, never, Introductions> = Effect.gen(
-  function* () {
+const makeDoor: Effect.Effect<IntroductionHandler.IntroductionHandlers, never, Introductions> =
+  Effect.gen(function* () {
     const { answer } = yield* Introductions
     const nodeIdentity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
     const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
@@ -156,8 +156,7 @@ const makeDoor: Effect.Effect<IntroductionHandler.Door, never, Introductions> = 
         return { answer: { ...reply, why }, key }
       }
     }
-  }
-)
+  })
 
 /**
  * Answers capability challenges. Once the members' TLS keys are pinned, only members get an answer, because

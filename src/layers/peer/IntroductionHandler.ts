@@ -15,7 +15,7 @@ import type { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import type { PeerSocket } from "./Socket.ts"
 
 /** The handlers for the two kinds of introduction. If a handler is absent, that kind gets no answer. */
-export interface Door {
+export interface IntroductionHandlers {
   /** Answers a plaintext introduction. */
   readonly answer?: (introduction: Introduction.Introduction) => AdmissionAnswer.AdmissionAnswer
   /**
@@ -37,7 +37,7 @@ interface AnswerFrame {
 export function answerTo(
   { body, type }: Frame,
   socket: PeerSocket,
-  door: Door,
+  door: IntroductionHandlers,
   identity: NodeIdentity["Service"] | undefined
 ): AnswerFrame | undefined {
   if (type === "proven") return identity && provenAnswer(body, socket, door, identity)
@@ -55,7 +55,7 @@ export function answerTo(
  */
 function plainAnswer(
   body: Buffer,
-  answer: NonNullable<Door["answer"]>
+  answer: NonNullable<IntroductionHandlers["answer"]>
 ): AdmissionAnswer.AdmissionAnswer | undefined {
   const introduction = Introduction.decode(body)
   if (Result.isSuccess(introduction)) return answer(introduction.success)
@@ -66,7 +66,7 @@ function plainAnswer(
 function provenAnswer(
   body: Buffer,
   { binding, ownPin, pin }: PeerSocket,
-  { answerProven }: Door,
+  { answerProven }: IntroductionHandlers,
   identity: NodeIdentity["Service"]
 ): AnswerFrame | undefined {
   const proven = Result.getOrUndefined(SignedMessage.decode(body))

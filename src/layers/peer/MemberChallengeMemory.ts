@@ -18,7 +18,7 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
   })
 })
 
-/** Provides `MemberChallenge` on a memory network. The node's name comes from `Opening`. */
+/** Provides `MemberChallenge` on a memory network. The node's name comes from `Boot`. */
 export const layer = (options: {
   readonly network: MemoryNetwork
 }): Layer.Layer<MemberChallenge, never, Capability | Boot> =>

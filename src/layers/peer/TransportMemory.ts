@@ -237,7 +237,7 @@ const makeTakeIn =
       return yield* new SnapshotTransferFailure({ peer, reason })
     })
 
-/** Provides `Transport` on a memory network. The node's identity comes from `Opening`. */
+/** Provides `Transport` on a memory network. The node's identity comes from `Boot`. */
 export const layer = (options: {
   readonly network: MemoryNetwork
 }): Layer.Layer<Transport, never, NodeConfig | Boot> => Layer.effect(Transport, make(options))

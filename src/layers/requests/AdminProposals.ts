@@ -12,7 +12,7 @@ import type { ProposalEvent } from "../../domain/engine/PendingProposals.ts"
 import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import type { Administering, ProposeFailure } from "../../services/requests/Coordinator.ts"
+import type { AdminContext, ProposeFailure } from "../../services/requests/Coordinator.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 
 export const makeAdminister = Effect.gen(function* () {
@@ -20,7 +20,7 @@ export const makeAdminister = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
   const space = yield* FreeSpace
   const wrapFlag = yield* WrapFlag
-  const propose = (body: Uint8Array, { keep, term }: Administering) => {
+  const propose = (body: Uint8Array, { keep, term }: AdminContext) => {
     const settle = keep?.() ?? (() => {})
     const answer = Deferred.makeUnsafe<AppliedOutcome, ProposeFailure>()
     const refuse = (failure: ProposeFailure) => {
@@ -46,7 +46,7 @@ export const makeAdminister = Effect.gen(function* () {
     })
     return Effect.as(Effect.forkDetach(append, { startImmediately: true }), answer)
   }
-  return (body: Uint8Array, administering: Administering) =>
+  return (body: Uint8Array, administering: AdminContext) =>
     Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(
         Effect.suspend(() => propose(body, administering)),

@@ -33,14 +33,20 @@ import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import {
-  type Administering,
+  type AdminContext,
   Coordinator,
   type ProposeFailure
 } from "../../services/requests/Coordinator.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { failureOf, makeAdminister, type Unapplied } from "./AdminProposals.ts"
-import type { Answer, Answered, Asked, OutcomeOfOne, TakenIn } from "./ProposalIntake.ts"
+import type {
+  AdmittedRequest,
+  Answer,
+  Answered,
+  OutcomeOfOne,
+  Submission
+} from "./ProposalIntake.ts"
 import * as ProposalIntake from "./ProposalIntake.ts"
 import { currentContext, SlowRequests, type Timed } from "./SlowRequests.ts"
 
@@ -70,7 +76,7 @@ const make = Effect.gen(function* () {
       (answer) => expectOutcome(answer, tag)
     )
   const administerAs = <Tag extends AppliedOutcome["_tag"]>(
-    [body, administering]: readonly [Uint8Array, Administering],
+    [body, administering]: readonly [Uint8Array, AdminContext],
     tag: Tag
   ) =>
     Effect.map(withTimeout(administer(body, administering), false), (outcome) =>
@@ -138,7 +144,7 @@ const timingOut =
     })
 
 type AdministerAs = <Tag extends AppliedOutcome["_tag"]>(
-  args: readonly [Uint8Array, Administering],
+  args: readonly [Uint8Array, AdminContext],
   tag: Tag
 ) => Effect.Effect<Extract<AppliedOutcome, { readonly _tag: Tag }>, ProposeFailure>
 
@@ -196,14 +202,14 @@ const makePropose = Effect.gen(function* () {
   const wrapFlag = yield* WrapFlag
   const { counters, depths, report } = yield* Telemetry
   const config = yield* NodeConfig
-  const group = new GroupCommit<TakenIn>({ ...config, batchAnswerBytesMax })
+  const group = new GroupCommit<AdmittedRequest>({ ...config, batchAnswerBytesMax })
   const { takeIn, leave, shut } = yield* ProposalIntake.make(group)
   depths.pendingCount = () => group.count
   depths.pendingBytes = () => group.pendingBytes
   const isWaiting = yield* Latch.make(false)
   const slow = new SlowRequests(config.slowRequestMillis, report)
   const { fail, succeed } = settling(leave, slow)
-  const onEvent = (batch: ReadonlyArray<TakenIn>) => (event: ProposalEvent) => {
+  const onEvent = (batch: ReadonlyArray<AdmittedRequest>) => (event: ProposalEvent) => {
     if (event._tag === "TermLeft") return
     if (event._tag !== "Applied") {
       counters.proposals[fateOf[event._tag]] += batch.length
@@ -252,7 +258,7 @@ const makePropose = Effect.gen(function* () {
   )
   const { loop, ...wakes } = loopOf(appendDetached, isWaiting)
   yield* Effect.forkScoped(loop)
-  return yield* makeWaysIn({ group, takeIn, leave, slow, ...wakes })
+  return yield* makeSubmit({ group, takeIn, leave, slow, ...wakes })
 })
 
 /** A batch waits for more client requests for at most this many iterations of the event loop. */
@@ -284,13 +290,13 @@ type Intake = Effect.Success<ReturnType<typeof ProposalIntake.make>>
 
 /** Builds the functions that answer a batch's callers when the batch succeeds or fails. */
 const settling = (leave: Intake["leave"], slow: SlowRequests) => ({
-  succeed: (batch: ReadonlyArray<TakenIn>, answers: ReadonlyArray<Answer>) => {
+  succeed: (batch: ReadonlyArray<AdmittedRequest>, answers: ReadonlyArray<Answer>) => {
     slow.answering(batch)
     leave(batch)
     for (const [position, { resume }] of batch.entries()) resume(Result.succeed(answers[position]!))
     slow.answered(batch)
   },
-  fail: (batch: ReadonlyArray<TakenIn>, failure: ProposeFailure) => {
+  fail: (batch: ReadonlyArray<AdmittedRequest>, failure: ProposeFailure) => {
     slow.failed(batch, failure._tag)
     leave(batch)
     for (const { resume } of batch) resume(Result.fail(failure))
@@ -298,30 +304,30 @@ const settling = (leave: Intake["leave"], slow: SlowRequests) => ({
 })
 
 interface WayIn extends Pick<Intake, "takeIn" | "leave"> {
-  readonly group: GroupCommit<TakenIn>
+  readonly group: GroupCommit<AdmittedRequest>
   readonly wake: () => void
   readonly wakeForFrame: () => void
   readonly slow: SlowRequests
 }
 
 /** Builds `propose` for one request, and `proposeAll` for many. */
-const makeWaysIn = Effect.fnUntraced(function* (parts: WayIn) {
+const makeSubmit = Effect.fnUntraced(function* (parts: WayIn) {
   const { group, leave, slow, takeIn, wake, wakeForFrame } = parts
   const { counters } = yield* Telemetry
   /** Queues a request, or answers it at once if it is refused. */
   const take = (
-    submission: Asked,
+    submission: Submission,
     startedAt: number,
     context: Timed["context"],
-    resume: TakenIn["resume"]
-  ): TakenIn | undefined => {
+    resume: AdmittedRequest["resume"]
+  ): AdmittedRequest | undefined => {
     const term = takeIn(submission)
     if (typeof term !== "number") {
       counters.refused(term._tag)
       resume(Result.fail(term))
       return undefined
     }
-    const queued: TakenIn = {
+    const queued: AdmittedRequest = {
       ...submission,
       term,
       resume,
@@ -337,7 +343,7 @@ const makeWaysIn = Effect.fnUntraced(function* (parts: WayIn) {
    * Removes a request from the queue when its caller stops waiting. A request that is already in a batch
    * stays in that batch.
    */
-  const withdraw = (queued: TakenIn | undefined) => {
+  const withdraw = (queued: AdmittedRequest | undefined) => {
     if (queued === undefined) return
     slow.abandoned(queued)
     if (!group.withdraw(queued)) return
@@ -345,7 +351,7 @@ const makeWaysIn = Effect.fnUntraced(function* (parts: WayIn) {
     leave([queued])
   }
   return {
-    propose: (submission: Asked) =>
+    propose: (submission: Submission) =>
       Effect.callback<Answer, ProposeFailure>((resume) => {
         const queued = take(submission, slow.arrivalMillis(), currentContext(), (answer) =>
           resume(Effect.fromResult(answer))
@@ -354,7 +360,7 @@ const makeWaysIn = Effect.fnUntraced(function* (parts: WayIn) {
         return Effect.sync(() => withdraw(queued))
       }),
     /** Queues all requests at once, fills in `answers`, and returns when every request has its answer. */
-    proposeAll: (all: ReadonlyArray<Asked>, answers: Array<Answered | undefined>) =>
+    proposeAll: (all: ReadonlyArray<Submission>, answers: Array<Answered | undefined>) =>
       Effect.callback<void>((resume) => {
         let remainingCount = all.length
         const answerAt = (position: number) => (answer: Answered) => {
@@ -377,7 +383,7 @@ const makeWaysIn = Effect.fnUntraced(function* (parts: WayIn) {
   }
 })
 
-const bodyOf = (batch: ReadonlyArray<TakenIn>): Uint8Array =>
+const bodyOf = (batch: ReadonlyArray<AdmittedRequest>): Uint8Array =>
   batch[0]!.isAlone
     ? batch[0]!.request
     : Payload.encodeRequests(batch.map(({ request, session }) => ({ session, content: request })))

@@ -49,7 +49,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
       appliedRevision >= atLeast ? Effect.void : caughtUp
     )
   }
-  /** Waits until the applied state is recent enough, and then runs `read` in a time slice (`ThreadTurns`). */
+  /** Waits until the applied state is recent enough, and then runs `read` in a time slice (`SharedTimeSlice`). */
   const inTurn = <A, E>(options: Freshness, read: Effect.Effect<A, E>) =>
     Effect.andThen(
       ready(options),

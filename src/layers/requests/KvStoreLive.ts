@@ -115,7 +115,8 @@ const makeWrites = Effect.gen(function* () {
    * command must not be proposed, because it would halt a member that runs an earlier release.
    */
   const missingLeaseIn = (command: Command.Command) => {
-    const leaseId = applied.members.level < Level.watchable ? Command.leaseOf(command) : undefined
+    const leaseId =
+      applied.members.level < Level.watchesAndLeases ? Command.leaseOf(command) : undefined
     return leaseId && ({ _tag: "LeaseUnknown", leaseId } as const)
   }
   return {

@@ -226,7 +226,7 @@ const keepScanning = Effect.fnUntraced(function* (
   const applied = yield* AppliedState
   // Do not scan until the cluster's level supports leases. Until then, a scan finds nothing. Such scans would
   // waste CPU in a process that runs many nodes, such as a process that keeps many Raft logs in a database.
-  while (applied.members.level < Level.watchable)
+  while (applied.members.level < Level.watchesAndLeases)
     yield* engine.appliedBeyond(applied.position.index)
   for (;;) {
     yield* Effect.sleep(scanMillis)

@@ -43,10 +43,10 @@ export type Answer = RequestOutcome | OutcomeOfOne
  * A user request before it is admitted. If `isAlone` is set, the request is not batched with others, and
  * `request` is already encoded as the payload of a whole entry.
  */
-export type Asked = Omit<TakenIn, "term" | "resume" | keyof Timed>
+export type Submission = Omit<AdmittedRequest, "term" | "resume" | keyof Timed>
 
 /** An admitted request, with the callback of its caller. */
-export interface TakenIn extends Waiting, Timed {
+export interface AdmittedRequest extends Waiting, Timed {
   readonly session: SessionSequence | undefined
   /** If set, the request is valid only in this term, and is refused in any other term. */
   readonly inTerm?: Term | undefined
@@ -61,14 +61,14 @@ export const shuttingDown = "it is shutting down"
  * Returns the disk space needed to store a write's answer. An answer is stored only if the write belongs to a
  * session.
  */
-const recordedBytesOf = ({ answerBytesMax, session }: Asked): number =>
+const recordedBytesOf = ({ answerBytesMax, session }: Submission): number =>
   session === undefined ? 0 : answerBytesMax
 
 /**
  * Builds `takeIn`, which admits a request and reserves disk space for it, and `leave`, which frees that
  * space.
  */
-export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
+export const make = Effect.fnUntraced(function* (group: GroupCommit<AdmittedRequest>) {
   const barrier = yield* QuiescenceBarrier
   const engine = yield* RaftEngine
   const space = yield* FreeSpace
@@ -79,7 +79,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
       isShut = true
     },
     /** Admits the request and returns the current term, or returns the reason for refusing the request. */
-    takeIn: (submission: Asked): Term | ProposeRejection | SpaceLow => {
+    takeIn: (submission: Submission): Term | ProposeRejection | SpaceLow => {
       const { request } = submission
       const recordedBytes = recordedBytesOf(submission)
       if (isShut) return new NodeStopped({ reason: shuttingDown })
@@ -102,7 +102,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
       return new CutoverInFlight({})
     },
     /** Releases requests that have ended: applied, failed or withdrawn. All must be from the same term. */
-    leave: (requests: ReadonlyArray<TakenIn>): void => {
+    leave: (requests: ReadonlyArray<AdmittedRequest>): void => {
       barrier.settle({ count: requests.length, term: requests[0]!.term })
       for (const each of requests) space.release(each.request.length, recordedBytesOf(each))
     }

@@ -11,7 +11,7 @@ export const layer: Layer.Layer<StateMachine> = Layer.succeed(StateMachine, {
   canApply: (request, level) => {
     const command = Command.decode(request)
     if (Result.isFailure(command)) return false
-    return level >= Level.watchable || Command.leaseOf(command.success) === undefined
+    return level >= Level.watchesAndLeases || Command.leaseOf(command.success) === undefined
   },
   read: KvMachine.read
 })

@@ -18,12 +18,12 @@ export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const raiseLevel = yield* LevelUpgrade.make
   const failUnfinished = () => Effect.fail(new UpgradeUnfinished({}))
-  const raise = Effect.catchTags(raiseLevel(Level.watchable), {
+  const raise = Effect.catchTags(raiseLevel(Level.watchesAndLeases), {
     CapabilityCheckFailed: failUnfinished,
     MembershipChangeInProgress: failUnfinished
   })
   return Effect.gen(function* () {
-    if (applied.members.level >= Level.watchable) return
+    if (applied.members.level >= Level.watchesAndLeases) return
     if ((yield* RequestCaller)._tag === "Client") return yield* new UpgradeUnfinished({})
     yield* raise
   })

@@ -67,7 +67,7 @@ const make = Effect.gen(function* () {
   }
   /**
    * Reads the changes that start at revision `from`. Recent changes are read immediately. A read of older
-   * changes takes longer, so it waits for a time slice (`ThreadTurns`).
+   * changes takes longer, so it waits for a time slice (`SharedTimeSlice`).
    */
   const page = ({ span }: WatchOptions, from: Revision) => {
     const read = Effect.flatMap(

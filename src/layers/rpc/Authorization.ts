@@ -16,7 +16,7 @@ import type { SuccessValue } from "effect/rpc/RpcMiddleware"
 import * as Schema from "effect/Schema"
 import * as AccessPolicy from "../../domain/access/AccessPolicy.ts"
 import * as CallerHeader from "../../domain/access/CallerHeader.ts"
-import { Judged } from "../../domain/api/AccessApi.ts"
+import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
 import * as Operations from "../../domain/api/Operations.ts"
 import { grantOf } from "../../domain/grants/Access.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
@@ -30,7 +30,7 @@ import type { ClientQuotas } from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DeniedRequests from "./DeniedRequests.ts"
 import * as InFlightLimit from "./InFlightLimit.ts"
-import { type Asked, judge, refusalFails, whileAllowed } from "./PermissionGuard.ts"
+import { type CallerRequest, judge, refusalFails, whileAllowed } from "./PermissionGuard.ts"
 
 const stranger = { _tag: "Stranger" } as const
 
@@ -39,7 +39,7 @@ type Handler<E> = Effect.Effect<SuccessValue, E>
 /** Returns a wrapper that logs an administrative request with its outcome. */
 const makeReporter =
   (report: Telemetry["Service"]["report"]) =>
-  <E>(response: Handler<E>, { payload, request }: Asked, caller: string): Handler<E> =>
+  <E>(response: Handler<E>, { payload, request }: CallerRequest, caller: string): Handler<E> =>
     Effect.onExit(response, (exit) =>
       Effect.sync(() => {
         const failure = Result.getOrUndefined(Exit.findError(exit))
@@ -67,7 +67,7 @@ const make = Effect.gen(function* () {
    */
   const runIfAllowed = <E>(
     handler: Handler<E>,
-    incoming: Asked,
+    incoming: CallerRequest,
     onRefusal: (refusal: AccessDenied) => Handler<E>
   ): Handler<E> =>
     Effect.suspend(() => {
@@ -80,7 +80,7 @@ const make = Effect.gen(function* () {
         ? Effect.tap(handler, () => recheck)
         : whileAllowed(recheck)(handler)
     })
-  const authorize = <E>(handler: Handler<E>, incoming: Asked): Handler<E> =>
+  const authorize = <E>(handler: Handler<E>, incoming: CallerRequest): Handler<E> =>
     runIfAllowed(handler, incoming, (refusal) =>
       // An unknown client may have been granted access in an entry that this node has not applied yet. Catch
       // up with the log, and check once more.
@@ -90,7 +90,7 @@ const make = Effect.gen(function* () {
     )
   const withReport = makeReporter(report)
 
-  return Judged.of((work, { headers, payload, rpc }) =>
+  return AuthMiddleware.of((work, { headers, payload, rpc }) =>
     Effect.withFiber((fiber) => {
       const handler = fiber.getRef(OpenRequests.Current)?.track(work) ?? work
       const request = rpc._tag
@@ -140,12 +140,12 @@ const make = Effect.gen(function* () {
 type LogDenial = Effect.Success<typeof DeniedRequests.make>
 
 /**
- * Provides `CallJudge` to the handler of a frame, which is a batch of calls. The handler authorizes each call
+ * Provides `CallAuthorizer` to the handler of a frame, which is a batch of calls. The handler authorizes each call
  * as if it had been sent alone.
  */
 const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
   const { confirmed, current } = yield* AccessAdmin
-  return <E>(handler: Handler<E>, { caller }: Asked, isFromMember: boolean) =>
+  return <E>(handler: Handler<E>, { caller }: CallerRequest, isFromMember: boolean) =>
     Effect.suspend(() => {
       const access = current()
       let name: string | undefined
@@ -163,5 +163,5 @@ const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
     })
 })
 
-export const layer: Layer.Layer<Judged, never, AccessAdmin | ClientQuotas | Telemetry> =
-  Layer.effect(Judged, make)
+export const layer: Layer.Layer<AuthMiddleware, never, AccessAdmin | ClientQuotas | Telemetry> =
+  Layer.effect(AuthMiddleware, make)

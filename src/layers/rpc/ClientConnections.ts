@@ -23,7 +23,7 @@ import { ConnectionQuotas } from "./ConnectionQuotas.ts"
  * The listener that accepted a connection. Each listener has its own connection limit, so a full listener
  * does not block the others.
  */
-export type Door = "client" | "member" | "operator"
+export type ListenerKind = "client" | "member" | "operator"
 
 /** A connection and the time of its last activity. Mutable. */
 class ClientConnection {
@@ -83,7 +83,7 @@ export class ClientConnections extends Context.Service<
      */
     readonly accept: <A, E, R>(
       socket: NetSocket,
-      door: Door,
+      door: ListenerKind,
       serve: (writes: (to: NetSocket) => SocketWriter) => Effect.Effect<A, E, R>
     ) => Effect.Effect<void, E, R>
     /** Counts the connection against its client's limit, and runs `serve` unless the limit is reached. */

@@ -17,7 +17,7 @@ import * as Rpc from "effect/rpc/Rpc"
 import { RequestId } from "effect/rpc/RpcMessage"
 import * as Socket from "effect/socket/Socket"
 import * as Tracer from "effect/Tracer"
-import { Judged } from "../../domain/api/AccessApi.ts"
+import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
 import * as DirectMessage from "../../domain/api/DirectMessage.ts"
 import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
 import { SealogApi } from "../../domain/api/SealogApi.ts"
@@ -48,7 +48,7 @@ export const Current: Context.Reference<Connection | undefined> = Context.Refere
 /** Returns a function that opens the direct path of one connection. */
 export const make = Effect.gen(function* () {
   const handlers = yield* KvFrames.make
-  const judge = yield* Judged
+  const judge = yield* AuthMiddleware
   const drain = yield* RpcDrain
   const isTraced = (yield* Tracer.Tracer) !== Tracer.nativeTracer
   const client = new Rpc.ServerClient(0)
@@ -138,7 +138,7 @@ function encodeResponse(id: number, exit: Exit.Exit<SuccessOf<Tag>, FailureOf<Ta
 
 /**
  * Returns a function that adds the direct path to a socket, and runs `serveRpc` with the remaining messages.
- * The socket must deliver whole frames (`FrameRoom`).
+ * The socket must deliver whole frames (`RequestReader`).
  */
 export const makeOnSocket = Effect.map(make, (open) =>
   Effect.fnUntraced(function* <A, E, R>(

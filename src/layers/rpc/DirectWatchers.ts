@@ -3,7 +3,7 @@
  * ends each watch. Watchers that are offered the same frame share one message.
  *
  * Each watcher's rights are checked before each frame. Every message is charged to the connection's budget,
- * and a watcher has no more unacknowledged frames than a stream of RPC has (`AnswersAhead`).
+ * and a watcher has no more unacknowledged frames than a stream of RPC has (`StreamWindow`).
  * Proof: `test/layers/rpc/DirectWatchers.test.ts`, `test/contracts/Watch.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -1,5 +1,5 @@
 /**
- * Rejects a request if too many requests are already in progress. `Shares` defines the limits (SPEC §9).
+ * Rejects a request if too many requests are already in progress. `Quotas` defines the limits (SPEC §9).
  * Without limits, requests would pile up while they wait for an election, a cutover or the leader's answer.
  *
  * Proof: `test/layers/rpc/WaitingRequests.test.ts`.
@@ -10,7 +10,7 @@ import * as Operations from "../../domain/api/Operations.ts"
 import { TooManyProposals } from "../../domain/engine/Errors.ts"
 import type { Full } from "../../domain/shares/Quotas.ts"
 import { ClientQuotas } from "./ClientQuotas.ts"
-import type { Asked } from "./PermissionGuard.ts"
+import type { CallerRequest } from "./PermissionGuard.ts"
 
 export const make = Effect.gen(function* () {
   const { holderOf, shares } = yield* ClientQuotas
@@ -19,7 +19,7 @@ export const make = Effect.gen(function* () {
    */
   return (
     fiber: Fiber.Fiber<unknown, unknown>,
-    { caller, payload, request }: Asked
+    { caller, payload, request }: CallerRequest
   ): TooManyProposals | undefined => {
     const load = Operations.loadOf(request, payload)
     const holder = holderOf(caller)

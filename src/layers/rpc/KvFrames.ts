@@ -24,7 +24,7 @@ import { ResponseBudget } from "./ResponseBudget.ts"
 type Answers = ReadonlyArray<KvFrame.Answer>
 type Served = Effect.Effect<{ readonly answers: Answers }>
 
-/** The handlers of frames. RPC and the direct path both call them, inside the middleware `Judged`. */
+/** The handlers of frames. RPC and the direct path both call them, inside the middleware `AuthMiddleware`. */
 export type Handlers = {
   readonly [T in "KvWriteAll" | "KvGetAll"]: (
     payload: PayloadOf<T>,

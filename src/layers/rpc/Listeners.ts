@@ -35,7 +35,7 @@ import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import { ServerKeys } from "../socket/ServerKeys.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
-import { ClientConnections, type Door } from "./ClientConnections.ts"
+import { ClientConnections, type ListenerKind } from "./ClientConnections.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as FingerprintTracker from "./FingerprintTracker.ts"
 import * as RequestReader from "./RequestReader.ts"
@@ -109,7 +109,7 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
    */
   const makeTake =
     <E, R>(serve: Serve<E, R>) =>
-    (door: Door, netSocket: NetSocket, identification: Effect.Effect<Visitor, void>) =>
+    (door: ListenerKind, netSocket: NetSocket, identification: Effect.Effect<Visitor, void>) =>
       connections.accept(netSocket, door, (writes) =>
         Effect.gen(function* () {
           const visitor = Option.getOrUndefined(yield* Effect.option(identification))
@@ -215,7 +215,7 @@ const netSocketOf = Effect.map(Effect.serviceOption(NodeSocket.NetSocket), (netS
 const serveMembers = Effect.fnUntraced(function* <E, R>(
   requests: PeerRequests["Service"],
   take: (
-    door: Door,
+    door: ListenerKind,
     socket: NetSocket,
     identification: Effect.Effect<Visitor>
   ) => Effect.Effect<void, E, R>

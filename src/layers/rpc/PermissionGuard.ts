@@ -10,7 +10,7 @@ import type { Access } from "../../domain/grants/Access.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 
-export interface Asked {
+export interface CallerRequest {
   readonly caller: AccessPolicy.Caller
   /** The tag of the request. */
   readonly request: string
@@ -20,7 +20,7 @@ export interface Asked {
 /** Returns an effect that authorizes the request against the current grants each time it runs. */
 export const judge = (
   current: () => Access,
-  { caller, payload, request }: Asked
+  { caller, payload, request }: CallerRequest
 ): Effect.Effect<void, AccessDenied> =>
   Effect.suspend(() => {
     const refusal = AccessPolicy.refusalOf(current(), caller, request, payload)

@@ -53,7 +53,7 @@ export interface RequestRooms {
   /** The reservation for the result of a write. It covers the largest result that the write can have. */
   readonly written: Room
   /**
-   * The reservation for the next response of a stream, from the budget of `read`. `AnswersAhead` releases
+   * The reservation for the next response of a stream, from the budget of `read`. `StreamWindow` releases
    * it once the response is sent.
    */
   readonly streamed: Room

@@ -1,5 +1,5 @@
 /**
- * Serves `SealogApi` on the connections that `Doors` accepts.
+ * Serves `SealogApi` on the connections that `Listeners` accepts.
  *
  * A bug in one handler does not fail the client's other calls, because the server runs with the option
  * `disableFatalDefects`.
@@ -17,7 +17,7 @@ import * as Schedule from "effect/Schedule"
 import * as Socket from "effect/socket/Socket"
 import * as SocketServer from "effect/socket/SocketServer"
 import * as Tracer from "effect/Tracer"
-import { Judged } from "../../domain/api/AccessApi.ts"
+import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
 import type { ListenFailure, ListenRefused } from "../../domain/api/Errors.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
@@ -77,11 +77,11 @@ const makeTrackRequest = Effect.map(
  * response is sent.
  */
 const authorization = Layer.effect(
-  Judged,
+  AuthMiddleware,
   Effect.gen(function* () {
     const trackRequest = yield* makeTrackRequest
-    const judge = yield* Judged
-    return Judged.of((handler, options) =>
+    const judge = yield* AuthMiddleware
+    return AuthMiddleware.of((handler, options) =>
       Effect.flatMap(ResponseBudget.ResponseBudget, (rooms) => {
         const response = judge(handler, options)
         return rooms === ResponseBudget.endlessRooms ? trackRequest(response) : response

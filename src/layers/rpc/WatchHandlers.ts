@@ -2,7 +2,7 @@
  * The RPC handlers for watches. A watch ends if the caller loses access to the watched keys, or if this node
  * is no longer ready (SPEC §22).
  *
- * Only a few responses are sent before the client acknowledges them (`AnswersAhead`), so a slow client costs
+ * Only a few responses are sent before the client acknowledges them (`StreamWindow`), so a slow client costs
  * little memory. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -27,13 +27,13 @@ const betweenReportsMillis = 60_000
 
 /** Whether a retry can help. `NodeStopped` is temporary for a remote node, but final for an embedded node. */
 const isOutage = (failure: Failure): boolean =>
-  FailureMeaning.passes(failure) && (failure._tag !== "NodeStopped" || "nodeName" in failure)
+  FailureMeaning.isTemporary(failure) && (failure._tag !== "NodeStopped" || "nodeName" in failure)
 
 /**
  * Retries `call` until it succeeds or fails permanently. The caller can turn retries off with `hasBegun`:
  * while that function returns false, even a temporary failure is returned.
  */
-export const outlasting = Effect.fnUntraced(function* <A, E extends Failure, R>(
+export const retryDuringOutage = Effect.fnUntraced(function* <A, E extends Failure, R>(
   call: Effect.Effect<A, E, R>,
   hasBegun: () => boolean = () => true
 ): Effect.fn.Return<A, E, R> {

@@ -73,7 +73,7 @@ const openError = (cause: unknown): Socket.SocketError =>
   new Socket.SocketError({ reason: new Socket.SocketOpenError({ kind: "Unknown", cause }) })
 
 /** Connects without TLS, over TCP or a Unix socket. */
-export const inClear = (at: NetConnectOpts): Connect =>
+export const withoutTls = (at: NetConnectOpts): Connect =>
   opening(() => createConnection({ ...at, noDelay: true }), "connect")
 
 /** Opens a socket and waits for `event`, which signals that the connection is ready. */

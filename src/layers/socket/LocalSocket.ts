@@ -104,4 +104,4 @@ export const listening = Effect.fnUntraced(function* <A, R>(
 })
 
 export const dialled = (path: string): Dial.Connect =>
-  Effect.flatMap(shortPathOf(path), (shortPath) => Dial.inClear({ path: shortPath }))
+  Effect.flatMap(shortPathOf(path), (shortPath) => Dial.withoutTls({ path: shortPath }))

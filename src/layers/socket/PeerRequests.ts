@@ -18,7 +18,7 @@ import type * as Dial from "./Dial.ts"
 /**
  * How to connect to another member's services. A connection closes with the scope in which `connect` runs.
  */
-export interface Way {
+export interface Connector {
   readonly at: Endpoint.Endpoint
   readonly connect: Dial.Connect
   /**
@@ -34,14 +34,14 @@ export interface Way {
 }
 
 /** Returns true if `one` and `other` have the same address and keys, so that they can share a connection. */
-export const isSame = (one: Way, other: Way): boolean =>
+export const isSame = (one: Connector, other: Connector): boolean =>
   Endpoint.format(one.at) === Endpoint.format(other.at) &&
   one.keys?.own === other.keys?.own &&
   one.keys?.newest === other.keys?.newest &&
   one.keys?.expected === other.keys?.expected
 
 type Handle = (socket: Socket) => Effect.Effect<void>
-type WayTo = (member: MemberId) => Way | undefined
+type WayTo = (member: MemberId) => Connector | undefined
 
 export class PeerRequests extends Context.Service<
   PeerRequests,

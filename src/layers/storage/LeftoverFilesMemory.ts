@@ -1,5 +1,5 @@
 /**
- * An in-memory version of `RemainsDirectory`. The only possible leftovers on a {@link MemoryDisk} are other
+ * An in-memory version of `LeftoverFilesDirectory`. The only possible leftovers on a {@link MemoryDisk} are other
  * state generations.
  *
  * Proof: `test/contracts/Audit.ts`.

@@ -154,7 +154,7 @@ function makeRaftLogStore(
   const write: WriteLog = (logWrite, extraRecords = []) =>
     Effect.suspend(() => {
       const { changes: logChanges, last } = changesOf(groupId, logWrite, cursor)
-      const mayCut = format >= Level.pieced
+      const mayCut = format >= Level.splitEntries
       const changes = { ...logChanges, mayCut, records: [...logChanges.records, ...extraRecords] }
       if (changes.entries.length === 0 && changes.records.length === 0) return Effect.void
       const moveCursor = Effect.sync(() => {

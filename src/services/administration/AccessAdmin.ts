@@ -46,7 +46,7 @@ export interface Revoked {
  * has the fingerprint of that key.
  *
  * `pin` identifies the client. `keyId` identifies the DEK from which the cluster key was derived. If the
- * client asked for no cluster key, `keyId` has the special value `SeenKeys.certificate`.
+ * client asked for no cluster key, `keyId` has the special value `UsedClusterKeys.certificate`.
  */
 export interface KeyUse {
   readonly pin: Pin

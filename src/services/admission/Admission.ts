@@ -2,7 +2,7 @@
  * How a new data directory becomes part of a cluster (SPEC §3, §15). The node either founds a cluster, alone
  * or with other nodes, or joins an existing cluster.
  *
- * `OpeningLive` calls this service only once for each data directory. Nodes that start with the same list of
+ * `BootLive` calls this service only once for each data directory. Nodes that start with the same list of
  * founding members never form two separate clusters. A node is never admitted under another node's member id.
  */
 import * as Context from "effect/Context"

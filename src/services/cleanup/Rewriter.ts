@@ -37,7 +37,7 @@ export class Rewriter extends Context.Service<
   {
     /**
      * Begins a rewrite, unless one has already begun under the active key. If necessary, first raises the
-     * cluster to `Level.resealable`.
+     * cluster to `Level.rewrite`.
      */
     readonly begin: Effect.Effect<RewriteBegun, RewriteFailure>
     /**

@@ -9,9 +9,9 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import type {
+  Arguments,
   ClientTag,
   FailureOf,
-  Given,
   Tag as OperationTag,
   SuccessOf
 } from "../../domain/api/Operations.ts"
@@ -31,7 +31,7 @@ export type Failure<T extends OperationTag> = FailureOf<T> | LeaderLost | NotLea
 /** One method for each administrative request of the API. For example, `accessList` sends `AccessList`. */
 export type Methods = {
   readonly [T in Exclude<Tag, "CatchUp"> as Uncapitalize<T>]: (
-    ...args: Given<T>
+    ...args: Arguments<T>
   ) => Effect.Effect<SuccessOf<T>, Failure<T>>
 } & {
   /**

@@ -34,7 +34,10 @@ export type Ask<A, E> = (member: Member) => Effect.Effect<A, E | RpcClientError>
  * The outcome of a request. Its errors exclude `AccessDenied`, because `MemberConnection.ask` turns that
  * error into a defect.
  */
-export type Asked<A, E> = Effect.Effect<A, Exclude<E, RpcClientError | AccessDenied> | AskFailure>
+export type MemberCall<A, E> = Effect.Effect<
+  A,
+  Exclude<E, RpcClientError | AccessDenied> | AskFailure
+>
 
 export class MemberConnection extends Context.Service<
   MemberConnection,
@@ -47,6 +50,6 @@ export class MemberConnection extends Context.Service<
      * middleware catches that defect. The error means that the caller's access was revoked, but this node has
      * not applied the revocation yet.
      */
-    readonly ask: <A, E>(member: MemberId, request: Ask<A, E>) => Asked<A, E>
+    readonly ask: <A, E>(member: MemberId, request: Ask<A, E>) => MemberCall<A, E>
   }
 >()("sealog/MemberConnection") {}

@@ -30,14 +30,14 @@ import type { ProposeRejection } from "../engine/RaftEngine.ts"
 export type ProposeFailure = ProposeRejection | ProposalSuperseded | ProposalTimedOut | SpaceLow
 
 /** The context of an administrative command: the leader's term, and the lock that the caller holds. */
-export interface Administering {
+export interface AdminContext {
   /**
    * The term in which the leader prepared the command. If that term has ended, the command fails with
    * `NotLeader`.
    */
   readonly term: Term
   /**
-   * Keeps the caller's `AdministrationTurn` locked while the command is pending, even if the caller is
+   * Keeps the caller's `AdminLock` locked while the command is pending, even if the caller is
    * interrupted. The command is pending until this node applies it, the term ends, or the command is known
    * not to be in the log.
    */
@@ -105,17 +105,17 @@ export class Coordinator extends Context.Service<
      */
     readonly administer: (
       body: Uint8Array,
-      administering: Administering
+      administering: AdminContext
     ) => Effect.Effect<SidecarOutcome, ProposeFailure>
     /** Like `administer`, for raising the level of the cluster. */
     readonly raiseLevel: (
       command: Omit<RaiseLevel, "_tag">,
-      administering: Administering
+      administering: AdminContext
     ) => Effect.Effect<LevelOutcome, ProposeFailure>
     /** Like `administer`, for one step of a rewrite. A rewrite encrypts stored rows with the active key. */
     readonly reseal: (
       command: RewriteCommand,
-      administering: Administering
+      administering: AdminContext
     ) => Effect.Effect<ResealOutcome, ProposeFailure>
     /**
      * Like `administer`, for a command that records how much time each given lease has left. The next leader
@@ -123,17 +123,17 @@ export class Coordinator extends Context.Service<
      */
     readonly recordLeaseTimes: (
       leases: ReadonlyArray<LeaseTime>,
-      administering: Administering
+      administering: AdminContext
     ) => Effect.Effect<void, ProposeFailure>
     /** Like `administer`, for a command that records when the data keys were created. Needs level 11. */
     readonly dateKeys: (
       command: Omit<DateKeys, "_tag">,
-      administering: Administering
+      administering: AdminContext
     ) => Effect.Effect<void, ProposeFailure>
     /** Like `administer`, for a change of the access rules. */
     readonly changeAccess: (
       command: AccessCommand,
-      administering: Administering
+      administering: AdminContext
     ) => Effect.Effect<AccessOutcome, ProposeFailure>
   }
 >()("sealog/Coordinator") {}

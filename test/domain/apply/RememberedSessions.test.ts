@@ -72,7 +72,7 @@ it("a session that the state of a snapshot does not have is gone", () => {
 })
 
 it("results that were sealed anew count what they take", () => {
-  const { apply, store } = replica({ level: Level.gathered - 1 })
+  const { apply, store } = replica({ level: Level.packedResults - 1 })
   for (let sequence = 1; sequence <= 5; sequence++) apply(put(sequence))
   apply(bootstrap, { _tag: "EnableStorageEnvelope", storageKeyId: storage.id })
   apply({ _tag: "BeginReseal", keyId: storage.id })

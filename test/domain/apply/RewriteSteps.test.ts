@@ -213,7 +213,7 @@ describe("the state, sealed anew", () => {
     const early = replica()
     ;(early.applier as unknown as { state: ReplicatedState.ReplicatedState }).state.members = {
       ...early.applier.members,
-      level: Level.resealable - 1
+      level: Level.rewrite - 1
     }
     encrypt(early)
     expect(begin(early, oldKey.id)).toMatchObject({ outcome: { _tag: "LevelTooLow" } })

@@ -19,7 +19,7 @@ const opening = (digit: string) => OpeningId.make(digit.repeat(32))
 const keyIds = [KeyId.make(7), KeyId.make(9)]
 const proof = Buffer.alloc(32)
 
-const target: Verdict.Asked = {
+const target: Verdict.ChallengedNode = {
   nodeName: NodeName.make("n2"),
   incarnation: Incarnation.make("2".repeat(32)),
   member: { clusterId: cluster("c"), id: MemberId.make(2) }

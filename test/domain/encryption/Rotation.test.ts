@@ -28,7 +28,7 @@ const storage7 = { purpose: "storage", replaces: key(7) } as const
 
 const decide = (
   sidecar: SidecarState.SidecarState,
-  request: Rotation.Asked,
+  request: Rotation.RotationRequest,
   isBarrierClosed = false
 ) => Rotation.decide({ sidecar, isBarrierClosed }, request)
 

@@ -98,10 +98,10 @@ describe("the level of a cluster", () => {
 
   it("says from when on the key of the cluster is another one, and the record has it", () => {
     const keyId = 0x01020304 as KeyId
-    for (const level of [Level.accessible, Level.renewable]) {
+    for (const level of [Level.clientGrants, Level.clusterKeyRenewal]) {
       const members = { ...pinned, level }
       const { members: after, outcome } = Members.renewed(members, keyId)
-      const isKnown = level === Level.renewable
+      const isKnown = level === Level.clusterKeyRenewal
       expect(outcome._tag).toBe(isKnown ? "Applied" : "Refused")
       expect(after.clusterKeyId).toBe(isKnown ? keyId : 0)
       const [row] = MembersRecord.changed(groupId, Members.empty, after)
@@ -109,7 +109,7 @@ describe("the level of a cluster", () => {
       // The record holds the version, the level, no grants, and at the newer level the key id.
       expect(bytes.slice(0, 16)).toBe(isKnown ? "0204000001020304" : "0203000000000000")
     }
-    const renewed = Members.renewed({ ...pinned, level: Level.renewable }, keyId).members
+    const renewed = Members.renewed({ ...pinned, level: Level.clusterKeyRenewal }, keyId).members
     expect(Members.renewed(renewed, keyId).outcome._tag).toBe("AlreadySo")
   })
 
@@ -128,8 +128,8 @@ describe("the level of a cluster", () => {
     const give: AccessCommand = { _tag: "GrantAccess", grant }
     const take: AccessCommand = { _tag: "RevokeAccess", name: "app" }
     const open: AccessCommand = { _tag: "OpenAccess" }
-    const before = { ...pinned, level: Level.closable - 1 }
-    const after = { ...pinned, level: Level.closable }
+    const before = { ...pinned, level: Level.accessStaysClosed - 1 }
+    const after = { ...pinned, level: Level.accessStaysClosed }
     expect(closedAfter(before, give, take)).toBe(false)
     expect(closedAfter(after)).toBe(false)
     expect(closedAfter(after, give)).toBe(true)
@@ -139,10 +139,10 @@ describe("the level of a cluster", () => {
     expect(closedAfter(after, give, open)).toBe(true)
     const used = Members.accessed(before, give).members
     const pins = new Map([...used.byId].map(([id, member]) => [id, member.pin!]))
-    const raise = { _tag: "RaiseLevel", level: Level.closable, pins } as const
+    const raise = { _tag: "RaiseLevel", level: Level.accessStaysClosed, pins } as const
     expect(Members.raised(used, raise).members.isClosed).toBe(true)
     expect(Members.raised(before, raise).members.isClosed).toBe(false)
-    for (const level of Level.between(Level.closable, Level.open)) {
+    for (const level of Level.between(Level.accessStaysClosed, Level.open)) {
       for (const isClosed of [true, false]) {
         const rise = Members.raised({ ...pinned, level: level - 1, isClosed }, { ...raise, level })
         expect(rise.members).toMatchObject({ level, isClosed })
@@ -154,10 +154,10 @@ describe("the level of a cluster", () => {
     const current = 0x01020304 as KeyId
     const grant = { name: "app", role: "write", prefix: Buffer.alloc(0), pin: pin(7) } as const
     const use = { _tag: "ClusterKeySeen", pin: pin(7), keyId: current, day: 5 } as const
-    for (const level of [Level.watchable, Level.seenKeys]) {
+    for (const level of [Level.watchesAndLeases, Level.fingerprintTracking]) {
       const members = { ...pinned, level }
       const withGrant = Members.accessed(members, { _tag: "GrantAccess", grant }, current).members
-      const isRecorded = level === Level.seenKeys
+      const isRecorded = level === Level.fingerprintTracking
       const seen = isRecorded ? { seen: [{ keyId: current, day: 0 }] } : {}
       expect(withGrant.access.get("app")).toEqual({ ...grant, ...seen })
       const { members: used, outcome } = Members.accessed(withGrant, use, current)

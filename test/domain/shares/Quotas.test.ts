@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest"
 import * as Operations from "../../../src/domain/api/Operations.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
-import { type Held, type Holder, type Load, Quotas } from "../../../src/domain/shares/Quotas.ts"
+import { type Holder, type Load, Quotas, type Resource } from "../../../src/domain/shares/Quotas.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const pins = ["aa", "bb", "cc"].map((byte) => byte.repeat(32) as Pin)
@@ -14,7 +14,7 @@ const max = {
   audits: 8,
   snapshots: 4
 } as const
-const kinds = Object.keys(max) as ReadonlyArray<Held>
+const kinds = Object.keys(max) as ReadonlyArray<Resource>
 
 describe("what clients hold", () => {
   it("stays within the limit of each kind, and within the share of each client", () => {

@@ -102,7 +102,7 @@ describe("a snapshot file", () => {
 
   it("of a later release is told from one that is damaged", () => {
     for (const [level, version] of [
-      [Level.sealedKeys - 1, 1],
+      [Level.sealedNodeKeys - 1, 1],
       [Level.open, Level.open]
     ] as const) {
       const head = { ...headOf(undefined), level }

@@ -68,9 +68,9 @@ it.each([true, false])("is closed if the old cluster was (keepsAccess: %s)", (ke
     old.members = { ...members, ...change }
     return SnapshotState.begun(old, life).members.isClosed
   }
-  for (let level = Level.accessible; level <= Level.newest; level++) {
+  for (let level = Level.clientGrants; level <= Level.newest; level++) {
     expect(isClosedAfter({ level, access })).toBe(true)
     expect(isClosedAfter({ level })).toBe(false)
   }
-  expect(isClosedAfter({ level: Level.closable, isClosed: true })).toBe(true)
+  expect(isClosedAfter({ level: Level.accessStaysClosed, isClosed: true })).toBe(true)
 })

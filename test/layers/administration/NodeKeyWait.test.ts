@@ -48,7 +48,7 @@ const statusWith =
 const waitsWith = (pin: string, gate: Pick<CapabilityGate["Service"], "pinOf"> = hasNewKey) =>
   Effect.provide(NodeKeyWait.make, [
     Layer.succeed(AppliedState, {
-      members: { byId: new Map(rowsWith(pin, pin).members.entries()), level: Level.sealedKeys },
+      members: { byId: new Map(rowsWith(pin, pin).members.entries()), level: Level.sealedNodeKeys },
       position: { index: 9 }
     } as never),
     Layer.mock(CapabilityGate, gate),

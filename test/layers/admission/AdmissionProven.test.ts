@@ -132,7 +132,7 @@ const introduction = {
 /** Starts member 1, which has created an invitation with this secret. */
 const inviting = Effect.fnUntraced(function* (key = secretOf(1)) {
   const heard: Array<unknown> = []
-  const door: IntroductionHandler.Door = {
+  const door: IntroductionHandler.IntroductionHandlers = {
     answerProven: (said, by) => {
       heard.push([said.pin, by.toString("hex")])
       return { answer: { _tag: "Waiting", leader: undefined }, key }

@@ -44,7 +44,7 @@ const start = Effect.gen(function* () {
   const services = Layer.mergeAll(
     NodeConfigLive.layer(),
     Layer.succeed(AppliedState, {
-      members: { byId: new Map([[member.id, member]]), level: Level.sealedKeys }
+      members: { byId: new Map([[member.id, member]]), level: Level.sealedNodeKeys }
     } as never),
     Layer.succeed(Boot, { memberId: 1 } as never),
     Layer.succeed(NodeIdentity, { sealing } as never),

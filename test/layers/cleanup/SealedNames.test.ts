@@ -200,7 +200,7 @@ describe("a cluster that began sealed below the level", () => {
 it.live("the level rises while a member's new key is not recorded yet", () =>
   Effect.gen(function* () {
     const directory = yield* temporary
-    yield* during(nodeAt(directory, { level: Level.sealedKeys }), putAll)
+    yield* during(nodeAt(directory, { level: Level.sealedNodeKeys }), putAll)
     const sealing = {
       isSealedFor: () => true,
       newestPin: () => "ef".repeat(32) as Pin,

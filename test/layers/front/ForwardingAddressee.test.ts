@@ -47,7 +47,7 @@ const strangers = [
 ] as const
 
 const opened = (at: Endpoint.Endpoint) =>
-  RpcConnection.open(Endpoint.format(at), SocketDial.inClear(at))
+  RpcConnection.open(Endpoint.format(at), SocketDial.withoutTls(at))
 
 describe("a forwarded request", () => {
   for (const [overrides, stranger] of strangers) {

@@ -20,7 +20,7 @@ it.effect("is reached for an operator, and a program; a client is told what is m
     expect(refusal._tag).toBe("UpgradeUnfinished")
     expect(applied.members.level).toBe(Level.first)
     expect(yield* keep({})).toMatchObject({ since: 1 })
-    expect(applied.members.level).toBe(Level.watchable)
+    expect(applied.members.level).toBe(Level.watchesAndLeases)
     expect(yield* Effect.provideService(keep({}), RequestCaller, client)).toMatchObject({
       since: 1
     })

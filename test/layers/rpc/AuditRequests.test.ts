@@ -17,7 +17,9 @@ describe("a request for an audit", () => {
       const lastingMillis = 3 * IdleTimeout.beats * pingMillis
       const audit = Effect.delay(Effect.die("looked at everything"), lastingMillis)
       const at = yield* serve({ audit, beforeWrite: Effect.void })
-      const connection = yield* RpcConnection.open("stub", SocketDial.inClear(at), { pingMillis })
+      const connection = yield* RpcConnection.open("stub", SocketDial.withoutTls(at), {
+        pingMillis
+      })
       const asking = connection.ask((rpc) => rpc.MemberAudit())
       const answer = yield* Effect.flip(Effect.raceFirst(asking, connection.silence))
       assert.include(answer.message, "looked at everything")
@@ -34,7 +36,7 @@ describe("a request for an audit", () => {
       const node = yield* Scope.make()
       const script = { audit, beforeWrite: Effect.void }
       const at = yield* Scope.provide(serve(script, { proposalTimeoutMillis: 60_000 }), node)
-      const connection = yield* RpcConnection.open("stub", SocketDial.inClear(at))
+      const connection = yield* RpcConnection.open("stub", SocketDial.withoutTls(at))
       const asking = yield* Effect.forkScoped(
         Effect.flip(connection.ask((rpc) => rpc.MemberAudit()))
       )

@@ -31,7 +31,7 @@ import * as UnreadingClient from "../../support/UnreadingClient.ts"
 
 const { outcomesOf, putOf } = DirectFrames
 
-const connect = (to: Endpoint) => RpcConnection.open("node", SocketDial.inClear(to))
+const connect = (to: Endpoint) => RpcConnection.open("node", SocketDial.withoutTls(to))
 const direct = (to: Endpoint) => Effect.flatMap(connect(to), DirectFrames.on)
 
 const scriptOf = (writeAll: Together["writeAll"]): Stub.Script => ({

@@ -134,7 +134,7 @@ describe("watchers on the direct path", () => {
   it.live("get their own bytes, and a slow one misses nothing and delays no other", () =>
     Effect.gen(function* () {
       const { put, to } = yield* served
-      const connection = yield* RpcConnection.open("node", SocketDial.inClear(to))
+      const connection = yield* RpcConnection.open("node", SocketDial.withoutTls(to))
       const [quick, slow] = [yield* watching(connection), yield* watching(connection)]
       const revisions = Array.from({ length: 40 }, (_, at) => at + 1)
       for (const revision of revisions) {

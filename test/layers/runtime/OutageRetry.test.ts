@@ -14,7 +14,7 @@ it.effect("asks until it is answered, and says once a minute why it has to", () 
   return Effect.gen(function* () {
     let isOver = false
     const asked = Effect.suspend(() => (isOver ? Effect.succeed("answer") : Effect.fail(notLeader)))
-    const waiting = yield* Effect.forkChild(OutageRetry.outlasting(asked))
+    const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(asked))
     for (let second = 0; second < 150; second++) yield* TestClock.adjust("1 second")
     expect(told).toHaveLength(3)
     expect(told[0]).toMatch(/nobody leads.*; retrying until there is an answer/)
@@ -31,7 +31,7 @@ it.effect("asks until it is answered, and says once a minute why it has to", () 
 it.effect("outlasts a node that was stopped in good order", () =>
   Effect.gen(function* () {
     const stopped = new NodeStopped({ reason: "it is shutting down", nodeName: "n1" as never })
-    const waiting = yield* Effect.forkChild(OutageRetry.outlasting(Effect.fail(stopped)))
+    const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(Effect.fail(stopped)))
     for (let second = 0; second < 300; second++) yield* TestClock.adjust("1 second")
     expect(waiting.pollUnsafe()).toBeUndefined()
     yield* Fiber.interrupt(waiting)
@@ -43,13 +43,13 @@ it.effect.each([
   new LeaseUnknown({ leaseId: "ab".repeat(16) as never })
 ])("fails where waiting is no help: $_tag", (failure) =>
   Effect.gen(function* () {
-    expect(yield* Effect.flip(OutageRetry.outlasting(Effect.fail(failure)))).toBe(failure)
+    expect(yield* Effect.flip(OutageRetry.retryDuringOutage(Effect.fail(failure)))).toBe(failure)
   })
 )
 
 it.effect("fails at once before anything has begun", () =>
   Effect.gen(function* () {
-    const asked = OutageRetry.outlasting(Effect.fail(notLeader), () => false)
+    const asked = OutageRetry.retryDuringOutage(Effect.fail(notLeader), () => false)
     expect(yield* Effect.flip(asked)).toBe(notLeader)
   })
 )

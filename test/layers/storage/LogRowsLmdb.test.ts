@@ -48,7 +48,7 @@ const persist = (entries: ReadonlyArray<ReturnType<typeof entryOf>>) =>
 /** Returns a log that splits large entries into pieces, with one entry of each size. */
 const filledLog = Effect.gen(function* () {
   const log = yield* RaftLogStore
-  yield* log.raiseFormat(Level.pieced)
+  yield* log.raiseFormat(Level.splitEntries)
   yield* persist(written)
   return log
 })
@@ -74,7 +74,7 @@ describe("LogRowsLmdb", () => {
       const later = sizes.map((size, at) => entryOf(at + 8, size))
       yield* Effect.gen(function* () {
         const log = yield* RaftLogStore
-        yield* log.raiseFormat(Level.pieced)
+        yield* log.raiseFormat(Level.splitEntries)
         yield* persist(later)
       }).pipe(Effect.provide(layerOf(directory)))
       const pieces = sizes.reduce((sum, size) => sum + piecesOf(size), 0)

@@ -184,7 +184,7 @@ describe("a request in clear on the machine of a node", () => {
       const { beforeWrite, written } = counted()
 
       const at = yield* serve({ beforeWrite, access: () => access })
-      const connection = yield* RpcConnection.open("here", SocketDial.inClear(at))
+      const connection = yield* RpcConnection.open("here", SocketDial.withoutTls(at))
       for (const caller of ["operator", NodeKey.pinOf(app)]) {
         const put = connection.ask((rpc) =>
           RpcClient.withHeaders(rpc.KvPut({ key: Buffer.of(1), value: Buffer.of(2) }), {

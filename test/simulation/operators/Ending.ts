@@ -42,7 +42,7 @@ function pendingOf({
       pending.push(`${name} has not caught up`)
       continue
     }
-    if (members.level < Level.sealedKeys || sidecar.storageEnvelopeIndex === 0) continue
+    if (members.level < Level.sealedNodeKeys || sidecar.storageEnvelopeIndex === 0) continue
     const sealing = Context.get(world.cluster.services(name), NodeIdentity).sealing!
     const isSealed =
       !world.disk(name).nodeKey!.includes("PRIVATE KEY") &&

@@ -55,7 +55,7 @@ export function isScrubbed(disk: SimulatedDisk, initial: State): boolean {
 export const isClean = (disk: SimulatedDisk, initial: State): boolean =>
   isScrubbed(disk, initial) &&
   ![disk.state, ...disk.oldStates].some((state) => disk.heldPlaintext.has(state)) &&
-  (initial.members.level < Level.sealedKeys || !disk.nodeKey!.includes("PRIVATE KEY"))
+  (initial.members.level < Level.sealedNodeKeys || !disk.nodeKey!.includes("PRIVATE KEY"))
 
 const hasSlot = (state: State, name: string) => slotsOf(state).some((slot) => slot.name === name)
 const hasKey = ({ sidecar }: State, keyId: number) => sidecar.keys.some(({ id }) => id === keyId)
@@ -116,7 +116,7 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
   MemberInvite: {
     // `Ending` checks that the invited node becomes a voter.
     holds: (state, { result }) =>
-      Invitation.parse(result.join) !== undefined && state.members.level >= Level.pinned
+      Invitation.parse(result.join) !== undefined && state.members.level >= Level.memberPins
   },
   MemberAdd: {
     holds: (state, { payload }) =>

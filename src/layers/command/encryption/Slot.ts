@@ -120,7 +120,10 @@ const addSlot = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
 
 /** Returns true if the slot might have been added even though the request failed or was interrupted. */
 const mayExist = (cause: Cause.Cause<{ readonly _tag: string }>): boolean =>
-  Option.match(Cause.findErrorOption(cause), { onNone: () => true, onSome: FailureMeaning.isOpen })
+  Option.match(Cause.findErrorOption(cause), {
+    onNone: () => true,
+    onSome: FailureMeaning.isOutcomeUnknown
+  })
 
 /**
  * Generates a recovery key, and adds a slot for it. The key is stored nowhere, so it must be printed whenever

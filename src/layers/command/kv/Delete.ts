@@ -36,7 +36,7 @@ class KeysNotNamed extends Data.TaggedError("KeysNotNamed") {
 /** The maximum number of transactions in flight. */
 const concurrency = 4
 
-const deleteKey = Effect.fnUntraced(function* (options: Client.Given, key: Uint8Array) {
+const deleteKey = Effect.fnUntraced(function* (options: Client.ConnectionFlags, key: Uint8Array) {
   const client = yield* Client.connectToWrite(options)
   const { deleted, revision } = yield* Progress.untilAnswered(client.delete(key))
   yield* Output.answer({
@@ -45,7 +45,7 @@ const deleteKey = Effect.fnUntraced(function* (options: Client.Given, key: Uint8
   })
 })
 
-const deleteSpan = Effect.fnUntraced(function* (options: Client.Given, span: Span.Span) {
+const deleteSpan = Effect.fnUntraced(function* (options: Client.ConnectionFlags, span: Span.Span) {
   const { range, txn } = yield* Client.service(options, KvStore)
   const progress = yield* Progress.make({ unit: "keys" })
   let deletedCount = 0
@@ -85,7 +85,10 @@ const isEmpty = (text: string, isBase64: boolean) => (isBase64 ? text.trim() : t
 const keysOf = (count: number) => `${count} ${count === 1 ? "key" : "keys"}`
 
 /** Counts the keys that the command would delete, and changes nothing. */
-const dryRun = Effect.fnUntraced(function* (options: Client.Given, keys: Uint8Array | Span.Span) {
+const dryRun = Effect.fnUntraced(function* (
+  options: Client.ConnectionFlags,
+  keys: Uint8Array | Span.Span
+) {
   const client = yield* Client.connect(options)
   const count =
     keys instanceof Uint8Array

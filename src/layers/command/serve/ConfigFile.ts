@@ -124,7 +124,7 @@ export const Findings: Context.Reference<ReadonlyArray<Finding>> = Context.Refer
 )
 
 /** Returns the findings that matter for a command with these KEK flags. */
-export const findingsFor = (flags: KekSource.Given): Effect.Effect<ReadonlyArray<Finding>> =>
+export const findingsFor = (flags: KekSource.KekFlags): Effect.Effect<ReadonlyArray<Finding>> =>
   Effect.map(Findings, (findings) =>
     findings.filter(({ kind }) => kind !== "noKek" || !KekSource.isGiven(flags))
   )
@@ -133,7 +133,9 @@ export const warningOf = ({ path, reason }: Finding): string =>
   `check the configuration in ${path}: ${reason}`
 
 /** Fails if a setting might be lost. Run it before a data directory is created. */
-export const requireComplete = (flags: KekSource.Given): Effect.Effect<void, ConfigFileInvalid> =>
+export const requireComplete = (
+  flags: KekSource.KekFlags
+): Effect.Effect<void, ConfigFileInvalid> =>
   Effect.flatMap(findingsFor(flags), (findings) => {
     const finding = findings.find(({ kind }) => kind !== "cut")
     return finding === undefined ? Effect.void : Effect.fail(new ConfigFileInvalid(finding))

@@ -47,7 +47,7 @@ import * as UnknownSettings from "./UnknownSettings.ts"
 const stopMillisMax = 30_000
 
 /** The parsed flags (see `Definition`). */
-export interface ServeOptions extends KekSource.Given, Metrics.Options {
+export interface ServeOptions extends KekSource.KekFlags, Metrics.Options {
   readonly directory: string
   readonly nodeName: NodeName
   readonly listen: Endpoint.Endpoint
