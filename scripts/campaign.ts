@@ -31,6 +31,7 @@ const turns: ReadonlyArray<() => Turn> = [
   () => ["power-loss", "--images", "60"],
   () => ["simulate", "--seeds", "40", "--nodes", "5", ...workers],
   () => ["nemesis", "--episodes", "1", "--cutover"],
+  () => ["simulate", "--operators", "--seeds", "60", ...workers],
   () => ["fuzz", "--inputs", "500000"],
   () => [
     "simulate",

@@ -110,6 +110,19 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     )
 
+    it.live("and the file counts as scrubbed only if it has never held an entry", () => {
+      const firstHeldAfter = (filled: number) =>
+        Effect.gen(function* () {
+          yield* fill(filled, 0)
+          yield* install(snapshotAt(7, 1))
+          return (yield* RaftLogStore).writtenAnew()
+        }).pipe(Effect.provide(makeStores().open()))
+      return Effect.gen(function* () {
+        expect(yield* firstHeldAfter(0)).toBe(8)
+        expect(yield* firstHeldAfter(1)).toBeUndefined()
+      })
+    })
+
     it.live("in a long log, with entries that contradict it", () =>
       Effect.gen(function* () {
         const kept = yield* installing(1500, 3, snapshotAt(700, 1))

@@ -227,9 +227,6 @@ describe("a cluster that began with a KEK", () => {
       expect(findingsIn(ledger, [restored]), "after a restore").toEqual([])
       const copy = yield* ProcessCluster.serveAt(restored, flags, sealed)
       yield* expectReadable(ledger, restored)
-      // The audit accepts the log file of a restored node only after a scrub.
-      expect(yield* audit(restored, 1)).toMatchObject([{ left: [{ what: "logFile" }] }])
-      yield* succeed("encryption", "scrub", ...socketOf(restored))
       yield* audit(restored, 0)
 
       const scrub = json(yield* sealog("encryption", "scrub", "--again", "--json", ...at))

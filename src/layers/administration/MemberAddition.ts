@@ -105,8 +105,8 @@ export const make = Effect.gen(function* () {
 })
 
 /**
- * Promotes the joining learners for as long as this node leads. Returns a function that reports a new learner.
- * The loop sets no timer while there is no such learner.
+ * Promotes the joining learners for as long as this node leads. Returns a function that reports a new
+ * learner. The loop sets no timer while there is no such learner.
  */
 const resumeAdditions = Effect.fnUntraced(function* (
   facts: () => Administration.Facts,

@@ -18,6 +18,7 @@ import type { SnapshotPointer } from "../../domain/log/SnapshotPointer.ts"
 import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
 import type { HardState } from "../../domain/raft/HardState.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import * as FileCreationRecord from "../../domain/state/FileCreationRecord.ts"
 import type { Compaction, Installation } from "../../services/storage/RaftLogStore.ts"
 import type { LogChanges } from "./LogTables.ts"
 
@@ -89,6 +90,11 @@ export const changesOf = (
 const pointerRecord = (groupId: GroupId, pointer: SnapshotPointer): Records[number] => ({
   name: "snapshotPointer",
   record: SnapshotPointerRecord.encode(groupId, pointer)
+})
+
+const creationRecord = (groupId: GroupId, first: LogIndex): Records[number] => ({
+  name: "writtenAnew",
+  record: FileCreationRecord.encode("log", groupId, first)
 })
 
 export const make = (parts: Parts) => {
@@ -202,7 +208,9 @@ const makeInstall = (
       const nextHardState = { ...current, commit: Position.larger(storedCommit, index) }
       const records: Records = [
         pointerRecord(groupId, pointer),
-        { name: "hardState", record: HardStateRecord.encode(groupId, nextHardState) }
+        { name: "hardState", record: HardStateRecord.encode(groupId, nextHardState) },
+        // A log that has never held an entry is as clean as a scrubbed one.
+        ...(cursor.last === 0 ? [creationRecord(groupId, Position.after(index))] : [])
       ]
       return Effect.map(commit(changesOf("install", undefined, records)), () => {
         cursor.forget(Math.min(cursor.last, index) - cursor.pointer.index)

@@ -189,3 +189,16 @@ describe("readIndex", () => {
     expect(answers(node)).toHaveLength(1)
   })
 })
+
+it("tells which members have answered since a moment, until the term ends", () => {
+  const node = new Node().lead()
+  node.raft.readIndex(1n)
+  const hasAnswered = node.raft.answersFromNow()
+  node.raft.readIndex(2n)
+  node.work()
+  confirm(node, 2, 1)
+  confirm(node, 3, 2)
+  expect([hasAnswered(member(2)), hasAnswered(member(3))]).toEqual([false, true])
+  node.receive({ _tag: "HeartbeatResponse", from: member(2), term: term(99), readPosition: 0 })
+  expect(hasAnswered(member(3))).toBe(false)
+})

@@ -34,7 +34,7 @@ describe("a simulated cluster is safe after every step, and recovers", () => {
   const groups = [
     { voters: 1, spares: 0, seeds: 40, steps: 1500 },
     { voters: 3, spares: 0, seeds: 120, steps: 2500 },
-    { voters: 5, spares: 0, seeds: 80, steps: 3000 },
+    { voters: 5, spares: 0, seeds: 80, steps: 4000 },
     { voters: 3, spares: 3, seeds: 150, steps: 3000 }
   ]
   it.each(groups)("$voters voters, $spares spares", ({ seeds, spares, steps, voters }) => {

@@ -1,0 +1,83 @@
+/** SPEC §18: which procedures count as unfinished. */
+import { describe, expect, it } from "vitest"
+import * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
+import * as SlottedDek from "../../../src/domain/encryption/SlottedDek.ts"
+import * as Unfinished from "../../../src/domain/engine/Unfinished.ts"
+import type { ClusterId } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
+import * as Members from "../../../src/domain/members/Members.ts"
+import * as Samples from "../encryption/Samples.ts"
+
+const initial = SidecarState.initial("ab".repeat(16) as ClusterId)
+const sealed = { storageEnvelopeIndex: 5, raftEnvelopeCutoverIndex: 8 }
+
+const of = ({ clearUntil = 0, files = {}, members = {}, sidecar = {} }) =>
+  Unfinished.of({
+    nodeName: "n1",
+    members: { ...Members.empty, level: Level.newest, ...members },
+    sidecar: { ...initial, ...sidecar },
+    clearUntil,
+    writtenAnew: () => files
+  } as unknown as Unfinished.Facts)
+
+describe("encryption", () => {
+  const rewritten = { sidecar: sealed, clearUntil: 12 }
+  it.each([
+    ["has not begun", {}, []],
+    ["lacks the cutover", { sidecar: { storageEnvelopeIndex: 5 } }, ["cutover"]],
+    ["lacks the rewrite", { sidecar: sealed }, ["rewrite"]],
+    ["lacks the scrub", rewritten, ["scrub"]],
+    ["lacks the scrub of the log", { ...rewritten, files: { state: 12 } }, ["scrub"]],
+    ["was scrubbed before the rewrite", { ...rewritten, files: { log: 9, state: 11 } }, ["scrub"]],
+    ["has ended", { ...rewritten, files: { log: 9, state: 12 } }, []],
+    ["was on from the start", { sidecar: sealed, members: { isSealedFromStart: true } }, []],
+    ["would raise the level", { sidecar: sealed, members: { level: Level.rewrite - 1 } }, []]
+  ])("that %s", (_, facts, steps) => {
+    expect(of(facts).map(({ step }) => step)).toEqual(steps)
+  })
+})
+
+it("names the command that replaces each exposed key in use", () => {
+  const slots = [{ name: "kek", kind: "node", publicKey: Samples.kek.slotKey }] as const
+  const commandsWith = (exposed: ReadonlyArray<number>) => {
+    const keys = (["storage", "raft", "storage", "raft"] as const).map((purpose, at) => ({
+      id: at + 1,
+      purpose,
+      createdIndex: at + 1,
+      wrapped: SlottedDek.seal({ slots, isExposed: exposed.includes(at + 1) }, Samples.raftKey)
+    }))
+    const sidecar = { keys, active: { storage: 3, raft: 4 }, rewrappedIndex: 9 }
+    return of({ sidecar }).map(({ command }) => command)
+  }
+  expect(commandsWith([2])).toEqual([])
+  expect(commandsWith([1])).toEqual(["sealog access renew-key"])
+  expect(commandsWith([3, 4])).toEqual([
+    "sealog encryption rotate-dek --purpose storage",
+    "sealog encryption rotate-dek --purpose raft"
+  ])
+})
+
+it("lists a learner that is to become a voter, and no other learner", () => {
+  const byId = new Map([
+    [2, { nodeName: "n2" }],
+    [3, { nodeName: "n3", isJoining: true }]
+  ])
+  expect(of({ members: { byId } })).toMatchObject([
+    { step: "promotion", command: "sealog member remove n3" }
+  ])
+})
+
+it("takes the scrubs from every member, and the other steps from the newest list", () => {
+  const step = (step: string, detail = "") => ({ step, detail, command: "" })
+  const statuses = [
+    { appliedIndex: 3, unfinished: [step("rewrite")] },
+    { appliedIndex: 5, unfinished: [step("scrub", "n2"), step("promotion")] },
+    { appliedIndex: 7, unfinished: [step("scrub", "n3"), step("keyReplacement")] },
+    { appliedIndex: 9 }
+  ]
+  expect(Unfinished.among(statuses)).toEqual([
+    step("scrub", "n3"),
+    step("keyReplacement"),
+    step("scrub", "n2")
+  ])
+})
