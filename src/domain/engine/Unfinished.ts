@@ -105,6 +105,6 @@ const promotionsOf = ({ members }: Facts): ReadonlyArray<Unfinished> =>
     .filter(({ isJoining }) => isJoining)
     .map(({ nodeName }) => ({
       step: "promotion",
-      detail: `${nodeName} is still a learner, and becomes a voter once it runs and has caught up; remove it only if it is lost`,
-      command: ShellCommand.of("sealog", "member", "remove", nodeName)
+      detail: `${nodeName} is still a learner, and becomes a voter once it runs and has caught up; if it is lost, remove it instead`,
+      command: ShellCommand.of("sealog", "member", "promote", nodeName)
     }))

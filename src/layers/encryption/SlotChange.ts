@@ -146,7 +146,7 @@ export const make = Effect.fnUntraced(function* (
       FailureMeaning.isTemporary(failure)
         ? Effect.void
         : Effect.andThen(
-            Effect.logWarning(`could not complete the removal of a KEK: ${failure.message}`),
+            Effect.logWarning(`could not replace the exposed keys: ${failure.message}`),
             Effect.sleep(retryMillis)
           )
   )

@@ -63,7 +63,7 @@ it("lists a learner that is to become a voter, and no other learner", () => {
     [3, { nodeName: "n3", isJoining: true }]
   ])
   expect(of({ members: { byId } })).toMatchObject([
-    { step: "promotion", command: "sealog member remove n3" }
+    { step: "promotion", command: "sealog member promote n3" }
   ])
 })
 
