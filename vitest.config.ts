@@ -1,7 +1,7 @@
 import { availableParallelism } from "node:os"
 import { defineConfig } from "vitest/config"
 import { BaseSequencer, parseCLI, type Reporter, type TestSpecification } from "vitest/node"
-import { hangMillis } from "./test/processes/HangGuard.ts"
+import { hangMillis } from "./scripts/processes/HangGuard.ts"
 import * as Tiers from "./test/Tiers.ts"
 
 /** The default reporter does not print why a test was skipped. */

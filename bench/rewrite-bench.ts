@@ -12,14 +12,14 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Cluster from "../scripts/processes/Cluster.ts"
+import * as NodeProcess from "../scripts/processes/NodeProcess.ts"
+import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as Endpoint from "../src/domain/Endpoint.ts"
 import * as SealogClient from "../src/layers/client/SealogClient.ts"
 import { EncryptionAdmin } from "../src/services/encryption/EncryptionAdmin.ts"
 import { KvStore } from "../src/services/requests/KvStore.ts"
-import * as Cluster from "../test/processes/Cluster.ts"
-import * as NodeProcess from "../test/processes/NodeProcess.ts"
-import * as TemporaryDirectory from "../test/processes/TemporaryDirectory.ts"
 
 const value = Buffer.alloc(1024, 0x5a)
 const callerCount = 64

@@ -13,8 +13,8 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as LongRun from "../test/processes/LongRun.ts"
 import * as PlantedBugs from "../test/simulation/PlantedBugs.ts"
+import * as LongRun from "./processes/LongRun.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
 class CampaignFailed extends Data.TaggedError("CampaignFailed")<{ readonly message: string }> {}

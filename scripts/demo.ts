@@ -13,9 +13,9 @@
 import { performance } from "node:perf_hooks"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
-import * as Demonstration from "../test/demo/Demonstration.ts"
-import * as Report from "../test/demo/Report.ts"
-import { NotAsItMustBe } from "../test/demo/Scenes.ts"
+import * as Demonstration from "./demo/Demonstration.ts"
+import * as Report from "./demo/Report.ts"
+import { NotAsItMustBe } from "./demo/Scenes.ts"
 import * as ScriptOptions from "./ScriptOptions.ts"
 
 const { values } = ScriptOptions.parse({ options: { json: { type: "boolean", default: false } } })

@@ -11,10 +11,10 @@ import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../src/layers/client/RpcClientSocket.ts"
-import * as Cluster from "../test/processes/Cluster.ts"
-import { electionMillis, inTimeouts } from "../test/processes/ElectionTimeouts.ts"
-import * as TemporaryDirectory from "../test/processes/TemporaryDirectory.ts"
 import { summaryOf } from "../test/support/Summary.ts"
+import * as Cluster from "./processes/Cluster.ts"
+import { electionMillis, inTimeouts } from "./processes/ElectionTimeouts.ts"
+import * as TemporaryDirectory from "./processes/TemporaryDirectory.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
 class FailoverRefused extends Data.TaggedError("FailoverRefused")<{ readonly message: string }> {}

@@ -12,10 +12,10 @@ import { copyFile } from "node:fs/promises"
 import { performance } from "node:perf_hooks"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
-import * as Report from "../test/demo/Report.ts"
-import { NotAsItMustBe } from "../test/demo/Scenes.ts"
 import * as Hosts from "../test/machines/Hosts.ts"
 import * as Machines from "../test/machines/Machines.ts"
+import * as Report from "./demo/Report.ts"
+import { NotAsItMustBe } from "./demo/Scenes.ts"
 import * as ScriptOptions from "./ScriptOptions.ts"
 
 const { values } = ScriptOptions.parse({ options: { record: { type: "string" } } })

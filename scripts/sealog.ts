@@ -1,5 +1,5 @@
 /** `npm run -s sealog -- …`: runs the command line from the current sources, bundled to start fast. */
 import { pathToFileURL } from "node:url"
-import * as BuiltPrograms from "../test/processes/BuiltPrograms.ts"
+import * as BuiltCommand from "./build/BuiltCommand.ts"
 
-await import(pathToFileURL(BuiltPrograms.pathOf("src/main.ts")).href)
+await import(pathToFileURL(BuiltCommand.path).href)

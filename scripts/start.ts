@@ -9,8 +9,8 @@ import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as LocalCluster from "../test/start/LocalCluster.ts"
-import * as Options from "../test/start/Options.ts"
+import * as LocalCluster from "./start/LocalCluster.ts"
+import * as Options from "./start/Options.ts"
 
 const options = Options.parse(process.argv.slice(2))
 

@@ -10,7 +10,13 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os"
 import { join, posix } from "node:path"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { examplesAreUsers, harnessArrows, importArrows, type Rule } from "./support/ImportRules.ts"
+import {
+  commandsNeedNoTests,
+  examplesAreUsers,
+  harnessArrows,
+  importArrows,
+  type Rule
+} from "./support/ImportRules.ts"
 import { importCycles, proofsExist, rooms, unusedPermissions, walls } from "./support/RoomRules.ts"
 
 /** May only shrink: an entry whose file no longer breaks the rule fails the test. */
@@ -33,7 +39,7 @@ const exceptions: ReadonlyArray<{
 
 const everywhere = /^(src|test|bench|examples|scripts)\//
 const source = /^src\//
-const sourceAndTests = /^(src|test)\//
+const sourceAndTests = /^(src|test|scripts\/(demo|processes|start))\//
 
 // ---- Words
 
@@ -181,6 +187,7 @@ const proofs = proofsExist(files.map(({ path }) => path))
 const rules: ReadonlyArray<Rule> = [
   importArrows,
   harnessArrows,
+  commandsNeedNoTests,
   walls,
   proofs,
   examplesAreUsers,
@@ -276,6 +283,8 @@ describe("the rules have teeth", () => {
     [importArrows, layer, 'import { seeded } from "../../../test/support/Seed.ts"\n'],
     [importArrows, "src/server/Node.ts", header],
     [harnessArrows, suite, 'import { run } from "../../../scripts/nemesis.ts"\n'],
+    [commandsNeedNoTests, "scripts/start.ts", 'import "../test/support/Seed.ts"\n'],
+    [commandsNeedNoTests, "scripts/demo/Scenes.ts", 'import "../nemesis.ts"\n'],
     [walls, layer, 'import * as Kv from "../command/kv/Kv.ts"\n'],
     [walls, "src/layers/runtime/TimeSlice.ts", 'import * as Node from "./node/Node.ts"\n'],
     [walls, "src/layers/attic/Old.ts", header],

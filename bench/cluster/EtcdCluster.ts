@@ -5,10 +5,10 @@ import { join } from "node:path"
 import { createInterface } from "node:readline"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as Cluster from "../../scripts/processes/Cluster.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as ScriptCommand from "../../scripts/ScriptCommand.ts"
-import * as Cluster from "../../test/processes/Cluster.ts"
-import { keptPorts } from "../../test/processes/KeptPort.ts"
-import * as TemporaryDirectory from "../../test/processes/TemporaryDirectory.ts"
 import { counterIn } from "./Side.ts"
 
 class EtcdMissing extends Data.TaggedError("EtcdMissing")<{ readonly message: string }> {}

@@ -1,8 +1,8 @@
 /** Measures what writing callers notice while a follower in a three-node cluster is killed and restarted. */
 import * as Effect from "effect/Effect"
+import * as Cluster from "../../scripts/processes/Cluster.ts"
+import { electionMillis } from "../../scripts/processes/ElectionTimeouts.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as Cluster from "../../test/processes/Cluster.ts"
-import { electionMillis } from "../../test/processes/ElectionTimeouts.ts"
 import * as Callers from "./Callers.ts"
 import { lineOf, type Options, type Tell } from "./Scenario.ts"
 import * as SealogCluster from "./SealogCluster.ts"

@@ -3,13 +3,13 @@ import { join } from "node:path"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Cluster from "../../scripts/processes/Cluster.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
-import * as Cluster from "../../test/processes/Cluster.ts"
-import * as NodeProcess from "../../test/processes/NodeProcess.ts"
-import * as TemporaryDirectory from "../../test/processes/TemporaryDirectory.ts"
 
 export const names = ["n1", "n2", "n3"]
 

@@ -1,9 +1,9 @@
 /** Starts three runner processes on one of the storages under comparison. */
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "../../test/processes/KeptPort.ts"
-import * as NodeProcess from "../../test/processes/NodeProcess.ts"
-import * as TemporaryDirectory from "../../test/processes/TemporaryDirectory.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as AskedProcess from "../AskedProcess.ts"
 import type { Stretch } from "../cluster/Callers.ts"
 

@@ -1,7 +1,7 @@
 /** `npm run -s bench:cluster` reports every figure with a plausible value, whatever the machine's speed. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as ProgramRun from "../processes/ProgramRun.ts"
+import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 
 const small = ["--callers", "8", "--rounds", "1", "--seconds", "0.2", "--warm-seconds", "0.1"]
 

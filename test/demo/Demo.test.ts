@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
+import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 
 const program = BuiltPrograms.pathOf("scripts/demo.ts")
 

@@ -1,9 +1,9 @@
 /** Checks that the demo's report rejects every deviation, and that its clients count every error. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "../processes/KeptPort.ts"
-import * as Report from "./Report.ts"
-import * as Writers from "./Writers.ts"
+import * as Report from "../../scripts/demo/Report.ts"
+import * as Writers from "../../scripts/demo/Writers.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 
 const nothing: Report.InClear = {
   ...{ entries: 0, values: 0, results: 0, names: 0 },

@@ -5,7 +5,7 @@ import { join } from "node:path"
 import { promisify } from "node:util"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 
 const root = join(import.meta.dirname, "../..")
 

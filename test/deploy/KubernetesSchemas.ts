@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process"
 import { symlinkSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
-import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import type { Described } from "./Manifest.ts"
 
 const modules = join(import.meta.dirname, "../../node_modules")

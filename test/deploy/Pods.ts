@@ -9,8 +9,8 @@ import { chmodSync, chownSync, mkdirSync, rmSync, symlinkSync, writeFileSync } f
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import type { IContainer, IEnvVar, IVolume } from "kubernetes-models/v1"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import type { Hosts } from "../machines/Hosts.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as Manifest from "./Manifest.ts"
 
 /** The input of `kubectl create secret generic`, by secret name and file name. */

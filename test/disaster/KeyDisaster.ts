@@ -9,10 +9,10 @@ import { copyFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as Cluster from "../../scripts/processes/Cluster.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as Cluster from "../processes/Cluster.ts"
-import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 
 export class KeyDisasterWon extends Data.TaggedError("KeyDisasterWon")<{

@@ -4,8 +4,8 @@
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as DiskScan from "../processes/DiskScan.ts"
 import * as Cluster from "../support/ProcessSealedCluster.ts"
 import { json, sealog } from "../support/ProcessSealog.ts"
 

@@ -6,7 +6,7 @@ import { request } from "node:https"
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "../processes/KeptPort.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as Certificates from "../support/Certificates.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {

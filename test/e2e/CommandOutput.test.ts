@@ -4,7 +4,7 @@ import { closeSync, existsSync, openSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
+import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 describe("an answer that cannot be written", () => {

@@ -4,8 +4,8 @@ import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { answered } from "../processes/Asking.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
+import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const { json, sealog, serve, start, stop } = Process

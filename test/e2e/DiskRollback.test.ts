@@ -6,8 +6,8 @@
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import { answered } from "../processes/Asking.ts"
 import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 

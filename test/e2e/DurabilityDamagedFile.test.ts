@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as NodeProcess from "../processes/NodeProcess.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import { copied } from "../support/CopiedDirectory.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

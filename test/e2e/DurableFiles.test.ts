@@ -3,7 +3,7 @@ import { readFileSync, realpathSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as ProgramRun from "../processes/ProgramRun.ts"
+import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StraceProcess from "../support/StraceProcess.ts"
 

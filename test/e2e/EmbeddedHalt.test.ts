@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it } from "vitest"
-import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
-import * as HangGuard from "../processes/HangGuard.ts"
+import * as HangGuard from "../../scripts/processes/HangGuard.ts"
+import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 
 const program = BuiltPrograms.pathOf("test/support/ProcessEmbedded.ts")
 

@@ -7,6 +7,7 @@
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { atLevel, type Launch } from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type {
   ClusterId,
@@ -21,7 +22,6 @@ import * as Level from "../../src/domain/level/Level.ts"
 import * as Frame from "../../src/domain/peer/Frame.ts"
 import * as Handshake from "../../src/domain/peer/Handshake.ts"
 import { mutated } from "../fuzz/Mutation.ts"
-import { atLevel, type Launch } from "../processes/NodeProcess.ts"
 import { conversation, memoryOf, recorded, socketsOf } from "../support/HostileSockets.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog, stop } from "../support/ProcessSealog.ts"

@@ -3,7 +3,7 @@ import { readFile, stat, writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Launch } from "../processes/NodeProcess.ts"
+import type { Launch } from "../../scripts/processes/NodeProcess.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

@@ -5,10 +5,10 @@
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import { answered } from "../processes/Asking.ts"
 import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

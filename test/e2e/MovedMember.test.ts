@@ -1,10 +1,10 @@
 /** SPEC §15: a member can return at a new address, but a copy of a running member cannot replace it. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import { answered } from "../processes/Asking.ts"
-import { keptPorts } from "../processes/KeptPort.ts"
-import * as SessionWriters from "../processes/SessionWriters.ts"
 import { copied as copiedTo } from "../support/CopiedDirectory.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"

@@ -2,9 +2,9 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import { answered } from "../processes/Asking.ts"
 import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

@@ -6,12 +6,12 @@
 
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import type { Running } from "../../scripts/processes/NodeProcess.ts"
+import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import type { Running } from "../processes/NodeProcess.ts"
-import { atLevel } from "../processes/NodeProcess.ts"
 import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 

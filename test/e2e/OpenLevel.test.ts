@@ -4,8 +4,8 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { atLevel, type Launch } from "../../scripts/processes/NodeProcess.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import { atLevel, type Launch } from "../processes/NodeProcess.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 describe("`upgrade finish`", () => {

@@ -1,8 +1,8 @@
 /** SPEC §22, §23: commands that run until they are stopped resume after an outage of any length. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { answered } from "../processes/Asking.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 it.live("a watcher, a lease and a place in a line outlast the patience of a client", () =>

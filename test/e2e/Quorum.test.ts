@@ -1,7 +1,7 @@
 /** Without a majority, `status --check` exits with 1, and a failed command names the absent members. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { answered } from "../processes/Asking.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 

@@ -5,7 +5,7 @@
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "../processes/KeptPort.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as Cluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs"
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { answered } from "../processes/Asking.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, json, sealog } from "../support/ProcessSealog.ts"

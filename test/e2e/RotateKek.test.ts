@@ -2,8 +2,8 @@
 import { copyFile, rename } from "node:fs/promises"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

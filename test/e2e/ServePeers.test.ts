@@ -5,8 +5,8 @@ import { rm } from "node:fs/promises"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import { atLevel } from "../processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,

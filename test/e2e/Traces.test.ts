@@ -3,9 +3,9 @@ import { createServer } from "node:http"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import { answered } from "../processes/Asking.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 it.live("serve sends a span for each request to a collector, without keys and values", () =>

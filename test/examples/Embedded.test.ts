@@ -17,6 +17,7 @@ import { onTestFinished } from "vitest"
 import * as Ledger from "../../examples/embedded/Ledger.ts"
 import * as LedgerMachine from "../../examples/embedded/LedgerMachine.ts"
 import { program } from "../../examples/embedded/Program.ts"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 import {
   Cutover,
   EncryptionAdmin,
@@ -27,7 +28,6 @@ import {
   NodeName,
   Sealog
 } from "../../src/index.ts"
-import { hangMillis } from "../processes/HangGuard.ts"
 
 /** A fake remote key service that is slow and sometimes unavailable. */
 class KeyService {

@@ -1,9 +1,9 @@
 /** Runs `npm run ledgers` as its header comment describes, with a few ledgers. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "../processes/KeptPort.ts"
-import * as Postgres from "../processes/Postgres.ts"
-import * as ProgramRun from "../processes/ProgramRun.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as Postgres from "../../scripts/processes/Postgres.ts"
+import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as LedgersFailover from "./LedgersFailover.ts"
 
 it.live("ledgers of a killed process go on in the others, with all that was booked", (context) =>

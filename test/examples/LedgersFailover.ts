@@ -12,9 +12,9 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
-import { answered } from "../processes/Asking.ts"
-import { keptPorts } from "../processes/KeptPort.ts"
-import * as Postgres from "../processes/Postgres.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as Postgres from "../../scripts/processes/Postgres.ts"
 import * as FaultySql from "../support/FaultySql.ts"
 
 class LedgersFailed extends Data.TaggedError("LedgersFailed")<{ readonly message: string }> {}

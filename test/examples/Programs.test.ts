@@ -1,8 +1,8 @@
 /** Runs the multi-process and server examples as their header comments describe. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "../processes/KeptPort.ts"
-import * as ProgramRun from "../processes/ProgramRun.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import { heldAddress } from "../support/Ports.ts"
 
 const spawned = (example: string, ...given: ReadonlyArray<string>) =>

@@ -8,9 +8,9 @@ import { createInterface } from "node:readline"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RawFiles from "../../examples/workflow/RawFiles.ts"
-import { keptPorts } from "../processes/KeptPort.ts"
-import { keepsCompiled } from "../processes/ProgramRun.ts"
-import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import { keepsCompiled } from "../../scripts/processes/ProgramRun.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 
 const program = join(import.meta.dirname, "../../examples/workflow/runner.ts")
 

@@ -1,7 +1,7 @@
 /** Tests `npm run fuzz`: its last line, its exit code, and the command that reproduces a finding. */
 import { spawnSync } from "node:child_process"
 import { expect, it } from "vitest"
-import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
+import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 
 const script = BuiltPrograms.pathOf("scripts/fuzz.ts")
 

@@ -5,7 +5,7 @@
 import { fork } from "node:child_process"
 import { once } from "node:events"
 import { closeSync } from "node:fs"
-import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
+import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import type * as Campaign from "./Campaign.ts"
 import * as CurrentInput from "./CurrentInput.ts"
 

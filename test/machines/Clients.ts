@@ -4,9 +4,9 @@
  */
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
+import { NotAsItMustBe, type Stage } from "../../scripts/demo/Scenes.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import { NotAsItMustBe, type Stage } from "../demo/Scenes.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 import type { Hosts } from "./Hosts.ts"
 

@@ -3,11 +3,11 @@
  * a removed member keeps running as if it were still a member.
  */
 import * as Effect from "effect/Effect"
+import type { Stage } from "../../scripts/demo/Scenes.ts"
+import * as Scenes from "../../scripts/demo/Scenes.ts"
+import * as Cluster from "../../scripts/processes/Cluster.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import { NodeName } from "../../src/domain/Ids.ts"
-import type { Stage } from "../demo/Scenes.ts"
-import * as Scenes from "../demo/Scenes.ts"
-import * as Cluster from "../processes/Cluster.ts"
 import type { Hosts } from "./Hosts.ts"
 
 const writesPerScene = 120

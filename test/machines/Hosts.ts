@@ -12,9 +12,9 @@ import { promisify } from "node:util"
 import { Worker } from "node:worker_threads"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import { answered } from "../processes/Asking.ts"
-import type { Place } from "../processes/Cluster.ts"
-import { keptPorts } from "../processes/KeptPort.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
+import type { Place } from "../../scripts/processes/Cluster.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 
 /** A command that creates or changes a host failed. */
 export class HostFailure extends Data.TaggedError("HostFailure")<{ readonly message: string }> {}

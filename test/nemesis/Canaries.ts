@@ -7,7 +7,7 @@
  * search cannot pass by finding nothing. Proof: `test/nemesis/CutoverFindings.test.ts`.
  */
 import { randomBytes } from "node:crypto"
-import * as DiskScan from "../processes/DiskScan.ts"
+import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import type { Marks } from "./Clients.ts"
 import type { Place } from "./Nodes.ts"
 

@@ -5,8 +5,8 @@
  * a killed node, or a node that is joining or leaving. At most one fault acts on a process at a time.
  */
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import { answered } from "../processes/Asking.ts"
 import * as ClientLinks from "./ClientLinks.ts"
 import * as Link from "./Link.ts"
 import type { Nodes, Place } from "./Nodes.ts"

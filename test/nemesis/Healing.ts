@@ -3,10 +3,10 @@
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import type { RangePage } from "../../src/services/requests/KvStore.ts"
-import { answered } from "../processes/Asking.ts"
-import { hangMillis } from "../processes/HangGuard.ts"
 import * as Calls from "./Calls.ts"
 import type { Nodes } from "./Nodes.ts"
 import { type Operator, until } from "./Operator.ts"

@@ -5,7 +5,7 @@
  * lease must expire, but each new leader restarts its TTL. So the deadline counts from the time of healing,
  * and grows with each election since then. Proof: `test/nemesis/LeaseJudge.test.ts`.
  */
-import { electionMillis } from "../processes/ElectionTimeouts.ts"
+import { electionMillis } from "../../scripts/processes/ElectionTimeouts.ts"
 import type { Call } from "./History.ts"
 import type { Leased, Watched, Witnessed } from "./Witnessed.ts"
 

@@ -11,11 +11,11 @@ import { join } from "node:path"
 import { pathToFileURL } from "node:url"
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
-import { keptPorts } from "../processes/KeptPort.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
+import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import { ClientLinks } from "./ClientLinks.ts"
 import * as Failpoint from "./Failpoint.ts"
 import { PeerLinks } from "./PeerLinks.ts"
@@ -204,6 +204,8 @@ const launchOf = (
   { failpoints, isImpatient = false, keepsLog = () => false, planted }: Options
 ): NodeProcess.Launch => ({
   wrapper: [...intoFile, log],
+  // The preload changes only the modules of the command that was bundled with it.
+  program: BuiltPrograms.pathOf("src/main.ts"),
   environment: {
     NODE_OPTIONS: `--import ${pathToFileURL(BuiltPrograms.pathOf("test/nemesis/NodePreload.ts"))}`,
     SEALOG_TEST_NEMESIS_LISTEN: `${peer.port}=${boundPort}`,

@@ -4,10 +4,10 @@
  * Every request has a time-out, and a node that does not answer in time is skipped.
  */
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
 import type { NodeStatus } from "../../src/domain/api/AdminApi.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import type { Client } from "../../src/layers/client/RpcClientSocket.ts"
-import { answered } from "../processes/Asking.ts"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 import type { Nodes } from "./Nodes.ts"
 import * as NodeWay from "./NodeWay.ts"

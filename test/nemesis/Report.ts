@@ -1,6 +1,6 @@
 /** Formats the outcomes of episodes as text, and decides whether they pass. */
 
-import { electionMillis, inTimeouts } from "../processes/ElectionTimeouts.ts"
+import { electionMillis, inTimeouts } from "../../scripts/processes/ElectionTimeouts.ts"
 import { summaryOf } from "../support/Summary.ts"
 import type * as CutoverEpisode from "./CutoverEpisode.ts"
 import * as CutoverPlan from "./CutoverPlan.ts"

@@ -7,8 +7,8 @@
  * Proof: `test/nemesis/Stopped.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import { answered } from "../processes/Asking.ts"
-import * as StoppedDisk from "../processes/StoppedDisk.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
+import * as StoppedDisk from "../../scripts/processes/StoppedDisk.ts"
 import * as Healing from "./Healing.ts"
 import type { Nodes } from "./Nodes.ts"
 import type { Operator } from "./Operator.ts"

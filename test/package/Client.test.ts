@@ -5,7 +5,7 @@ import { tmpdir } from "node:os"
 import { join, posix } from "node:path"
 import { pathToFileURL } from "node:url"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { hangMillis } from "../processes/HangGuard.ts"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 import { importsOf } from "../support/ImportRules.ts"
 
 const root = join(import.meta.dirname, "../..")

@@ -7,10 +7,10 @@ import { cpSync, globSync, readdirSync, readFileSync, statSync, writeFileSync } 
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as Client from "../../src/client.ts"
 import * as Library from "../../src/index.ts"
-import { keptPorts } from "../processes/KeptPort.ts"
-import * as ProgramRun from "../processes/ProgramRun.ts"
 
 export const root = join(import.meta.dirname, "../..")
 

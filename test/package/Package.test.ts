@@ -10,7 +10,7 @@ import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync 
 import { tmpdir } from "node:os"
 import { basename, dirname, join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
-import * as ProgramRun from "../processes/ProgramRun.ts"
+import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as Manual from "../support/Manual.ts"
 import * as Consumer from "./Consumer.ts"
 import * as GitInstall from "./GitInstall.ts"

@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, symlinkSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { expect } from "vitest"
-import * as ProgramRun from "../processes/ProgramRun.ts"
+import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import { root, run } from "./Consumer.ts"
 
 export interface Tarball {

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process"
 import { text } from "node:stream/consumers"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "./KeptPort.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 
 it.effect("no port is given twice, however often it is asked", () =>
   Effect.gen(function* () {
@@ -17,7 +17,7 @@ it.effect("no port is given twice, however often it is asked", () =>
 /** A program that holds 400 ports until it is killed. */
 const holderProgram = `
   import * as Effect from "effect/Effect"
-  import { keptPorts } from "${new URL("./KeptPort.ts", import.meta.url)}"
+  import { keptPorts } from "${new URL("../../scripts/processes/KeptPort.ts", import.meta.url)}"
   process.stdout.end(JSON.stringify(await Effect.runPromise(keptPorts(400))))
   process.stdin.resume()`
 

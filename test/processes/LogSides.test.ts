@@ -1,5 +1,6 @@
 /** Checks that `LogSides` reports an entry on the wrong side of the cutover marker. */
 import { describe, expect, it } from "vitest"
+import * as LogSides from "../../scripts/processes/LogSides.ts"
 import * as RaftEnvelope from "../../src/domain/encryption/RaftEnvelope.ts"
 import type { KeyId, LogIndex, ProposalId } from "../../src/domain/Ids.ts"
 import * as Payload from "../../src/domain/log/Payload.ts"
@@ -7,7 +8,6 @@ import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import { SessionId } from "../../src/domain/log/Request.ts"
 import type { EntryKind } from "../../src/domain/raft/Entry.ts"
 import * as Samples from "../domain/encryption/Samples.ts"
-import * as LogSides from "./LogSides.ts"
 
 const { groupId, keyId, raftKey: key } = Samples
 const marker = { cutoverIndex: 70, raftKeyId: keyId }

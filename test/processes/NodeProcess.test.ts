@@ -3,8 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import { hangMillis } from "./HangGuard.ts"
-import * as NodeProcess from "./NodeProcess.ts"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 
 /** A process that keeps running and prints nothing. */
 const silent: NodeProcess.Launch = {

@@ -4,8 +4,8 @@ import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { type Encoding, Scanner } from "./Scanner.ts"
-import * as TemporaryDirectory from "./TemporaryDirectory.ts"
+import { type Encoding, Scanner } from "../../scripts/processes/Scanner.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 
 // In base64, `?` and `~` give the two digits in which the alphabets differ.
 const secret = "qZkx???Wv~~~JmTb"

@@ -2,10 +2,10 @@
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import { KvSpan, KvStore, SealogClient, Watch } from "../../src/client.ts"
 import type { Revision } from "../../src/domain/Ids.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
-import * as ReleasedPrograms from "../processes/ReleasedPrograms.ts"
 import { fresh } from "../support/ProcessSealog.ts"
 import { servedNode } from "../support/ServedNode.ts"
 

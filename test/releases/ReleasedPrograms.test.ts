@@ -10,8 +10,8 @@ import { globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { hangMillis } from "../processes/HangGuard.ts"
-import { keepsCompiled } from "../processes/ProgramRun.ts"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
+import { keepsCompiled } from "../../scripts/processes/ProgramRun.ts"
 
 const root = join(import.meta.dirname, "../..")
 

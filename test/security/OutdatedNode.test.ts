@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { answered } from "../processes/Asking.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import { assertRefused, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 

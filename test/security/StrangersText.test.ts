@@ -2,10 +2,10 @@
 import { connect } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { start } from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as Frame from "../../src/domain/peer/Frame.ts"
 import * as Introduction from "../../src/domain/peer/Introduction.ts"
-import { start } from "../processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog } from "../support/ProcessSealog.ts"
 

@@ -1,9 +1,9 @@
 /** Tests the options, node plan, restart policy and log format of `npm start`. */
 import { assert, describe, it } from "@effect/vitest"
-import * as Options from "./Options.ts"
-import * as Plan from "./Plan.ts"
-import * as ReadableLine from "./ReadableLine.ts"
-import * as Restart from "./Restart.ts"
+import * as Options from "../../scripts/start/Options.ts"
+import * as Plan from "../../scripts/start/Plan.ts"
+import * as ReadableLine from "../../scripts/start/ReadableLine.ts"
+import * as Restart from "../../scripts/start/Restart.ts"
 
 describe("the options", () => {
   it("have defaults", () => {

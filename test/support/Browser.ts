@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import { chromium } from "playwright-core"
-import { hangMillis } from "../processes/HangGuard.ts"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 
 const path = "/usr/bin/chromium"
 

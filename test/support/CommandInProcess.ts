@@ -18,13 +18,13 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as PlatformError from "effect/PlatformError"
 import * as Stdio from "effect/Stdio"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
+import { type Ended, type Launch, ProcessFailure } from "../../scripts/processes/NodeProcess.ts"
 import type * as Target from "../../src/domain/api/Target.ts"
 import { DefaultTarget } from "../../src/layers/command/Client.ts"
 import * as CommandLine from "../../src/layers/command/CommandLine.ts"
 import * as CommandFailure from "../../src/layers/command/Failure.ts"
 import { CommandProcess } from "../../src/layers/command/Process.ts"
-import { hangMillis } from "../processes/HangGuard.ts"
-import { type Ended, type Launch, ProcessFailure } from "../processes/NodeProcess.ts"
 
 export type Given = Pick<Launch, "environment" | "input"> & {
   /** Replaces 127.0.0.1:7070, where a developer's own node may listen. */

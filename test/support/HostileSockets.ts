@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs"
 import { connect, createServer, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 import type * as Endpoint from "../../src/domain/Endpoint.ts"
-import { hangMillis } from "../processes/HangGuard.ts"
 
 export interface Conversation {
   /** All bytes received from the server. */

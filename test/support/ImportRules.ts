@@ -110,7 +110,7 @@ export const importArrows: Rule = {
   }
 }
 
-/** Scripts import test harnesses, never the reverse: scripts → test → src. */
+/** Tests may import the folders of `scripts`, but not the scripts themselves, which run when imported. */
 export const harnessArrows: Rule = {
   name: "harness arrows",
   appliesTo: /^test\//,
@@ -118,8 +118,21 @@ export const harnessArrows: Rule = {
     importsOf(text)
       .filter(({ specifier }) => isRelative(specifier))
       .map(({ specifier }) => posix.join(posix.dirname(path), specifier))
-      .filter((target) => !/^(test|src|examples|scripts\/build)\//.test(target))
+      .filter((target) => !/^(test|src|examples|scripts\/[^/]+)\//.test(target))
       .map((target) => `a test may not import ${target}`)
+}
+
+/** `npm start`, `npm run sealog` and `npm run demo` work without `test`, and so does all that they import. */
+export const commandsNeedNoTests: Rule = {
+  name: "commands need no tests",
+  appliesTo:
+    /^scripts\/([^/]+\/|(demo|sealog|start|ScriptCommand|ScriptOptions)\.ts$|with-setup\.mjs$)/,
+  report: (path, text) =>
+    importsOf(text)
+      .filter(({ specifier }) => isRelative(specifier))
+      .map(({ specifier }) => posix.join(posix.dirname(path), specifier))
+      .filter((target) => !target.startsWith("src/") && !commandsNeedNoTests.appliesTo.test(target))
+      .map((target) => `this script may not import ${target}`)
 }
 
 /** The package's entry points. */

@@ -1,9 +1,9 @@
 /** Three real nodes whose leader is killed repeatedly while the scope is open. */
 import * as Effect from "effect/Effect"
+import * as Cluster from "../../scripts/processes/Cluster.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as Cluster from "../processes/Cluster.ts"
-import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
 
 const names = ["n1", "n2", "n3"]
 

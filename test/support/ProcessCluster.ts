@@ -2,8 +2,8 @@
 import { join } from "node:path"
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "../processes/KeptPort.ts"
-import { type Launch, serveArguments } from "../processes/NodeProcess.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import { type Launch, serveArguments } from "../../scripts/processes/NodeProcess.ts"
 import { fresh, json, sealog, serve, start, temporaryDirectory } from "./ProcessSealog.ts"
 
 export interface Place {

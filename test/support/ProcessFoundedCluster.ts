@@ -1,7 +1,7 @@
 /** Real processes bootstrapped with a shared secret, so that they authenticate each other by their keys. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Launch } from "../processes/NodeProcess.ts"
+import type { Launch } from "../../scripts/processes/NodeProcess.ts"
 import * as ProcessCluster from "./ProcessCluster.ts"
 import { json, sealog } from "./ProcessSealog.ts"
 

@@ -3,12 +3,12 @@
  * and join new nodes. Every wait depends on the nodes' responses, never on time alone.
  */
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import type { NodeStatus } from "../../src/domain/api/AdminApi.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import { answered } from "../processes/Asking.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as ProcessCluster from "./ProcessCluster.ts"
 
 const endpointOf = ({ listen }: ProcessCluster.Place): Endpoint.Endpoint => Endpoint.parse(listen)!

@@ -1,10 +1,10 @@
 /** Three real processes for tests in phase 2, with actions on one node while the other two keep running. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
+import type { Launch } from "../../scripts/processes/NodeProcess.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import { answered } from "../processes/Asking.ts"
-import type { Launch } from "../processes/NodeProcess.ts"
 import * as OperatedCluster from "./ProcessOperatedCluster.ts"
 import * as Process from "./ProcessSealog.ts"
 

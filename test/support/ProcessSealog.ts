@@ -7,7 +7,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as NodeProcess from "../processes/NodeProcess.ts"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as CommandInProcess from "./CommandInProcess.ts"
 
 /** Removed when the scope closes. */

@@ -9,7 +9,7 @@ import { spawnSync } from "node:child_process"
 import { it } from "@effect/vitest"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Launch } from "../processes/NodeProcess.ts"
+import type { Launch } from "../../scripts/processes/NodeProcess.ts"
 
 /** The reason why this machine cannot trace, or `undefined` if it can. */
 const missing: string | undefined = (() => {

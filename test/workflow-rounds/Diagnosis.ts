@@ -1,5 +1,6 @@
 /** Describes an application that hangs: its unfinished messages, locks, journal and the runners' output. */
 import * as Effect from "effect/Effect"
+import type * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import type { Request } from "../../src/layers/effect-cluster/MessageRecords.ts"
 import * as MessageRecords from "../../src/layers/effect-cluster/MessageRecords.ts"
 import {
@@ -8,7 +9,6 @@ import {
   makeEntries,
   textOf
 } from "../../src/layers/effect-cluster/Records.ts"
-import type * as NodeProcess from "../processes/NodeProcess.ts"
 import type { Event } from "./Journal.ts"
 
 export type Process = NodeProcess.Running & { readonly name: string; readonly port: number }

@@ -21,7 +21,7 @@ import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as Workflow from "effect/workflow/Workflow"
-import { keptPorts } from "../processes/KeptPort.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import { pollMillis } from "./Journal.ts"
 import * as Reattaching from "./Reattaching.ts"
 

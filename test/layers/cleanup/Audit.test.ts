@@ -5,11 +5,11 @@ import { join } from "node:path"
 import { afterAll } from "@effect/vitest"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
 import type { NodeName, StateGeneration } from "../../../src/domain/Ids.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as Contract from "../../contracts/Audit.ts"
-import * as DiskScan from "../../processes/DiskScan.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-audit-"))

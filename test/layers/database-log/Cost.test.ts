@@ -12,11 +12,11 @@ import * as Reactivity from "effect/reactivity/Reactivity"
 import * as Scope from "effect/Scope"
 import * as SqlClient from "effect/sql/SqlClient"
 import * as TestClock from "effect/testing/TestClock"
+import { answered } from "../../../scripts/processes/Asking.ts"
+import * as Postgres from "../../../scripts/processes/Postgres.ts"
 import * as SharedLogSql from "../../../src/layers/database-log/SharedLogSql.ts"
 import { idleMillis, SharedLog } from "../../../src/services/database-log/SharedLog.ts"
 import { everything, lead } from "../../contracts/SharedLogWriter.ts"
-import { answered } from "../../processes/Asking.ts"
-import * as Postgres from "../../processes/Postgres.ts"
 import * as FaultySql from "../../support/FaultySql.ts"
 
 const scope = Scope.makeUnsafe()

@@ -16,6 +16,8 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as SqlClient from "effect/sql/SqlClient"
 import type { TestContext } from "vitest"
+import { answered as asked } from "../../../scripts/processes/Asking.ts"
+import * as Postgres from "../../../scripts/processes/Postgres.ts"
 import * as SharedLogSql from "../../../src/layers/database-log/SharedLogSql.ts"
 import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
 import {
@@ -26,8 +28,6 @@ import {
   start,
   type Writer
 } from "../../contracts/SharedLogWriter.ts"
-import { answered as asked } from "../../processes/Asking.ts"
-import * as Postgres from "../../processes/Postgres.ts"
 import * as FaultySql from "../../support/FaultySql.ts"
 
 type Pair = Effect.Success<ReturnType<typeof Postgres.startPair>>

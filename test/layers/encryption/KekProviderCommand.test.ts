@@ -5,9 +5,9 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { answered } from "../../../scripts/processes/Asking.ts"
 import * as KekProviderCommand from "../../../src/layers/encryption/KekProviderCommand.ts"
 import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
-import { answered } from "../../processes/Asking.ts"
 
 const load = (options: KekProviderCommand.Options) =>
   Effect.flatMap(KekProvider, (provider) => provider.load).pipe(

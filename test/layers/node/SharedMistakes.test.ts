@@ -3,6 +3,7 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import { EncryptionAdmin, KekProvider, KeyEncryptionKey, NodeName } from "../../../src/index.ts"
 import {
   LogMove,
@@ -12,7 +13,6 @@ import {
   SharedLogMemory,
   SharedNode
 } from "../../../src/shared.ts"
-import * as TemporaryDirectory from "../../processes/TemporaryDirectory.ts"
 import { copied } from "../../support/CopiedDirectory.ts"
 import { get, put } from "../../support/NodeCalls.ts"
 

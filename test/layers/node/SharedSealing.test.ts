@@ -8,6 +8,7 @@ import * as Option from "effect/Option"
 import * as References from "effect/References"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as SnapshotFile from "../../../src/domain/snapshot/SnapshotFile.ts"
 import { EncryptionAdmin, NodeName } from "../../../src/index.ts"
@@ -23,7 +24,6 @@ import {
   SharedLogMemory,
   SharedNode
 } from "../../../src/shared.ts"
-import * as TemporaryDirectory from "../../processes/TemporaryDirectory.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, get, put, status } from "../../support/NodeCalls.ts"
 

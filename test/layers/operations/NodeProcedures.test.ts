@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import { randomWord, Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import {
   EncryptionAdmin,
@@ -28,7 +29,6 @@ import {
 } from "../../../src/index.ts"
 import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
-import { randomWord, Scanner } from "../../processes/Scanner.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek, kekValue } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"

@@ -2,9 +2,9 @@
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { until } from "../../../scripts/processes/Cluster.ts"
 import { ClusterOperations, NodeName, replaceMember, runProcedure } from "../../../src/client.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
-import { until } from "../../processes/Cluster.ts"
 import * as Cluster from "../../support/ProcessSealedCluster.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"
 

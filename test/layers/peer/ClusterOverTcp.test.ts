@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
+import { keptPorts } from "../../../scripts/processes/KeptPort.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
 import * as AdmissionBootstrap from "../../../src/layers/admission/AdmissionBootstrap.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
@@ -20,7 +21,6 @@ import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { until } from "../../contracts/Transport.ts"
-import { keptPorts } from "../../processes/KeptPort.ts"
 
 const settings = NodeConfigLive.layer({
   tickMillis: 20,

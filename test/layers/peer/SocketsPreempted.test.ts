@@ -6,12 +6,12 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"
 import * as Stream from "effect/Stream"
+import { hangMillis } from "../../../scripts/processes/HangGuard.ts"
 import type { MemberId } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as PeerDial from "../../../src/layers/peer/Dial.ts"
 import * as PeerTransfer from "../../../src/layers/peer/Transfer.ts"
 import { installSnapshot } from "../../contracts/SnapshotTransfer.ts"
-import { hangMillis } from "../../processes/HangGuard.ts"
 import { peerSockets } from "../../support/PeerSockets.ts"
 
 const piece = Buffer.alloc(Limits.snapshotFrameBytesMax)

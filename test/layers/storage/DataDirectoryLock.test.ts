@@ -8,7 +8,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 import { DataDirectory } from "../../../src/services/storage/DataDirectory.ts"
-import * as BuiltPrograms from "../../processes/BuiltPrograms.ts"
+import * as BuiltPrograms from "../../support/BuiltPrograms.ts"
 
 const temporaryDirectory = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "sealog-lock-"))),

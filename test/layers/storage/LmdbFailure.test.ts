@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it, onTestFinished } from "vitest"
-import * as BuiltPrograms from "../../processes/BuiltPrograms.ts"
+import * as BuiltPrograms from "../../support/BuiltPrograms.ts"
 
 const program = BuiltPrograms.pathOf("test/support/ProcessFullDisk.ts")
 

@@ -4,9 +4,9 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
-import * as DiskScan from "../../processes/DiskScan.ts"
 import { storesIn } from "../../support/SnapshotStores.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-log-file-"))

@@ -1,6 +1,6 @@
 /** A thread that runs seeds one after another, and a function that spreads seeds over such threads. */
 import { pathToFileURL } from "node:url"
-import * as BuiltPrograms from "../../processes/BuiltPrograms.ts"
+import * as BuiltPrograms from "../../support/BuiltPrograms.ts"
 import { LivingThread } from "./LivingThread.ts"
 import type { Finding } from "./Seed.ts"
 import type { Assignment } from "./SimulateWorker.ts"

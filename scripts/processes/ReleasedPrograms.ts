@@ -27,8 +27,8 @@ export async function commandOf(commit: string): Promise<string | undefined> {
     const tar = spawnSync("tar", ["-x", "-C", staging], { input: archive.stdout })
     if (tar.status !== 0) throw new Error(String(tar.stderr))
     // Import by a computed URL, so that a bundle of this module does not include the bundler.
-    const address = new URL("../../scripts/build/Bundle.ts", import.meta.url).href
-    const Bundle = (await import(address)) as typeof import("../../scripts/build/Bundle.ts")
+    const address = new URL("../build/Bundle.ts", import.meta.url).href
+    const Bundle = (await import(address)) as typeof import("../build/Bundle.ts")
     await Bundle.write({
       programs: { main: join(staging, "src/main.ts") },
       directory: join(staging, "command")

@@ -8,7 +8,7 @@ import { type ChildProcess, spawn } from "node:child_process"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as BuiltPrograms from "./BuiltPrograms.ts"
+import * as BuiltCommand from "../build/BuiltCommand.ts"
 import { hangMillis } from "./HangGuard.ts"
 
 /** A `sealog` process timed out, ended early or printed something unexpected. */
@@ -63,7 +63,7 @@ export const start = (commandArguments: ReadonlyArray<string>, launch: Launch = 
 export type Running = ReturnType<typeof spawnProcess>
 
 const spawnProcess = (commandArguments: ReadonlyArray<string>, launch: Launch) => {
-  const program = [process.execPath, launch.program ?? BuiltPrograms.pathOf("src/main.ts")]
+  const program = [process.execPath, launch.program ?? BuiltCommand.path]
   const [command, ...rest] = [...(launch.wrapper ?? []), ...program]
   const child = spawn(command!, [...rest, ...commandArguments], {
     env: { ...defaultEnvironment, ...process.env, ...launch.environment },

@@ -1,6 +1,6 @@
 /**
- * Bundles the repository's programs for the tests and scripts that start them. The first process to import
- * this module builds the bundles, in a folder under `node_modules`.
+ * Bundles programs of the repository for the tests and scripts that start them. The first process to ask
+ * for them builds the bundles, in a folder under `node_modules`.
  *
  * A bundle always matches the current sources: the folder is named after a digest of all of them, and a
  * module from outside the digested folders fails the build. `SEALOG_TEST_FROM_SOURCE=1` runs the sources
@@ -26,63 +26,42 @@ import { join } from "node:path"
 const root = join(import.meta.dirname, "../..")
 const cache = join(root, "node_modules/.cache/sealog-programs")
 
-/** The digested folders. The programs may import repository files only from these. */
-const folders = [
-  ...["src", "scripts", "test/demo", "test/fuzz", "test/linearizability", "test/nemesis"],
-  ...["test/power-loss", "test/processes", "test/simulation", "test/start", "test/support"]
-]
-
-const programs = [
-  "src/main.ts",
-  "scripts/demo.ts",
-  "scripts/fuzz.ts",
-  "scripts/simulate.ts",
-  "test/simulation/campaign/SimulateWorker.ts",
-  "scripts/start.ts",
-  "test/nemesis/NodePreload.ts",
-  "test/fuzz/FuzzProcess.ts",
-  "test/support/ProcessEmbedded.ts",
-  "test/support/ProcessFullDisk.ts",
-  "test/support/ProcessHeldNode.ts",
-  "test/support/ProcessLockHolder.ts",
-  "test/power-loss/CheckProcess.ts",
-  "test/power-loss/RunProcess.ts",
-  "test/support/ProcessScrub.ts",
-  "test/support/ProcessSnapshotInstall.ts"
-] as const
-
-export type Program = (typeof programs)[number]
-
-/** Child processes inherit the folder through this variable, so that they need not compute the digest. */
-const variable = "SEALOG_TEST_PROGRAMS"
+export interface Options {
+  /** The source files of the programs, relative to the checkout. They share the modules that they import. */
+  readonly programs: ReadonlyArray<string>
+  /** The digested folders. The programs may import repository files only from these. */
+  readonly folders: ReadonlyArray<string>
+  /** Child processes inherit the folder through this variable, so that they need not compute the digest. */
+  readonly variable: string
+}
 
 /** A folder that has not been used for this long is removed. */
 const unusedMillisMax = 24 * 60 * 60_000
 
 const builtName = (program: string): string => program.replace(/\.ts$/, "")
 
-export const sourceOf = (program: Program): string => join(root, program)
+export const sourceOf = (program: string): string => join(root, program)
 
 /** Returns the path of the program's bundle, or of its source if the bundle does not exist. */
-export const pathOf = (program: Program): string => {
+export const pathOf = (directory: string | undefined, program: string): string => {
   const bundlePath = join(directory ?? "", `${builtName(program)}.js`)
   return directory !== undefined && existsSync(bundlePath) ? bundlePath : sourceOf(program)
 }
 
 /** Returns the folder of bundles for the current sources, and builds it if it does not exist. */
-async function prepare(): Promise<string | undefined> {
+export async function prepare(options: Options): Promise<string | undefined> {
   if (process.env.SEALOG_TEST_FROM_SOURCE !== undefined) return undefined
-  const inherited = process.env[variable]
+  const inherited = process.env[options.variable]
   if (inherited !== undefined) return inherited
-  const directory = join(cache, digest())
-  if (!existsSync(directory)) await build(directory)
+  const directory = join(cache, digest(options))
+  if (!existsSync(directory)) await build(options, directory)
   utimesSync(directory, new Date(), new Date())
-  process.env[variable] = directory
+  process.env[options.variable] = directory
   return directory
 }
 
-function digest(): string {
-  const hash = createHash("sha256").update(process.version)
+function digest({ folders, programs }: Options): string {
+  const hash = createHash("sha256").update(`${process.version} ${programs.join()}`)
   const patterns = folders.map((folder) => `${folder}/**/*.ts`)
   for (const path of ["package-lock.json", ...globSync(patterns, { cwd: root }).toSorted()]) {
     const text = readFileSync(join(root, path))
@@ -92,10 +71,10 @@ function digest(): string {
 }
 
 /** The folder appears atomically, by a rename, because other processes may be building it too. */
-async function build(directory: string): Promise<void> {
+async function build({ folders, programs }: Options, directory: string): Promise<void> {
   // Import by a computed URL, so that the bundled programs do not include the bundler.
-  const address = new URL("../../scripts/build/Bundle.ts", import.meta.url).href
-  const Bundle = (await import(address)) as typeof import("../../scripts/build/Bundle.ts")
+  const address = new URL("./Bundle.ts", import.meta.url).href
+  const Bundle = (await import(address)) as typeof import("./Bundle.ts")
   mkdirSync(cache, { recursive: true })
   const staging = mkdtempSync(join(cache, "new-"))
   try {
@@ -108,7 +87,7 @@ async function build(directory: string): Promise<void> {
       !path.startsWith(root) ||
       [...folders, "node_modules"].some((folder) => path.startsWith(join(root, folder, "/")))
     const outside = modules.filter((path) => !isKnown(path))
-    if (outside.length > 0) throw new Error(`${outside.join()} is in no folder of BuiltPrograms`)
+    if (outside.length > 0) throw new Error(`${outside.join()} is in none of ${folders.join()}`)
     writeFileSync(join(staging, "package.json"), JSON.stringify({ type: "module" }))
     // Some processes run as another user.
     chmodSync(staging, 0o755)
@@ -127,5 +106,3 @@ function removeUnused(nowMillis: number): void {
     if (age > unusedMillisMax) rmSync(path, { recursive: true, force: true })
   }
 }
-
-const directory = await prepare()

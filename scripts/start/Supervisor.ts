@@ -11,7 +11,7 @@ import { join } from "node:path"
 import { createInterface } from "node:readline"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
+import * as BuiltCommand from "../build/BuiltCommand.ts"
 import * as Plan from "./Plan.ts"
 import * as Restart from "./Restart.ts"
 
@@ -67,7 +67,7 @@ interface Running {
 }
 
 function launch(serveArguments: ReadonlyArray<string>, callbacks: Told): Running {
-  const program = BuiltPrograms.pathOf("src/main.ts")
+  const program = BuiltCommand.path
   const child = spawn(process.execPath, [program, ...serveArguments], {
     cwd: root,
     detached: true,
