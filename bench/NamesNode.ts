@@ -12,17 +12,12 @@ import * as Logger from "effect/Logger"
 import type { NodeName } from "../src/domain/Ids.ts"
 import { invariant } from "../src/domain/Invariant.ts"
 import * as Level from "../src/domain/level/Level.ts"
-import * as AdmissionAlone from "../src/layers/admission/AdmissionAlone.ts"
 import * as KekProviderMemory from "../src/layers/encryption/KekProviderMemory.ts"
-import * as CsprngNode from "../src/layers/node/CsprngNode.ts"
-import * as Node from "../src/layers/node/Node.ts"
-import * as NodeConfigLive from "../src/layers/node/NodeConfigLive.ts"
-import * as TransportNone from "../src/layers/peer/TransportNone.ts"
-import * as NodeIdentityMemory from "../src/layers/storage/NodeIdentityMemory.ts"
 import { LevelLimit } from "../src/services/administration/LevelLimit.ts"
 import { RaftEngine } from "../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../src/services/requests/KvStore.ts"
 import { StateStore } from "../src/services/storage/StateStore.ts"
+import { lmdbNode } from "../test/support/LmdbNode.ts"
 import * as AskedProcess from "./AskedProcess.ts"
 import * as LongestTurn from "./LongestTurn.ts"
 
@@ -108,19 +103,14 @@ const serve = Effect.fnUntraced(function* (cpuAtStart: NodeJS.CpuUsage) {
 
 const nameCacheBytesMax = Number(cacheMebibytes) * 2 ** 20
 const nodeName = "bench" as NodeName
-const node = Node.replicaKv({ nodeName }).pipe(
-  Layer.provideMerge(
-    Layer.mergeAll(
-      TransportNone.layer,
-      AdmissionAlone.layer(),
-      NodeIdentityMemory.layer({ nodeName })
-    )
-  ),
-  Layer.provideMerge(Node.stores({ directory })),
-  Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer({ nameCacheBytesMax }))),
+const node = lmdbNode({
+  directory,
+  nodeName,
+  beginSealed: true,
+  settings: { nameCacheBytesMax }
+}).pipe(
   Layer.provide(KekProviderMemory.layer({ bytes: Buffer.alloc(32, 7) })),
   Layer.provide(Layer.succeed(LevelLimit, Number(level))),
-  Node.isolatedAs({ nodeName, beginSealed: true }),
   Layer.provideMerge(Logger.layer([]))
 )
 

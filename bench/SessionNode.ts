@@ -6,25 +6,18 @@ import * as Logger from "effect/Logger"
 import type { NodeName } from "../src/domain/Ids.ts"
 import * as Limits from "../src/domain/Limits.ts"
 import * as SessionTable from "../src/domain/session/SessionTable.ts"
-import * as AdmissionAlone from "../src/layers/admission/AdmissionAlone.ts"
 import * as KekProviderMemory from "../src/layers/encryption/KekProviderMemory.ts"
-import * as CsprngNode from "../src/layers/node/CsprngNode.ts"
 import * as Node from "../src/layers/node/Node.ts"
-import * as NodeConfigLive from "../src/layers/node/NodeConfigLive.ts"
-import * as TransportNone from "../src/layers/peer/TransportNone.ts"
 import { Applier } from "../src/services/engine/Applier.ts"
 import type { NodeSettings } from "../src/services/node/NodeConfig.ts"
 import { StateStore } from "../src/services/storage/StateStore.ts"
+import { lmdbNode } from "../test/support/LmdbNode.ts"
 
 const kek = randomBytes(32)
 
 const nodeIn = (directory: string, settings: Partial<NodeSettings> = {}) =>
-  Node.replicaKv({ nodeName: "bench" as NodeName }).pipe(
-    Layer.provideMerge(Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())),
-    Layer.provideMerge(Node.stores({ directory })),
-    Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer(settings))),
+  lmdbNode({ directory, nodeName: "bench" as NodeName, settings }).pipe(
     Layer.provide(KekProviderMemory.layer({ bytes: Buffer.from(kek) })),
-    Node.isolated,
     Layer.provideMerge(Logger.layer([]))
   )
 

@@ -15,23 +15,23 @@ import { StateMachine } from "../../src/services/requests/StateMachine.ts"
 import { settled, start } from "../support/Fibers.ts"
 import { elected, inTime, until } from "../support/FrontedCluster.ts"
 import { Gate, gatedNode } from "../support/GatedLog.ts"
-import type { MemoryCluster } from "../support/MemoryCluster.ts"
 import { replicaNode } from "../support/MemoryNode.ts"
 import { get, put, ready, text } from "../support/NodeCalls.ts"
+import type { TestCluster } from "../support/TestCluster.ts"
 
 /** Cuts the node off from the other nodes. */
-function isolate(cluster: MemoryCluster, name: string): void {
+function isolate(cluster: TestCluster, name: string): void {
   const id = cluster.memberId(name)
   cluster.network.fate = ({ from, to }) => (from === id || to === id ? [] : [0])
 }
 
-const successorOf = (cluster: MemoryCluster, leader: string) =>
+const successorOf = (cluster: TestCluster, leader: string) =>
   Effect.map(
     until(() => ![leader, undefined].includes(cluster.readyLeader())),
     () => cluster.readyLeader()!
   )
 
-const caughtUp = (cluster: MemoryCluster, name: string, leader: string) =>
+const caughtUp = (cluster: TestCluster, name: string, leader: string) =>
   until(() => cluster.applier(name).position.index === cluster.applier(leader).position.index)
 
 // https://github.com/hashicorp/raft/issues/503

@@ -3,8 +3,12 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { KeyEncryptionKey } from "../../src/domain/encryption/DataKey.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
+import * as AdmissionAlone from "../../src/layers/admission/AdmissionAlone.ts"
 import * as KekProviderMemory from "../../src/layers/encryption/KekProviderMemory.ts"
+import * as CsprngNode from "../../src/layers/node/CsprngNode.ts"
 import * as Node from "../../src/layers/node/Node.ts"
+import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
+import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
 
@@ -16,8 +20,14 @@ const kekBytes = () => Buffer.alloc(32, 7)
 
 export const kek = () => new KeyEncryptionKey(kekBytes())
 
+const nodeName = "n1" as NodeName
+
 export const layer = (directory: string) =>
-  Node.layer({ directory, nodeName: "n1" as NodeName }).pipe(
+  Node.replicaKv({ nodeName }).pipe(
+    Layer.provideMerge(Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())),
+    Layer.provideMerge(Node.stores({ directory })),
+    Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer())),
+    Node.isolatedAs({ nodeName }),
     Layer.provide(KekProviderMemory.layer({ bytes: kekBytes() })),
     // The node needs a pin to raise its level.
     Layer.provide(Layer.succeed(NodeIdentity, identityOf(1))),

@@ -36,6 +36,7 @@ import { Leases } from "../../src/services/requests/Leases.ts"
 import { Watch } from "../../src/services/requests/Watch.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { until } from "../contracts/Transport.ts"
+import { lmdbNode } from "../support/LmdbNode.ts"
 import { cutOver, enableStorage, put, ready, status } from "../support/NodeCalls.ts"
 import { exported, releases, unpacked } from "./StoredDirectories.ts"
 
@@ -70,7 +71,7 @@ for (const release of releases) {
           const directory = join(stored, "lone", `phase${phase}`)
           const kek = KekProviderFile.layer({ path: join(stored, "kek") })
           const node = Layer.provide(
-            Node.layer({ directory, nodeName: NodeName.make(`lone-${phase}`) }),
+            lmdbNode({ directory, nodeName: NodeName.make(`lone-${phase}`) }),
             kek
           )
           const expected = new Map(exported(stored, `lone-phase${phase}`))
@@ -159,7 +160,7 @@ it.live("changes and leases that e19fb37 has stored are there", () =>
     const stored = yield* unpacked("e19fb37")
     const directory = join(stored, "lone", "phase2")
     const kek = KekProviderFile.layer({ path: join(stored, "kek") })
-    const node = Node.layer({ directory, nodeName: NodeName.make("lone-2") })
+    const node = lmdbNode({ directory, nodeName: NodeName.make("lone-2") })
     yield* Effect.gen(function* () {
       yield* ready
       const { history, revision } = yield* Applier
@@ -199,7 +200,7 @@ it.live("the formats of level 11 that fd1b96c has stored are read, and its sweep
     expect(yield* Effect.provide(nameKeyCount, StoppedNode.stores({ directory }))).toBe(2)
 
     const kek = KekProviderFile.layer({ path: join(stored, "kek") })
-    const node = Node.layer({ directory, nodeName: NodeName.make("lone-2") })
+    const node = lmdbNode({ directory, nodeName: NodeName.make("lone-2") })
     yield* Effect.gen(function* () {
       const { reader } = yield* StateStore
       const [lease] = LeaseTable.list(reader, Node.groupId, { after: undefined, limit: 1 })
@@ -275,7 +276,7 @@ describe("a snapshot file that e7b9fa7 has saved", () => {
       yield* Effect.gen(function* () {
         yield* ready
         expect(yield* everything).toEqual(new Map(exported(stored, "lone-phase2")))
-      }).pipe(Effect.provide(Layer.provide(Node.layer({ directory, nodeName }), kek)))
+      }).pipe(Effect.provide(Layer.provide(lmdbNode({ directory, nodeName }), kek)))
     }).pipe(Effect.provide(silence))
   )
 })

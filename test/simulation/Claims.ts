@@ -11,8 +11,8 @@ import type {
 import type { Message } from "../../src/domain/raft/Message.ts"
 import type { Status } from "../../src/domain/raft/Status.ts"
 import type { Caller } from "../../src/layers/peer/MemoryNetwork.ts"
-import { clusterId } from "../support/MemoryCluster.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
+import { clusterId } from "../support/TestCluster.ts"
 
 export const incarnation = "5".repeat(32) as Incarnation
 

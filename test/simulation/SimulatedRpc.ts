@@ -30,7 +30,7 @@ import {
   MemberConnection
 } from "../../src/services/front/MemberConnection.ts"
 import { RequestCaller } from "../../src/services/rpc/RequestCaller.ts"
-import { addressOf, clusterId, type NodeServices } from "../support/MemoryCluster.ts"
+import { addressOf, clusterId, type NodeServices } from "../support/TestCluster.ts"
 import type { Program } from "./Program.ts"
 import type { Ends, SimulatedNetwork } from "./SimulatedNetwork.ts"
 

@@ -16,7 +16,11 @@ import { BeginsSealed } from "../../src/services/admission/BeginsSealed.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
-import { clusterId, MemoryCluster, type NodeServices } from "../support/MemoryCluster.ts"
+import {
+  clusterId,
+  TestCluster as MemoryCluster,
+  type NodeServices
+} from "../support/TestCluster.ts"
 import { operatedSettings, settings, tagOf } from "./ClusterCalls.ts"
 import { Findings } from "./Findings.ts"
 import { GateKeepsOut } from "./invariants/GateKeepsOut.ts"

@@ -21,7 +21,7 @@ import type { EncryptionAdmin } from "../../src/services/encryption/EncryptionAd
 import type { EncryptionSurvey } from "../../src/services/encryption/EncryptionSurvey.ts"
 import type { KvStore } from "../../src/services/requests/KvStore.ts"
 import { settled, start } from "./Fibers.ts"
-import { MemoryCluster, type MemoryClusterOptions } from "./MemoryCluster.ts"
+import { TestCluster, type TestClusterOptions } from "./TestCluster.ts"
 
 /** Advances the test clock until the condition holds. */
 export const until = (holds: () => boolean) =>
@@ -59,8 +59,8 @@ interface Front {
 export const founders = ["n1", "n2", "n3"]
 
 /** Starts a cluster, waits for a leader, and builds the front of each node. */
-export const elected = Effect.fnUntraced(function* (options: Partial<MemoryClusterOptions> = {}) {
-  const cluster = new MemoryCluster({ founders, ...options })
+export const elected = Effect.fnUntraced(function* (options: Partial<TestClusterOptions> = {}) {
+  const cluster = new TestCluster({ founders, ...options })
   const members = new MemoryMembers()
   const fronts = new Map<string, Front>()
   yield* Effect.addFinalizer(() => Effect.forEach(cluster.openNames, (name) => cluster.stop(name)))

@@ -4,11 +4,14 @@ import * as Logger from "effect/Logger"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as AdmissionAlone from "../../src/layers/admission/AdmissionAlone.ts"
 import * as KekProviderMemory from "../../src/layers/encryption/KekProviderMemory.ts"
+import * as MachineKind from "../../src/layers/node/MachineKind.ts"
 import * as Node from "../../src/layers/node/Node.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
+import * as NodeParts from "../../src/layers/node/NodeParts.ts"
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
+import * as NodeIdentityMemory from "../../src/layers/storage/NodeIdentityMemory.ts"
 import type { KekProvider } from "../../src/services/encryption/KekProvider.ts"
 import { Csprng } from "../../src/services/node/Csprng.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
@@ -41,12 +44,24 @@ export interface MemoryNodeOptions {
   readonly loggers?: ReadonlyArray<Logger.Logger<unknown, unknown>>
 }
 
+/** The KV store on a memory disk, with one voter. */
+const loneNode = (options: { readonly disk: MemoryDisk; readonly nodeName: NodeName }) =>
+  Node.replicaKv(options).pipe(
+    Layer.provideMerge(Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())),
+    Layer.provideMerge(Layer.merge(NodeMemory.stores(options), NodeIdentityMemory.layer(options))),
+    Node.isolatedAs(options)
+  )
+
+/** A replica with the key-value store and the default parts, which builds its transport inside the node. */
+export const replicaKvOver = <E, R>(options: Parameters<typeof Node.replicaWithParts<E, R>>[0]) =>
+  MachineKind.around(
+    MachineKind.kv,
+    Layer.provideMerge(Node.replicaWithParts(options), NodeParts.layer)
+  )
+
 /** A node with the key-value state machine and store. */
 export const memoryNode = (options: MemoryNodeOptions) =>
-  NodeMemory.layer({
-    disk: options.disk,
-    nodeName: (options.nodeName ?? "n1") as NodeName
-  }).pipe(
+  loneNode({ disk: options.disk, nodeName: (options.nodeName ?? "n1") as NodeName }).pipe(
     Layer.provide(options.kek ?? kek()),
     Layer.provideMerge(csprng(options.seed ?? 1)),
     Layer.provideMerge(NodeConfigLive.layer(options.settings)),

@@ -206,15 +206,6 @@ export const replicaWithParts = <E, R>(
   options: Named & { readonly peers: Layer.Layer<Peers, E, R> }
 ) => assemble({ ...options, log: ownLog, opening: openingOf(options) })
 
-/** {@link replicaWithParts} with the default parts. */
-export const replicaOver = <E, R>(options: Named & { readonly peers: Layer.Layer<Peers, E, R> }) =>
-  Layer.provideMerge(replicaWithParts(options), NodeParts.layer)
-
-/** {@link replicaOver} with the key-value store. */
-export const replicaKvOver = <E, R>(
-  options: Named & { readonly peers: Layer.Layer<Peers, E, R> }
-) => MachineKind.around(MachineKind.kv, replicaOver(options))
-
 /** Waits until the log is replayed, so that the first caller sees every write that the node acknowledged. */
 export const replayed = Layer.effectDiscard(Effect.flatMap(RaftEngine, (engine) => engine.replayed))
 
@@ -341,23 +332,13 @@ export const layerMember = <Machine, Store, E>(
 /** {@link layerMember} with the key-value store. */
 export const layerPeer = <E>(options: MemberOptions<E>) => layerMember(MachineKind.kv, options)
 
-const withoutPeers = (
-  options: Named & { readonly directory: string },
-  transport: Layer.Layer<Transport>
-) =>
-  replicaKv(options).pipe(
-    Layer.provideMerge(Layer.mergeAll(transport, AdmissionAlone.layer())),
-    Layer.provideMerge(stores(options)),
-    Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer())),
-    isolatedAs(options)
-  )
-
-/** A node with the key-value store on LMDB, with one voter and no peers. */
-export const layer = (options: Named & { readonly directory: string }) =>
-  withoutPeers(options, TransportNone.layer)
-
 /**
  * A member that is cut off from its peers. It applies the entries in its log, and never becomes the leader.
  */
 export const layerCutOff = (options: Named & { readonly directory: string }) =>
-  withoutPeers(options, TransportNone.cutOff)
+  replicaKv(options).pipe(
+    Layer.provideMerge(Layer.mergeAll(TransportNone.cutOff, AdmissionAlone.layer())),
+    Layer.provideMerge(stores(options)),
+    Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer())),
+    isolatedAs(options)
+  )

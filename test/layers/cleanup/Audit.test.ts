@@ -7,9 +7,9 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
 import type { NodeName, StateGeneration } from "../../../src/domain/Ids.ts"
-import * as Node from "../../../src/layers/node/Node.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as Contract from "../../contracts/Audit.ts"
+import { lmdbNode } from "../../support/LmdbNode.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-audit-"))
@@ -22,7 +22,7 @@ Contract.suite("LMDB", () => {
   const directory = join(root, String(directoryCount))
   return {
     open: () =>
-      Node.layer({ directory, nodeName: "n1" as NodeName }).pipe(
+      lmdbNode({ directory, nodeName: "n1" as NodeName }).pipe(
         Layer.provide(kek()),
         Layer.provide(Logger.layer([]))
       ),

@@ -14,7 +14,6 @@ import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
 import type { NodeName } from "../../../src/domain/Ids.ts"
 import { DataDirectoryFailure } from "../../../src/domain/state/Errors.ts"
 import * as ScrubLive from "../../../src/layers/cleanup/ScrubLive.ts"
-import * as Node from "../../../src/layers/node/Node.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
@@ -22,6 +21,7 @@ import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { start } from "../../support/Fibers.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"
+import { lmdbNode } from "../../support/LmdbNode.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, get, put, ready } from "../../support/NodeCalls.ts"
 
@@ -33,7 +33,7 @@ const scrub = Effect.flatMap(Scrub, ({ run }) => run({ again: false }))
 const generationsIn = (directory: string) => readdirSync(join(directory, "state"))
 
 const nodeIn = (directory: string) =>
-  Node.layer({ directory, nodeName: "n1" as NodeName }).pipe(
+  lmdbNode({ directory, nodeName: "n1" as NodeName }).pipe(
     Layer.provide(kek()),
     Layer.provide(Logger.layer([]))
   )

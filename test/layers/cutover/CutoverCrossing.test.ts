@@ -14,30 +14,30 @@ import type { Message } from "../../../src/domain/raft/Message.ts"
 import { WrapFlag } from "../../../src/services/cutover/WrapFlag.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { elected, founders, inTime, until } from "../../support/FrontedCluster.ts"
-import type { MemoryCluster, MemoryClusterOptions } from "../../support/MemoryCluster.ts"
 import { cutOver, enableStorage, entriesOf, get, put } from "../../support/NodeCalls.ts"
 import { isMarker } from "../../support/StagedNode.ts"
+import type { TestCluster, TestClusterOptions } from "../../support/TestCluster.ts"
 
 type Fronted = Effect.Success<ReturnType<typeof phase1>>
 
-const phase1 = Effect.fnUntraced(function* (settings: MemoryClusterOptions["settings"] = {}) {
+const phase1 = Effect.fnUntraced(function* (settings: TestClusterOptions["settings"] = {}) {
   const fronted = yield* elected({ settings })
   yield* inTime(fronted.at(fronted.leader, enableStorage))
   return fronted
 })
 
-const isolate = (cluster: MemoryCluster, name: string) => {
+const isolate = (cluster: TestCluster, name: string) => {
   const id = cluster.memberId(name)
   const { fate } = cluster.network
   cluster.network.fate = (message) =>
     message.from === id || message.to === id ? [] : fate(message)
 }
 
-const heal = (cluster: MemoryCluster) => {
+const heal = (cluster: TestCluster) => {
   cluster.network.fate = () => [0]
 }
 
-const isFlagSet = (cluster: MemoryCluster, name: string): boolean =>
+const isFlagSet = (cluster: TestCluster, name: string): boolean =>
   Effect.runSync(
     cluster.on(
       name,
@@ -45,9 +45,9 @@ const isFlagSet = (cluster: MemoryCluster, name: string): boolean =>
     )
   )
 
-const appliedIndex = (cluster: MemoryCluster, name: string) => cluster.applier(name).position.index
+const appliedIndex = (cluster: TestCluster, name: string) => cluster.applier(name).position.index
 
-const cutoverIndexOf = (cluster: MemoryCluster, name: string) =>
+const cutoverIndexOf = (cluster: TestCluster, name: string) =>
   cluster.applier(name).sidecar.raftEnvelopeCutoverIndex
 
 /** Has the leader make one step of a membership change. */
@@ -94,7 +94,7 @@ const assertServesSealed = Effect.fnUntraced(function* (fronted: Fronted, name: 
 })
 
 /** Records the new entries that the node sends from now on, because a log without a tail soon drops them. */
-const entriesSentBy = (cluster: MemoryCluster, name: string): (() => ReadonlyArray<Entry>) => {
+const entriesSentBy = (cluster: TestCluster, name: string): (() => ReadonlyArray<Entry>) => {
   const { lastIndex } = cluster.engine(name).status()
   const from = cluster.memberId(name)
   const sent = new Map<LogIndex, Entry>()

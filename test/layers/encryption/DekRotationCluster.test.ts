@@ -14,9 +14,9 @@ import {
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { elected, founders, inTime, until } from "../../support/FrontedCluster.ts"
-import type { MemoryCluster } from "../../support/MemoryCluster.ts"
 import { cutOver, enableStorage, get, put } from "../../support/NodeCalls.ts"
 import { isMarker } from "../../support/StagedNode.ts"
+import type { TestCluster } from "../../support/TestCluster.ts"
 
 const purposes = ["storage", "raft"] as const
 
@@ -57,7 +57,7 @@ const inPhase2 = Effect.fnUntraced(function* (options: Parameters<typeof elected
 })
 
 /** Drops all messages to and from this node. */
-const isolate = (cluster: MemoryCluster, name: string) => {
+const isolate = (cluster: TestCluster, name: string) => {
   const id = cluster.memberId(name)
   cluster.network.fate = ({ from, to }) => (from === id || to === id ? [] : [0])
 }
@@ -65,11 +65,11 @@ const isolate = (cluster: MemoryCluster, name: string) => {
 const isAck = ({ _tag }: Message) => _tag === "AppendResponse"
 
 /** Drops only acknowledgements, so that the leader cannot commit. */
-const holdCommits = (cluster: MemoryCluster) => {
+const holdCommits = (cluster: TestCluster) => {
   cluster.network.fate = (message) => (isAck(message) ? [] : [0])
 }
 
-const heal = (cluster: MemoryCluster) => {
+const heal = (cluster: TestCluster) => {
   cluster.network.fate = () => [0]
 }
 
@@ -82,7 +82,7 @@ const entriesFrom = ({ cluster }: Elected, name: string, from: number) =>
     )
   )
 
-const lastIndex = (cluster: MemoryCluster, name: string) => cluster.engine(name).status().lastIndex
+const lastIndex = (cluster: TestCluster, name: string) => cluster.engine(name).status().lastIndex
 
 describe("online (SPEC §18)", () => {
   it.effect("through any node, under load at every node: nobody sees an error", () =>

@@ -8,13 +8,13 @@ import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmi
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { start } from "../../support/Fibers.ts"
 import { until } from "../../support/FrontedCluster.ts"
-import { MemoryCluster } from "../../support/MemoryCluster.ts"
 import { swap } from "../../support/SwappedLayers.ts"
+import { TestCluster } from "../../support/TestCluster.ts"
 
 it.effect("a key that is unwrapped and not held stops the node", () =>
   Effect.gen(function* () {
     let unwrapped = 0
-    const cluster = new MemoryCluster({
+    const cluster = new TestCluster({
       founders: ["n1"],
       swaps: () => [
         swap(Keystore, (keystore) => ({

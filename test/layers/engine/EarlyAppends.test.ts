@@ -7,12 +7,12 @@ import * as HardStateRecord from "../../../src/domain/log/HardStateRecord.ts"
 import * as Members from "../../../src/domain/members/Members.ts"
 import { start } from "../../support/Fibers.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"
-import { MemoryCluster } from "../../support/MemoryCluster.ts"
 import { put } from "../../support/NodeCalls.ts"
+import { TestCluster } from "../../support/TestCluster.ts"
 
 it.effect("an entry leaves before it is written, but not before its term is", () =>
   Effect.gen(function* () {
-    const cluster = new MemoryCluster({ founders: ["n1"] })
+    const cluster = new TestCluster({ founders: ["n1"] })
     yield* Effect.addFinalizer(() => Effect.andThen(cluster.stop("n1"), cluster.stop("n2")))
     yield* cluster.startAll()
     yield* until(() => cluster.readyLeader() !== undefined)

@@ -9,8 +9,8 @@ import * as Members from "../../../src/domain/members/Members.ts"
 import type { Step } from "../../../src/domain/raft/MembershipChange.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { settled, start } from "../../support/Fibers.ts"
-import { MemoryCluster } from "../../support/MemoryCluster.ts"
 import { get, put } from "../../support/NodeCalls.ts"
+import { TestCluster } from "../../support/TestCluster.ts"
 
 const founders = ["n1", "n2", "n3"]
 
@@ -34,7 +34,7 @@ const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
 
 /** A cluster that has elected a leader, and the names of leader and followers. */
 const elected = Effect.gen(function* () {
-  const cluster = new MemoryCluster({ founders })
+  const cluster = new TestCluster({ founders })
   yield* Effect.addFinalizer(() => Effect.forEach(cluster.openNames, (name) => cluster.stop(name)))
   yield* inTime(cluster.startAll())
   yield* until(() => cluster.readyLeader() !== undefined)
@@ -44,7 +44,7 @@ const elected = Effect.gen(function* () {
 })
 
 /** One step of a change, by whoever leads; a node that is no member is described. */
-const change = (cluster: MemoryCluster, name: string, action: Step["action"]) =>
+const change = (cluster: TestCluster, name: string, action: Step["action"]) =>
   Effect.suspend(() => {
     const leader = cluster.readyLeader()!
     const { members } = cluster.applier(leader)
@@ -57,7 +57,7 @@ const change = (cluster: MemoryCluster, name: string, action: Step["action"]) =>
   })
 
 /** From and to this node nothing comes through. */
-const isolate = (cluster: MemoryCluster, name: string) => {
+const isolate = (cluster: TestCluster, name: string) => {
   const id = cluster.memberId(name)
   cluster.network.fate = ({ from, to }) => (from === id || to === id ? [] : [0])
 }

@@ -9,8 +9,8 @@ import type { GroupId, KeyId, LocalEpoch } from "../../../src/domain/Ids.ts"
 import * as LocalRecord from "../../../src/domain/log/LocalRecord.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
-import type { MemoryCluster } from "../../support/MemoryCluster.ts"
 import { cutOver, enableStorage, get, put } from "../../support/NodeCalls.ts"
+import type { TestCluster } from "../../support/TestCluster.ts"
 
 const rotateRaft = Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose: "raft" }))
 
@@ -22,13 +22,13 @@ const inPhase2 = Effect.gen(function* () {
   return all
 })
 
-const reasonOf = (cluster: MemoryCluster, name: string) => cluster.engine(name).candidacyRenounced()
+const reasonOf = (cluster: TestCluster, name: string) => cluster.engine(name).candidacyRenounced()
 
-const transfer = (cluster: MemoryCluster, from: string, to: string) =>
+const transfer = (cluster: TestCluster, from: string, to: string) =>
   cluster.engine(from).transferLeadership(cluster.memberId(to))
 
 /** As after 65,535 openings. */
-function useUpEpochs(cluster: MemoryCluster, name: string, keyId: KeyId): void {
+function useUpEpochs(cluster: TestCluster, name: string, keyId: KeyId): void {
   const disk = cluster.disk(name)
   const local = Result.getOrThrow(LocalRecord.decode(0 as GroupId, disk.local!))
   disk.local = LocalRecord.encode({ ...local, epochs: new Map([[keyId, 0xffff as LocalEpoch]]) })

@@ -21,6 +21,7 @@ import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { until } from "../../contracts/Transport.ts"
+import { replicaKvOver } from "../../support/MemoryNode.ts"
 
 const settings = NodeConfigLive.layer({
   tickMillis: 20,
@@ -35,7 +36,7 @@ const nodeLayer = (list: BootstrapList.BootstrapList, at: number, disk: MemoryDi
   const admission = AdmissionBootstrap.layer({ list, own: nodeName, hasKek: false })
   const transport = TransportSocket.layer({ listen, clientEndpoint: Effect.succeed(undefined) })
   const peers = Layer.merge(transport, MemberChallengeSocket.layer)
-  return Node.replicaKvOver({ nodeName, peers }).pipe(
+  return replicaKvOver({ nodeName, peers }).pipe(
     Layer.provide(Layer.provide(admission, telemetry)),
     Layer.provide(NodeMemory.stores({ disk })),
     Layer.provide(Layer.mergeAll(KekProviderNone.layer, CsprngNode.layer, settings)),

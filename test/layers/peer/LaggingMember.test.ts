@@ -30,6 +30,7 @@ import { Transport } from "../../../src/services/peer/Transport.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { until } from "../../contracts/Transport.ts"
+import { replicaKvOver } from "../../support/MemoryNode.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 
 const settings = NodeConfigLive.layer({ peerBackoffMillis: { min: 1, max: 50 } })
@@ -73,7 +74,7 @@ const nodeLayer = (
   const bootstrap = AdmissionBootstrap.layer({ list, own: nodeName, hasKek: false })
   const admission = Layer.provide(withoutLevels, bootstrap)
   const peers = Layer.merge(transportAt(address, hearing), MemberChallengeSocket.layer)
-  return Node.replicaKvOver({ nodeName, peers }).pipe(
+  return replicaKvOver({ nodeName, peers }).pipe(
     Layer.provide(Layer.provide(admission, telemetry)),
     Layer.provide(NodeMemory.stores({ disk })),
     Layer.provide(Layer.succeed(NodeIdentity, identityOf(at + 1))),

@@ -12,9 +12,9 @@ import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"
-import { MemoryCluster } from "../../support/MemoryCluster.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { ready } from "../../support/NodeCalls.ts"
+import { TestCluster } from "../../support/TestCluster.ts"
 
 const idOf = (value: number) => LeaseId.make(`${value}`.padStart(32, "0"))
 const grant = (id: number, ttlMillis: number) =>
@@ -34,7 +34,7 @@ const pass = Effect.fnUntraced(function* (millis: number) {
 
 /** Three members at the level that records times, and who leads. */
 const founded = Effect.gen(function* () {
-  const cluster = new MemoryCluster({ founders: names })
+  const cluster = new TestCluster({ founders: names })
   yield* Effect.addFinalizer(() => Effect.forEach(cluster.openNames, (name) => cluster.stop(name)))
   yield* inTime(cluster.startAll())
   yield* until(() => cluster.readyLeader() !== undefined)

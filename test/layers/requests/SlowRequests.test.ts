@@ -16,9 +16,9 @@ import { settled, start } from "../../support/Fibers.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"
 import { Gate } from "../../support/GatedLog.ts"
 import { LogLines } from "../../support/LogLines.ts"
-import { MemoryCluster } from "../../support/MemoryCluster.ts"
 import { put, text } from "../../support/NodeCalls.ts"
 import { swap } from "../../support/SwappedLayers.ts"
+import { TestCluster } from "../../support/TestCluster.ts"
 
 const names = ["n1", "n2", "n3"]
 const noTime = { queueMillis: 0, syncMillis: 0, commitMillis: 0, applyMillis: 0, answerMillis: 0 }
@@ -53,7 +53,7 @@ const makeCluster = Effect.fnUntraced(function* (settings: Partial<NodeSettings>
       room: Effect.andThen(gates.get(name)!.state.pass, store.room)
     }))
   ]
-  const cluster = new MemoryCluster({
+  const cluster = new TestCluster({
     founders: names,
     loggers: [lines.logger],
     settings: { electionTicks: 50, ...settings },

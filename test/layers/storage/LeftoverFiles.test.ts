@@ -7,8 +7,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type { NodeName } from "../../../src/domain/Ids.ts"
-import * as Node from "../../../src/layers/node/Node.ts"
 import { LeftoverFiles } from "../../../src/services/storage/LeftoverFiles.ts"
+import { lmdbNode } from "../../support/LmdbNode.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { put, ready } from "../../support/NodeCalls.ts"
 
@@ -20,7 +20,7 @@ it.live("names what a crash or an operator has left, and nothing that the node k
     mkdirSync(dirname(join(directory, path)), { recursive: true })
     writeFileSync(join(directory, path), "a canary in clear")
   }
-  const open = Node.layer({ directory, nodeName: "n1" as NodeName }).pipe(
+  const open = lmdbNode({ directory, nodeName: "n1" as NodeName }).pipe(
     Layer.provide(kek()),
     Layer.provide(Logger.layer([]))
   )

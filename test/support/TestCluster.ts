@@ -17,7 +17,6 @@ import { invariant } from "../../src/domain/Invariant.ts"
 import type { Member } from "../../src/domain/members/Member.ts"
 import * as CapabilityLive from "../../src/layers/encryption/CapabilityLive.ts"
 import * as KeystoreLive from "../../src/layers/encryption/KeystoreLive.ts"
-import * as Node from "../../src/layers/node/Node.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
 import * as MemberChallengeMemory from "../../src/layers/peer/MemberChallengeMemory.ts"
@@ -31,13 +30,13 @@ import { Applier } from "../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
-import { csprng, kek } from "./MemoryNode.ts"
+import { csprng, kek, replicaKvOver } from "./MemoryNode.ts"
 import { identityOf } from "./NodeIdentities.ts"
 import { type Swap, SwappedLayers } from "./SwappedLayers.ts"
 
 export const clusterId = "c".repeat(32) as ClusterId
 
-export interface MemoryClusterOptions {
+export interface TestClusterOptions {
   /** The initial voters, in order. The first has member id 1. */
   readonly founders: ReadonlyArray<string>
   readonly seed?: number
@@ -60,7 +59,7 @@ export interface MemoryClusterOptions {
 }
 
 /** While a node waits for admission it answers capability checks, as it does under `serve --join`. */
-const admission = (cluster: Pick<MemoryCluster, "admit" | "network">) =>
+const admission = (cluster: Pick<TestCluster, "admit" | "network">) =>
   Layer.effect(
     Admission,
     Effect.map(
@@ -82,8 +81,8 @@ const identityLayer = (name: string, keyFile: NodeIdentityFile.KeyFile | undefin
     ? Layer.succeed(NodeIdentity, identityOf(Number(name.match(/\d+$/)?.[0] ?? 0)))
     : Layer.provide(NodeIdentityFile.layer({ directory: name }, keyFile), KeystoreLive.layer)
 
-const nodeLayer = (cluster: MemoryCluster, name: string, seed: number) =>
-  Node.replicaKvOver({
+const nodeLayer = (cluster: TestCluster, name: string, seed: number) =>
+  replicaKvOver({
     nodeName: name as NodeName,
     peers: Layer.merge(
       TransportMemory.layer({ network: cluster.network }),
@@ -107,8 +106,8 @@ interface OpenNode {
 }
 
 /** Mutable: one per test. */
-export class MemoryCluster {
-  readonly options: MemoryClusterOptions
+export class TestCluster {
+  readonly options: TestClusterOptions
   readonly network = new MemoryNetwork()
   private readonly disks = new Map<string, MemoryDisk>()
   private readonly open = new Map<string, OpenNode>()
@@ -117,7 +116,7 @@ export class MemoryCluster {
   readonly pins = new Map<string, Pin>()
   private openings = 0
 
-  constructor(options: MemoryClusterOptions) {
+  constructor(options: TestClusterOptions) {
     this.options = options
   }
 
