@@ -3,27 +3,23 @@
  * expire the sessions. It also reports the longest turn of the event loop, during which the node cannot
  * answer requests.
  */
+import * as Flag from "effect/cli/Flag"
 import { cp, mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
-import * as ScriptOptions from "../scripts/ScriptOptions.ts"
+import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as Limits from "../src/domain/Limits.ts"
 import type { Payload } from "../src/domain/log/Payload.ts"
 import { type Measured, measured } from "./LongestTurn.ts"
 import * as SessionLog from "./SessionLog.ts"
 import * as SessionNode from "./SessionNode.ts"
 
-const { values: flags } = ScriptOptions.parse({
-  options: {
-    entries: { type: "string", default: "20000" },
-    sessions: { type: "string", default: String(Limits.sessionsMax) },
-    writes: { type: "string", default: "16" }
-  }
+const { entries: entryCount, sessions: sessionCount, writes: writeCount } = await ScriptCommand.parse("apply-bench", {
+  entries: Flag.Int("entries").pipe(Flag.withDefault(20_000)),
+  sessions: Flag.Int("sessions").pipe(Flag.withDefault(Limits.sessionsMax)),
+  writes: Flag.Int("writes").pipe(Flag.withDefault(16))
 })
-const entryCount = Number(flags.entries)
-const sessionCount = Number(flags.sessions)
-const writeCount = Number(flags.writes)
 
 const say = (label: string, { longestTurnCpuMillis, longestTurnMillis, millis }: Measured) => {
   const turn = `${longestTurnMillis.toFixed(0)} ms (CPU ${longestTurnCpuMillis.toFixed(0)} ms)`

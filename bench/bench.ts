@@ -5,25 +5,24 @@
  * answered after its entry is synced and applied, and no safety feature is turned off. With `--json`, the
  * report is one line.
  */
+import * as Flag from "effect/cli/Flag"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
-import * as ScriptOptions from "../scripts/ScriptOptions.ts"
+import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as Node from "./Node.ts"
 import * as Report from "./Report.ts"
 import * as Round from "./Round.ts"
 import * as Seals from "./Seals.ts"
 
-const { values: flags } = ScriptOptions.parse({
-  options: {
-    json: { type: "boolean", default: false },
-    rounds: { type: "string", default: "5" },
-    seconds: { type: "string", default: "2" },
-    callers: { type: "string", default: "1,64,256" }
-  }
+const flags = await ScriptCommand.parse("bench", {
+  json: Flag.Boolean("json").pipe(Flag.withDefault(false)),
+  rounds: Flag.Int("rounds").pipe(Flag.withDefault(5)),
+  seconds: Flag.Finite("seconds").pipe(Flag.withDefault(2)),
+  callers: Flag.String("callers").pipe(Flag.withDefault("1,64,256"))
 })
-const roundCount = Number(flags.rounds)
-const millis = Number(flags.seconds) * 1000
+const roundCount = flags.rounds
+const millis = flags.seconds * 1000
 const callerCounts = flags.callers.split(",").map(Number)
 const load = { millis, valueBytes: 1024, keyCount: 10_000 }
 

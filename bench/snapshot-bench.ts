@@ -2,12 +2,13 @@
  * `npm run snapshot-bench -- --mebibytes 1024`: measures how fast a snapshot travels between two processes
  * over a local socket, and how much memory both need. Exits with code 1 if a value is missing.
  */
-import * as ScriptOptions from "../scripts/ScriptOptions.ts"
+import * as Flag from "effect/cli/Flag"
+import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import type { Report } from "../test/support/ProcessSnapshotRun.ts"
 import { run } from "../test/support/SnapshotRun.ts"
 
-const { values } = ScriptOptions.parse({
-  options: { mebibytes: { type: "string", default: "256" } }
+const values = await ScriptCommand.parse("snapshot-bench", {
+  mebibytes: Flag.Finite("mebibytes").pipe(Flag.withDefault(256))
 })
 
 const mebibytes = (bytes: number) => (bytes / 1024 ** 2).toFixed(0)
@@ -22,7 +23,7 @@ const describe = ({ anonymousPeak, bytes, heapPeak, millis, residentPeak, role }
   return `${role}: ${mebibytes(bytes)} MiB, ${rate} MB/s; peak MiB: ${memory.join(", ")}`
 }
 
-const { receiver, rows, sender } = await run({ mebibytes: Number(values.mebibytes) })
+const { receiver, rows, sender } = await run({ mebibytes: values.mebibytes })
 console.log(describe(sender))
 console.log(describe(receiver))
 console.log(`values sent ${rows.sent}, received ${rows.received}`)

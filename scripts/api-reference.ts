@@ -7,9 +7,9 @@
 import { spawnSync } from "node:child_process"
 import { join } from "node:path"
 import * as LockedTool from "../test/support/LockedTool.ts"
-import * as ScriptOptions from "./ScriptOptions.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
 
-ScriptOptions.parse({ options: {} })
+await ScriptCommand.parse("api-reference", {})
 const directory = join(import.meta.dirname, "..", "api-reference")
 const typedoc = { directory, command: "typedoc" }
 

@@ -10,15 +10,18 @@
  * every check passes. The demo leaves no process or directory behind.
  * Proof: `test/demo/Demo.test.ts`, `test/demo/Report.test.ts`.
  */
+import * as Flag from "effect/cli/Flag"
 import { performance } from "node:perf_hooks"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
 import * as Demonstration from "./demo/Demonstration.ts"
 import * as Report from "./demo/Report.ts"
 import { NotAsItMustBe } from "./demo/Scenes.ts"
-import * as ScriptOptions from "./ScriptOptions.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
 
-const { values } = ScriptOptions.parse({ options: { json: { type: "boolean", default: false } } })
+const values = await ScriptCommand.parse("demo", {
+  json: Flag.Boolean("json").pipe(Flag.withDefault(false))
+})
 const progress = values.json ? process.stderr : process.stdout
 
 const startedAt = performance.now()

@@ -8,9 +8,9 @@
  */
 import * as Exploration from "../test/exploration/Exploration.ts"
 import * as Flags from "../test/exploration/Flags.ts"
-import * as ScriptOptions from "./ScriptOptions.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
 
-const { values } = ScriptOptions.parse({ options: Flags.options })
+const values = await ScriptCommand.parse("explore", Flags.options)
 let plan: Exploration.Plan
 try {
   plan = Flags.planOf(values)

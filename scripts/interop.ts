@@ -5,10 +5,13 @@
  * `files N passed, stanzas N passed, N failed, N skipped`. The exit code is 0 only if there were stanzas and
  * none failed. Proof: `test/domain/raft/interop/Script.test.ts`, `etcd.test.ts`.
  */
+import * as Flag from "effect/cli/Flag"
 import * as Folder from "../test/domain/raft/interop/Folder.ts"
-import * as ScriptOptions from "./ScriptOptions.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
 
-const { values } = ScriptOptions.parse({ options: { dir: { type: "string" } } })
+const values = await ScriptCommand.parse("interop", {
+  dir: Flag.String("dir").pipe(Flag.withDefault(undefined))
+})
 const folder = values.dir ?? Folder.defaultFolder()
 
 const counts = { passed: 0, failed: 0, skipped: 0 }

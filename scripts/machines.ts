@@ -8,6 +8,7 @@
  * counts. The exit code is 0 only if no check fails. `--record FILE` keeps the packets.
  * Proof: `test/machines/Machines.test.ts`.
  */
+import * as Flag from "effect/cli/Flag"
 import { copyFile } from "node:fs/promises"
 import { performance } from "node:perf_hooks"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
@@ -16,9 +17,11 @@ import * as Hosts from "../test/machines/Hosts.ts"
 import * as Machines from "../test/machines/Machines.ts"
 import * as Report from "./demo/Report.ts"
 import { NotAsItMustBe } from "./demo/Scenes.ts"
-import * as ScriptOptions from "./ScriptOptions.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
 
-const { values } = ScriptOptions.parse({ options: { record: { type: "string" } } })
+const values = await ScriptCommand.parse("machines", {
+  record: Flag.String("record").pipe(Flag.withDefault(undefined))
+})
 
 const startedAt = performance.now()
 const say = (text: string) =>

@@ -9,20 +9,19 @@
  * Proof: `test/spec/Verdict.test.ts`, and the gaps themselves: an unneeded rule shows up as an uncaught gap.
  * `--keep` selects a new set of traces for `test/spec/Traces.test.ts` to follow.
  */
+import * as Flag from "effect/cli/Flag"
 import { readFileSync } from "node:fs"
 import { availableParallelism } from "node:os"
 import * as CoreTraces from "../test/spec/CoreTraces.ts"
 import * as Quint from "../test/spec/Quint.ts"
 import * as Verdict from "../test/spec/Verdict.ts"
-import * as ScriptOptions from "./ScriptOptions.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
 
-const { values } = ScriptOptions.parse({
-  options: {
-    traces: { type: "string", default: "500" },
-    steps: { type: "string", default: "50" },
-    seed: { type: "string", default: "1" },
-    keep: { type: "boolean", default: false }
-  }
+const values = await ScriptCommand.parse("spec", {
+  traces: Flag.Int("traces").pipe(Flag.withDefault(500)),
+  steps: Flag.String("steps").pipe(Flag.withDefault("50")),
+  seed: Flag.String("seed").pipe(Flag.withDefault("1")),
+  keep: Flag.Boolean("keep").pipe(Flag.withDefault(false))
 })
 const { seed, steps } = values
 const source = readFileSync(Quint.model, "utf8")
@@ -72,7 +71,7 @@ await inTurn(
   safes,
   ({ name: main }) => {
     const rest = ["--invariants", ...invariants, "--witnesses", ...witnesses]
-    return Quint.run({ main, samples: Number(values.traces), steps, seed, rest })
+    return Quint.run({ main, samples: values.traces, steps, seed, rest })
   },
   ({ name }, output) => {
     const result = Verdict.safeOf(name, output, witnesses)

@@ -1,28 +1,28 @@
 /** Turns the flags of `npm run explore` into a plan. Proof: `Exploration.test.ts`. */
+import type * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
 import * as Bounds from "./Bounds.ts"
 import type { Plan } from "./Exploration.ts"
 import { bugs } from "./PlantedBugs.ts"
 
+const text = (name: string) => Flag.String(name).pipe(Flag.withDefault(undefined))
+
 export const options = {
-  terms: { type: "string" },
-  crashes: { type: "string" },
-  cutovers: { type: "string" },
-  writes: { type: "string" },
-  rotations: { type: "string" },
-  compactions: { type: "string" },
-  delays: { type: "string" },
-  unguarded: { type: "boolean" },
-  bug: { type: "string" },
-  planted: { type: "boolean" },
-  "states-max": { type: "string" },
-  "seconds-max": { type: "string" }
-} as const
-
-type Options = typeof options
-
-export type Flags = {
-  readonly [Name in keyof Options]?: Options[Name]["type"] extends "string" ? string : boolean
+  terms: text("terms"),
+  crashes: text("crashes"),
+  cutovers: text("cutovers"),
+  writes: text("writes"),
+  rotations: text("rotations"),
+  compactions: text("compactions"),
+  delays: text("delays"),
+  unguarded: Flag.Boolean("unguarded").pipe(Flag.withDefault(false)),
+  bug: text("bug"),
+  planted: Flag.Boolean("planted").pipe(Flag.withDefault(false)),
+  "states-max": text("states-max"),
+  "seconds-max": text("seconds-max")
 }
+
+export type Flags = Partial<Command.Command.Config.Infer<typeof options>>
 
 const statesMax = 50_000_000
 const secondsMax = 600

@@ -126,7 +126,7 @@ export const harnessArrows: Rule = {
 export const commandsNeedNoTests: Rule = {
   name: "commands need no tests",
   appliesTo:
-    /^scripts\/([^/]+\/|(demo|sealog|start|ScriptCommand|ScriptOptions)\.ts$|with-setup\.mjs$)/,
+    /^scripts\/([^/]+\/|(demo|sealog|start|ScriptCommand)\.ts$|with-setup\.mjs$)/,
   report: (path, text) =>
     importsOf(text)
       .filter(({ specifier }) => isRelative(specifier))

@@ -9,12 +9,13 @@ it.each([
   "bench/snapshot-bench.ts",
   "examples/embedded/main.ts",
   "scripts/demo.ts",
+  "scripts/disaster.ts",
   "scripts/interop.ts",
   "scripts/spec.ts"
 ])("%s", (script) => {
   const { status, stderr, stdout } = spawnSync(process.execPath, [script, "--mistyped"], {
     encoding: "utf8"
   })
-  expect(stderr).toMatch(/^[^\n]*'--mistyped'[^\n]*\n$/)
+  expect(stderr).toMatch(/^[^\n]*--mistyped[^\n]*\n$/)
   expect({ status, stdout }).toEqual({ status: 1, stdout: "" })
 })
