@@ -27,6 +27,8 @@ export interface Options {
   readonly flags?: ReadonlyArray<string>
   /** The `main.js` of another build. The default is the command of this checkout. */
   readonly program?: string | undefined
+  /** How every node is launched. `program` and a place's `wrapper` take precedence. */
+  readonly launch?: NodeProcess.Launch
   /** Where each node runs. The default is loopback. */
   readonly places?: ReadonlyMap<string, Place>
 }
@@ -47,6 +49,7 @@ export interface Start {
   /** Replaces the bootstrap flags and the cluster's extra flags. */
   readonly flags?: ReadonlyArray<string>
   readonly kekFile?: string
+  readonly program?: string | undefined
 }
 
 export type Running = Effect.Success<ReturnType<typeof NodeProcess.serve>>
@@ -94,7 +97,7 @@ const makePlaces = Effect.fnUntraced(function* (options: Options) {
       directory: join(options.directory, nodeName),
       nodeName,
       listen,
-      launch: { program: options.program, ...(wrapper === undefined ? {} : { wrapper }) },
+      launch: { ...options.launch, program: start.program ?? options.program, ...(wrapper === undefined ? {} : { wrapper }) },
       ...(kekFile === undefined ? {} : { kekFile }),
       flags: start.flags ?? ["--bootstrap", bootstrap, ...(options.flags ?? [])]
     }
@@ -159,6 +162,8 @@ export const start = Effect.fnUntraced(function* (options: Options) {
     directoryOf: (nodeName: string) => join(options.directory, nodeName),
     /** The exit status and output of each process that was killed or stopped. */
     ended,
+    /** Sends a node the signal and waits until it has exited. */
+    end,
     /** Kills a node with SIGKILL and waits until it is gone. */
     kill: (nodeName: string) => end(nodeName, "SIGKILL"),
     /** Stops a node with SIGTERM and waits until it has exited. */

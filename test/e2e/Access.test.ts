@@ -9,9 +9,8 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const { places, serveAt, startAt } = ProcessCluster
 
@@ -40,7 +39,7 @@ describe("clients with access files", () => {
         ProcessCluster.Place
       ]
       const { kekFile } = yield* fresh
-      const { nodes } = yield* founded(all, () => ["--kek-file", kekFile])
+      const { nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
       const directory = yield* temporaryDirectory
       const [appFile, opsFile] = [join(directory, "app"), join(directory, "ops")]
       const app = ["add", "app", "--role", "write", "--prefix", "orders/", "--out", appFile]

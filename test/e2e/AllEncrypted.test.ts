@@ -6,8 +6,8 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as Cluster from "../support/ProcessSealedCluster.ts"
 import { json, sealog } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const canaries = ["canary that stays", "canary that is written again", "canary that is deleted"]
 
@@ -15,7 +15,7 @@ it.live(
   "an audit says that nothing is left once values are sealed anew and files written anew",
   () =>
     Effect.gen(function* () {
-      const cluster = yield* Cluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       const { directoryOf, names } = cluster
       const at = [
         "--endpoint",

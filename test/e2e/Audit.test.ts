@@ -10,9 +10,8 @@ import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
-import * as Cluster from "../support/ProcessSealedCluster.ts"
 import { json, sealog } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 interface Audited {
   readonly clusterId: string
@@ -37,7 +36,7 @@ const canaries = ["canary that stays", "canary that is written again", "canary t
 describe("sealog encryption audit", () => {
   it.live("names on each of three members what a search of its disk finds", () =>
     Effect.gen(function* () {
-      const cluster = yield* Cluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       const { endpointOf, names } = cluster
       const client = yield* cluster.clientOf(...names)
       for (const canary of canaries) yield* client.put(canary.replaceAll(" ", "-"), canary)
@@ -71,9 +70,9 @@ describe("sealog encryption audit", () => {
 
       // One is stopped, as by a debugger, and one is gone.
       const [first, second, third] = names as unknown as readonly [
-        Cluster.Name,
-        Cluster.Name,
-        Cluster.Name
+        ProcessCluster.Name,
+        ProcessCluster.Name,
+        ProcessCluster.Name
       ]
       cluster.signal(second, "SIGSTOP")
       yield* cluster.end(third, "SIGKILL")
@@ -99,7 +98,7 @@ describe("sealog encryption audit", () => {
       const before = yield* Effect.promise(() => ReleasedPrograms.commandOf(released))
       if (before === undefined)
         return context.skip(`no history here, reason: ${released} is not in it`)
-      const cluster = yield* OperatedCluster.start({ launch: atLevel(Level.clusterKeyRenewal) })
+      const cluster = yield* ProcessCluster.start({ launch: atLevel(Level.clusterKeyRenewal) })
       yield* cluster.leader
       const [first, , third] = cluster.names as unknown as readonly [string, string, string]
       yield* cluster.end(third, "SIGTERM")

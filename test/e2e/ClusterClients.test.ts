@@ -2,14 +2,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 describe("clients of a cluster", () => {
   it.live("of any member may write, read back linearizably, and enable encryption", () =>
     Effect.gen(function* () {
       const { kekFile } = yield* Process.fresh
-      const { endpoints, names, ...cluster } = yield* OperatedCluster.start({ kekFile })
+      const { endpoints, names, ...cluster } = yield* ProcessCluster.start({ kekFile })
       const leader = yield* cluster.leader
       const clients = yield* Effect.forEach(endpoints, (endpoint) =>
         RpcClientSocket.connect(endpoint)

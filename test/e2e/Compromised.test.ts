@@ -6,8 +6,6 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import {
   assertRefused,
   fresh,
@@ -16,6 +14,7 @@ import {
   succeed,
   temporaryDirectory
 } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 interface Removed {
   readonly id?: number
@@ -27,7 +26,7 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
   Effect.gen(function* () {
     const all = yield* ProcessCluster.places(3)
     const { kekFile } = yield* fresh
-    const { nodes } = yield* founded(all, () => ["--kek-file", kekFile])
+    const { nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
     const socket = ["--endpoint", join(all[0]!.directory, "SOCKET")]
     const out = join(yield* temporaryDirectory, "app")
     yield* succeed("encryption", "enable-storage-envelope", ...socket)

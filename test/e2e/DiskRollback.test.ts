@@ -8,15 +8,15 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
-type Cluster = SealedCluster.SealedCluster
+type Cluster = ProcessCluster.SealedCluster
 
 /** Makes the named node the leader, so that it seals this write. */
 const sealAt = Effect.fnUntraced(function* (
   cluster: Cluster,
-  name: SealedCluster.Name,
+  name: ProcessCluster.Name,
   key: string
 ) {
   yield* cluster.handTo(name)
@@ -46,11 +46,11 @@ const assertNoncesUnique = Effect.fnUntraced(function* (directories: ReadonlyArr
 describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
   it.live("is refused by its peers for good, and returns only as another writer", () =>
     Effect.gen(function* () {
-      const cluster = yield* SealedCluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       yield* cluster.cutOver
       const bad = yield* cluster.follower
       const directory = cluster.directoryOf(bad)
-      const [peer, other] = cluster.othersThan(bad) as [SealedCluster.Name, SealedCluster.Name]
+      const [peer, other] = cluster.othersThan(bad) as [ProcessCluster.Name, ProcessCluster.Name]
       const { writerId } = yield* sealAt(cluster, bad, "before")
       yield* cluster.end(bad, "SIGTERM")
       yield* StoppedDirectory.replace(`${directory}-old`, directory)
@@ -101,7 +101,7 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
 
   it.live("is refused as a writer if only its epochs are old, steps down and leads no more", () =>
     Effect.gen(function* () {
-      const cluster = yield* SealedCluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       yield* cluster.cutOver
       const bad = yield* cluster.follower
       yield* sealAt(cluster, bad, "before")

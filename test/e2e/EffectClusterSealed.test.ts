@@ -10,15 +10,15 @@ import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import * as SealogMessageStorage from "../../src/layers/effect-cluster/SealogMessageStorage.ts"
 import { exit, request, save } from "../contracts/MessageStorage.ts"
-import * as Cluster from "../support/ProcessSealedCluster.ts"
 import { json, sealog } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** `when` distinguishes canaries written in plaintext from those written after encryption was enabled. */
 const canariesOf = (when: string) => ["message", "reply", "item"].map((what) => `${what} ${when}`)
 
 it.live("what an Effect cluster stores is sealed, and in the audit", () =>
   Effect.gen(function* () {
-    const cluster = yield* Cluster.start()
+    const cluster = yield* ProcessCluster.startWithKek()
     const { directoryOf, names } = cluster
     const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
     const admin = yield* cluster.clientOf(...names)

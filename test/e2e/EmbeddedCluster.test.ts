@@ -18,9 +18,8 @@ import {
   NodeName
 } from "../../src/index.ts"
 import * as CounterMachine from "../support/CounterMachine.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { invited } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, json, sealog } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const { get, places, put, serveAt } = ProcessCluster
 
@@ -61,7 +60,7 @@ describe("a member inside a program", () => {
         assert.strictEqual(yield* storeGet("to"), "a program")
 
         // A second embedded member joins, invited by a `sealog serve` node.
-        const join = yield* invited(two)
+        const join = yield* ProcessCluster.invited(two)
         const guest = Member.layerKv({
           ...{ directory: four.directory, nodeName: NodeName.make(four.nodeName) },
           ...{ join, peerListen: four.peer }

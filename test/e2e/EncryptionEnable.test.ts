@@ -9,8 +9,8 @@ import * as Effect from "effect/Effect"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as Cluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const canary = "this was written in clear"
 const numbers = Array.from({ length: 2_000 }, (_, at) => at)
@@ -26,7 +26,7 @@ interface Answer {
   readonly audit: { readonly isClean: boolean; readonly members: ReadonlyArray<unknown> }
 }
 
-const commandOf = (cluster: Cluster.SealedCluster) => [
+const commandOf = (cluster: ProcessCluster.SealedCluster) => [
   ...["encryption", "enable", "--endpoint"],
   cluster.names.map((name) => Endpoint.format(cluster.endpointOf(name))).join()
 ]
@@ -46,7 +46,7 @@ const onTerminal = (typed: string, command: ReadonlyArray<string>) =>
 describe("sealog encryption enable", () => {
   it.live("is killed again and again, and leaves nothing in clear in the end", () =>
     Effect.gen(function* () {
-      const cluster = yield* Cluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       const { directoryOf, names } = cluster
       const command = commandOf(cluster)
       const client = yield* cluster.clientOf(...names)
@@ -103,7 +103,7 @@ describe("sealog encryption enable", () => {
 
   it.live("asks first, and changes nothing behind phase 1 if a node cannot take part", () =>
     Effect.gen(function* () {
-      const cluster = yield* Cluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       const client = yield* cluster.clientOf(...cluster.names)
       const command = commandOf(cluster)
       const declined = yield* onTerminal("no", command)
@@ -134,7 +134,7 @@ describe("sealog encryption enable", () => {
 
   it.live("writes files anew once more that were written while values were in clear", () =>
     Effect.gen(function* () {
-      const cluster = yield* Cluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("k", canary)
       yield* cluster.cutOver

@@ -7,15 +7,15 @@ import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 describe("a frozen node", () => {
   it.live(
     "that is named first keeps no command from the others, and no client that it served",
     () =>
       Effect.gen(function* () {
-        const { names, ...cluster } = yield* OperatedCluster.start()
+        const { names, ...cluster } = yield* ProcessCluster.start()
         const leader = yield* cluster.leader
         const [follower, third] = names.filter((name) => name !== leader) as [NodeName, NodeName]
         const inTurn = [follower, leader, third].map((name) => cluster.placeOf(name).listen)

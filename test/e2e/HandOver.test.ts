@@ -1,7 +1,7 @@
 /** SPEC §15: a leader that is asked to stop first hands over leadership, if another member can take it. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** Returns the tags of a node's logged events, in order. */
 const eventsOf = (stderr: string): ReadonlyArray<string> =>
@@ -10,7 +10,7 @@ const eventsOf = (stderr: string): ReadonlyArray<string> =>
 describe("a leader that is told to stop", () => {
   it.live("hands over before it stops", () =>
     Effect.gen(function* () {
-      const { leader, ...cluster } = yield* OperatedCluster.start()
+      const { leader, ...cluster } = yield* ProcessCluster.start()
       const name = yield* leader
       const { code, stderr } = yield* cluster.end(name, "SIGTERM")
       assert.strictEqual(code, 0, stderr)
@@ -24,7 +24,7 @@ describe("a leader that is told to stop", () => {
 
   it.live("stops all the same where nobody takes over", () =>
     Effect.gen(function* () {
-      const { names, ...cluster } = yield* OperatedCluster.start()
+      const { names, ...cluster } = yield* ProcessCluster.start()
       const name = yield* cluster.leader
       const others = names.filter((other) => other !== name)
       for (const other of others) cluster.signal(other, "SIGSTOP")

@@ -6,9 +6,8 @@ import type * as Scope from "effect/Scope"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded, invited } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const { get, places, put, serveAt, startAt } = ProcessCluster
 
@@ -26,14 +25,14 @@ describe("a cluster that was founded by a secret", () => {
         ProcessCluster.Place,
         ProcessCluster.Place
       ]
-      const { flags, nodes, secret } = yield* founded(all.slice(0, 3))
+      const { flags, nodes, secret } = yield* ProcessCluster.founded(all.slice(0, 3))
       const again = yield* sealog("secret", "generate", "--out", secret)
       assertRefused(again, /cannot create the secret file .*EEXIST/)
       yield* put([two], "greeting", "hello")
       const status = yield* sealog("status", "--json", "--endpoint", two.listen)
       expect(json(status)).toMatchObject({ level: Level.newest })
 
-      const join = ["--join", yield* invited(two), "--peer-listen", four.peer]
+      const join = ["--join", yield* ProcessCluster.invited(two), "--peer-listen", four.peer]
       yield* serveAt(four, join)
       expect(yield* get(four, "greeting")).toBe("hello")
       const second = yield* startAt(five, ["--join", join[1]!, "--peer-listen", five.peer])
@@ -42,12 +41,12 @@ describe("a cluster that was founded by a secret", () => {
       expect(refused.stderr).toMatch(/its invitation has been used/)
 
       // A member forgets its invitations when it restarts.
-      const unused = yield* invited(one)
+      const unused = yield* ProcessCluster.invited(one)
       yield* stop(nodes[0]!, "SIGTERM")
       yield* serveAt(one, flags)
       const late = yield* startAt(five, ["--join", unused, "--peer-listen", five.peer])
       expect((yield* late.end).stderr).toMatch(/create a new one: sealog member invite/)
-      yield* serveAt(five, ["--join", yield* invited(one), "--peer-listen", five.peer])
+      yield* serveAt(five, ["--join", yield* ProcessCluster.invited(one), "--peer-listen", five.peer])
       // A new member starts serving before it becomes a voter.
       yield* answered(
         Effect.gen(function* () {
@@ -69,7 +68,7 @@ describe("a cluster that was founded by a secret", () => {
         const refused = yield* (yield* startAt(all[0]!, flags)).end
         assert.strictEqual(refused.code, 1)
         expect(refused.stderr).toMatch(/--bootstrap-secret \/nowhere .*there is no such file/)
-        const { nodes } = yield* founded(all)
+        const { nodes } = yield* ProcessCluster.founded(all)
         yield* stop(nodes[0]!, "SIGTERM")
         yield* serveAt(all[0]!, flags)
       })
@@ -84,7 +83,7 @@ describe("a cluster that was founded by a secret", () => {
       yield* stop(first, "SIGTERM")
       yield* serveAt(one, ["--peer-listen", one.peer])
       assert.strictEqual((yield* sealog("upgrade", "finish", "--endpoint", one.listen)).code, 0)
-      expect(yield* invited(one)).toContain(`${one.peer}/`)
+      expect(yield* ProcessCluster.invited(one)).toContain(`${one.peer}/`)
     })
   )
 })

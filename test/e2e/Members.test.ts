@@ -9,8 +9,8 @@ import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 interface Listed {
   readonly nodeName: string
@@ -26,7 +26,7 @@ const tagOf = <A, E extends { readonly _tag: string }, R>(refused: Effect.Effect
 describe("sealog member, leader and status", () => {
   it.live("show every member, add one that asks, and say what they refuse", () =>
     Effect.gen(function* () {
-      const { names, newcomer, ...cluster } = yield* OperatedCluster.start()
+      const { names, newcomer, ...cluster } = yield* ProcessCluster.start()
       const leader = yield* cluster.leader
       const follower = names.find((name) => name !== leader)!
       const at = ["--endpoint", cluster.placeOf(follower).listen]
@@ -85,7 +85,7 @@ describe("sealog member, leader and status", () => {
 
   it.live("hand the leadership over, and take back a node whose directory was lost", () =>
     Effect.gen(function* () {
-      const { names, ...cluster } = yield* OperatedCluster.start()
+      const { names, ...cluster } = yield* ProcessCluster.start()
       const leader = yield* cluster.leader
       const [follower, third] = names.filter((name) => name !== leader) as [NodeName, NodeName]
       const client = yield* RpcClientSocket.connect(

@@ -6,9 +6,8 @@ import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { copied as copiedTo } from "../support/CopiedDirectory.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 interface Row {
   readonly nodeName: string
@@ -32,7 +31,7 @@ const at = (rows: ReadonlyArray<Row>, name: string) =>
 describe("a member of a cluster at level 2", () => {
   it.live("is found at its new address, under load, and keeps it", () =>
     Effect.gen(function* () {
-      const { endpoints, names, ...cluster } = yield* OperatedCluster.start()
+      const { endpoints, names, ...cluster } = yield* ProcessCluster.start()
       const leader = yield* cluster.leader
       const [moving, other] = names.filter((name) => name !== leader) as ReadonlyArray<string> as [
         string,

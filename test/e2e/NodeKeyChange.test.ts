@@ -5,8 +5,8 @@ import * as Fiber from "effect/Fiber"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** Matches a node's log once the node has applied this many membership entries after phase 1 began. */
 const changesInPhaseOne = (count: number) =>
@@ -14,7 +14,7 @@ const changesInPhaseOne = (count: number) =>
 
 it.live("every capability check passes while the node keys change", () =>
   Effect.gen(function* () {
-    const cluster = yield* SealedCluster.start()
+    const cluster = yield* ProcessCluster.startWithKek()
     const client = yield* cluster.clientOf(...cluster.names)
     const check = Effect.map(client.cutoverDryRun, ({ nodes }) =>
       assert.deepStrictEqual(
@@ -31,7 +31,7 @@ it.live("every capability check passes while the node keys change", () =>
 
 it.live("the members stay connected, and serve every request, until the key change has ended", () =>
   Effect.gen(function* () {
-    const cluster = yield* SealedCluster.start()
+    const cluster = yield* ProcessCluster.startWithKek()
     const clients = yield* Effect.forEach(cluster.names, (name) => cluster.clientOf(name))
     const isWhole = (members: ReadonlyArray<{ readonly isConnected: boolean }>) =>
       members.every(({ isConnected }) => isConnected)
@@ -60,7 +60,7 @@ it.live("the members stay connected, and serve every request, until the key chan
 
 it.live("a member that misses the key change and a join follows the newcomer", () =>
   Effect.gen(function* () {
-    const cluster = yield* SealedCluster.start()
+    const cluster = yield* ProcessCluster.startWithKek()
     const away = yield* cluster.follower
     const others = cluster.othersThan(away)
     const client = yield* cluster.clientOf(...others)
@@ -85,7 +85,7 @@ it.live("a member that misses the key change and a join follows the newcomer", (
 
 it.live("a KEK is removed only after the node keys of the previous removal are recorded", () =>
   Effect.gen(function* () {
-    const cluster = yield* SealedCluster.start()
+    const cluster = yield* ProcessCluster.startWithKek()
     const { names } = cluster
     const client = yield* cluster.clientOf(...names)
     yield* client.enableStorageEnvelope

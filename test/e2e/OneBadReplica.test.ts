@@ -12,8 +12,8 @@ import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const { environments, replace } = StoppedDirectory
 
@@ -37,8 +37,8 @@ const haltsAlone = Effect.fnUntraced(function* (process: Running, directory: str
 
 /** Asserts that the node has replayed the entry, holds what the others wrote, and can become the leader. */
 const catchesUp = Effect.fnUntraced(function* (
-  cluster: SealedCluster.SealedCluster,
-  { key, name }: { readonly name: SealedCluster.Name; readonly key: string }
+  cluster: ProcessCluster.SealedCluster,
+  { key, name }: { readonly name: ProcessCluster.Name; readonly key: string }
 ) {
   yield* cluster.restart(name)
   yield* cluster.holds(name, key, "taken by two")
@@ -50,7 +50,7 @@ const catchesUp = Effect.fnUntraced(function* (
 
 /** Writes through the two remaining nodes. */
 const writeWithout = Effect.fnUntraced(function* (
-  cluster: SealedCluster.SealedCluster,
+  cluster: ProcessCluster.SealedCluster,
   name: string,
   key: string
 ) {
@@ -63,7 +63,7 @@ describe("one bad replica of three", () => {
     Effect.gen(function* () {
       // At higher levels the node's own key may already be sealed, and a wrong KEK is then refused at
       // start-up.
-      const cluster = yield* SealedCluster.start(atLevel(Level.sealedNodeKeys - 1))
+      const cluster = yield* ProcessCluster.startWithKek(atLevel(Level.sealedNodeKeys - 1))
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("plain", "of phase 0")
       const bad = yield* cluster.follower
@@ -92,7 +92,7 @@ describe("one bad replica of three", () => {
 
   it.live("halts at an entry of the leader's that its keys do not open, while it serves", () =>
     Effect.gen(function* () {
-      const cluster = yield* SealedCluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       yield* cluster.cutOver
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("k", "sealed")
@@ -129,7 +129,7 @@ describe("one bad replica of three", () => {
   it.live("halts at an entry that was changed in its own log, and the cluster does not", () =>
     Effect.gen(function* () {
       // At higher levels members get new keys in the background, so the last entry might be a key change.
-      const cluster = yield* SealedCluster.start(atLevel(Level.sealedNodeKeys - 1))
+      const cluster = yield* ProcessCluster.startWithKek(atLevel(Level.sealedNodeKeys - 1))
       yield* cluster.cutOver
       const client = yield* cluster.clientOf(...cluster.names)
       const bad = yield* cluster.follower

@@ -11,8 +11,8 @@ import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const missing = "there is no `script` here, which makes a terminal"
 const isMissing = spawnSync("script", ["--version"]).error !== undefined
@@ -67,7 +67,7 @@ it.live("whoever waits for other nodes is told what they do, and for how long", 
     context.skip(isMissing, missing)
     // Above the first level a newcomer is asked for its key before it receives the log.
     const launch = atLevel(Level.first)
-    const { names, newcomer, ...cluster } = yield* OperatedCluster.start({ launch })
+    const { names, newcomer, ...cluster } = yield* ProcessCluster.start({ launch })
     const leader = yield* cluster.leader
     const others = names.filter((name) => name !== leader)
     const held = others[0]!

@@ -2,12 +2,12 @@
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 it.live("commands say which members do not answer", () =>
   Effect.gen(function* () {
-    const cluster = yield* OperatedCluster.start()
+    const cluster = yield* ProcessCluster.start()
     const at = ["--endpoint", cluster.placeOf("n1").listen]
     yield* cluster.end("n3", "SIGKILL")
     // On a busy machine, n2 may miss the time limit of one survey.

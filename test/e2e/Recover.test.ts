@@ -4,8 +4,6 @@ import { globSync, readFileSync, statSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import {
   assertRefused,
   fresh,
@@ -14,6 +12,7 @@ import {
   succeed,
   temporaryDirectory
 } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** Of every file that says something. */
 const contentOf = (directory: string) =>
@@ -31,7 +30,7 @@ it.live("a member that is left has all it had, under another cluster, and stays 
     const all = yield* ProcessCluster.places(3)
     const { kekFile } = yield* fresh
     const kek = ["--kek-file", kekFile]
-    const { nodes } = yield* founded(all, () => kek)
+    const { nodes } = yield* ProcessCluster.founded(all, () => kek)
     const [one, two, three] = all as [
       ProcessCluster.Place,
       ProcessCluster.Place,

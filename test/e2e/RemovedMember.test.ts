@@ -2,13 +2,13 @@
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import { assertRefused, sealog } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 describe("a member that was removed", () => {
   it.live("says so to its callers, and how it gets back", () =>
     Effect.gen(function* () {
-      const { names, ...cluster } = yield* OperatedCluster.start()
+      const { names, ...cluster } = yield* ProcessCluster.start()
       const leader = yield* cluster.leader
       const gone = names.find((name) => name !== leader)!
       const place = cluster.placeOf(gone)

@@ -3,15 +3,14 @@ import { rmSync } from "node:fs"
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, json, sealog } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 it.live("a member that died is replaced, and one that works is not", () =>
   Effect.gen(function* () {
     const all = yield* ProcessCluster.places(3)
     const [one, , three] = all as [ProcessCluster.Place, ProcessCluster.Place, ProcessCluster.Place]
-    const { nodes } = yield* founded(all)
+    const { nodes } = yield* ProcessCluster.founded(all)
     yield* ProcessCluster.put([one], "greeting", "hello")
     const replace = ["member", "replace", "n3", "--endpoint", one.listen]
     assertRefused(yield* sealog(...replace), /n3 is connected, so nothing was done.*MemberIsThere/)

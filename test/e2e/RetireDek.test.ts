@@ -4,13 +4,12 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 it.live("a key is refused to be retired by whoever needs it, and then it is gone for good", () =>
   Effect.gen(function* () {
-    const cluster = yield* SealedCluster.start()
+    const cluster = yield* ProcessCluster.startWithKek()
     const client = yield* cluster.clientOf(...cluster.names)
     yield* cluster.cutOver
     yield* client.put("k", "under the old key")

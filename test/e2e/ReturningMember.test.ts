@@ -10,9 +10,8 @@ import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { invited } from "../support/ProcessFoundedCluster.ts"
 import { sealog, stop } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 type Place = ProcessCluster.Place
 
@@ -42,7 +41,7 @@ it.live.each(others)("among members of %s", ([, program], context) =>
     )
     yield* ProcessCluster.put(founders, "k", "1")
     yield* stop(nodes[2]!, "SIGTERM")
-    const joining = ["--join", yield* invited(one), "--peer-listen", four.peer]
+    const joining = ["--join", yield* ProcessCluster.invited(one), "--peer-listen", four.peer]
     yield* ProcessCluster.serveAt(four, joining, { program })
     // The new member becomes a voter shortly after it starts serving.
     const transfer = sealog("leader", "transfer", "n4", "--endpoint", two.listen)

@@ -1,15 +1,15 @@
 /** SPEC §18: all that is stored comes under the active key while a cluster serves, and loses its leader. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const valueCount = 3_000
 const valueOf = (at: number) => `${at} `.repeat(200)
 
 it.live("a rewrite goes on under another leader, and says when nothing is left", () =>
   Effect.gen(function* () {
-    const cluster = yield* SealedCluster.start()
+    const cluster = yield* ProcessCluster.startWithKek()
     const client = yield* cluster.clientOf(...cluster.names)
     const numbers = Array.from({ length: valueCount }, (_, at) => at)
     const each = { concurrency: 64, discard: true } as const

@@ -4,14 +4,14 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 it.live(
   "the KEK is replaced while the cluster serves, and a restart in the middle harms nobody",
   () =>
     Effect.gen(function* () {
-      const cluster = yield* SealedCluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       const client = yield* cluster.clientOf(...cluster.names)
       yield* cluster.cutOver
       yield* client.put("k", "from before")

@@ -10,9 +10,8 @@ import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 interface Answer {
   readonly cutoverIndex: number
@@ -124,7 +123,7 @@ describe("sealog encryption scrub", () => {
 
   it.live("of three nodes under load, asked of any of them, and begun with one away", () =>
     Effect.gen(function* () {
-      const { endpoints, names, ...cluster } = yield* SealedCluster.start()
+      const { endpoints, names, ...cluster } = yield* ProcessCluster.startWithKek()
       yield* cluster.leader
       const client = yield* cluster.clientOf(...names)
       const inClear = yield* writeInClear(client)
@@ -171,7 +170,7 @@ describe("sealog encryption scrub", () => {
         return context.skip(`no history here, reason: ${released} is not in it`)
       }
       const { kekFile } = yield* Process.fresh
-      const { endpoints, names, ...cluster } = yield* OperatedCluster.start({
+      const { endpoints, names, ...cluster } = yield* ProcessCluster.start({
         program: before,
         kekFile
       })

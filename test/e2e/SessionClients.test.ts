@@ -10,8 +10,8 @@ import * as Result from "effect/Result"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as RpcIdempotent from "../../src/layers/client/Idempotent.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const killCount = 4
 /** Retry limits. A member may not answer in time just after its start, or on a busy machine. */
@@ -40,7 +40,7 @@ describe("clients with a session", () => {
     () =>
       Effect.gen(function* () {
         const { kekFile } = yield* Process.fresh
-        const { endpoints, names, ...cluster } = yield* OperatedCluster.start({ kekFile })
+        const { endpoints, names, ...cluster } = yield* ProcessCluster.start({ kekFile })
         yield* cluster.leader
         // Half of the writers know only one node, which stays up. It may lead, except when a fault hits the
         // leader.

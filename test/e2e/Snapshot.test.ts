@@ -6,8 +6,6 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import {
   assertRefused,
   fresh,
@@ -16,6 +14,7 @@ import {
   succeed,
   temporaryDirectory
 } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 const { socketOf } = ProcessCluster
 
@@ -25,7 +24,7 @@ describe("a snapshot of an encrypted cluster", () => {
       const all = yield* ProcessCluster.places(3)
       const { kekFile } = yield* fresh
       const kek = ["--kek-file", kekFile]
-      const { nodes } = yield* founded(all, () => kek)
+      const { nodes } = yield* ProcessCluster.founded(all, () => kek)
       const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
       yield* succeed("kv", "put", "canary-before", "of phase 0", ...socketOf(one))
       yield* succeed("encryption", "enable-storage-envelope", ...socketOf(one))

@@ -5,13 +5,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Position from "../../src/domain/raft/Position.ts"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** Stops a follower, introduces a fault, and checks that the start is refused. Then fixes the fault. */
 const refusedAlone = Effect.fnUntraced(function* (
-  cluster: SealedCluster.SealedCluster,
+  cluster: ProcessCluster.SealedCluster,
   wrong: {
     readonly key: string
     readonly kekFile: string
@@ -37,7 +37,7 @@ const refusedAlone = Effect.fnUntraced(function* (
 describe("a node of a cluster in phase 2", () => {
   it.live("is refused alone over another KEK, and over a snapshot that denies the cutover", () =>
     Effect.gen(function* () {
-      const cluster = yield* SealedCluster.start()
+      const cluster = yield* ProcessCluster.startWithKek()
       const cutoverIndex = yield* cluster.cutOver
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("k", "v")

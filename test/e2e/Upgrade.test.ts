@@ -14,8 +14,8 @@ import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcIdempotent from "../../src/layers/client/Idempotent.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
-import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** The releases under which the clusters of these tests are founded. */
 const released = "e4d73ba"
@@ -36,7 +36,7 @@ describe("a cluster of the first release", () => {
       Effect.gen(function* () {
         if (before === undefined)
           return context.skip(`no history here, reason: ${released} is not in it`)
-        const cluster = yield* OperatedCluster.start({ program: before })
+        const cluster = yield* ProcessCluster.start({ program: before })
         const { endpoints, names } = cluster
         yield* cluster.leader
         const writers = yield* SessionWriters.start([endpoints, endpoints.toReversed()])
@@ -125,7 +125,7 @@ describe("an encrypted cluster of the second release", () => {
 describe("sealog upgrade finish", () => {
   it.live("has nothing to do in a new cluster, whoever is asked: its members have their pins", () =>
     Effect.gen(function* () {
-      const { endpoints, names, ...cluster } = yield* OperatedCluster.start()
+      const { endpoints, names, ...cluster } = yield* ProcessCluster.start()
       yield* cluster.leader
       const writers = yield* SessionWriters.start([endpoints, endpoints.toReversed()])
       yield* writers.more(5, "the beginning")
@@ -152,7 +152,7 @@ describe("sealog upgrade finish", () => {
   )
 })
 
-type Cluster = Effect.Success<ReturnType<typeof OperatedCluster.start>>
+type Cluster = Effect.Success<ReturnType<typeof ProcessCluster.start>>
 type Writers = Effect.Success<ReturnType<typeof SessionWriters.start>>
 
 /** Restarts a node with the program of a release. Clients write before, during and after the restart. */
@@ -180,7 +180,7 @@ interface Changed {
 const foundSealed = Effect.fnUntraced(function* (program: string) {
   const { kekFile } = yield* Process.fresh
   const directory = yield* Process.temporaryDirectory
-  const cluster = yield* OperatedCluster.start({ program, kekFile })
+  const cluster = yield* ProcessCluster.start({ program, kekFile })
   const run = (...line: ReadonlyArray<string>) =>
     Effect.map(NodeProcess.runReleased(program, ...line), (ended) => Process.json(ended) as Answer)
   const values = {

@@ -9,9 +9,8 @@ import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as PeerKeysFile from "../../src/layers/storage/PeerKeysFile.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import * as FoundedCluster from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 type Place = ProcessCluster.Place
 
@@ -21,11 +20,11 @@ it.live(
     Effect.gen(function* () {
       const all = yield* ProcessCluster.places(4)
       const [one, two, three, four] = all as ReadonlyArray<Place> as [Place, Place, Place, Place]
-      const { nodes } = yield* FoundedCluster.founded([one, two, three])
+      const { nodes } = yield* ProcessCluster.founded([one, two, three])
       yield* ProcessCluster.put([one], "a", "1")
       yield* stop(nodes[2]!, "SIGTERM")
 
-      const invitation = yield* FoundedCluster.invited(two)
+      const invitation = yield* ProcessCluster.invited(two)
       const newer = yield* ProcessCluster.serveAt(four, [
         ...["--join", invitation],
         ...["--peer-listen", four.peer]

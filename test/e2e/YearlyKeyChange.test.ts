@@ -13,9 +13,8 @@ import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** The state of each access file, by the name of its client. */
 type Files = Readonly<Record<string, string>>
@@ -95,7 +94,7 @@ describe("the yearly change of the data keys", () => {
             ...kek,
             ...["--metrics-listen", `0.0.0.0:${metricsPorts[all.indexOf(place)]}`]
           ]
-          yield* founded(all, flagsOf, atLevel(level))
+          yield* ProcessCluster.founded(all, flagsOf, atLevel(level))
           const operator = ProcessCluster.socketOf(all[0]!)
           yield* succeed("upgrade", "finish", ...operator)
           yield* succeed("encryption", "enable", "--yes", ...operator)

@@ -22,9 +22,8 @@ import * as SocketDial from "../../src/layers/socket/Dial.ts"
 import * as ClientTls from "../../src/layers/wire/ClientTls.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import * as CounterMachine from "../support/CounterMachine.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import { fresh, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** Proposes bytes that no state machine understands, with the header of a forwarded request. */
 const forge = (connection: RpcConnection.RpcConnection) =>
@@ -84,7 +83,7 @@ describe("a client that marks its request as a member does", () => {
       Effect.gen(function* () {
         const all = yield* ProcessCluster.places(3)
         const { kekFile } = yield* fresh
-        const { nodes } = yield* founded(all, () => ["--kek-file", kekFile])
+        const { nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
         const socket = ["--endpoint", join(all[0]!.directory, "SOCKET")]
         yield* sealog("encryption", "enable-storage-envelope", ...socket)
         const out = join(yield* temporaryDirectory, "ops")

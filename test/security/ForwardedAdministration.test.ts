@@ -7,16 +7,15 @@ import * as Effect from "effect/Effect"
 import * as RpcClient from "effect/rpc/RpcClient"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as MemberRequests from "../support/MemberRequests.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import { sealog } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 it.live(
   "the leader logs a change that another member forwarded, and no member forwards for another",
   () =>
     Effect.gen(function* () {
       const all = yield* ProcessCluster.places(3)
-      const { nodes } = yield* founded(all)
+      const { nodes } = yield* ProcessCluster.founded(all)
       const isLeader = (place: ProcessCluster.Place) =>
         Effect.map(ProcessCluster.statusOf(place), ({ role }) => role === "Leader")
       const leaderAt = yield* answered(

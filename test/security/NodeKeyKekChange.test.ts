@@ -2,15 +2,14 @@
 import { copyFileSync, renameSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 it.live("members that are killed right after `rotate-kek` start with the new KEK", () =>
   Effect.gen(function* () {
     const all = yield* ProcessCluster.places(3)
     const { kekFile } = yield* fresh
-    const { flags, nodes } = yield* founded(all, () => ["--kek-file", kekFile])
+    const { flags, nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
     const at = ["--endpoint", all.map(({ listen }) => listen).join()]
     const runOk = (...line: ReadonlyArray<string>) =>
       Effect.map(sealog(...line, ...at), (result) =>

@@ -7,12 +7,12 @@ import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
-import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import { assertRefused, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 it.live("a node that lags serves a new client, and one that was removed serves no client", () =>
   Effect.gen(function* () {
-    const { placeOf, ...cluster } = yield* SealedCluster.start()
+    const { placeOf, ...cluster } = yield* ProcessCluster.startWithKek()
     // Find the leader now. With access control on, nodes no longer reveal it to clients without access.
     const name = yield* cluster.follower
     const operator = ["--endpoint", join(placeOf(yield* cluster.leader).directory, "SOCKET")]

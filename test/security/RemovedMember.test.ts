@@ -14,9 +14,8 @@ import * as Handshake from "../../src/domain/peer/Handshake.ts"
 import * as PeerKeysRecord from "../../src/domain/peer/PeerKeysRecord.ts"
 import * as PeerDial from "../../src/layers/peer/Dial.ts"
 import * as PeerTls from "../../src/layers/peer/Tls.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded, invited } from "../support/ProcessFoundedCluster.ts"
 import { json, sealog, stop, temporaryDirectory } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 type Place = ProcessCluster.Place
 
@@ -71,12 +70,12 @@ it.live("a member that was away does not follow one that joined and was removed 
   Effect.gen(function* () {
     const all = yield* ProcessCluster.places(4)
     const [one, two, three, four] = all as unknown as readonly [Place, Place, Place, Place]
-    const { flags, nodes } = yield* founded([one, two, three])
+    const { flags, nodes } = yield* ProcessCluster.founded([one, two, three])
     yield* ProcessCluster.put([one, two, three], "k", "1")
     const { memberId: third } = yield* statusOf(three)
     yield* stop(nodes[2]!, "SIGTERM")
     const newcomer = yield* ProcessCluster.serveAt(four, [
-      ...["--join", yield* invited(one), "--peer-listen", four.peer]
+      ...["--join", yield* ProcessCluster.invited(one), "--peer-listen", four.peer]
     ])
     yield* ProcessCluster.put([four], "k", "2")
     const thief = yield* thiefOf(four)

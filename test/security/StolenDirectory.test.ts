@@ -10,9 +10,8 @@ import * as Effect from "effect/Effect"
 import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import * as MemberRequests from "../support/MemberRequests.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { founded } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** Connects to a member as n3 with this key and reads a value. Returns the value, or "refused". */
 const readAs = Effect.fnUntraced(function* (
@@ -38,7 +37,7 @@ describe("the data directory of a member, without the KEK", () => {
         ProcessCluster.Place
       ]
       const { kekFile } = yield* fresh
-      const { flags, nodes } = yield* founded(all, () => ["--kek-file", kekFile])
+      const { flags, nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
       const operator = ["--endpoint", join(first.directory, "SOCKET")]
       const runOk = (...line: ReadonlyArray<string>) =>
         Effect.map(sealog(...line, ...operator), (result) =>

@@ -1,10 +1,20 @@
-/** Clusters of real `sealog serve` processes on loopback ports that were free a moment ago. */
-import { join } from "node:path"
+/**
+ * Clusters of real `sealog serve` processes on loopback ports that were free a moment ago.
+ *
+ * A test either starts nodes one by one at `places`, or takes a whole cluster from `start`, with an
+ * operator's actions. Every wait depends on the nodes' responses, never on time alone.
+ */
+import { dirname, join } from "node:path"
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
-import { type Launch, serveArguments } from "../../scripts/processes/NodeProcess.ts"
-import { fresh, json, sealog, serve, start, temporaryDirectory } from "./ProcessSealog.ts"
+import { type Launch, serveArguments, start as startProcess } from "../../scripts/processes/NodeProcess.ts"
+import { fresh, json, sealog, serve, temporaryDirectory } from "./ProcessSealog.ts"
+import * as Cluster from "../../scripts/processes/Cluster.ts"
+import { answered } from "../../scripts/processes/Asking.ts"
+import * as Endpoint from "../../src/domain/Endpoint.ts"
+import type { NodeName } from "../../src/domain/Ids.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 
 export interface Place {
   readonly nodeName: string
@@ -60,7 +70,7 @@ export const serveAt = (place: Place, flags: ReadonlyArray<string> = [], launch:
 
 /** Starts a node without waiting, since it may block or be rejected. It is killed when the scope closes. */
 export const startAt = (place: Place, flags: ReadonlyArray<string> = [], launch: Launch = {}) =>
-  start(serveArguments({ ...place, flags }), generous(launch))
+  startProcess(serveArguments({ ...place, flags }), generous(launch))
 
 export const joinFlags = (place: Place, member: Place): ReadonlyArray<string> => [
   ...["--join", member.peer],
@@ -117,5 +127,173 @@ export const addMember = Effect.fnUntraced(function* (
     if (result.code === 0) return
     // A released build still prints the first wording.
     assert.match(result.stderr, /has asked (the leader to join|to join the cluster)/)
+  }
+})
+
+/** Bootstraps the nodes with a shared secret, and waits until all of them serve. */
+export const founded = Effect.fnUntraced(function* (
+  all: ReadonlyArray<Place>,
+  extraFlags: (place: Place) => ReadonlyArray<string> = () => [],
+  launch: Launch = {}
+) {
+  const secret = `${all[0]!.directory}-secret`
+  const result = yield* sealog("secret", "generate", "--out", secret)
+  assert.strictEqual(result.code, 0, result.stderr)
+  const flags = [...bootstrapFlags(all), "--bootstrap-secret", secret]
+  const nodes = yield* Effect.forEach(
+    all,
+    (place) => serveAt(place, [...flags, ...extraFlags(place)], launch),
+    { concurrency: "unbounded" }
+  )
+  return { flags, nodes, secret }
+})
+
+/** Creates an invitation and returns the value to pass to `--join`. */
+export const invited = Effect.fnUntraced(function* ({ listen }: Place) {
+  const answer = yield* sealog("member", "invite", "--json", "--endpoint", listen)
+  assert.strictEqual(answer.code, 0, answer.stderr)
+  return (json(answer) as { readonly join: string }).join
+})
+
+const endpointOf = ({ listen }: Place): Endpoint.Endpoint => Endpoint.parse(listen)!
+
+/** Waits until this node is connected to `count` other nodes. */
+const reachesOthers = (place: Place, count: number) =>
+  answered(
+    Effect.scoped(
+      Effect.gen(function* () {
+        const { statusSurvey } = yield* RpcClientSocket.connect(endpointOf(place))
+        const others = yield* Effect.timeout(statusSurvey, 2_000)
+        return others.length === count ? true : undefined
+      })
+    )
+  )
+
+/** Starts three voters and reserves a place for a fourth node, `newcomer`. */
+export const start = Effect.fnUntraced(function* (
+  options: {
+    readonly kekFile?: string
+    readonly program?: string
+    readonly launch?: Launch
+  } = {}
+) {
+  const all = yield* places(4)
+  const [founders, newcomer] = [all.slice(0, 3), all[3]!]
+  const kek = options.kekFile === undefined ? [] : ["--kek-file", options.kekFile]
+  const cluster = yield* Cluster.start({
+    ...options,
+    directory: dirname(newcomer.directory),
+    names: founders.map(({ nodeName }) => nodeName),
+    launch: generous(options.launch ?? {}),
+    places: new Map(
+      founders.map((place) => [
+        place.nodeName,
+        { peer: Endpoint.parse(place.peer)!, client: endpointOf(place) }
+      ])
+    )
+  })
+  const { nodes } = cluster
+  // The earliest releases do not support the status survey.
+  if (options.program === undefined) {
+    yield* Effect.forEach(founders, (place) => reachesOthers(place, founders.length - 1), {
+      concurrency: "unbounded"
+    })
+  }
+  const placeOf = (name: string) => all.find(({ nodeName }) => nodeName === name)!
+
+  return {
+    newcomer,
+    placeOf,
+    names: founders.map(({ nodeName }) => nodeName as NodeName),
+    /** The founders' endpoints, sorted by node name. */
+    endpoints: founders.map(endpointOf),
+    /** Waits until a majority of the running nodes agree on a leader, and returns its name. */
+    leader: answered(
+      Effect.gen(function* () {
+        const statuses = yield* Effect.forEach(
+          [...nodes.values()],
+          ({ endpoint }) => Cluster.statusAt(endpoint),
+          { concurrency: "unbounded" }
+        )
+        const leaderStatus = statuses.find(({ role }) => role === "Leader")
+        const followers = statuses.filter(({ leader }) => leader === leaderStatus?.memberId)
+        return 2 * followers.length > statuses.length ? leaderStatus?.nodeName : undefined
+      })
+    ),
+    /** Starts a node that asks to join. It prints its ready line once it is admitted. */
+    join: (
+      { directory, listen, nodeName, peer }: Place,
+      member: string = founders[0]!.nodeName
+    ) =>
+      startProcess(
+        serveArguments({
+          directory,
+          nodeName,
+          listen,
+          flags: ["--join", placeOf(member).peer, "--peer-listen", peer, ...kek]
+        })
+      ),
+    /** `program` selects the release to run. The default is the release that the cluster started with. */
+    restart: (name: string, program?: string) => cluster.restart(name, { program }),
+    /** Waits until the node has logged a line that matches. */
+    said: (name: string, pattern: RegExp) => Effect.suspend(() => nodes.get(name)!.said(pattern)),
+    /** Starts the node with only these flags and does not wait, since it may be rejected or exit. */
+    attempt: (name: string, flags: ReadonlyArray<string>, program?: string) =>
+      startAt(placeOf(name), flags, { program }),
+    signal: (name: string, signal: NodeJS.Signals) => nodes.get(name)!.kill(signal),
+    end: cluster.end
+  }
+})
+
+export type Name = NodeName
+
+export type SealedCluster = Effect.Success<ReturnType<typeof startWithKek>>
+
+/** Like `start`, with a KEK. The cluster stays in phase 0 until `cutOver`. */
+export const startWithKek = Effect.fnUntraced(function* (launch?: Launch) {
+  const { kekFile } = yield* fresh
+  const { kekFile: otherKekFile } = yield* fresh
+  const cluster = yield* start({ kekFile, ...(launch && { launch }) })
+  const { endpoints, names } = cluster
+  const endpointOfName = (name: string) => endpoints[names.indexOf(name as NodeName)]!
+  /** Connects a client that uses whichever of these nodes respond. */
+  const clientOf = (...nodeNames: ReadonlyArray<string>) =>
+    RpcClientSocket.connect(nodeNames.map(endpointOfName))
+  return {
+    ...cluster,
+    kekFile,
+    otherKekFile,
+    clientOf,
+    endpointOf: endpointOfName,
+    directoryOf: (name: string) => cluster.placeOf(name).directory,
+    othersThan: (name: string) => names.filter((other) => other !== name),
+    cutOver: Effect.gen(function* () {
+      const client = yield* clientOf(...names)
+      yield* client.enableStorageEnvelope
+      const { cutoverIndex } = yield* client.enableRaftEnvelope
+      return cutoverIndex
+    }).pipe(Effect.scoped),
+    /** The name of a node that is not the leader. */
+    follower: Effect.map(cluster.leader, (leader) => names.find((name) => name !== leader)!),
+    /** Waits until the node's local state has the key, and asserts its value. */
+    holds: (name: string, key: string, value: string) =>
+      answered(
+        Effect.gen(function* () {
+          const client = yield* clientOf(name)
+          const entry = yield* client.get(key, { stale: true })
+          if (entry === undefined) return undefined
+          assert.strictEqual(Buffer.from(entry.value).toString(), value)
+          return true
+        }).pipe(Effect.scoped)
+      ),
+    /** Transfers leadership to the node and waits until it is the leader. */
+    handTo: (name: NodeName) =>
+      answered(
+        Effect.gen(function* () {
+          const client = yield* clientOf(...names)
+          yield* client.transferLeadership(name)
+          return true
+        }).pipe(Effect.scoped)
+      )
   }
 })

@@ -10,7 +10,7 @@ import { connect, createServer, type Socket } from "node:net"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as OperatedCluster from "./ProcessOperatedCluster.ts"
+import * as ProcessCluster from "./ProcessCluster.ts"
 
 /**
  * TCP retransmits after 25 s and then after 51 s. The messages that the nodes sent on losing their leader
@@ -50,7 +50,7 @@ const witness = Effect.callback<{ readonly near: Socket; readonly heard: Effect.
 
 const main = Effect.gen(function* () {
   yield* run("ip", "link", "set", "lo", "up")
-  const { endpoints, ...cluster } = yield* OperatedCluster.start()
+  const { endpoints, ...cluster } = yield* ProcessCluster.start()
   yield* cluster.leader
   const client = yield* RpcClientSocket.connect(endpoints)
   yield* client.put("before", "1")

@@ -5,14 +5,14 @@ import * as Stream from "effect/Stream"
 import { until } from "../../../scripts/processes/Cluster.ts"
 import { ClusterOperations, NodeName, replaceMember, runProcedure } from "../../../src/client.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
-import * as Cluster from "../../support/ProcessSealedCluster.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"
+import * as ProcessCluster from "../../support/ProcessCluster.ts"
 
 const members = Effect.flatMap(ClusterOperations, (cluster) => cluster.memberList())
 
 it.live("replaceMember refuses a live member, removes a dead one, and can be run again", () =>
   Effect.gen(function* () {
-    const cluster = yield* Cluster.start()
+    const cluster = yield* ProcessCluster.startWithKek()
     const name = yield* cluster.follower
     const other = cluster.names.find((each) => each !== name)!
     const run = yield* clientAt(Endpoint.format(cluster.endpointOf(other)))
