@@ -6,10 +6,17 @@
  * `inputs N, decoders N, crashes N, hangs N, untyped N`. The exit code is 0 only if there were inputs and the
  * last three counts are 0. Proof: `test/fuzz/Fuzz.test.ts`, `FuzzCommand.test.ts`.
  */
-import { parseArgs } from "node:util"
+import * as Flag from "effect/cli/Flag"
 import * as DecoderList from "../test/fuzz/DecoderList.ts"
 import * as PlantedDecoders from "../test/fuzz/PlantedDecoders.ts"
 import * as Supervisor from "../test/fuzz/Supervisor.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
+
+const values = await ScriptCommand.parse("fuzz", {
+  inputs: Flag.Int("inputs").pipe(Flag.withDefault(100_000)),
+  seed: Flag.Int("seed").pipe(Flag.withDefault(1)),
+  decoder: Flag.String("decoder").pipe(Flag.withDefault(undefined))
+})
 
 /** An input takes microseconds, but the limit is generous because the machine may be busy. */
 const hangMillis = 15_000
@@ -22,14 +29,7 @@ function parseOptions(): {
   readonly seed: number
   inputs: number
 } {
-  const { values } = parseArgs({
-    options: {
-      inputs: { type: "string", default: "100000" },
-      seed: { type: "string", default: "1" },
-      decoder: { type: "string" }
-    }
-  })
-  const [inputs, seed] = [Number(values.inputs), Number(values.seed)]
+  const { inputs, seed } = values
   if (!Number.isSafeInteger(inputs) || inputs < 1) throw new Error("--inputs is a number from 1")
   if (!Number.isSafeInteger(seed) || seed < 0) throw new Error("--seed is a number from 0")
   const decoderNames = DecoderList.decoders.map(({ name }) => name)

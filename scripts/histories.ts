@@ -7,8 +7,14 @@
  * Proof: `test/linearizability/HistoryFiles.test.ts`, `HistoriesCommand.test.ts`.
  */
 import { performance } from "node:perf_hooks"
-import { parseArgs } from "node:util"
+import * as Flag from "effect/cli/Flag"
 import * as HistoryFiles from "../test/linearizability/HistoryFiles.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
+
+const values = await ScriptCommand.parse("histories", {
+  dir: Flag.String("dir").pipe(Flag.withDefault(undefined)),
+  explain: Flag.Boolean("explain").pipe(Flag.withDefault(false))
+})
 
 const counts = { Right: 0, Wrong: 0, Undecided: 0, Unreadable: 0 }
 let slowest = { name: "", millis: -1 }
@@ -32,9 +38,6 @@ function judge(folder: string, name: string, isExplained: boolean): void {
 }
 
 function main(): void {
-  const { values } = parseArgs({
-    options: { dir: { type: "string" }, explain: { type: "boolean", default: false } }
-  })
   const folder = values.dir ?? HistoryFiles.defaultFolder()
   const names = HistoryFiles.filesOf(folder)
   for (const name of names) judge(folder, name, values.explain)
@@ -45,7 +48,7 @@ function main(): void {
 try {
   main()
 } catch (cause) {
-  // This is a bad folder or option. An unreadable history is reported by `judge` instead.
+  // This is a bad folder. An unreadable history is reported by `judge` instead.
   console.log(cause instanceof Error ? cause.message : String(cause))
   counts.Unreadable += 1
 }
