@@ -3,10 +3,11 @@
  * expire the sessions. It also reports the longest turn of the event loop, during which the node cannot
  * answer requests.
  */
-import * as Flag from "effect/cli/Flag"
+
 import { cp, mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as Limits from "../src/domain/Limits.ts"
@@ -15,7 +16,11 @@ import { type Measured, measured } from "./LongestTurn.ts"
 import * as SessionLog from "./SessionLog.ts"
 import * as SessionNode from "./SessionNode.ts"
 
-const { entries: entryCount, sessions: sessionCount, writes: writeCount } = await ScriptCommand.parse("apply-bench", {
+const {
+  entries: entryCount,
+  sessions: sessionCount,
+  writes: writeCount
+} = await ScriptCommand.parse("apply-bench", {
   entries: Flag.Int("entries").pipe(Flag.withDefault(20_000)),
   sessions: Flag.Int("sessions").pipe(Flag.withDefault(Limits.sessionsMax)),
   writes: Flag.Int("writes").pipe(Flag.withDefault(16))

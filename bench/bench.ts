@@ -5,8 +5,9 @@
  * answered after its entry is synced and applied, and no safety feature is turned off. With `--json`, the
  * report is one line.
  */
-import * as Flag from "effect/cli/Flag"
+
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"

@@ -10,9 +10,10 @@
  * every check passes. The demo leaves no process or directory behind.
  * Proof: `test/demo/Demo.test.ts`, `test/demo/Report.test.ts`.
  */
-import * as Flag from "effect/cli/Flag"
+
 import { performance } from "node:perf_hooks"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Demonstration from "./demo/Demonstration.ts"
 import * as Report from "./demo/Report.ts"

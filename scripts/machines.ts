@@ -8,10 +8,11 @@
  * counts. The exit code is 0 only if no check fails. `--record FILE` keeps the packets.
  * Proof: `test/machines/Machines.test.ts`.
  */
-import * as Flag from "effect/cli/Flag"
+
 import { copyFile } from "node:fs/promises"
 import { performance } from "node:perf_hooks"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Hosts from "../test/machines/Hosts.ts"
 import * as Machines from "../test/machines/Machines.ts"

@@ -9,9 +9,10 @@
  * Proof: `test/spec/Verdict.test.ts`, and the gaps themselves: an unneeded rule shows up as an uncaught gap.
  * `--keep` selects a new set of traces for `test/spec/Traces.test.ts` to follow.
  */
-import * as Flag from "effect/cli/Flag"
+
 import { readFileSync } from "node:fs"
 import { availableParallelism } from "node:os"
+import * as Flag from "effect/cli/Flag"
 import * as CoreTraces from "../test/spec/CoreTraces.ts"
 import * as Quint from "../test/spec/Quint.ts"
 import * as Verdict from "../test/spec/Verdict.ts"

@@ -97,7 +97,11 @@ const makePlaces = Effect.fnUntraced(function* (options: Options) {
       directory: join(options.directory, nodeName),
       nodeName,
       listen,
-      launch: { ...options.launch, program: start.program ?? options.program, ...(wrapper === undefined ? {} : { wrapper }) },
+      launch: {
+        ...options.launch,
+        program: start.program ?? options.program,
+        ...(wrapper === undefined ? {} : { wrapper })
+      },
       ...(kekFile === undefined ? {} : { kekFile }),
       flags: start.flags ?? ["--bootstrap", bootstrap, ...(options.flags ?? [])]
     }

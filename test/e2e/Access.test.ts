@@ -9,8 +9,8 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 
 const { places, serveAt, startAt } = ProcessCluster
 

@@ -6,8 +6,8 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import { json, sealog } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { json, sealog } from "../support/ProcessSealog.ts"
 
 const canaries = ["canary that stays", "canary that is written again", "canary that is deleted"]
 

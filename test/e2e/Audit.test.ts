@@ -10,8 +10,8 @@ import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import { json, sealog } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { json, sealog } from "../support/ProcessSealog.ts"
 
 interface Audited {
   readonly clusterId: string

@@ -2,8 +2,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 describe("clients of a cluster", () => {
   it.live("of any member may write, read back linearizably, and enable encryption", () =>

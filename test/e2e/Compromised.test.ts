@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,
   fresh,
@@ -14,7 +15,6 @@ import {
   succeed,
   temporaryDirectory
 } from "../support/ProcessSealog.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 interface Removed {
   readonly id?: number

@@ -8,8 +8,8 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
 type Cluster = ProcessCluster.SealedCluster
 

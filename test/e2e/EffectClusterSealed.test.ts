@@ -10,8 +10,8 @@ import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import * as SealogMessageStorage from "../../src/layers/effect-cluster/SealogMessageStorage.ts"
 import { exit, request, save } from "../contracts/MessageStorage.ts"
-import { json, sealog } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { json, sealog } from "../support/ProcessSealog.ts"
 
 /** `when` distinguishes canaries written in plaintext from those written after encryption was enabled. */
 const canariesOf = (when: string) => ["message", "reply", "item"].map((what) => `${what} ${when}`)

@@ -18,8 +18,8 @@ import {
   NodeName
 } from "../../src/index.ts"
 import * as CounterMachine from "../support/CounterMachine.ts"
-import { assertRefused, json, sealog } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, json, sealog } from "../support/ProcessSealog.ts"
 
 const { get, places, put, serveAt } = ProcessCluster
 

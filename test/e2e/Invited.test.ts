@@ -6,8 +6,8 @@ import type * as Scope from "effect/Scope"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
 
 const { get, places, put, serveAt, startAt } = ProcessCluster
 
@@ -46,7 +46,12 @@ describe("a cluster that was founded by a secret", () => {
       yield* serveAt(one, flags)
       const late = yield* startAt(five, ["--join", unused, "--peer-listen", five.peer])
       expect((yield* late.end).stderr).toMatch(/create a new one: sealog member invite/)
-      yield* serveAt(five, ["--join", yield* ProcessCluster.invited(one), "--peer-listen", five.peer])
+      yield* serveAt(five, [
+        "--join",
+        yield* ProcessCluster.invited(one),
+        "--peer-listen",
+        five.peer
+      ])
       // A new member starts serving before it becomes a voter.
       yield* answered(
         Effect.gen(function* () {

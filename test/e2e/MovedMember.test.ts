@@ -6,8 +6,8 @@ import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { copied as copiedTo } from "../support/CopiedDirectory.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 interface Row {
   readonly nodeName: string

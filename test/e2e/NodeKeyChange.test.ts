@@ -5,8 +5,8 @@ import * as Fiber from "effect/Fiber"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 /** Matches a node's log once the node has applied this many membership entries after phase 1 began. */
 const changesInPhaseOne = (count: number) =>

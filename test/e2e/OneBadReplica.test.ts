@@ -12,8 +12,8 @@ import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
 const { environments, replace } = StoppedDirectory
 

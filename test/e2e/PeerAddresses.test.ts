@@ -4,8 +4,8 @@ import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
-import { json, sealog, stop } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { json, sealog, stop } from "../support/ProcessSealog.ts"
 
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
@@ -60,7 +60,9 @@ describe("members", () => {
         ...["--peer-listen", `127.0.0.1:${inside}`],
         ...["--peer-advertise", all[2].peer]
       ]
-      const { nodes } = yield* ProcessCluster.founded(all, (place) => (place === all[2] ? behind : []))
+      const { nodes } = yield* ProcessCluster.founded(all, (place) =>
+        place === all[2] ? behind : []
+      )
       yield* ProcessCluster.put(all, "a", "1")
       expect(yield* addressesAt(all[0])).toEqual(all.map(({ peer }) => peer))
       yield* stop(nodes[1]!, "SIGKILL")

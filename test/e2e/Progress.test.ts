@@ -11,8 +11,8 @@ import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 const missing = "there is no `script` here, which makes a terminal"
 const isMissing = spawnSync("script", ["--version"]).error !== undefined

@@ -2,8 +2,8 @@
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
-import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 
 it.live("commands say which members do not answer", () =>
   Effect.gen(function* () {

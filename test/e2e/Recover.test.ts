@@ -4,6 +4,7 @@ import { globSync, readFileSync, statSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,
   fresh,
@@ -12,7 +13,6 @@ import {
   succeed,
   temporaryDirectory
 } from "../support/ProcessSealog.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** Of every file that says something. */
 const contentOf = (directory: string) =>

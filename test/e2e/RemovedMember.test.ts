@@ -2,8 +2,8 @@
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { assertRefused, sealog } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, sealog } from "../support/ProcessSealog.ts"
 
 describe("a member that was removed", () => {
   it.live("says so to its callers, and how it gets back", () =>

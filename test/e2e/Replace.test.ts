@@ -3,8 +3,8 @@ import { rmSync } from "node:fs"
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
-import { assertRefused, json, sealog } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, json, sealog } from "../support/ProcessSealog.ts"
 
 it.live("a member that died is replaced, and one that works is not", () =>
   Effect.gen(function* () {

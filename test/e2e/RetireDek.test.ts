@@ -4,8 +4,8 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 it.live("a key is refused to be retired by whoever needs it, and then it is gone for good", () =>
   Effect.gen(function* () {

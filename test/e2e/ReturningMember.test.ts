@@ -10,8 +10,8 @@ import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
-import { sealog, stop } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { sealog, stop } from "../support/ProcessSealog.ts"
 
 type Place = ProcessCluster.Place
 

@@ -1,8 +1,8 @@
 /** SPEC §18: all that is stored comes under the active key while a cluster serves, and loses its leader. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 const valueCount = 3_000
 const valueOf = (at: number) => `${at} `.repeat(200)

@@ -4,8 +4,8 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 it.live(
   "the KEK is replaced while the cluster serves, and a restart in the middle harms nobody",

@@ -10,8 +10,8 @@ import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 interface Answer {
   readonly cutoverIndex: number

@@ -10,8 +10,8 @@ import * as Result from "effect/Result"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as RpcIdempotent from "../../src/layers/client/Idempotent.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 const killCount = 4
 /** Retry limits. A member may not answer in time just after its start, or on a busy machine. */

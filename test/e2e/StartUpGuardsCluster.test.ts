@@ -5,9 +5,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Position from "../../src/domain/raft/Position.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
-import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 /** Stops a follower, introduces a fault, and checks that the start is refused. Then fixes the fault. */
 const refusedAlone = Effect.fnUntraced(function* (

@@ -14,8 +14,8 @@ import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcIdempotent from "../../src/layers/client/Idempotent.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
-import * as Process from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
 
 /** The releases under which the clusters of these tests are founded. */
 const released = "e4d73ba"

@@ -9,8 +9,8 @@ import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as PeerKeysFile from "../../src/layers/storage/PeerKeysFile.ts"
-import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
 
 type Place = ProcessCluster.Place
 

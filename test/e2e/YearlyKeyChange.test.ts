@@ -13,8 +13,8 @@ import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 
 /** The state of each access file, by the name of its client. */
 type Files = Readonly<Record<string, string>>

@@ -22,8 +22,8 @@ import * as SocketDial from "../../src/layers/socket/Dial.ts"
 import * as ClientTls from "../../src/layers/wire/ClientTls.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import * as CounterMachine from "../support/CounterMachine.ts"
-import { fresh, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { fresh, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 
 /** Proposes bytes that no state machine understands, with the header of a forwarded request. */
 const forge = (connection: RpcConnection.RpcConnection) =>

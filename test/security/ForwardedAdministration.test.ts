@@ -7,8 +7,8 @@ import * as Effect from "effect/Effect"
 import * as RpcClient from "effect/rpc/RpcClient"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as MemberRequests from "../support/MemberRequests.ts"
-import { sealog } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { sealog } from "../support/ProcessSealog.ts"
 
 it.live(
   "the leader logs a change that another member forwarded, and no member forwards for another",

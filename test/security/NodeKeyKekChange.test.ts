@@ -2,8 +2,8 @@
 import { copyFileSync, renameSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
 
 it.live("members that are killed right after `rotate-kek` start with the new KEK", () =>
   Effect.gen(function* () {

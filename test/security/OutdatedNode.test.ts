@@ -7,8 +7,8 @@ import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
-import { assertRefused, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 
 it.live("a node that lags serves a new client, and one that was removed serves no client", () =>
   Effect.gen(function* () {

@@ -14,8 +14,8 @@ import * as Handshake from "../../src/domain/peer/Handshake.ts"
 import * as PeerKeysRecord from "../../src/domain/peer/PeerKeysRecord.ts"
 import * as PeerDial from "../../src/layers/peer/Dial.ts"
 import * as PeerTls from "../../src/layers/peer/Tls.ts"
-import { json, sealog, stop, temporaryDirectory } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { json, sealog, stop, temporaryDirectory } from "../support/ProcessSealog.ts"
 
 type Place = ProcessCluster.Place
 

@@ -10,8 +10,8 @@ import * as Effect from "effect/Effect"
 import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import * as MemberRequests from "../support/MemberRequests.ts"
-import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
 
 /** Connects to a member as n3 with this key and reads a value. Returns the value, or "refused". */
 const readAs = Effect.fnUntraced(function* (

@@ -125,8 +125,7 @@ export const harnessArrows: Rule = {
 /** `npm start`, `npm run sealog` and `npm run demo` work without `test`, and so does all that they import. */
 export const commandsNeedNoTests: Rule = {
   name: "commands need no tests",
-  appliesTo:
-    /^scripts\/([^/]+\/|(demo|sealog|start|ScriptCommand)\.ts$|with-setup\.mjs$)/,
+  appliesTo: /^scripts\/([^/]+\/|(demo|sealog|start|ScriptCommand)\.ts$|with-setup\.mjs$)/,
   report: (path, text) =>
     importsOf(text)
       .filter(({ specifier }) => isRelative(specifier))

@@ -7,14 +7,18 @@
 import { dirname, join } from "node:path"
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { keptPorts } from "../../scripts/processes/KeptPort.ts"
-import { type Launch, serveArguments, start as startProcess } from "../../scripts/processes/NodeProcess.ts"
-import { fresh, json, sealog, serve, temporaryDirectory } from "./ProcessSealog.ts"
-import * as Cluster from "../../scripts/processes/Cluster.ts"
 import { answered } from "../../scripts/processes/Asking.ts"
+import * as Cluster from "../../scripts/processes/Cluster.ts"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import {
+  type Launch,
+  serveArguments,
+  start as startProcess
+} from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import { fresh, json, sealog, serve, temporaryDirectory } from "./ProcessSealog.ts"
 
 export interface Place {
   readonly nodeName: string
@@ -171,11 +175,7 @@ const reachesOthers = (place: Place, count: number) =>
 
 /** Starts three voters and reserves a place for a fourth node, `newcomer`. */
 export const start = Effect.fnUntraced(function* (
-  options: {
-    readonly kekFile?: string
-    readonly program?: string
-    readonly launch?: Launch
-  } = {}
+  options: { readonly kekFile?: string; readonly program?: string; readonly launch?: Launch } = {}
 ) {
   const all = yield* places(4)
   const [founders, newcomer] = [all.slice(0, 3), all[3]!]
@@ -221,10 +221,7 @@ export const start = Effect.fnUntraced(function* (
       })
     ),
     /** Starts a node that asks to join. It prints its ready line once it is admitted. */
-    join: (
-      { directory, listen, nodeName, peer }: Place,
-      member: string = founders[0]!.nodeName
-    ) =>
+    join: ({ directory, listen, nodeName, peer }: Place, member: string = founders[0]!.nodeName) =>
       startProcess(
         serveArguments({
           directory,

@@ -5,8 +5,8 @@ import * as Stream from "effect/Stream"
 import { until } from "../../../scripts/processes/Cluster.ts"
 import { ClusterOperations, NodeName, replaceMember, runProcedure } from "../../../src/client.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
-import { clientAt, nameOf, stopAt } from "./Program.ts"
 import * as ProcessCluster from "../../support/ProcessCluster.ts"
+import { clientAt, nameOf, stopAt } from "./Program.ts"
 
 const members = Effect.flatMap(ClusterOperations, (cluster) => cluster.memberList())
 
