@@ -137,10 +137,10 @@ export {
   KekUnavailable,
   RaftDekChanged,
   RotationOutcomeUnknown,
+  SlotRefused,
   StorageEnvelopeNotEnabled,
   TooManyDeks
 } from "./domain/encryption/Errors.ts"
-export { SlotRefused } from "./domain/encryption/SlotErrors.ts"
 /**
  * `NotLeader` means that the request was not applied. `LeaderLost`, `ProposalTimedOut` and `NodeStopped` mean
  * that the outcome is unknown.

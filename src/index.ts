@@ -275,10 +275,10 @@ export {
   KekUnavailable,
   RaftDekChanged,
   RotationOutcomeUnknown,
+  SlotRefused,
   StorageEnvelopeNotEnabled,
   TooManyDeks
 } from "./domain/encryption/Errors.ts"
-export { SlotRefused } from "./domain/encryption/SlotErrors.ts"
 /**
  * Errors of proposals and reads. `ProposalTimedOut`, `NodeStopped` and `LeaderLost` mean that the outcome is
  * unknown.

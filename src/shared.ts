@@ -14,11 +14,11 @@ export {
   SharedLogFormatUnknown,
   SharedLogInUse,
   SharedLogMoving,
+  SharedLogNotSealed,
   SharedLogRolledBack,
   SharedLogTrimmed,
   SharedLogUnavailable
 } from "./domain/database-log/Errors.ts"
-export { SharedLogNotSealed } from "./domain/database-log/SharedLogNotSealed.ts"
 /** The in-memory database behind `SharedLogMemory`. The nodes of a test share this database. */
 export { MemoryDatabase } from "./layers/database-log/MemoryDatabase.ts"
 /** A `SharedLog` in memory, for tests. */

@@ -1,6 +1,6 @@
 /** Test-only bugs in the capability gate (SPEC §14). */
 import * as Effect from "effect/Effect"
-import * as CapabilityRefusal from "../../src/layers/encryption/CapabilityRefusal.ts"
+import * as CapabilityGateLive from "../../src/layers/encryption/CapabilityGateLive.ts"
 import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
 import { AppliedState } from "../../src/services/engine/AppliedState.ts"
@@ -23,7 +23,7 @@ const learnersLeftOut = swapped(() => {
     swap(CapabilityGate, (gate) => ({
       ...gate,
       check: Effect.flatMap(gate.survey, (nodes) =>
-        CapabilityRefusal.unlessAble(nodes.filter(({ nodeName }) => isVoter(nodeName)))
+        CapabilityGateLive.unlessAble(nodes.filter(({ nodeName }) => isVoter(nodeName)))
       )
     }))
   ]

@@ -3,8 +3,8 @@
  * with one raft DEK and a second one for the rotation.
  */
 import * as Effect from "effect/Effect"
+import type { Parts as ApplierParts } from "../../src/domain/apply/Applier.ts"
 import { Applier } from "../../src/domain/apply/Applier.ts"
-import type { Parts as ApplierParts } from "../../src/domain/apply/ApplierParts.ts"
 import { ReplicatedState } from "../../src/domain/apply/ReplicatedState.ts"
 import type { Rotate } from "../../src/domain/encryption/Command.ts"
 import * as WriterRegistry from "../../src/domain/encryption/WriterRegistry.ts"

@@ -10,18 +10,22 @@
  * Proof: `Applier.test.ts`.
  */
 
+import * as Result from "effect/Result"
 import type { Command } from "../encryption/Command.ts"
+import type { KeyLookup } from "../encryption/Envelope.ts"
 import * as KeyDates from "../encryption/KeyDates.ts"
+import * as RaftEnvelope from "../encryption/RaftEnvelope.ts"
 import * as Sidecar from "../encryption/SidecarState.ts"
 import type * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import { type AppliedOutcome, answerBytesOf, type RequestOutcome } from "../engine/Outcome.ts"
-import type { Revision } from "../Ids.ts"
+import type { GroupId, Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
 import * as Level from "../level/Level.ts"
-import type * as Payload from "../log/Payload.ts"
+import * as Payload from "../log/Payload.ts"
+import * as ProposalEnvelope from "../log/ProposalEnvelope.ts"
 import type { SessionId, SessionSequence } from "../log/Request.ts"
-import type { RangeQuery } from "../machine/ValueStore.ts"
+import type { RangeQuery, ValueReader, ValueStore } from "../machine/ValueStore.ts"
 import * as Members from "../members/Members.ts"
 import type { Entry } from "../raft/Entry.ts"
 import type { Position } from "../raft/Position.ts"
@@ -29,19 +33,75 @@ import type * as SessionRecord from "../session/SessionRecord.ts"
 import * as SessionTable from "../session/SessionTable.ts"
 import { SessionWrites } from "../session/SessionWrites.ts"
 import type { StateReader, StateTransaction } from "../state/StateTransaction.ts"
+import type { Counters } from "../telemetry/Counters.ts"
 import { ChangeFeed } from "../watch/ChangeFeed.ts"
 import * as ChangeReading from "../watch/ChangeReading.ts"
 import * as History from "../watch/History.ts"
-import type { Parts } from "./ApplierParts.ts"
-import { type Committed, nothing, type Run, type Stopped } from "./ApplierRun.ts"
-import { asApplyFailure, NeedsFormat, NeedsKeys, thrownByMachine } from "./ApplyErrorMapping.ts"
+import {
+  asApplyFailure,
+  failed,
+  NeedsFormat,
+  NeedsKeys,
+  thrownByMachine
+} from "./ApplyErrorMapping.ts"
 import { changeAccess, changeEncryption, changeMembership, register } from "./ControlEntries.ts"
-import * as EntryPayload from "./EntryPayload.ts"
+import type { ApplyFailure } from "./Errors.ts"
 import { isApplyFailure } from "./Errors.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
 import * as RewriteSteps from "./RewriteSteps.ts"
 import * as SealedValueStore from "./SealedValueStore.ts"
 import * as StoreChanges from "./StoreChanges.ts"
+
+/** What an applier needs from its node: the data keys, the state machine and the store. */
+export interface Parts {
+  readonly groupId: GroupId
+  readonly keys: KeyLookup
+  readonly machine: {
+    readonly apply: (request: Uint8Array, store: ValueStore) => Uint8Array
+    readonly canApply?: (request: Uint8Array, level: number) => boolean
+    readonly read: (query: Uint8Array, store: ValueReader) => Uint8Array
+  }
+  readonly store: {
+    readonly reader: StateReader
+    readonly transact: <A>(body: (transaction: StateTransaction) => A) => A
+  }
+  readonly counters: Counters
+  /** Returns the format version of this node's log. */
+  readonly logFormat: () => number
+  /**
+   * Called when the applier finds that log encryption is on, before the new applied index becomes visible.
+   */
+  readonly onCutOver: (cause: "markerApplied" | "snapshotInstalled") => void
+}
+
+/** The outcomes of the applied entries, and the reason why the next entry was not applied. */
+export interface Run {
+  /** One outcome per applied entry, in order. */
+  readonly outcomes: ReadonlyArray<AppliedOutcome>
+  /** The data keys that the next entry introduces. The caller must unwrap them, then retry the entry. */
+  readonly missingKeys: ReadonlyArray<Sidecar.WrappedKey>
+  /**
+   * The version of the log format that the next entry needs. The caller must upgrade the log, then retry the
+   * entry.
+   */
+  readonly missingFormat: number | undefined
+  /** Why the next entry cannot be applied. No later entry is applied either. */
+  readonly failure: ApplyFailure | undefined
+}
+
+const nothing = { missingKeys: [], missingFormat: undefined, failure: undefined }
+
+/** The result of an attempt that committed its entries. */
+interface Committed {
+  readonly _tag: "Committed"
+  readonly outcomes: ReadonlyArray<AppliedOutcome>
+}
+
+/** An attempt that committed nothing, because it stopped at the entry at `offset`. */
+interface Stopped extends Omit<Run, "outcomes"> {
+  readonly _tag: "Stopped"
+  readonly offset: number
+}
 
 /** A node creates a new applier at each start. Only the engine's fiber mutates it, but any fiber may read. */
 export class Applier {
@@ -330,7 +390,7 @@ export class Applier {
   }
 
   private payloadOf(entry: Entry, sidecar: Sidecar.SidecarState): Payload.Payload {
-    return EntryPayload.open(entry, sidecar, this.parts)
+    return openPayload(entry, sidecar, this.parts)
   }
 
   private applyCommand(entry: Entry, command: Command, state: ReplicatedState): AppliedOutcome {
@@ -403,3 +463,31 @@ export class Applier {
 const never = (): boolean => false
 /** Thrown to roll a transaction back. */
 const rollback = new Error("discarded")
+
+/**
+ * Extracts the payload of a committed entry (SPEC §11). The entry's data is a proposal envelope, which holds
+ * a proposal id and a body. The body is sealed if and only if the entry's index is above the cutover index.
+ * Throws an `ApplyFailure`, which halts the node at this entry.
+ */
+function openPayload(
+  entry: Entry,
+  sidecar: Sidecar.SidecarState,
+  { counters, groupId, keys }: Parts
+): Payload.Payload {
+  const { index, term } = entry
+  const envelope = ProposalEnvelope.decode(entry.data)
+  if (Result.isFailure(envelope)) {
+    throw failed(entry, groupId, "badEnvelope", envelope.failure.message)
+  }
+  let { body } = envelope.success
+  if (Sidecar.isEntrySealed(sidecar, index)) {
+    const plaintext = RaftEnvelope.open({ keys, groupId, term, index }, body)
+    if (Result.isFailure(plaintext)) counters.openFailures.raft[plaintext.failure.reason] += 1
+    body = Result.getOrThrow(plaintext)
+    counters.opens.raft += 1
+  }
+  const payload = Payload.decode(body)
+  if (Result.isSuccess(payload)) return payload.success
+  const { _tag, message } = payload.failure
+  throw failed(entry, groupId, _tag === "UnknownOpcode" ? "unknownOpcode" : "malformed", message)
+}

@@ -397,3 +397,40 @@ export const fieldsOf = ({ _tag, ...fields }: NodeEvent): Readonly<Record<string
     )
   )
 })
+
+/** The log levels that routine events can have. */
+export const routineLevels = ["Debug", "Info"] as const
+export type RoutineLevel = (typeof routineLevels)[number]
+
+/**
+ * The events that a healthy node logs whenever it starts, elects a leader, catches up or stops.
+ *
+ * An embedded node logs these events at `Debug`. All other events keep their severity, because an operator
+ * may need to see them. Those other events include administrative requests, changes of encryption keys,
+ * waiting for admission, and recovery from a problem.
+ */
+const routineTags: ReadonlySet<NodeEventTag> = new Set<NodeEventTag>([
+  "Opened",
+  "LeadershipGained",
+  "LeadershipLost",
+  "Registered",
+  // Every new cluster logs these two events, and a node logs them again when it replays the Raft log.
+  "MembershipChanged",
+  "PhaseEntered",
+  // Routine for an embedded node, because the program itself asked for an encrypted cluster.
+  "FoundedSealed",
+  "SnapshotSent",
+  "SnapshotInstalled",
+  "CutoverStarted",
+  "CutoverDrained",
+  "MarkerAppended",
+  "Draining",
+  "Stopping"
+])
+
+/**
+ * Whether the event is routine. A warning is never routine. For example, `LeadershipLost` is routine after a
+ * planned hand-over, but is a warning otherwise.
+ */
+export const isRoutine = (event: NodeEvent): boolean =>
+  routineTags.has(event._tag) && lineOf(event).severity === "Info"

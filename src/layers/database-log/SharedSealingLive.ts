@@ -8,7 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
-import { SharedLogNotSealed } from "../../domain/database-log/SharedLogNotSealed.ts"
+import { SharedLogNotSealed } from "../../domain/database-log/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { Members } from "../../domain/members/Members.ts"

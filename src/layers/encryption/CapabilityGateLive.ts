@@ -13,6 +13,7 @@ import * as Result from "effect/Result"
 import type { CapabilityAnswer } from "../../domain/capability/CapabilityAnswer.ts"
 import type { Challenge } from "../../domain/capability/Challenge.ts"
 import * as Challenges from "../../domain/capability/Challenge.ts"
+import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import type { UnreachableDetail } from "../../domain/capability/Reason.ts"
 import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
 import * as Verdict from "../../domain/capability/Verdict.ts"
@@ -37,7 +38,6 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
 import * as LatestConfiguration from "../administration/LatestConfiguration.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
-import * as CapabilityRefusal from "./CapabilityRefusal.ts"
 
 /** The number of members that are challenged at a time. */
 const concurrencyMax = 64
@@ -129,7 +129,7 @@ const make = Effect.gen(function* () {
     checkNode,
     survey,
     surveyOf: (keys) => surveyMembers(challengeFor(keys)),
-    check: Effect.flatMap(survey, CapabilityRefusal.unlessAble)
+    check: Effect.flatMap(survey, unlessAble)
   })
 })
 
@@ -178,7 +178,7 @@ const makePins = Effect.gen(function* () {
       }),
       { concurrency: concurrencyMax }
     )
-    yield* CapabilityRefusal.unlessAble(reports.map(toSurveyed))
+    yield* unlessAble(reports.map(toSurveyed))
     // Prefer the pin that the member list already has. A member might answer with the pin of a new key pair,
     // but a stored pin must be replaced only through a membership change.
     const { byId, level: currentLevel } = applied.members
@@ -276,3 +276,14 @@ export const layer: Layer.Layer<
   | RaftEngine
   | Sidecar
 > = Layer.effect(CapabilityGate, make)
+
+/**
+ * Turns the nodes' answers to a capability check into a `CapabilityCheckFailed` error. The error lists each
+ * node that cannot take part in encryption, with the reason (SPEC §14).
+ */
+export const unlessAble = (
+  surveyed: ReadonlyArray<Surveyed>
+): Effect.Effect<void, CapabilityCheckFailed> => {
+  const nodes = Verdict.refused(surveyed)
+  return nodes.length > 0 ? Effect.fail(new CapabilityCheckFailed({ nodes })) : Effect.void
+}

@@ -7,7 +7,10 @@
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/Simulation.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import type * as Result from "effect/Result"
+import type { Resealing } from "../../domain/apply/RewriteRecord.ts"
 import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
+import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { AppendGuard } from "../../domain/engine/AppendGuard.ts"
 import { EntryTimelines } from "../../domain/engine/EntryTimelines.ts"
 import {
@@ -15,30 +18,33 @@ import {
   MembershipChangeRefused,
   NodeStopped,
   type NotLeader,
-  TooManyProposals
+  TooManyProposals,
+  TransferFailed
 } from "../../domain/engine/Errors.ts"
 import { Leadership } from "../../domain/engine/Leadership.ts"
 import type { AppliedOutcome } from "../../domain/engine/Outcome.ts"
 import { PendingProposals, type ProposalEvent } from "../../domain/engine/PendingProposals.ts"
 import { PendingReads } from "../../domain/engine/PendingReads.ts"
+import { PendingTransfer } from "../../domain/engine/PendingTransfer.ts"
 import type { KeyId, LogIndex, MemberId, ProposalId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as ProposalEnvelope from "../../domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
+import * as Membership from "../../domain/raft/Membership.ts"
 import * as MembershipChange from "../../domain/raft/MembershipChange.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { Draft, Rejected } from "../../domain/raft/Proposing.ts"
 import type { Ready } from "../../domain/raft/Ready.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type { Applier } from "../../services/engine/Applier.ts"
 import type { Intake, Proposal, ProposeRejection } from "../../services/engine/RaftEngine.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
-import { EncryptionReport } from "./EncryptionReport.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { EntrySealer, registrationAnswer, type Parts as WriterParts } from "./EntrySealer.ts"
 import type { AppendResume, Input, SealingResume, TransferResume } from "./Input.ts"
 import { changeAnswer, type Parts as MembersParts, RaftEngineMembers } from "./Members.ts"
 import { RaftEngineReceived } from "./PeerMessageFilter.ts"
 import type { Received } from "./SnapshotInstall.ts"
-import { Transfer } from "./Transfer.ts"
 
 export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
   readonly barrier: QuiescenceBarrier["Service"]
@@ -61,7 +67,7 @@ export class Driver {
   readonly reads: PendingReads
   private readonly parts: Parts
   private readonly pending = new PendingProposals()
-  private readonly transfer: Transfer
+  private readonly transfer = new PendingTransfer()
   /** Entries appended in this round that are not durable yet. */
   private appended: Array<{ readonly position: Position.Position; readonly resume: AppendResume }> =
     []
@@ -81,7 +87,6 @@ export class Driver {
     this.encryption = new EncryptionReport(parts.telemetry, applier)
     this.guard = new AppendGuard({ isCutOver: applier.sidecar.raftEnvelopeCutoverIndex !== 0 })
     this.received = new RaftEngineReceived(parts)
-    this.transfer = new Transfer(parts)
     this.reads = new PendingReads({
       firstRequestId: parts.firstReadId,
       countMax: settings.inboxCountMax,
@@ -226,7 +231,7 @@ export class Driver {
     this.pending.stopped(reason)
     for (const { resume } of appended) resume(stopped)
     this.reads.stopped(reason)
-    this.transfer.pending.stopped(reason)
+    this.transfer.stopped(reason)
     for (const resume of awaitingSealing) resume(stopped)
     for (const { resume } of this.arrived) resume(stopped)
     this.arrived = []
@@ -241,7 +246,7 @@ export class Driver {
   private tick(): void {
     this.parts.raft.tick()
     this.reads.tick((requestId) => this.parts.raft.readIndex(requestId))
-    this.transfer.pending.tick()
+    this.transfer.tick()
     this.leadership.tick()
   }
 
@@ -340,17 +345,35 @@ export class Driver {
   }
 
   private transferLeadership(to: MemberId, resume: TransferResume): void {
-    if (this.parts.raft.standing().role === "Leader") this.transfer.begin(to, resume)
+    if (this.parts.raft.standing().role === "Leader") this.beginTransfer(to, resume)
     else resume(Effect.fail(this.leadership.notLeader()))
+  }
+
+  /**
+   * Transfers the leadership on request: one transfer at a time, with a time limit (SPEC §13).
+   * Call this only on the leader. Proof: `test/layers/engine/RaftEngineCluster.test.ts`.
+   */
+  private beginTransfer(to: MemberId, resume: TransferResume): void {
+    const { raft, settings } = this.parts
+    const fail = (reason: TransferFailed["reason"]) =>
+      resume(Effect.fail(new TransferFailed({ to, reason })))
+    const { id, membership } = raft.status()
+    if (to === id) return resume(Effect.void)
+    if (!Membership.isVoter(membership, to)) return fail("notAVoter")
+    if (this.transfer.isPending) return fail("inProgress")
+    const answer = (result: Result.Result<void, TransferFailed | NodeStopped>) =>
+      resume(Effect.fromResult(result))
+    raft.transferLeadership(to)
+    this.transfer.begin(to, { ticksMax: settings.electionTicks, answer })
   }
 
   private observe(): void {
     const { leader, role, term } = this.parts.raft.standing()
     const { isLeader: wasLeader, leader: leaderBefore, term: termBefore } = this.leadership
-    const isRequested = this.transfer.pending.isPending
+    const isRequested = this.transfer.isPending
     const endedTerm = this.leadership.observe({ term, isLeader: role === "Leader", leader })
     if (leader !== leaderBefore || term !== termBefore) this.reads.leaderChanged()
-    if (role !== "Leader") this.transfer.pending.leaderIs(leader)
+    if (role !== "Leader") this.transfer.leaderIs(leader)
     if (endedTerm !== undefined) {
       const event = { _tag: "LeadershipLost", term: endedTerm, leader } as const
       this.parts.telemetry.report(isRequested ? { ...event, isRequested } : event)
@@ -396,3 +419,53 @@ type ChangeMembership = Extract<Input, { readonly _tag: "ChangeMembership" }>
 type RegisterWriter = Extract<Input, { readonly _tag: "RegisterWriter" }>
 type Shut = Extract<Intake, { readonly _tag: "Shut" }>
 type SnapshotArrived = Extract<Input, { readonly _tag: "SnapshotArrived" }>
+
+type EncryptionState = Pick<Applier["Service"], "resealing" | "sidecar">
+
+/**
+ * On every node, emits an event when the replicated encryption state changes. The events are a new phase, a
+ * new active DEK, and the end of a rewrite.
+ *
+ * Each event is emitted once, and only after its change is applied. Proof:
+ * `test/layers/telemetry/NodeEvents.test.ts`.
+ */
+class EncryptionReport {
+  private readonly telemetry: Telemetry["Service"]
+  private before: SidecarState.SidecarState
+  private rewrite: Resealing | undefined
+
+  constructor(telemetry: Telemetry["Service"], initial: EncryptionState) {
+    this.telemetry = telemetry
+    this.before = initial.sidecar
+    this.rewrite = initial.resealing
+  }
+
+  /** Called at the end of each round. */
+  applied({ resealing, sidecar }: EncryptionState): void {
+    if (resealing !== this.rewrite) this.rewritten(resealing)
+    const { before } = this
+    if (sidecar === before) return
+    this.before = sidecar
+    const phase = SidecarState.phase(sidecar)
+    if (phase !== SidecarState.phase(before) && phase !== 0) {
+      const index = phase === 1 ? sidecar.storageEnvelopeIndex : sidecar.raftEnvelopeCutoverIndex
+      this.telemetry.report({ _tag: "PhaseEntered", phase, index })
+    }
+    for (const purpose of ["storage", "raft"] as const) {
+      const keyId = sidecar.active[purpose]
+      const isRotated = before.active[purpose] !== 0 && before.active[purpose] !== keyId
+      const index = SidecarState.keyOf(sidecar, keyId)?.createdIndex
+      if (isRotated && index !== undefined) {
+        this.telemetry.report({ _tag: "DekRotated", purpose, keyId, index })
+      }
+    }
+  }
+
+  private rewritten(rewrite: Resealing | undefined): void {
+    const endedBefore = this.rewrite?.endedIndex ?? 0
+    this.rewrite = rewrite
+    if (rewrite === undefined || rewrite.endedIndex <= endedBefore) return
+    const { endedIndex: index, keyId, seenCount } = rewrite
+    this.telemetry.report({ _tag: "RewriteEnded", keyId, index, seenCount })
+  }
+}

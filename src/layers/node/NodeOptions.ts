@@ -9,7 +9,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { NodeName } from "../../domain/Ids.ts"
 import type { SettingRefused } from "../../domain/SettingRefused.ts"
-import * as RoutineEvents from "../../domain/telemetry/RoutineEvents.ts"
+import * as NodeEvent from "../../domain/telemetry/NodeEvent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
@@ -19,7 +19,7 @@ import { invalid } from "./SettingRules.ts"
 interface Options extends NodeParts.Options {
   readonly nodeName: NodeName
   readonly settings?: NodeSettingsInput | undefined
-  readonly routineLogLevel?: RoutineEvents.Level | undefined
+  readonly routineLogLevel?: NodeEvent.RoutineLevel | undefined
 }
 
 const memberNames = [
@@ -84,7 +84,7 @@ export const check = Effect.fnUntraced(function* (options: Options) {
       "omitted when the node has no KEK. To encrypt the data, provide a KEK (KekProviderFile, for example)"
     )
   }
-  if (!RoutineEvents.levels.includes(options.routineLogLevel ?? "Debug")) {
+  if (!NodeEvent.routineLevels.includes(options.routineLogLevel ?? "Debug")) {
     return yield* invalid("routineLogLevel", '"Debug" or "Info"')
   }
   const unknownNames = Object.keys(options).filter((name) => !names.has(name))

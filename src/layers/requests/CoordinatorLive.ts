@@ -28,7 +28,7 @@ import {
   SequenceOutOfRange,
   SessionUnknown
 } from "../../domain/session/Errors.ts"
-import type { Counters, ProposalFate } from "../../domain/telemetry/Counters.ts"
+import type { ProposalFate } from "../../domain/telemetry/Counters.ts"
 import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -58,7 +58,19 @@ const make = Effect.gen(function* () {
   const administer = yield* makeAdminister
   const { counters } = yield* Telemetry
   const timeoutMillis = config.proposalTimeoutMillis
-  const withTimeout = timingOut(timeoutMillis, counters)
+  /**
+   * Adds a time-out to one proposal. By default, the time-out starts at the time that was saved when the
+   * request was queued. Pass `isSampled = false` for a call that is not queued, because no time was saved.
+   */
+  const withTimeout = <A>(answer: Effect.Effect<A, ProposeFailure>, isSampled = true) =>
+    RunningClock.timeoutOrElse(answer, {
+      duration: timeoutMillis,
+      isSampled,
+      orElse: () => {
+        counters.proposalTimeouts += 1
+        return Effect.fail(new ProposalTimedOut({ timeoutMillis }))
+      }
+    })
   const proposeRequest = (
     request: Uint8Array,
     session: SessionSequence | undefined,
@@ -123,34 +135,7 @@ const make = Effect.gen(function* () {
       ),
     endLeases: (leaseIds, inTerm) =>
       Effect.map(proposeAlone({ _tag: "EndLeases", leaseIds }, "LeasesEnded", inTerm), countOf),
-    ...administrationBy(administerAs)
-  })
-})
-
-/**
- * Adds a time-out to one proposal. By default, the time-out starts at the time that was saved when the
- * request was queued. Pass `isSampled = false` for a call that is not queued, because no time was saved.
- */
-const timingOut =
-  (timeoutMillis: number, counters: Counters) =>
-  <A>(answer: Effect.Effect<A, ProposeFailure>, isSampled = true) =>
-    RunningClock.timeoutOrElse(answer, {
-      duration: timeoutMillis,
-      isSampled,
-      orElse: () => {
-        counters.proposalTimeouts += 1
-        return Effect.fail(new ProposalTimedOut({ timeoutMillis }))
-      }
-    })
-
-type AdministerAs = <Tag extends AppliedOutcome["_tag"]>(
-  args: readonly [Uint8Array, AdminContext],
-  tag: Tag
-) => Effect.Effect<Extract<AppliedOutcome, { readonly _tag: Tag }>, ProposeFailure>
-
-/** The administrative methods. Each command gets an entry of its own. */
-const administrationBy = (administerAs: AdministerAs) =>
-  ({
+    // The administrative methods. Each command gets an entry of its own.
     administer: (...args) => Effect.map(administerAs(args, "Encryption"), outcomeIn),
     raiseLevel: (command, administering) =>
       Effect.map(administerAs([Level.encode(command), administering], "Level"), outcomeIn),
@@ -164,7 +149,8 @@ const administrationBy = (administerAs: AdministerAs) =>
       Effect.asVoid(administerAs([KeyDates.encodeCommand(command), administering], "KeysDated")),
     changeAccess: (command, administering) =>
       Effect.map(administerAs([Payload.encode(command), administering], "Access"), outcomeIn)
-  }) satisfies Partial<Coordinator["Service"]>
+  })
+})
 
 const countOf = ({ count }: { readonly count: number }) => count
 const outcomeIn = <A>({ outcome }: { readonly outcome: A }) => outcome
@@ -203,12 +189,22 @@ const makePropose = Effect.gen(function* () {
   const { counters, depths, report } = yield* Telemetry
   const config = yield* NodeConfig
   const group = new GroupCommit<AdmittedRequest>({ ...config, batchAnswerBytesMax })
-  const { takeIn, leave, shut } = yield* ProposalIntake.make(group)
+  const { admit, leave, shut } = yield* ProposalIntake.make(group)
   depths.pendingCount = () => group.count
   depths.pendingBytes = () => group.pendingBytes
   const isWaiting = yield* Latch.make(false)
   const slow = new SlowRequests(config.slowRequestMillis, report)
-  const { fail, succeed } = settling(leave, slow)
+  const succeed = (batch: ReadonlyArray<AdmittedRequest>, answers: ReadonlyArray<Answer>) => {
+    slow.answering(batch)
+    leave(batch)
+    for (const [position, { resume }] of batch.entries()) resume(Result.succeed(answers[position]!))
+    slow.answered(batch)
+  }
+  const fail = (batch: ReadonlyArray<AdmittedRequest>, failure: ProposeFailure) => {
+    slow.failed(batch, failure._tag)
+    leave(batch)
+    for (const { resume } of batch) resume(Result.fail(failure))
+  }
   const onEvent = (batch: ReadonlyArray<AdmittedRequest>) => (event: ProposalEvent) => {
     if (event._tag === "TermLeft") return
     if (event._tag !== "Applied") {
@@ -258,7 +254,7 @@ const makePropose = Effect.gen(function* () {
   )
   const { loop, ...wakes } = loopOf(appendDetached, isWaiting)
   yield* Effect.forkScoped(loop)
-  return yield* makeSubmit({ group, takeIn, leave, slow, ...wakes })
+  return yield* makeSubmit({ group, admit, leave, slow, ...wakes })
 })
 
 /** A batch waits for more client requests for at most this many iterations of the event loop. */
@@ -288,22 +284,7 @@ function loopOf(append: Effect.Effect<void>, isWaiting: Latch.Latch) {
 
 type Intake = Effect.Success<ReturnType<typeof ProposalIntake.make>>
 
-/** Builds the functions that answer a batch's callers when the batch succeeds or fails. */
-const settling = (leave: Intake["leave"], slow: SlowRequests) => ({
-  succeed: (batch: ReadonlyArray<AdmittedRequest>, answers: ReadonlyArray<Answer>) => {
-    slow.answering(batch)
-    leave(batch)
-    for (const [position, { resume }] of batch.entries()) resume(Result.succeed(answers[position]!))
-    slow.answered(batch)
-  },
-  fail: (batch: ReadonlyArray<AdmittedRequest>, failure: ProposeFailure) => {
-    slow.failed(batch, failure._tag)
-    leave(batch)
-    for (const { resume } of batch) resume(Result.fail(failure))
-  }
-})
-
-interface WayIn extends Pick<Intake, "takeIn" | "leave"> {
+interface SubmitParts extends Pick<Intake, "admit" | "leave"> {
   readonly group: GroupCommit<AdmittedRequest>
   readonly wake: () => void
   readonly wakeForFrame: () => void
@@ -311,8 +292,8 @@ interface WayIn extends Pick<Intake, "takeIn" | "leave"> {
 }
 
 /** Builds `propose` for one request, and `proposeAll` for many. */
-const makeSubmit = Effect.fnUntraced(function* (parts: WayIn) {
-  const { group, leave, slow, takeIn, wake, wakeForFrame } = parts
+const makeSubmit = Effect.fnUntraced(function* (parts: SubmitParts) {
+  const { admit, group, leave, slow, wake, wakeForFrame } = parts
   const { counters } = yield* Telemetry
   /** Queues a request, or answers it at once if it is refused. */
   const take = (
@@ -321,7 +302,7 @@ const makeSubmit = Effect.fnUntraced(function* (parts: WayIn) {
     context: Timed["context"],
     resume: AdmittedRequest["resume"]
   ): AdmittedRequest | undefined => {
-    const term = takeIn(submission)
+    const term = admit(submission)
     if (typeof term !== "number") {
       counters.refused(term._tag)
       resume(Result.fail(term))

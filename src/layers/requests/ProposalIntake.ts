@@ -65,7 +65,7 @@ const recordedBytesOf = ({ answerBytesMax, session }: Submission): number =>
   session === undefined ? 0 : answerBytesMax
 
 /**
- * Builds `takeIn`, which admits a request and reserves disk space for it, and `leave`, which frees that
+ * Builds `admit`, which admits a request and reserves disk space for it, and `leave`, which frees that
  * space.
  */
 export const make = Effect.fnUntraced(function* (group: GroupCommit<AdmittedRequest>) {
@@ -79,7 +79,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<AdmittedRequ
       isShut = true
     },
     /** Admits the request and returns the current term, or returns the reason for refusing the request. */
-    takeIn: (submission: Submission): Term | ProposeRejection | SpaceLow => {
+    admit: (submission: Submission): Term | ProposeRejection | SpaceLow => {
       const { request } = submission
       const recordedBytes = recordedBytesOf(submission)
       if (isShut) return new NodeStopped({ reason: shuttingDown })
@@ -95,7 +95,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<AdmittedRequ
         report.refused(refusal)
         return refusal
       }
-      report.takenIn()
+      report.admitted()
       const { term } = intake
       if (barrier.letIn({ source: "user", term })) return term
       space.release(request.length, recordedBytes)
@@ -136,7 +136,7 @@ class SpaceReport {
     this.telemetry.report({ _tag: "SpaceBelowMark", freeBytes, freeBytesMin })
   }
 
-  takenIn(): void {
+  admitted(): void {
     const { freeBytesMin } = this
     if (freeBytesMin === undefined) return
     const freeBytes = this.space.freeBytes()

@@ -10,8 +10,12 @@
  * write through that a fresh measurement would reject.
  * Proof: `test/layers/storage/FreeSpace.test.ts`.
  */
+
+import { spawnSync } from "node:child_process"
+import { statfsSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import { SpaceBudget } from "../../domain/engine/SpaceBudget.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { DiskFullFailure } from "../../domain/state/Errors.ts"
@@ -20,7 +24,6 @@ import { OwnName } from "../../services/node/OwnName.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import * as DataDisks from "./DataDisks.ts"
-import * as FreeSpaceUnit from "./FreeSpaceUnit.ts"
 
 /** Fails with `DiskFullFailure` if the disk has no room for the node's startup writes. */
 export const layer: Layer.Layer<FreeSpace, DiskFullFailure, DataDirectory | NodeConfig> =
@@ -29,7 +32,7 @@ export const layer: Layer.Layer<FreeSpace, DiskFullFailure, DataDirectory | Node
     Effect.gen(function* () {
       const { path } = yield* DataDirectory
       const { freeBytesMin } = yield* NodeConfig
-      const disks = DataDisks.pathsOf(path).map((disk) => FreeSpaceUnit.reader(disk))
+      const disks = DataDisks.pathsOf(path).map((disk) => reader(disk))
       const read = () => Math.min(...disks.map((freeBytes) => freeBytes()))
       return yield* make(readingOfTurn(read, { freeBytesMin }))
     })
@@ -99,3 +102,55 @@ export const make = Effect.fnUntraced(function* ({ forget, freeBytes, outdate }:
     shortage: (commitBytes) => withFreshReading(() => budget.shortage(commitBytes))
   })
 })
+
+/** The fields of a `statfs` result that this module uses. */
+export interface Counted {
+  /** The number of free blocks that an unprivileged process may use. */
+  readonly bavail: number
+  readonly bsize: number
+  /** Absent in Node.js 22. */
+  readonly frsize?: number
+}
+
+/** The system calls, replaceable in tests. Both may throw. */
+export interface Sources {
+  readonly statfs: (path: string) => Counted
+  /** Returns the block unit, or `undefined` if it cannot be determined. */
+  readonly unitOf: (path: string) => number | undefined
+}
+
+/** The block size to assume if it cannot be determined. Nearly every disk uses this size. */
+const usualUnit = 4096
+
+/** Asks the `stat` command for the block unit (`%S`). Returns `undefined` on systems other than Linux. */
+const unitByStat = (path: string): number | undefined => {
+  const { stdout } = spawnSync("stat", ["-f", "-c", "%S", "--", path], { encoding: "utf8" })
+  const unit = Number.parseInt(stdout, 10)
+  return unit > 0 ? unit : undefined
+}
+
+const system: Sources = { statfs: (path) => statfsSync(path), unitOf: unitByStat }
+
+/**
+ * Returns a function that reads the free bytes under a path. If `statfs` fails, the disk counts as full.
+ *
+ * `statfs` returns two sizes: `frsize` is the unit of its block counts, and `bsize` is the preferred I/O
+ * size. The two are equal on a local disk, but `bsize` is up to 256 times larger on virtiofs and other FUSE
+ * mounts. Node.js 22 reports only `bsize`, so on that version this module runs the `stat` command once to get
+ * `frsize`. This function never overstates the free space.
+ * Proof: `test/layers/storage/FreeSpaceStatfs.test.ts`.
+ */
+export const reader = (path: string, sources: Partial<Sources> = {}): (() => number) => {
+  const { statfs, unitOf } = { ...system, ...sources }
+  let cachedUnit: number | undefined
+  const unitIn = ({ bsize, frsize }: Counted): number => {
+    if (frsize !== undefined) return frsize
+    cachedUnit ??= unitOf(path) ?? Math.min(bsize, usualUnit)
+    return cachedUnit
+  }
+  const read = () => {
+    const stats = statfs(path)
+    return stats.bavail * unitIn(stats)
+  }
+  return () => Result.getOrElse(Result.try(read), () => 0)
+}

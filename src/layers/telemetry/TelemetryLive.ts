@@ -11,8 +11,13 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId, NodeName } from "../../domain/Ids.ts"
 import { Counters } from "../../domain/telemetry/Counters.ts"
-import { fieldsOf, lineOf, type NodeEvent } from "../../domain/telemetry/NodeEvent.ts"
-import * as RoutineEvents from "../../domain/telemetry/RoutineEvents.ts"
+import {
+  fieldsOf,
+  isRoutine,
+  lineOf,
+  type NodeEvent,
+  type RoutineLevel
+} from "../../domain/telemetry/NodeEvent.ts"
 import { RoutineLogLevel } from "../../services/telemetry/RoutineLogLevel.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
@@ -22,12 +27,9 @@ export interface Options {
 }
 
 /** Logs an event. This function does not add the node's name, so it can run before the node exists. */
-export const log = (
-  event: NodeEvent,
-  routineLevel: RoutineEvents.Level = "Info"
-): Effect.Effect<void> => {
+export const log = (event: NodeEvent, routineLevel: RoutineLevel = "Info"): Effect.Effect<void> => {
   const { message, severity } = lineOf(event)
-  const level = RoutineEvents.isRoutine(event) ? routineLevel : severity
+  const level = isRoutine(event) ? routineLevel : severity
   return Effect.annotateLogs(Effect.logWithLevel(level)(message), fieldsOf(event))
 }
 

@@ -7,11 +7,11 @@ import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import type {
   EncryptionNotBootstrapped,
   KekUnavailable,
-  RotationOutcomeUnknown
+  RotationOutcomeUnknown,
+  SlotRefused
 } from "../../domain/encryption/Errors.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import type * as Rotation from "../../domain/encryption/Rotation.ts"
-import type { SlotRefused } from "../../domain/encryption/SlotErrors.ts"
 import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { KeyId, LogIndex, NodeName, Pin } from "../../domain/Ids.ts"

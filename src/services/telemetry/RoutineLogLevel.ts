@@ -4,7 +4,9 @@
  * Proof: `test/layers/node/QuietNode.test.ts`.
  */
 import * as Context from "effect/Context"
-import type * as RoutineEvents from "../../domain/telemetry/RoutineEvents.ts"
+import type * as NodeEvent from "../../domain/telemetry/NodeEvent.ts"
 
-export const RoutineLogLevel: Context.Reference<RoutineEvents.Level> =
-  Context.Reference<RoutineEvents.Level>("sealog/RoutineLogLevel", { defaultValue: () => "Info" })
+export const RoutineLogLevel: Context.Reference<NodeEvent.RoutineLevel> =
+  Context.Reference<NodeEvent.RoutineLevel>("sealog/RoutineLogLevel", {
+    defaultValue: () => "Info"
+  })

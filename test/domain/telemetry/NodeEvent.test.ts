@@ -11,11 +11,11 @@ import type {
 } from "../../../src/domain/Ids.ts"
 import {
   fieldsOf,
+  isRoutine,
   lineOf,
   type NodeEvent,
   type NodeEventTag
 } from "../../../src/domain/telemetry/NodeEvent.ts"
-import { isRoutine } from "../../../src/domain/telemetry/RoutineEvents.ts"
 
 const term = 3 as Term
 const index = 9 as LogIndex

@@ -5,7 +5,7 @@ import { assert, describe, expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../../../src/domain/Endpoint.ts"
-import { SlotRefused } from "../../../../src/domain/encryption/SlotErrors.ts"
+import { SlotRefused } from "../../../../src/domain/encryption/Errors.ts"
 import type {
   Incarnation,
   KeyId,

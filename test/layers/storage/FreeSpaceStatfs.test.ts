@@ -2,7 +2,7 @@
 import { statfsSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { describe, expect, it } from "vitest"
-import * as FreeSpaceUnit from "../../../src/layers/storage/FreeSpaceUnit.ts"
+import * as FreeSpaceStatfs from "../../../src/layers/storage/FreeSpaceStatfs.ts"
 
 /** virtiofs reports a preferred block size of 1 MiB, but counts blocks of 4 KiB. */
 const large = { bavail: 1000, bsize: 256 * 4096 }
@@ -12,7 +12,7 @@ const neverAsked = () => expect.unreachable("Node.js has told the unit")
 describe("the free space of a disk", () => {
   it("is counted in frsize, not in bsize", () => {
     const statfs = () => ({ ...large, frsize: 4096 })
-    expect(FreeSpaceUnit.reader("/", { statfs, unitOf: neverAsked })()).toBe(4096 * 1000)
+    expect(FreeSpaceStatfs.reader("/", { statfs, unitOf: neverAsked })()).toBe(4096 * 1000)
   })
 
   it("is counted in what stat says, asked once, where Node.js does not tell frsize", () => {
@@ -21,22 +21,22 @@ describe("the free space of a disk", () => {
       callCount += 1
       return 512
     }
-    const read = FreeSpaceUnit.reader("/", { statfs: () => large, unitOf })
+    const read = FreeSpaceStatfs.reader("/", { statfs: () => large, unitOf })
     expect([read(), read(), callCount]).toEqual([512_000, 512_000, 1])
   })
 
   it("is never more than the usual unit makes of it, where nobody tells the unit", () => {
     const unitOf = () => undefined
-    expect(FreeSpaceUnit.reader("/", { statfs: () => large, unitOf })()).toBe(4096 * 1000)
+    expect(FreeSpaceStatfs.reader("/", { statfs: () => large, unitOf })()).toBe(4096 * 1000)
     const small = () => ({ bavail: 10, bsize: 1024 })
-    expect(FreeSpaceUnit.reader("/", { statfs: small, unitOf })()).toBe(10_240)
+    expect(FreeSpaceStatfs.reader("/", { statfs: small, unitOf })()).toBe(10_240)
   })
 
   it("is nothing where the file system does not answer", () => {
     const statfs = () => {
       throw new Error("ENOENT")
     }
-    expect(FreeSpaceUnit.reader("/", { statfs, unitOf: neverAsked })()).toBe(0)
+    expect(FreeSpaceStatfs.reader("/", { statfs, unitOf: neverAsked })()).toBe(0)
   })
 
   it("is the same by stat and by Node.js on a real disk", () => {
@@ -45,8 +45,8 @@ describe("the free space of a disk", () => {
       const { bavail, bsize } = statfsSync(path)
       return { bavail, bsize }
     }
-    const free = FreeSpaceUnit.reader(tmpdir())()
+    const free = FreeSpaceStatfs.reader(tmpdir())()
     // Other processes write to this disk too.
-    expect(FreeSpaceUnit.reader(tmpdir(), { statfs })() / free).toBeCloseTo(1, 1)
+    expect(FreeSpaceStatfs.reader(tmpdir(), { statfs })() / free).toBeCloseTo(1, 1)
   })
 })
