@@ -66,8 +66,12 @@ export const resultBytesMax = Limits.answerBytesMax
 const headerBytes = 3
 /** The first byte of each kind of result. The values must match those in `kv/Result`. */
 const resultTags = {
-  ...{ written: 1, deleted: 2, txnDone: 6, txnReadTooLarge: 7 },
-  ...{ leaseUnknown: 8, leaseFull: 9 }
+  written: 1,
+  deleted: 2,
+  txnDone: 6,
+  txnReadTooLarge: 7,
+  leaseUnknown: 8,
+  leaseFull: 9
 } as const
 const kinds = { result: 0, failure: 1, later: 2 } as const
 

@@ -84,7 +84,11 @@ export const decode = (
     // Copy the key, because it outlives the record's buffer.
     const from = Uint8Array.from(reader.block("u16", 0, keyBytesMax + 1))
     return reader.end({
-      ...{ keyId, begunIndex, endedIndex, clearUntil, seenCount },
+      keyId,
+      begunIndex,
+      endedIndex,
+      clearUntil,
+      seenCount,
       next: { table, from }
     })
   })

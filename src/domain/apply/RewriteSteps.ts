@@ -37,9 +37,12 @@ export function apply(
   if (command._tag === "BeginReseal") {
     if (hasBegun) return { _tag: "AlreadySo" }
     state.resealing = {
-      ...{ keyId: command.keyId, begunIndex: index, endedIndex: 0 as LogIndex },
+      keyId: command.keyId,
+      begunIndex: index,
+      endedIndex: 0 as LogIndex,
       clearUntil: resealing?.clearUntil ?? (0 as LogIndex),
-      ...{ seenCount: 0, next: tableStarts.kv }
+      seenCount: 0,
+      next: tableStarts.kv
     }
     return { _tag: "Applied", sealedCount: 0 }
   }

@@ -125,7 +125,14 @@ export function decode(bytes: Uint8Array): Decoded<CapabilityAnswer> {
   const proofs = readProofs(reader)
   const pin = isPinned ? (reader.hex256() as Pin) : undefined
   return reader.end({
-    ...{ requestId, nodeName, incarnation, encryption, epoch, softwareVersion, formats, proofs },
+    requestId,
+    nodeName,
+    incarnation,
+    encryption,
+    epoch,
+    softwareVersion,
+    formats,
+    proofs,
     member: id === 0 ? undefined : { clusterId, id },
     epochTakenBy: takenBy === none ? undefined : takenBy,
     ...(pin === undefined ? {} : { pin })

@@ -132,11 +132,9 @@ export class LeaseTimes {
       if (timer === undefined) {
         this.count(leaseId, 1)
         this.timers.set(leaseId, {
-          ...{
-            ttlMillis,
-            untilMillis: now + (remainingMillis ?? ttlMillis),
-            silentFromMillis: now
-          },
+          ttlMillis,
+          untilMillis: now + (remainingMillis ?? ttlMillis),
+          silentFromMillis: now,
           recordAtMillis: now + silenceMillis.beforeRenewal(ttlMillis),
           isRecorded: remainingMillis !== undefined
         })
@@ -154,8 +152,11 @@ export class LeaseTimes {
   expect({ leaseId, ttlMillis }: Omit<KnownLease, "keyCount">, fromMillis: number): void {
     this.count(leaseId, 1)
     this.timers.set(leaseId, {
-      ...{ ttlMillis, untilMillis: fromMillis + ttlMillis, silentFromMillis: fromMillis },
-      ...{ recordAtMillis: Number.POSITIVE_INFINITY, isRecorded: false }
+      ttlMillis,
+      untilMillis: fromMillis + ttlMillis,
+      silentFromMillis: fromMillis,
+      recordAtMillis: Number.POSITIVE_INFINITY,
+      isRecorded: false
     })
   }
 
@@ -175,7 +176,9 @@ export class LeaseTimes {
     if (untilMillis < (timer?.untilMillis ?? 0)) return true
     if (timer === undefined) this.count(leaseId, 1)
     this.timers.set(leaseId, {
-      ...{ ttlMillis, untilMillis, silentFromMillis: fromMillis },
+      ttlMillis,
+      untilMillis,
+      silentFromMillis: fromMillis,
       recordAtMillis: fromMillis + silenceMillis.afterRenewal(ttlMillis),
       isRecorded: false
     })

@@ -84,7 +84,10 @@ export type Payload =
   | KeyDates.DateKeys
 
 const opcodes = {
-  ...{ request: 0x00, batch: 0x01, session: 0x06, level: Level.opcode },
+  request: 0x00,
+  batch: 0x01,
+  session: 0x06,
+  level: Level.opcode,
   access: AccessCommands.opcode,
   reseal: RewriteCommand.opcode,
   history: HistoryCommand.opcode,

@@ -70,7 +70,9 @@ export function introduce(
     return { founding, answer: { ...waiting, why } }
   }
   const next = new Map(introduced).set(nodeName, {
-    ...{ incarnation, pin, hasKek },
+    incarnation,
+    pin,
+    hasKek,
     ability: ability ?? FounderCapabilities.defaults
   })
   return { founding: { ...founding, introduced: next }, answer: waiting }

@@ -173,7 +173,8 @@ export class SessionWrites {
     const gathered = gatheredOf(reader, context, sessionId)
     const rows = StoredResults.rowsOf(reader, { sessionId, floor: session.floor })
     const results: Array<CachedResult> = gathered.map(({ latin1, sequence }) => ({
-      ...{ sequence, latin1 },
+      sequence,
+      latin1,
       size: SessionRecord.gatheredBytes(latin1.length)
     }))
     const gatheredBytes = results.reduce((sum, { size }) => sum + size, 0)

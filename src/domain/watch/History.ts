@@ -32,8 +32,11 @@ export function kept(
   const since = isKept(previous) && bytesMax > 0 ? previous.since : next
   const hasRows = previous !== undefined && previous.bytes > 0
   return {
-    ...{ oldest: hasRows ? previous.oldest : since, since },
-    ...{ bytes: previous?.bytes ?? 0, bytesMax, askedIndex: at.index }
+    oldest: hasRows ? previous.oldest : since,
+    since,
+    bytes: previous?.bytes ?? 0,
+    bytesMax,
+    askedIndex: at.index
   }
 }
 

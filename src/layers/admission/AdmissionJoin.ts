@@ -52,8 +52,12 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const admit = Effect.fnUntraced(function* ({ incarnation, nodeName }: WriterIdentity) {
     yield* Challenge.listen(options.listen ?? address, { nodeName, incarnation })
     const introduction: Introduction = {
-      ...{ nodeName, incarnation, address, hasKek },
-      ...{ listDigest: undefined, softwareVersion: version }
+      nodeName,
+      incarnation,
+      address,
+      hasKek,
+      listDigest: undefined,
+      softwareVersion: version
     }
     const startedAt = yield* MonotonicClock.nowMillis
     /**
@@ -105,7 +109,9 @@ const make = Effect.fnUntraced(function* (options: Options) {
     admit: (node) =>
       Effect.provideContext(admit(node), context).pipe(
         Effect.map(({ clusterId, memberId, pins }) => ({
-          ...{ clusterId, memberId, pins },
+          clusterId,
+          memberId,
+          pins,
           founding: undefined
         }))
       )

@@ -114,7 +114,10 @@ const admit = Effect.fnUntraced(function* (record: LocalRecord) {
   else {
     const { clusterId } = admitted
     const entries = yield* FoundingEntries.make({
-      ...{ clusterId, keystore, voters: founding, level: Math.min(commonLevel ?? limit, limit) }
+      clusterId,
+      keystore,
+      voters: founding,
+      level: Math.min(commonLevel ?? limit, limit)
     })
     yield* local.found({ ...record, admitted }, entries)
     const telemetry = Option.getOrUndefined(yield* Effect.serviceOption(Telemetry))

@@ -197,7 +197,11 @@ const statusOf = (
 ) => {
   const rowCount = Math.max(storedCount, seenCount)
   return {
-    ...{ keyId, begunIndex, endedIndex, seenCount, rowCount },
+    keyId,
+    begunIndex,
+    endedIndex,
+    seenCount,
+    rowCount,
     ...(endedIndex === 0 && rate !== undefined && rate > 0
       ? { rowsPerSecond: rate, secondsLeft: (rowCount - seenCount) / rate }
       : {})

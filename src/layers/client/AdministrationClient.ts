@@ -80,7 +80,9 @@ const makeCutover = Effect.gen(function* () {
     dryRun: Effect.map(question(call("CutoverDryRun")), ({ cutoverIndex, nodes }) => ({
       cutoverIndex,
       nodes: nodes.map(({ nodeName, reason, softwareVersion }) => ({
-        ...{ nodeName, softwareVersion, reason }
+        nodeName,
+        softwareVersion,
+        reason
       }))
     })),
     state: state.last,
@@ -164,7 +166,11 @@ const makeCluster = Effect.gen(function* () {
     [],
     Effect.map(question(call("MemberList")), (list) =>
       list.map(({ address, endpoint, lag, match, ...requiredFields }) => ({
-        ...{ ...requiredFields, address, endpoint, match, lag }
+        ...requiredFields,
+        address,
+        endpoint,
+        match,
+        lag
       }))
     )
   )

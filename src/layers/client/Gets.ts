@@ -50,7 +50,13 @@ export const make = Effect.fnUntraced(function* (way: Sender, { deadlineMillis, 
   })
   return (key: Uint8Array) =>
     outbox.call((end) => ({
-      ...{ key, bytes: key.length, isAlone: false, startedAt: nowMillis(), attemptCount: 0 },
-      ...{ end, abandon: () => {}, leave: () => {} }
+      key,
+      bytes: key.length,
+      isAlone: false,
+      startedAt: nowMillis(),
+      attemptCount: 0,
+      end,
+      abandon: () => {},
+      leave: () => {}
     }))
 })

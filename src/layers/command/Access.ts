@@ -151,7 +151,9 @@ const listingOf = (clients: SuccessOf<"AccessList">) => {
     json: {
       ...(fingerprint && { fingerprint }),
       clients: clients.map(({ accessFile, name, pin, prefix, role }) => ({
-        ...{ name, role, pin },
+        name,
+        role,
+        pin,
         ...Output.inBothForms("prefix", prefix),
         ...(accessFile && { accessFile })
       }))
@@ -190,7 +192,8 @@ const remove = Command.make(
     const details = `${leasesOf(removal)}${clientCount === 0 ? `. It was the last client; ${localAccess}` : ""}`
     yield* Output.answer({
       json: {
-        ...{ removed: !wasAlready, clientCount },
+        removed: !wasAlready,
+        clientCount,
         ...(leaseCount !== undefined && { leaseCount, leasedKeyCount })
       },
       text: wasAlready

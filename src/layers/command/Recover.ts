@@ -48,8 +48,14 @@ export const command = Command.make(
         : ""
     yield* Output.answer({
       json: {
-        ...{ directory: into, keyCount, clusterId, revision: head.revision },
-        ...{ nodeName, lastTerm, lastIndex, commitIndex },
+        directory: into,
+        keyCount,
+        clusterId,
+        revision: head.revision,
+        nodeName,
+        lastTerm,
+        lastIndex,
+        commitIndex,
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
       text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s log up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess, result)}`

@@ -224,8 +224,11 @@ const rewrap = Command.make(
     const names = slots.map(({ name }) => name)
     yield* Output.answer({
       json: {
-        ...{ out, slots: names, revision: result.revision },
-        ...{ authenticated: result.wasAuthenticated, proven: result.isProven }
+        out,
+        slots: names,
+        revision: result.revision,
+        authenticated: result.wasAuthenticated,
+        proven: result.isProven
       },
       text: `${out} holds the same snapshot, and the KEK of any of these slots can decrypt it: ${names.join(", ")}; ${result.isProven ? "you can delete the old file" : "keep the old file, because the new file lacks a proof of origin"}${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
     })

@@ -201,7 +201,8 @@ const createChallenge = (
 ): Challenge => ({
   requestId: bytes(8).readBigUInt64BE(),
   nonce: bytes(Challenges.nonceBytes),
-  ...{ clusterId, keys }
+  clusterId,
+  keys
 })
 
 const toSurveyed = ({ answer, nodeName, reason }: Verdict.Report): Surveyed => ({

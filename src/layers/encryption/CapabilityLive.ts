@@ -44,7 +44,12 @@ export const answering = (
         const { epoch, takenBy } = raft ? newestEpoch(raft.id) : noEpoch
         const reportedPin = asksPin === true ? pin() : undefined
         return {
-          ...{ requestId, nodeName, incarnation, member, epoch, proofs },
+          requestId,
+          nodeName,
+          incarnation,
+          member,
+          epoch,
+          proofs,
           encryption,
           epochTakenBy: takenBy,
           softwareVersion: version,

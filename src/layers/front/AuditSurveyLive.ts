@@ -65,7 +65,9 @@ const make = Effect.gen(function* () {
       )
       const members = replies.map(
         ({ answer, member: { id, nodeName, role } }): AuditedMember => ({
-          ...{ id, nodeName, role },
+          id,
+          nodeName,
+          role,
           ...(Result.isSuccess(answer) ? { audit: answer.success } : { unanswered: answer.failure })
         })
       )

@@ -61,7 +61,9 @@ const make = Effect.gen(function* () {
       const replies = yield* Survey.run(members(), readinessOf, surveyTimeoutMillis)
       return replies.map(
         ({ answer, member: { id, isLeader, match, nodeName } }): ScrubPlan.Seen => ({
-          ...{ id, isLeader, nodeName },
+          id,
+          isLeader,
+          nodeName,
           answer: Result.getOrElse(answer, (failure) => unansweredOf(ownName, failure)),
           match: id === self ? node.read().lastIndex : (match ?? (0 as LogIndex))
         })

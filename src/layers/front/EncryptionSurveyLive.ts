@@ -20,7 +20,10 @@ const surveyedNodeOf = ({
   answer,
   member: { endpoint, id, isLeader, nodeName, role }
 }: Survey.Reply<MemberStatus, EncryptionStatus, Failure>): SurveyedNode => ({
-  ...{ id, nodeName, role, isLeader },
+  id,
+  nodeName,
+  role,
+  isLeader,
   ...(endpoint === undefined ? {} : { endpoint }),
   ...(Result.isSuccess(answer)
     ? { status: answer.success }

@@ -122,7 +122,10 @@ const readMillisOf = ({ get }: Options["client"], nowMillis: () => number) =>
 
 const initialState: State = {
   ...ClusterView.of({
-    ...{ members: [], statuses: [], encryption: [], unscrubbed: [] },
+    members: [],
+    statuses: [],
+    encryption: [],
+    unscrubbed: [],
     space: new Map()
   }),
   mayAdminister: false,

@@ -332,7 +332,10 @@ const install = Effect.fnUntraced(function* (
   const store = yield* StateStore
   yield* log.raiseFormat(level)
   yield* (yield* LocalStore).write({
-    ...{ nodeName, incarnation, groupId: Node.groupId, bootCount: 0 },
+    nodeName,
+    incarnation,
+    groupId: Node.groupId,
+    bootCount: 0,
     admitted: { clusterId, memberId: 1 as MemberId },
     epochs: new Map(),
     peers: new Map()

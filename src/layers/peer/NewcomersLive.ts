@@ -95,7 +95,10 @@ const make = Effect.gen(function* () {
       const isUnderWay = shouldInquire || previous?.isUnderWay === true
       const { decidedAtMillis = 0 } = previous ?? {}
       const entry = {
-        ...{ newcomer, decision, decidedAtMillis, isUnderWay },
+        newcomer,
+        decision,
+        decidedAtMillis,
+        isUnderWay,
         greetedAtMillis: nowMillis()
       }
       keep(entry)

@@ -152,7 +152,10 @@ class KnownPeers {
     const { clusterId, groupId, node, pin } = caller
     const { memberId } = this.own.node
     const local: Handshake.Local = {
-      ...{ clusterId: this.own.clusterId, groupId: this.own.groupId, memberId, seenOf },
+      clusterId: this.own.clusterId,
+      groupId: this.own.groupId,
+      memberId,
+      seenOf,
       memberOf: (id) => this.peers.get(id),
       isNewer: (id) => id >= this.nextMemberId,
       newcomerRefusal: () => this.newcomerRefusal(pin, proof)

@@ -107,7 +107,8 @@ const makeStartSender = Effect.fnUntraced(function* (
       isReached: (isReached) =>
         report({
           _tag: isReached ? "PeerReached" : "PeerAway",
-          ...{ peer: peer.id, name: peer.nodeName }
+          peer: peer.id,
+          name: peer.nodeName
         })
     })
     const labels = { node, group: String(groupId) }

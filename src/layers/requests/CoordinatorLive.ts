@@ -100,8 +100,11 @@ const make = Effect.gen(function* () {
     proposeAll: (writes) =>
       Effect.suspend(() => {
         const answers: Array<Answered | undefined> = writes.map(() => undefined)
-        const submissions = writes.map(({ content: request, session }) => ({
-          ...{ request, session, answerBytesMax: 0, isAlone: false }
+        const submissions = writes.map(({ content, session }) => ({
+          request: content,
+          session,
+          answerBytesMax: 0,
+          isAlone: false
         }))
         const outcomes = () => answers.map((answer) => outcomeOf(answer, timeoutMillis))
         return RunningClock.timeoutOrElse(Effect.map(proposeAll(submissions, answers), outcomes), {

@@ -44,17 +44,23 @@ const unlabelled = <Value>(read: () => Value): ReadonlyArray<Series<Value>> => [
 
 /** Returns a counter that has a single series. */
 export const counter = (name: string, help: string, read: () => number): Family => ({
-  ...{ name, help, type: "counter" },
+  name,
+  help,
+  type: "counter",
   series: unlabelled(read)
 })
 
 export const gauge = (name: string, help: string, read: () => number): Family => ({
-  ...{ name, help, type: "gauge" },
+  name,
+  help,
+  type: "gauge",
   series: unlabelled(read)
 })
 
 export const histogram = (name: string, help: string, read: () => HistogramState): Family => ({
-  ...{ name, help, type: "histogram" },
+  name,
+  help,
+  type: "histogram",
   series: unlabelled(read)
 })
 

@@ -61,7 +61,8 @@ const deleteSpan = Effect.fnUntraced(function* (options: Client.ConnectionFlags,
   let continuation: Uint8Array | undefined
   do {
     const page = yield* range({
-      ...{ span, limit: Limits.rangeEntriesMax },
+      span,
+      limit: Limits.rangeEntriesMax,
       ...(continuation === undefined ? {} : { continuation })
     })
     const keys = page.entries.map(({ key }) => key)

@@ -145,7 +145,12 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   // Build the node before its client socket. Shutdown runs in reverse order, so the socket closes first.
   const node = yield* Layer.build(
     Node.layerPeer({
-      ...{ directory, nodeName, clientEndpoint, settings, ...peers, admission },
+      directory,
+      nodeName,
+      clientEndpoint,
+      settings,
+      ...peers,
+      admission,
       beginSealed: !options.beginInPlaintext
     }).pipe(Layer.provide(kek))
   ).pipe(Effect.mapError(ofStart))
