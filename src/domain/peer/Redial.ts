@@ -8,6 +8,8 @@
  * In the second case, a short-lived connection does not count as a failure. Such a connection is often
  * harmless, because a peer closes its connections when it learns the member list.
  */
+import * as Backoff from "../Backoff.ts"
+
 interface Session {
   /** Was the connection accepted by the peer? */
   readonly isWelcomed: boolean
@@ -15,23 +17,20 @@ interface Session {
 }
 
 export class Redial {
-  private readonly min: number
-  private readonly max: number
-  private pauseMillis: number
+  private readonly pauses: Backoff.Pauses
+  private failureCount = 0
   private wasWelcomed = false
 
-  constructor({ max, min }: { readonly min: number; readonly max: number }) {
-    this.min = min
-    this.max = max
-    this.pauseMillis = min
+  constructor(pauses: Backoff.Pauses) {
+    this.pauses = pauses
   }
 
   /** Returns the pause in milliseconds. The caller adds jitter, so that nodes do not all dial at once. */
   pauseAfter({ isWelcomed, lastedMillis }: Session): number {
     const isFirstWelcome = isWelcomed && !this.wasWelcomed
     this.wasWelcomed = isWelcomed
-    const shouldReset = isFirstWelcome || lastedMillis > this.max
-    this.pauseMillis = shouldReset ? this.min : Math.min(this.max, 2 * this.pauseMillis)
-    return this.pauseMillis
+    const shouldReset = isFirstWelcome || lastedMillis > this.pauses.max
+    this.failureCount = shouldReset ? 0 : this.failureCount + 1
+    return Backoff.millis(this.failureCount, this.pauses)
   }
 }

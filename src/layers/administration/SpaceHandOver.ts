@@ -17,6 +17,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as Survey from "../runtime/Survey.ts"
 
 const pollMillis = 1_000
@@ -56,7 +57,7 @@ const make = Effect.gen(function* () {
   const checkOrLog = Effect.catch(check, (cause) =>
     Effect.logDebug("no member took over the leadership", cause)
   )
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(pollMillis), checkOrLog)))
+  yield* Periodic.every(pollMillis, checkOrLog)
 })
 
 const makeAskForRoom = Effect.gen(function* () {

@@ -6,6 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
+import * as Backoff from "../../domain/Backoff.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
 import { AdmissionRefused } from "../../domain/peer/Errors.ts"
@@ -39,12 +40,11 @@ export const until = Effect.fnUntraced(function* <A, E, R>(
   attempt: Effect.Effect<A | undefined, E, R>
 ) {
   const { max, min } = (yield* NodeConfig).peerBackoffMillis
-  let pauseMillis = min
-  for (;;) {
+  for (let retries = 0; ; retries++) {
     const answer = yield* attempt
     if (answer !== undefined) return answer
+    const pauseMillis = Backoff.millis(retries, { min, max: max * pauseFraction })
     yield* Effect.sleep(pauseMillis * (0.5 + (yield* Random.next) / 2))
-    pauseMillis = Math.min(max * pauseFraction, 2 * pauseMillis)
   }
 })
 

@@ -13,6 +13,7 @@ import * as FramedCalls from "../wire/FramedCalls.ts"
 import type { Sender } from "./ClientTransport.ts"
 import type * as Endpoints from "./Endpoints.ts"
 import * as Outbox from "./Outbox.ts"
+import * as RetrySchedule from "./RetrySchedule.ts"
 
 export type GetFailure = KvFrame.CallFailure | Endpoints.CallFailure
 
@@ -40,7 +41,7 @@ export const make = Effect.fnUntraced(function* (way: Sender, { deadlineMillis, 
     settle: (get, answer) => {
       // The node omits the answer if the value does not fit in the frame's response. Retry without a pause.
       if (answer === undefined) return 0
-      const pauseMillis = Outbox.pauseAfter(get.attemptCount)
+      const pauseMillis = RetrySchedule.pauseAfter(get.attemptCount)
       const isInTime = nowMillis() + pauseMillis <= get.startedAt + deadlineMillis
       const isTemporary = !(answer instanceof Uint8Array) && FailureMeaning.isTemporary(answer)
       if (isTemporary && isInTime) return pauseMillis

@@ -14,6 +14,7 @@ import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Scope from "effect/Scope"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import * as Target from "../../domain/api/Target.ts"
+import * as Backoff from "../../domain/Backoff.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as Endpoints from "./Endpoints.ts"
@@ -112,14 +113,14 @@ export const make = Effect.fnUntraced(function* (
   })
 
   yield* Effect.gen(function* () {
-    let millis = pauseMillis.min
+    let unsettledCount = 0
     while (true) {
       yield* isUsed.await
       isUsed.closeUnsafe()
       const hadFailed = route.hasFailed
       const isSettled = (yield* check) && !hadFailed
-      millis = isSettled ? pauseMillis.min : Math.min(2 * millis, pauseMillis.max)
-      yield* Effect.sleep(millis)
+      unsettledCount = isSettled ? 0 : unsettledCount + 1
+      yield* Effect.sleep(Backoff.millis(unsettledCount, pauseMillis))
     }
   }).pipe(Effect.forkScoped)
   return { ...way, ask }

@@ -20,11 +20,6 @@ import * as RetrySchedule from "./RetrySchedule.ts"
 
 /** The maximum number of frames in flight per outbox. */
 const framesMax = 4
-const pauseMillis = { min: 10, max: 500 }
-
-/** Returns the pause before the next attempt, in milliseconds. It doubles with each attempt. */
-export const pauseAfter = (attemptCount: number): number =>
-  Math.min(pauseMillis.min * 2 ** Math.max(0, attemptCount - 1), pauseMillis.max)
 
 /** The failures that arise in the client itself. */
 export type OwnFailure = ConnectionLost | EndpointUnreachable | RequestDied | TooManyProposals

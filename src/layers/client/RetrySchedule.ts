@@ -8,9 +8,14 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
+import * as Backoff from "../../domain/Backoff.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
 const pauseMillis = { min: 10, max: 500 }
+
+/** Returns the pause before the next attempt, in milliseconds. It doubles with each attempt. */
+export const pauseAfter = (attemptCount: number): number =>
+  Backoff.millis(attemptCount - 1, pauseMillis)
 
 /**
  * Returns a retry schedule that ends `deadlineMillis` from now. Requests that use the same schedule share

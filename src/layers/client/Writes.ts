@@ -15,6 +15,7 @@ import * as FramedCalls from "../wire/FramedCalls.ts"
 import type { Sender } from "./ClientTransport.ts"
 import type * as Endpoints from "./Endpoints.ts"
 import * as Outbox from "./Outbox.ts"
+import * as RetrySchedule from "./RetrySchedule.ts"
 import * as Sessions from "./Sessions.ts"
 import { WriteCall } from "./WriteCall.ts"
 
@@ -74,7 +75,7 @@ export const make = Effect.fnUntraced(function* (way: Sender, options: Options) 
         )
         return undefined
       }
-      const pauseMillis = Outbox.pauseAfter(call.attemptCount)
+      const pauseMillis = RetrySchedule.pauseAfter(call.attemptCount)
       const next = call.after(answer, { ...options, now: nowMillis(), pauseMillis })
       if (next === "anew") sessions.forget(call.renew())
       if (typeof next === "string") return pauseMillis

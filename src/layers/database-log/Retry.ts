@@ -6,13 +6,13 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
+import * as Backoff from "../../domain/Backoff.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** How long to retry by default. Five minutes is long enough for the failover of a managed database. */
 export const defaultPatienceMillis = 5 * 60_000
 
-const pauseMillisMin = 10
-const pauseMillisMax = 1_000
+const pauses = { min: 10, max: 1_000 }
 
 /**
  * Retries `call` for `patienceMillis`, then fails with the last error. The limit includes the time spent
@@ -26,14 +26,16 @@ export const retry = <A, E>(
 ): Effect.Effect<A, E> =>
   Clock.clockWith((clock) => {
     const deadline = RunningClock.nowMillisUnsafe(clock) + patienceMillis
-    const attempt = (pauseMillis: number): Effect.Effect<A, E> =>
+    const attempt = (retries: number): Effect.Effect<A, E> =>
       Effect.catch(call, (error) =>
         isRetryable(error) && RunningClock.nowMillisUnsafe(clock) < deadline
           ? Random.next.pipe(
-              Effect.flatMap((jitter) => Effect.sleep(pauseMillis * (1 - jitter / 4))),
-              Effect.flatMap(() => attempt(Math.min(2 * pauseMillis, pauseMillisMax)))
+              Effect.flatMap((jitter) =>
+                Effect.sleep(Backoff.millis(retries, pauses) * (1 - jitter / 4))
+              ),
+              Effect.flatMap(() => attempt(retries + 1))
             )
           : Effect.fail(error)
       )
-    return attempt(pauseMillisMin)
+    return attempt(0)
   })

@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { SqlClient } from "effect/sql/SqlClient"
+import * as Backoff from "../../domain/Backoff.ts"
 import {
   SharedLogFormatUnknown,
   SharedLogInUse,
@@ -54,8 +55,8 @@ const make = Effect.fnUntraced(function* (options: Options) {
   yield* prepareTables(ask, statements, { patienceMillis, prefix: tablePrefix })
 
   const read = makeRead(log, ask, statements)
-  const pause = (idlePolls: number) =>
-    Effect.sleep(Math.min(pollMillisMin * 2 ** (idlePolls - 1), pollMillisMax))
+  const pauses = { min: Math.min(pollMillisMin, pollMillisMax), max: pollMillisMax }
+  const pause = (idlePolls: number) => Effect.sleep(Backoff.millis(idlePolls - 1, pauses))
   return SharedLog.of({
     patienceMillis: Math.max(patienceMillis, nodePatienceMillisMin),
     nextHead: Heads.next(access),

@@ -17,6 +17,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as DekRotation from "./DekRotation.ts"
 
 const checkIntervalMillis = 60_000
@@ -63,9 +64,7 @@ const make = Effect.gen(function* () {
   const checkOrWarn = Effect.catch(check, (cause) =>
     Effect.logWarning("automatic key rotation failed; retrying in a minute", cause)
   )
-  yield* Effect.forkScoped(
-    Effect.forever(Effect.andThen(Effect.sleep(checkIntervalMillis), checkOrWarn))
-  )
+  yield* Periodic.every(checkIntervalMillis, checkOrWarn)
 })
 
 export const layer = Layer.effectDiscard(make)

@@ -14,6 +14,7 @@ import * as Result from "effect/Result"
 import * as TextLines from "../../domain/bytes/TextLines.ts"
 import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
 import { type Certificate, ServerCertificate } from "../../services/encryption/ServerCertificate.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import * as SecretFile from "./SecretFile.ts"
 
@@ -120,7 +121,7 @@ const watch = Effect.fnUntraced(function* (paths: Paths) {
     const endsAt = new Date(current.endsAtMillis).toISOString()
     yield* TelemetryLive.log({ _tag: "CertificateRenewed", endsAt })
   })
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(watchMillis), reload)))
+  yield* Periodic.every(watchMillis, reload)
   return ServerCertificate.of({ current: () => current })
 })
 

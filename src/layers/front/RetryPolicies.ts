@@ -14,6 +14,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import * as Backoff from "../../domain/Backoff.ts"
 import { CutoverInFlight, RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
@@ -44,7 +45,7 @@ interface Failure {
 /** The answer to one call in a batch (`KvFrame`) is either bytes or an error. */
 const isFailure = (answer: unknown): answer is Failure => answer instanceof Error
 
-const pauseMillisMax = 50
+const pauseMillis = { min: 1, max: 50 }
 /**
  * The number of retries that only yield to other fibers. Later retries sleep. The first retries avoid
  * sleeping because an in-memory node may run on a test clock, where a sleep might never end.
@@ -54,7 +55,7 @@ const yieldsMax = 32
 const pause = (attempt: number): Effect.Effect<void> =>
   attempt < yieldsMax
     ? Effect.yieldNow
-    : Effect.sleep(Math.min(2 ** (attempt - yieldsMax), pauseMillisMax))
+    : Effect.sleep(Backoff.millis(attempt - yieldsMax, pauseMillis))
 
 /**
  * Returns the retry policies. Each policy gives up on a permanent rejection, or after

@@ -15,6 +15,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { Watch } from "../../services/requests/Watch.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as Routes from "./Routes.ts"
 
 /**
@@ -50,9 +51,7 @@ const make = Effect.gen(function* () {
   const renew = Effect.suspend(() =>
     watcherCount === 0 ? Effect.void : Effect.ignore(keep({ isRenewed: true }))
   )
-  yield* Effect.forkScoped(
-    Effect.forever(Effect.andThen(Effect.sleep(historyIdleMillis / renewals), renew))
-  )
+  yield* Periodic.every(historyIdleMillis / renewals, renew)
   return Watch.of({
     changes: (options) =>
       Stream.unwrap(

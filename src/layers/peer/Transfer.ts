@@ -19,6 +19,7 @@ import type { Frame } from "../../domain/peer/Frame.ts"
 import * as PeerMessages from "../../domain/peer/PeerMessages.ts"
 import type { InstallSnapshot } from "../../domain/raft/Message.ts"
 import type { Receiver } from "../../services/peer/Transport.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as IdleTimeout from "../socket/IdleTimeout.ts"
 import type { PeerSocket } from "./Socket.ts"
 
@@ -120,13 +121,9 @@ export const receive = Effect.fnUntraced(function* (
     )
   )
   const message = yield* inbox.message(ends, stallMillis)
-  yield* Effect.forkScoped(
-    Effect.forever(
-      Effect.andThen(
-        Effect.sleep(stallMillis / 4),
-        Effect.sync(() => socket.send("alive", Buffer.alloc(0)))
-      )
-    )
+  yield* Periodic.every(
+    stallMillis / 4,
+    Effect.sync(() => socket.send("alive", Buffer.alloc(0)))
   )
   const exit = yield* Effect.exit(
     snapshot(message, Stream.fromPull(Effect.succeed(inbox.pull(stallMillis))))

@@ -7,23 +7,23 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
+import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
-
-const intervalMillis = 10_000
 
 /**
  * Returns a wrapper that logs an effect's failure as "cannot <operation>: …". Pass a constant as `operation`,
  * because each distinct value stays in memory.
  */
 export const make = Effect.map(MonotonicClock.now, (nowMillis) => {
-  const quietUntilMillis = new Map<string, number>()
+  const throttles = new Map<string, LogThrottle>()
   return <A, E, R>(operation: string, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Effect.tapCause(effect, (cause) => {
       if (Cause.hasInterruptsOnly(cause)) return Effect.void
       const { message, name } = errorOf(Cause.squash(cause))
       const kind = `${operation}: ${name}`
-      if (nowMillis() < (quietUntilMillis.get(kind) ?? Number.NEGATIVE_INFINITY)) return Effect.void
-      quietUntilMillis.set(kind, nowMillis() + intervalMillis)
+      const throttle = throttles.get(kind) ?? new LogThrottle()
+      throttles.set(kind, throttle)
+      if (throttle.toReport(nowMillis()) === undefined) return Effect.void
       return Effect.logWarning(`cannot ${operation}: ${message}`)
     })
 })

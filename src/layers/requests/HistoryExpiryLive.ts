@@ -14,6 +14,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -42,9 +43,7 @@ const make = Effect.gen(function* () {
       cause
     )
   )
-  yield* Effect.forkScoped(
-    Effect.forever(Effect.andThen(Effect.sleep(sessionScanMillis), scanOrLog))
-  )
+  yield* Periodic.every(sessionScanMillis, scanOrLog)
 })
 
 export const layer = Layer.effectDiscard(make)

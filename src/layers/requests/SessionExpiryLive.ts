@@ -16,6 +16,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 
@@ -50,9 +51,7 @@ const make = Effect.gen(function* () {
   const scanOrLog = Effect.catch(scan, (cause) =>
     Effect.logDebug("cannot expire sessions now", cause)
   )
-  yield* Effect.forkScoped(
-    Effect.forever(Effect.andThen(Effect.sleep(sessionScanMillis), scanOrLog))
-  )
+  yield* Periodic.every(sessionScanMillis, scanOrLog)
 })
 
 /** Lists all sessions, a page at a time. */

@@ -14,6 +14,7 @@ import type { HangUpReason } from "../../domain/telemetry/Counters.ts"
 import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { SocketWriter } from "../socket/Writer.ts"
 import { ClientQuotas } from "./ClientQuotas.ts"
@@ -128,9 +129,7 @@ const make = Effect.gen(function* () {
   }
   // With this interval, a time-out is noticed at most 25% late.
   const checkMillis = Math.min(clientSilenceMillis, clientStallMillis) / 4
-  yield* Effect.forkScoped(
-    Effect.forever(Effect.andThen(Effect.sleep(checkMillis), Effect.sync(closeInactive)))
-  )
+  yield* Periodic.every(checkMillis, Effect.sync(closeInactive))
 
   const connectionsMax = clientConnectionsMax
   const places = new ConnectionQuotas({ ...clientShares, connectionsMax, refuse })

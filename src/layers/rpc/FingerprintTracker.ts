@@ -11,6 +11,7 @@ import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import type { Pin } from "../../domain/Ids.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 const recordMillis = 1_000
 /**
@@ -37,7 +38,7 @@ export const make = Effect.gen(function* () {
   const tryRound = Effect.catch(recordRound, (cause) =>
     Effect.logDebug("cannot yet record which cluster key each client uses; retrying", cause)
   )
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(tryRound, recordMillis)))
+  yield* Periodic.every(recordMillis, tryRound)
 
   return (socket: Socket, { hostName, pin }: Client): void =>
     saw(pin, hostName, () => !socket.destroyed)

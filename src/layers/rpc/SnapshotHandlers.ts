@@ -11,6 +11,7 @@ import { SnapshotApi } from "../../domain/api/SnapshotApi.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Requests from "./Requests.ts"
 import { ResponseBudget } from "./ResponseBudget.ts"
@@ -33,9 +34,7 @@ export const layer = SnapshotApi.toLayer(
           const checkStall = Effect.sync(() => {
             if (nowMillis() - lastReadAt >= clientStallMillis) request.interruptUnsafe()
           })
-          yield* Effect.forkScoped(
-            Effect.forever(Effect.andThen(Effect.sleep(clientStallMillis / 4), checkStall))
-          )
+          yield* Periodic.every(clientStallMillis / 4, checkStall)
           const { streamed: room } = yield* ResponseBudget
           return Stream.transformPull(pieces, (pull) =>
             Effect.succeed(

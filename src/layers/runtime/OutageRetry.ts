@@ -9,6 +9,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
 interface Failure {
@@ -39,13 +40,11 @@ export const retryDuringOutage = Effect.fnUntraced(function* <A, E extends Failu
 ): Effect.fn.Return<A, E, R> {
   const report = yield* OutageReport
   const nowMillis = yield* MonotonicClock.now
-  let reportedAt = Number.NEGATIVE_INFINITY
+  const throttle = new LogThrottle(betweenReportsMillis)
   const isTransient = (failure: E) => hasBegun() && isOutage(failure)
   const reportFailure = (failure: E) =>
     Effect.suspend(() => {
-      const at = nowMillis()
-      if (!isTransient(failure) || at < reportedAt + betweenReportsMillis) return Effect.void
-      reportedAt = at
+      if (!isTransient(failure) || throttle.toReport(nowMillis()) === undefined) return Effect.void
       return report(`${failure.message}; retrying until there is an answer`)
     })
   return yield* call.pipe(

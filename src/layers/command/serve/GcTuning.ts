@@ -13,6 +13,7 @@ import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Limits from "../../../domain/Limits.ts"
+import * as Periodic from "../../runtime/Periodic.ts"
 
 /** The heap counts as small while its used size, including garbage, is below this limit. */
 const smallBytesMax = 512 * Limits.mebibyte
@@ -40,5 +41,5 @@ export const ofProcess: Effect.Effect<void, never, Scope.Scope> = Effect.gen(fun
     setFlagsFromString(`--heap-growing-percent=${percent}`)
   })
   yield* adjustGrowth
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep("1 second"), adjustGrowth)))
+  yield* Periodic.every(1_000, adjustGrowth)
 })

@@ -8,10 +8,11 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import * as Backoff from "../../../domain/Backoff.ts"
 import { KekProvider } from "../../../services/encryption/KekProvider.ts"
 import * as LogOutput from "./LogOutput.ts"
 
-const pauseMillisMax = 8_000
+const pauses = { min: 1_000, max: 8_000 }
 /** No pause begins after this time. The node then exits with a code that makes systemd restart it. */
 const waitMillisMax = 60_000
 
@@ -20,13 +21,14 @@ type Load = KekProvider["Service"]["load"]
 const withRetries = (load: Load): Load =>
   Effect.gen(function* () {
     const untilMillis = (yield* Clock.currentTimeMillis) + waitMillisMax
-    for (let pauseMillis = 1_000; ; pauseMillis = Math.min(2 * pauseMillis, pauseMillisMax)) {
+    for (let retries = 0; ; retries++) {
       const result = yield* Effect.result(load)
       if (Result.isSuccess(result)) return result.success
       const { detail, isTemporary, reason, source } = result.failure
       if (isTemporary !== true || (yield* Clock.currentTimeMillis) >= untilMillis) {
         return yield* result.failure
       }
+      const pauseMillis = Backoff.millis(retries, pauses)
       yield* LogOutput.warnAtOnce(
         `cannot load the key-encryption key from ${source} yet (${detail ?? reason}); retrying in ${pauseMillis / 1_000} s`
       )
