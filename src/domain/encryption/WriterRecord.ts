@@ -13,9 +13,6 @@
  *   ‖ incarnation(16) ‖ checksum(4)`
  * - a row: the key is `0x02 ‖ keyId(4) ‖ writerId(2)`, and the value is `version 0x01 ‖ firstEpoch(2) ‖
  *   lastEpoch(2) ‖ openingId(16) ‖ checksum(4)`
- * - the whole registry ({@link encode}): `version 0x01 ‖ writerCount(2)`, the writers in order of their ids,
- *   `rowCount(4)`, then the rows in ascending order. Each row is `keyId(4) ‖ writerId(2) ‖ firstEpoch(2) ‖
- *   lastEpoch(2) ‖ openingId(16)`.
  */
 import * as Result from "effect/Result"
 import { asBuffer, ByteReader, type Decoded } from "../bytes/ByteReader.ts"
@@ -35,7 +32,6 @@ export interface TableRecord {
 
 const version = 0x01
 const prefixes = { writer: 0x01, row: 0x02 } as const
-const rowBytes = 26
 
 /** Returns the new and changed records. The registry `after` must be a later version of `before`. */
 export function changed(
@@ -72,41 +68,6 @@ export function decodeTable(
   return isComplete
     ? Result.succeed({ writers, rows })
     : Record.corrupted({ label: "writers", groupId }, "missing")
-}
-
-/** Encodes the whole registry as one value. */
-export function encode({ rows, writers }: WriterRegistry.WriterRegistry): Buffer {
-  let size = 7 + rowBytes * rows.length
-  for (const identity of writers) size += WriterIdentity.bytesOf(identity)
-  const writer = ByteWriter.allocate(size).u8(version).u16(writers.length)
-  for (const identity of writers) WriterIdentity.write(writer, identity)
-  writer.u32(rows.length)
-  for (const row of rows) writeEpochs(writer.u32(row.keyId).u16(row.writerId), row)
-  return writer.done()
-}
-
-/** Reverses {@link encode}. */
-export function decode(bytes: Uint8Array): Decoded<WriterRegistry.WriterRegistry> {
-  const reader = new ByteReader("writer registry", bytes)
-  reader.version(version)
-  const writerCount = reader.count("u16", WriterIdentity.bytesMin)
-  const writers: Array<WriterRegistry.Writer> = []
-  for (let writerId = 1; writerId <= writerCount; writerId++) {
-    writers.push({ writerId: writerId as WriterId, ...WriterIdentity.read(reader) })
-  }
-  const rowCount = reader.count("u32", rowBytes)
-  const rows: Array<WriterRegistry.Row> = []
-  for (let read = 0; read < rowCount && !reader.isRefused; read++) {
-    const keyId = reader.within("u32", 1, 0xffffffff) as KeyId
-    const writerId = reader.within("u16", 1, writerCount) as WriterId
-    const row = { keyId, writerId, ...readEpochs(reader) }
-    const previous = rows.at(-1)
-    if (previous !== undefined && WriterRegistry.compareRows(previous, row) >= 0) {
-      reader.refuse("notCanonical")
-    }
-    rows.push(row)
-  }
-  return reader.end({ writers, rows })
 }
 
 function writerRecord(groupId: GroupId, writer: WriterRegistry.Writer): TableRecord {

@@ -22,15 +22,10 @@ import { AdmissionRefused } from "../../domain/peer/Errors.ts"
 import type { Join } from "../../domain/peer/Join.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import { Admission } from "../../services/admission/Admission.ts"
-import type { Keystore } from "../../services/encryption/Keystore.ts"
-import type { Csprng } from "../../services/node/Csprng.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
-import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
 import * as AdmissionAlone from "./AdmissionAlone.ts"
 import * as AdmissionBootstrap from "./AdmissionBootstrap.ts"
 import * as AdmissionJoin from "./AdmissionJoin.ts"
-import type * as PeerAddressLive from "./PeerAddressLive.ts"
 
 /** Both `--bootstrap` and `--join` were passed. A node either founds a cluster or joins one. */
 export class TwoWaysIntoCluster extends Data.TaggedError("TwoWaysIntoCluster") {
@@ -131,12 +126,6 @@ export interface PeerSettings {
   readonly peerListen: Endpoint.Endpoint | undefined
   readonly peerAdvertise: Endpoint.Endpoint | undefined
   readonly hasKek: boolean
-}
-
-export interface Peers<E> {
-  readonly admission: Layer.Layer<Admission, E, Csprng | Keystore | NodeConfig | Telemetry>
-  readonly address: PeerAddressLive.Options
-  readonly joinKey?: JoinSecret.JoinKey | undefined
 }
 
 /** The address on which this node listens, and the address (`given`) at which peers reach it. */

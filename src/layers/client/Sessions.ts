@@ -15,7 +15,7 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { SessionId } from "../../domain/log/Request.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
-import { openMax, SessionWindow } from "./SessionWindow.ts"
+import { SessionWindow } from "./SessionWindow.ts"
 import type { Failed } from "./WriteCall.ts"
 
 /** The maximum number of sessions per client. Each session allows 64 writes in flight. */
@@ -106,6 +106,3 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
     forget: (window: SessionWindow): void => void windows.delete(window)
   }
 })
-
-/** The maximum number of writes in flight. */
-export const writesMax = sessionsMax * openMax

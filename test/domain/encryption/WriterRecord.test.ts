@@ -2,7 +2,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as WriterRecord from "../../../src/domain/encryption/WriterRecord.ts"
 import * as WriterRegistry from "../../../src/domain/encryption/WriterRegistry.ts"
-import { GroupId, NodeName, WriterId } from "../../../src/domain/Ids.ts"
+import { GroupId, type LocalEpoch, NodeName, WriterId } from "../../../src/domain/Ids.ts"
 import { describeTotalDecoder, failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
@@ -31,8 +31,6 @@ const rowRecord = {
   key: hex("02 00000009 0001"),
   value: hex("01 0001 0004 505152535455565758595a5b5c5d5e5f 1bac7ef7")
 }
-const whole = hex(`01 0001 02 6e31 202122232425262728292a2b2c2d2e2f
-  00000001 00000009 0001 0001 0004 505152535455565758595a5b5c5d5e5f`)
 
 const decodeTable = (records: Iterable<WriterRecord.TableRecord>) =>
   WriterRecord.decodeTable(groupId, records)
@@ -42,8 +40,6 @@ describe("WriterRecord", () => {
     const records = WriterRecord.changed(groupId, WriterRegistry.empty, registry)
     expect(records).toEqual([writerRecord, rowRecord])
     expect(Result.getOrThrow(decodeTable(records))).toEqual(registry)
-    expect(WriterRecord.encode(registry)).toEqual(whole)
-    expect(Result.getOrThrow(WriterRecord.decode(whole))).toEqual(registry)
   })
 
   it("writes what a registration has changed and nothing else", () => {
@@ -94,28 +90,13 @@ describe("WriterRecord", () => {
     expect(Result.getOrThrow(decodeTable([]))).toEqual(WriterRegistry.empty)
   })
 
-  it("refuses rows out of order, of unknown writers, and with epochs that go back", () => {
-    const row = whole.subarray(-26)
-    const twice = Buffer.concat([whole, row])
-    twice.writeUInt32BE(2, whole.length - 30)
-    expect(failureOf(WriterRecord.decode(twice))).toMatchObject({ reason: "notCanonical" })
-    const edited = (value: number, fromEnd: number) => {
-      const bytes = Buffer.from(whole)
-      bytes.writeUInt16BE(value, bytes.length - fromEnd)
-      return failureOf(WriterRecord.decode(bytes))
+  it("refuses a row with epochs that go back, or that begin at zero", () => {
+    for (const first of [5, 0]) {
+      const rows = [{ ...registry.rows[0]!, firstEpoch: first as LocalEpoch }]
+      const records = WriterRecord.changed(groupId, WriterRegistry.empty, { ...registry, rows })
+      expect(failureOf(decodeTable(records))).toMatchObject({ _tag: "RecordCorrupted" })
     }
-    expect(edited(2, 22)).toMatchObject({ reason: "outOfRange" })
-    expect(edited(5, 20)).toMatchObject({ reason: "outOfRange" })
-    expect(edited(0, 20)).toMatchObject({ reason: "outOfRange" })
   })
-})
-
-describeTotalDecoder("writer registry", {
-  decode: WriterRecord.decode,
-  encode: WriterRecord.encode,
-  valid: [whole, hex("01 0000 00000000")],
-  failures: ["Malformed"],
-  isDelimited: true
 })
 
 describeTotalDecoder("writer record", {

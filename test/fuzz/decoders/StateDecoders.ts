@@ -198,14 +198,6 @@ const tables: ReadonlyArray<Decoder> = [
     }
   }),
   codec({
-    name: "writer-registry",
-    modules: ["domain/encryption/WriterRecord.ts"],
-    seeds: [registry, WriterRegistry.empty].map(WriterRecord.encode),
-    refusals: malformed,
-    decode: WriterRecord.decode,
-    encode: WriterRecord.encode
-  }),
-  codec({
     name: "members-table",
     modules: ["domain/members/MembersRecord.ts", "domain/members/Member.ts"],
     seeds: [members, accessible, renewed, recorded].map((state) => seedOf(rowsOf(state))),
