@@ -171,7 +171,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
   const build = Layer.buildWithScope(
     Layer.provideMerge(
       LocksLive.layer(),
-      SealogClient.layerWithWay({ ...options, access: secret })
+      SealogClient.layer({ ...options, access: secret })
     ),
     scope
   )

@@ -113,10 +113,18 @@ const decodeOptions = Effect.fnUntraced(function* ({
 })
 
 /**
- * This function is the same as {@link layer}. Each use of the layer creates a client with its own services,
- * so one program can use several clusters.
+ * Provides the services of a cluster over the network. Connects to the first node that answers, and fails
+ * after a few seconds if no node answers.
+ *
+ * Each use of the layer creates a client with its own services, so one program can use several clusters.
+ *
+ * @example
+ * ```ts
+ * const client = SealogClient.layer({ endpoints: ["127.0.0.1:7070"] })
+ * const program = Kv.put("greeting", "hello").pipe(Effect.provide(client))
+ * ```
  */
-export const layerWithWay = (options: Options): Layer.Layer<AllServices, StartFailure> => {
+export const layer = (options: Options): Layer.Layer<AllServices, StartFailure> => {
   const client = ServiceSpans.client.pipe(
     Layer.provideMerge(
       Layer.mergeAll(
@@ -133,16 +141,11 @@ export const layerWithWay = (options: Options): Layer.Layer<AllServices, StartFa
 }
 
 /**
- * Provides the services of a cluster over the network. Connects to the first node that answers, and fails
- * after a few seconds if no node answers.
+ * This function is the same as {@link layer}.
  *
- * @example
- * ```ts
- * const client = SealogClient.layer({ endpoints: ["127.0.0.1:7070"] })
- * const program = Kv.put("greeting", "hello").pipe(Effect.provide(client))
- * ```
+ * @deprecated Use {@link layer}.
  */
-export const layer: (options: Options) => Layer.Layer<AllServices, StartFailure> = layerWithWay
+export const layerWithWay: (options: Options) => Layer.Layer<AllServices, StartFailure> = layer
 
 /** Like {@link layer}, with options from the program's configuration. */
 export const layerConfig = (

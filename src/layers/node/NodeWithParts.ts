@@ -87,15 +87,27 @@ export const layerKvWithMachineMemory = (
     single(kind, options).pipe(Layer.provide(inMemory(options)))
   ).pipe(ProgramNode.isolatedAs(options))
 
-/** The services of a node with your own state machine, over any log. Requires the stores and a transport. */
+/**
+ * The services of a node with your own state machine, over any log. Requires the stores and a transport.
+ *
+ * @deprecated Meant only for Sealog itself. Use {@link layer}.
+ */
 export const own = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts<Need>) =>
   ProgramNode.withoutServer(MachineKind.custom, options, log)
 
-/** Like the function {@link own}, but the state machine is the key-value store. */
+/**
+ * Like the function {@link own}, but the state machine is the key-value store.
+ *
+ * @deprecated Meant only for Sealog itself. Use {@link layerKv}.
+ */
 export const ownKv = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts<Need>) =>
   ProgramNode.withoutServer(MachineKind.kv, options, log)
 
-/** The transport and the admission of a node that is the only voter and has no peers. */
+/**
+ * The transport and the admission of a node that is the only voter and has no peers.
+ *
+ * @deprecated Meant only for Sealog itself. Use {@link layer}.
+ */
 export const alone = Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())
 
 /** A node without peers, on its own log. */

@@ -81,6 +81,8 @@ const { groupId } = Node
 /**
  * The engine and compaction layers for a log in a database. `MovableNode` also uses them, for a log that may
  * be moved into a database.
+ *
+ * @deprecated Meant only for Sealog itself. Use {@link layer} or {@link layerKv}.
  */
 export const log = { engine: SharedEngine.layer, compaction: SharedCompaction.layer({ groupId }) }
 
