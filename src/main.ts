@@ -8,12 +8,12 @@ import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as Effect from "effect/Effect"
 import * as CommandLine from "./layers/command/CommandLine.ts"
-import * as CommandFailure from "./layers/command/Failure.ts"
+import * as Failure from "./layers/command/Failure.ts"
 
 // Ignore SIGUSR1. By default it starts Node's debugger, through which the encryption keys could be read.
 process.on("SIGUSR1", () => {})
 
 CommandLine.run.pipe(
   Effect.provide(NodeServices.layer),
-  NodeRuntime.runMain({ disableErrorReporting: true, teardown: CommandFailure.teardown })
+  NodeRuntime.runMain({ disableErrorReporting: true, teardown: Failure.teardown })
 )

@@ -5,11 +5,11 @@ import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { CapabilityCheckFailed, SlotNeeded } from "../capability/Errors.ts"
 import { CapabilityReason } from "../capability/Reason.ts"
-import * as Encryption from "../encryption/Errors.ts"
+import * as EncryptionErrors from "../encryption/Errors.ts"
 import { SlotRefused } from "../encryption/Errors.ts"
 import { KeySlot, SlotName } from "../encryption/KeySlot.ts"
 import { RenouncedReason } from "../engine/Candidacy.ts"
-import * as Engine from "../engine/Errors.ts"
+import * as EngineErrors from "../engine/Errors.ts"
 import { Halt } from "../engine/Halt.ts"
 import { Unready } from "../engine/Readiness.ts"
 import { Unfinished } from "../engine/Unfinished.ts"
@@ -291,17 +291,17 @@ const CutoverFailure = Schema.Union([
   ...rejections,
   MembershipChangeInProgress,
   CapabilityCheckFailed,
-  Encryption.EncryptionNotBootstrapped,
-  Encryption.StorageEnvelopeNotEnabled,
-  Encryption.DrainTimedOut,
-  Encryption.RaftDekChanged,
-  Encryption.CutoverOutcomeUnknown
+  EncryptionErrors.EncryptionNotBootstrapped,
+  EncryptionErrors.StorageEnvelopeNotEnabled,
+  EncryptionErrors.DrainTimedOut,
+  EncryptionErrors.RaftDekChanged,
+  EncryptionErrors.CutoverOutcomeUnknown
 ])
 
 const SlotFailure = Schema.Union([
   ...proposeFailures,
   CapabilityCheckFailed,
-  Encryption.EncryptionNotBootstrapped,
+  EncryptionErrors.EncryptionNotBootstrapped,
   MembershipChangeInProgress,
   SlotRefused
 ])
@@ -337,7 +337,7 @@ export class AdminApi extends RpcGroup.make(
     error: Schema.Union([
       ...proposeFailures,
       CapabilityCheckFailed,
-      Encryption.KekUnavailable,
+      EncryptionErrors.KekUnavailable,
       MembershipChangeInProgress
     ])
   }),
@@ -354,12 +354,12 @@ export class AdminApi extends RpcGroup.make(
     }),
     error: Schema.Union([
       ...rejections,
-      Engine.ProposalSuperseded,
-      Encryption.DekUnknown,
-      Encryption.EncryptionNotBootstrapped,
-      Encryption.KekUnavailable,
-      Encryption.RotationOutcomeUnknown,
-      Encryption.TooManyDeks
+      EngineErrors.ProposalSuperseded,
+      EncryptionErrors.DekUnknown,
+      EncryptionErrors.EncryptionNotBootstrapped,
+      EncryptionErrors.KekUnavailable,
+      EncryptionErrors.RotationOutcomeUnknown,
+      EncryptionErrors.TooManyDeks
     ])
   }),
   Rpc.make("EnableRaftEnvelope", {
@@ -387,10 +387,10 @@ export class AdminApi extends RpcGroup.make(
     error: Schema.Union([
       SlotFailure,
       SlotNeeded,
-      Encryption.DekUnknown,
-      Encryption.KekUnavailable,
-      Encryption.RotationOutcomeUnknown,
-      Encryption.TooManyDeks
+      EncryptionErrors.DekUnknown,
+      EncryptionErrors.KekUnavailable,
+      EncryptionErrors.RotationOutcomeUnknown,
+      EncryptionErrors.TooManyDeks
     ])
   }),
   /** Starts a rewrite, which continues in the background. Earlier releases lack this request. */
@@ -403,7 +403,7 @@ export class AdminApi extends RpcGroup.make(
     error: Schema.Union([
       ...proposeFailures,
       CapabilityCheckFailed,
-      Encryption.StorageEnvelopeNotEnabled,
+      EncryptionErrors.StorageEnvelopeNotEnabled,
       MembershipChangeInProgress
     ])
   }),

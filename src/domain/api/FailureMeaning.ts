@@ -9,18 +9,18 @@
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
 import type { Compacted } from "../watch/Errors.ts"
-import type * as Api from "./Errors.ts"
+import type * as ApiErrors from "./Errors.ts"
 import type { SealogApi } from "./SealogApi.ts"
 
 /** The failures that a node returns, and those that a client detects itself. */
 export type Tag =
   | Rpc.Error<RpcGroup.Rpcs<typeof SealogApi>>["_tag"]
   | Compacted["_tag"]
-  | Api.ConnectionLost["_tag"]
-  | Api.EndpointUnknown["_tag"]
-  | Api.EndpointUnreachable["_tag"]
-  | Api.RequestDied["_tag"]
-  | Api.WriteOutcomeUnknown["_tag"]
+  | ApiErrors.ConnectionLost["_tag"]
+  | ApiErrors.EndpointUnknown["_tag"]
+  | ApiErrors.EndpointUnreachable["_tag"]
+  | ApiErrors.RequestDied["_tag"]
+  | ApiErrors.WriteOutcomeUnknown["_tag"]
 
 export interface Meaning {
   /**

@@ -10,7 +10,7 @@ import * as SchemaTransformation from "effect/SchemaTransformation"
 import type { Decoded } from "../bytes/ByteReader.ts"
 import { NodeStopped, NotLeader, TooManyProposals } from "../engine/Errors.ts"
 import { LeaseId, Revision } from "../Ids.ts"
-import * as Kv from "../kv/Errors.ts"
+import * as KvErrors from "../kv/Errors.ts"
 import { LeaseFull, LeaseUnknown } from "../lease/Errors.ts"
 import { SessionId } from "../log/Request.ts"
 import {
@@ -22,7 +22,7 @@ import {
 import * as KvFrame from "./KvFrame.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
-const keyRefusals = [Kv.KeyEmpty, Kv.KeyTooLarge] as const
+const keyRefusals = [KvErrors.KeyEmpty, KvErrors.KeyTooLarge] as const
 
 /** Identifies a write by its session and sequence number, so that a retry is not applied twice (SPEC §7). */
 const session = Schema.optionalKey(
@@ -47,20 +47,24 @@ export const DeleteFailure = Schema.Union([
 ])
 
 /** The failures of a write that carries a value. */
-export const WriteFailure = Schema.Union([DeleteFailure, Kv.ValueTooLarge])
+export const WriteFailure = Schema.Union([DeleteFailure, KvErrors.ValueTooLarge])
 
-export const ReadFailure = Schema.Union([...proposeFailures, ...keyRefusals, Kv.ValueCorrupted])
+export const ReadFailure = Schema.Union([
+  ...proposeFailures,
+  ...keyRefusals,
+  KvErrors.ValueCorrupted
+])
 
-export const RangeFailure = Schema.Union([ReadFailure, Kv.RangeLimitOutOfRange])
+export const RangeFailure = Schema.Union([ReadFailure, KvErrors.RangeLimitOutOfRange])
 
 export const TxnFailure = Schema.Union([
   WriteFailure,
-  Kv.TooManyOperations,
-  Kv.KeyRepeated,
-  Kv.RevisionOutOfRange,
-  Kv.RequestTooLarge,
-  Kv.TxnReadTooLarge,
-  Kv.ValueCorrupted
+  KvErrors.TooManyOperations,
+  KvErrors.KeyRepeated,
+  KvErrors.RevisionOutOfRange,
+  KvErrors.RequestTooLarge,
+  KvErrors.TxnReadTooLarge,
+  KvErrors.ValueCorrupted
 ])
 
 export const FoundValue = Schema.Struct({

@@ -3,9 +3,9 @@ import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { CutoverInFlight } from "../encryption/Errors.ts"
-import * as Engine from "../engine/Errors.ts"
+import * as EngineErrors from "../engine/Errors.ts"
 import * as Ids from "../Ids.ts"
-import * as Members from "../members/Errors.ts"
+import * as MembersErrors from "../members/Errors.ts"
 
 const MembershipRole = Schema.Literals(["voter", "learner"])
 
@@ -27,24 +27,27 @@ export const MemberStatus = Schema.Struct({
 export type MemberStatus = typeof MemberStatus.Type
 
 const changeFailures = [
-  Engine.NotLeader,
-  Engine.LeaderNotReady,
-  Engine.LeaderLost,
+  EngineErrors.NotLeader,
+  EngineErrors.LeaderNotReady,
+  EngineErrors.LeaderLost,
   CutoverInFlight,
-  Engine.MembershipOutcomeUnknown,
-  Engine.NodeStopped,
-  Engine.ProposalTimedOut,
-  Engine.TooManyProposals,
-  Members.MembershipChangeInProgress
+  EngineErrors.MembershipOutcomeUnknown,
+  EngineErrors.NodeStopped,
+  EngineErrors.ProposalTimedOut,
+  EngineErrors.TooManyProposals,
+  MembersErrors.MembershipChangeInProgress
 ] as const
 
 const promoteRefusals = [
-  Members.MemberUnknown,
-  Members.NotALearner,
-  Members.LearnerLagging
+  MembersErrors.MemberUnknown,
+  MembersErrors.NotALearner,
+  MembersErrors.LearnerLagging
 ] as const
 
-const capabilityRefusals = [Members.PeerNotEncryptionCapable, Members.PeerNotRegistered] as const
+const capabilityRefusals = [
+  MembersErrors.PeerNotEncryptionCapable,
+  MembersErrors.PeerNotRegistered
+] as const
 
 const MemberChanged = Schema.Struct({
   id: Ids.MemberId,
@@ -74,7 +77,7 @@ export class MemberApi extends RpcGroup.make(
    */
   Rpc.make("MemberRoom", {
     success: Schema.Struct({ canLead: Schema.Boolean }),
-    error: Schema.Union([Engine.NotLeader, Engine.NodeStopped])
+    error: Schema.Union([EngineErrors.NotLeader, EngineErrors.NodeStopped])
   }),
   /**
    * Reports whether a node is currently a member. A member asks this about a node that it does not know,
@@ -84,7 +87,7 @@ export class MemberApi extends RpcGroup.make(
   Rpc.make("MemberStanding", {
     payload: { id: Ids.MemberId, incarnation: Ids.Incarnation, pin: Ids.Pin },
     success: Schema.Struct({ standing: Schema.Literals(["member", "removed", "unknown"]) }),
-    error: Schema.Union([Engine.NotLeader, Engine.NodeStopped])
+    error: Schema.Union([EngineErrors.NotLeader, EngineErrors.NodeStopped])
   }),
   /**
    * Makes the responding node trust a newcomer: an unknown node that claims to be a member. The operator
@@ -94,7 +97,7 @@ export class MemberApi extends RpcGroup.make(
   Rpc.make("MemberAccept", {
     payload: { ...byName, id: Schema.optionalKey(Ids.MemberId) },
     success: MemberId,
-    error: Members.NewcomerUnknown
+    error: MembersErrors.NewcomerUnknown
   }),
   Rpc.make("MemberAdd", {
     /** `address` is the node's `HOST:PORT` for peers. */
@@ -108,10 +111,10 @@ export class MemberApi extends RpcGroup.make(
     error: Schema.Union([
       ...changeFailures,
       ...promoteRefusals,
-      Members.MemberNameTaken,
-      Members.MemberAddressTaken,
-      Members.NodeNotIntroduced,
-      Members.NodeAtAnotherAddress,
+      MembersErrors.MemberNameTaken,
+      MembersErrors.MemberAddressTaken,
+      MembersErrors.NodeNotIntroduced,
+      MembersErrors.NodeAtAnotherAddress,
       ...capabilityRefusals
     ])
   }),
@@ -121,7 +124,7 @@ export class MemberApi extends RpcGroup.make(
    */
   Rpc.make("MemberInvite", {
     success: Schema.Struct({ join: Schema.String, validMillis: Schema.Int }),
-    error: Members.InvitationRefused
+    error: MembersErrors.InvitationRefused
   }),
   Rpc.make("MemberPromote", {
     payload: byName,
@@ -140,9 +143,9 @@ export class MemberApi extends RpcGroup.make(
     success: Schema.Struct({ ...MemberId.fields, isThere: Schema.optionalKey(Schema.Boolean) }),
     error: Schema.Union([
       ...changeFailures,
-      Members.MemberUnknown,
-      Members.LastVoter,
-      Members.QuorumWouldBeLost
+      MembersErrors.MemberUnknown,
+      MembersErrors.LastVoter,
+      MembersErrors.QuorumWouldBeLost
     ])
   }),
   Rpc.make("LeaderTransfer", {
@@ -150,9 +153,9 @@ export class MemberApi extends RpcGroup.make(
     success: MemberId,
     error: Schema.Union([
       ...changeFailures,
-      Members.MemberUnknown,
-      Members.NotAVoter,
-      Members.LeadershipTransferFailed
+      MembersErrors.MemberUnknown,
+      MembersErrors.NotAVoter,
+      MembersErrors.LeadershipTransferFailed
     ])
   })
 ) {}

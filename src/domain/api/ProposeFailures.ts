@@ -5,21 +5,21 @@
  * A handler that can fail with an unlisted error does not compile.
  */
 import { CutoverInFlight } from "../encryption/Errors.ts"
-import * as Engine from "../engine/Errors.ts"
+import * as EngineErrors from "../engine/Errors.ts"
 
 /** The failures that mean that the node cannot propose the request right now, or has lost its leader. */
 export const rejections = [
-  Engine.NotLeader,
-  Engine.LeaderNotReady,
-  Engine.TooManyProposals,
-  Engine.SpaceLow,
-  Engine.NodeStopped,
-  Engine.LeaderLost,
+  EngineErrors.NotLeader,
+  EngineErrors.LeaderNotReady,
+  EngineErrors.TooManyProposals,
+  EngineErrors.SpaceLow,
+  EngineErrors.NodeStopped,
+  EngineErrors.LeaderLost,
   CutoverInFlight
 ] as const
 
 export const proposeFailures = [
   ...rejections,
-  Engine.ProposalSuperseded,
-  Engine.ProposalTimedOut
+  EngineErrors.ProposalSuperseded,
+  EngineErrors.ProposalTimedOut
 ] as const

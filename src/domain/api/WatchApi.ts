@@ -3,7 +3,7 @@ import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { Revision } from "../Ids.ts"
-import * as Kv from "../kv/Errors.ts"
+import * as KvErrors from "../kv/Errors.ts"
 import { Compacted, HistoryBytesOutOfRange, UpgradeUnfinished } from "../watch/Errors.ts"
 import * as ChangeFrame from "./ChangeFrame.ts"
 import { idMax } from "./DirectMessage.ts"
@@ -35,10 +35,10 @@ export class WatchApi extends RpcGroup.make(
       ...proposeFailures,
       Compacted,
       UpgradeUnfinished,
-      Kv.KeyEmpty,
-      Kv.KeyTooLarge,
-      Kv.RevisionOutOfRange,
-      Kv.ValueCorrupted
+      KvErrors.KeyEmpty,
+      KvErrors.KeyTooLarge,
+      KvErrors.RevisionOutOfRange,
+      KvErrors.ValueCorrupted
     ]),
     stream: true
   }),

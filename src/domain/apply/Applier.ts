@@ -15,7 +15,7 @@ import type { Command } from "../encryption/Command.ts"
 import type { KeyLookup } from "../encryption/Envelope.ts"
 import * as KeyDates from "../encryption/KeyDates.ts"
 import * as RaftEnvelope from "../encryption/RaftEnvelope.ts"
-import * as Sidecar from "../encryption/SidecarState.ts"
+import * as SidecarState from "../encryption/SidecarState.ts"
 import type * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import { type AppliedOutcome, answerBytesOf, type RequestOutcome } from "../engine/Outcome.ts"
 import type { GroupId, Revision } from "../Ids.ts"
@@ -79,7 +79,7 @@ export interface Run {
   /** One outcome per applied entry, in order. */
   readonly outcomes: ReadonlyArray<AppliedOutcome>
   /** The data keys that the next entry introduces. The caller must unwrap them, then retry the entry. */
-  readonly missingKeys: ReadonlyArray<Sidecar.WrappedKey>
+  readonly missingKeys: ReadonlyArray<SidecarState.WrappedKey>
   /**
    * The version of the log format that the next entry needs. The caller must upgrade the log, then retry the
    * entry.
@@ -127,7 +127,7 @@ export class Applier {
     return this.state.applied.revision
   }
 
-  get sidecar(): Sidecar.SidecarState {
+  get sidecar(): SidecarState.SidecarState {
     return this.state.sidecar
   }
 
@@ -293,7 +293,7 @@ export class Applier {
       return { _tag: "Stopped", offset, ...nothing, failure: error }
     }
     if (next.sidecar.raftEnvelopeCutoverIndex !== 0) this.parts.onCutOver("markerApplied")
-    const retiredKeys = Sidecar.retiredSince(this.state.sidecar, next.sidecar)
+    const retiredKeys = SidecarState.retiredSince(this.state.sidecar, next.sidecar)
     this.state = next
     this.feed.tell(next.history?.bytesMax ?? 0)
     // The feed's in-memory changes may be sealed under a data key that was just retired, so drop them.
@@ -337,7 +337,7 @@ export class Applier {
         return changeMembership(entry, state, this.parts.groupId)
       case "normal": {
         const payload = this.payloadOf(entry, state.sidecar)
-        if (Sidecar.isEntrySealed(state.sidecar, entry.index)) state.sealed("raft")
+        if (SidecarState.isEntrySealed(state.sidecar, entry.index)) state.sealed("raft")
         switch (payload._tag) {
           case "Requests":
             return this.applyRequests(entry, payload.requests, state, transaction)
@@ -389,7 +389,7 @@ export class Applier {
     }
   }
 
-  private payloadOf(entry: Entry, sidecar: Sidecar.SidecarState): Payload.Payload {
+  private payloadOf(entry: Entry, sidecar: SidecarState.SidecarState): Payload.Payload {
     return openPayload(entry, sidecar, this.parts)
   }
 
@@ -471,7 +471,7 @@ const rollback = new Error("discarded")
  */
 function openPayload(
   entry: Entry,
-  sidecar: Sidecar.SidecarState,
+  sidecar: SidecarState.SidecarState,
   { counters, groupId, keys }: Parts
 ): Payload.Payload {
   const { index, term } = entry
@@ -480,7 +480,7 @@ function openPayload(
     throw failed(entry, groupId, "badEnvelope", envelope.failure.message)
   }
   let { body } = envelope.success
-  if (Sidecar.isEntrySealed(sidecar, index)) {
+  if (SidecarState.isEntrySealed(sidecar, index)) {
     const plaintext = RaftEnvelope.open({ keys, groupId, term, index }, body)
     if (Result.isFailure(plaintext)) counters.openFailures.raft[plaintext.failure.reason] += 1
     body = Result.getOrThrow(plaintext)

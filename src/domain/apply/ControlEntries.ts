@@ -8,7 +8,7 @@ import * as Result from "effect/Result"
 import type { Command } from "../encryption/Command.ts"
 import type { KeyLookup } from "../encryption/Envelope.ts"
 import * as Registration from "../encryption/Registration.ts"
-import * as Sidecar from "../encryption/SidecarState.ts"
+import * as SidecarState from "../encryption/SidecarState.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { AppliedOutcome } from "../engine/Outcome.ts"
 import type { AccessCommand } from "../grants/Access.ts"
@@ -32,7 +32,7 @@ export function register(entry: Entry, state: ReplicatedState, groupId: GroupId)
     throw failed(entry, groupId, "malformed", registration.failure.message)
   }
   const { keyId } = registration.success
-  if (Sidecar.keyOf(state.sidecar, keyId)?.purpose !== "raft") {
+  if (SidecarState.keyOf(state.sidecar, keyId)?.purpose !== "raft") {
     return { _tag: "Registration", outcome: { _tag: "KeyUnknown" } }
   }
   const { outcome, registry } = WriterRegistry.register(state.registry, registration.success)
@@ -61,7 +61,7 @@ export function changeAccess(
   const namesDataKey =
     isRenewal ||
     (command._tag === "ClusterKeySeen" && command.keyId !== UsedClusterKeys.certificate)
-  if (namesDataKey && Sidecar.keyOf(state.sidecar, command.keyId)?.purpose !== "storage") {
+  if (namesDataKey && SidecarState.keyOf(state.sidecar, command.keyId)?.purpose !== "storage") {
     return { _tag: "Access", outcome: { _tag: "KeyUnknown" } }
   }
   const { level } = state.members
@@ -85,7 +85,7 @@ export function changeEncryption(
   keys: KeyLookup
 ): AppliedOutcome {
   const at = { index, revision: state.applied.revision }
-  const { outcome, state: sidecar } = Sidecar.apply(state.sidecar, command, at)
+  const { outcome, state: sidecar } = SidecarState.apply(state.sidecar, command, at)
   if (outcome._tag !== "Applied") return { _tag: "Encryption", outcome }
   const missingKeys = sidecar.keys.filter(({ id }) => keys(id) === undefined)
   if (missingKeys.length > 0) throw new NeedsKeys(missingKeys)

@@ -12,7 +12,7 @@ import type { KeyPurpose } from "../encryption/DataKey.ts"
 import { type SidecarInconsistent, SidecarOfAnotherCommit } from "../encryption/Errors.ts"
 import * as KeyDates from "../encryption/KeyDates.ts"
 import * as SidecarRecord from "../encryption/SidecarRecord.ts"
-import * as Sidecar from "../encryption/SidecarState.ts"
+import * as SidecarState from "../encryption/SidecarState.ts"
 import * as WriterRecord from "../encryption/WriterRecord.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { ClusterId, GroupId, LogIndex, Revision, Term } from "../Ids.ts"
@@ -28,7 +28,7 @@ const singleton = Buffer.from([0])
 
 export class ReplicatedState {
   readonly groupId: GroupId
-  sidecar: Sidecar.SidecarState
+  sidecar: SidecarState.SidecarState
   registry: WriterRegistry.WriterRegistry
   members: Members.Members
   applied: AppliedRecord.Applied
@@ -80,7 +80,7 @@ export class ReplicatedState {
   /**
    * Replaces the encryption state. If an active data key changes, its count of sealed items restarts at 0.
    */
-  changeSidecar(sidecar: Sidecar.SidecarState): void {
+  changeSidecar(sidecar: SidecarState.SidecarState): void {
     const { active } = this.sidecar
     this.sidecar = sidecar
     if (this.seals === undefined) return
@@ -155,7 +155,7 @@ export const initial = (options: {
 }): ReplicatedState =>
   new ReplicatedState({
     groupId: options.groupId,
-    sidecar: Sidecar.initial(options.clusterId),
+    sidecar: SidecarState.initial(options.clusterId),
     registry: WriterRegistry.empty,
     members: Members.empty,
     applied: { index: 0 as LogIndex, term: 0 as Term, revision: 0 as Revision },

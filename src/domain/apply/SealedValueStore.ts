@@ -10,7 +10,7 @@ import * as Result from "effect/Result"
 import { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Envelope from "../encryption/Envelope.ts"
 import * as RequiredKey from "../encryption/RequiredKey.ts"
-import * as Sidecar from "../encryption/SidecarState.ts"
+import * as SidecarState from "../encryption/SidecarState.ts"
 import * as StorageEnvelope from "../encryption/StorageEnvelope.ts"
 import type { GroupId, LeaseId, Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -37,7 +37,7 @@ export interface Reading {
   readonly counters: Counters
   readonly groupId: GroupId
   readonly keys: Envelope.KeyLookup
-  readonly sidecar: Sidecar.SidecarState
+  readonly sidecar: SidecarState.SidecarState
   readonly revision: Revision
 }
 
@@ -178,7 +178,7 @@ export class SealedValueStore implements ValueStore {
   /** Encodes a value for storage. Seals the value if it is written after storage encryption began. */
   private encode(place: Place, value: Uint8Array): Buffer {
     const { createRevision, lease, revision } = place
-    if (!Sidecar.isValueSealed(this.reading.sidecar, revision)) {
+    if (!SidecarState.isValueSealed(this.reading.sidecar, revision)) {
       return Value.encode({ isSealed: false, revision, createRevision, lease, bytes: value })
     }
     this.sealCount += 1
@@ -306,7 +306,7 @@ function openValue(header: Value.Value, key: Uint8Array, reading: Reading): Stor
   const corrupted = (reason: ValueCorrupted["reason"]) =>
     new ValueCorrupted({ groupId, revision, reason })
   if (!isSealed) {
-    if (Sidecar.isValueSealed(sidecar, revision)) throw corrupted("notSealed")
+    if (SidecarState.isValueSealed(sidecar, revision)) throw corrupted("notSealed")
     return { value: bytes, revision, createRevision }
   }
   const plaintext = StorageEnvelope.open({ keys, groupId, revision, storeKey: key }, bytes)

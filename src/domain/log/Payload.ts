@@ -35,7 +35,7 @@ import type { AccessCommand } from "../grants/Access.ts"
 import * as AccessCommands from "../grants/AccessCommand.ts"
 import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
-import * as LeaseCommands from "../lease/LeaseCommand.ts"
+import * as LeaseCommand from "../lease/LeaseCommand.ts"
 import * as Level from "../level/Level.ts"
 import * as HistoryCommand from "../watch/HistoryCommand.ts"
 import * as Request from "./Request.ts"
@@ -80,7 +80,7 @@ export type Payload =
   | AccessCommand
   | RewriteCommand.RewriteCommand
   | HistoryCommand.KeepHistory
-  | LeaseCommands.LeaseCommand
+  | LeaseCommand.LeaseCommand
   | KeyDates.DateKeys
 
 const opcodes = {
@@ -91,7 +91,7 @@ const opcodes = {
   access: AccessCommands.opcode,
   reseal: RewriteCommand.opcode,
   history: HistoryCommand.opcode,
-  lease: LeaseCommands.opcode,
+  lease: LeaseCommand.opcode,
   keyDates: KeyDates.opcode,
   ...Command.opcodes
 } as const
@@ -140,7 +140,7 @@ export function encode(payload: Payload): Buffer {
     case "GrantLease":
     case "EndLeases":
     case "RecordLeaseTimes":
-      return LeaseCommands.encode(payload)
+      return LeaseCommand.encode(payload)
     case "DateKeys":
       return KeyDates.encodeCommand(payload)
     default:
@@ -190,7 +190,7 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
     case opcodes.history:
       return HistoryCommand.decode(body)
     case opcodes.lease:
-      return LeaseCommands.decode(body)
+      return LeaseCommand.decode(body)
     case opcodes.keyDates:
       return KeyDates.decodeCommand(body)
     default:

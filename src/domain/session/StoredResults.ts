@@ -8,7 +8,7 @@ import * as Result from "effect/Result"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Envelope from "../encryption/Envelope.ts"
 import * as RequiredKey from "../encryption/RequiredKey.ts"
-import * as Sidecar from "../encryption/SidecarState.ts"
+import * as SidecarState from "../encryption/SidecarState.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
 import { ValueCorrupted } from "../kv/Errors.ts"
 import * as Span from "../kv/Span.ts"
@@ -21,7 +21,7 @@ import * as SessionRecord from "./SessionRecord.ts"
 export interface Context {
   readonly groupId: GroupId
   readonly keys: Envelope.KeyLookup
-  readonly sidecar: Sidecar.SidecarState
+  readonly sidecar: SidecarState.SidecarState
 }
 
 type Binding = Omit<ResultEnvelope.Binding, "groupId">
@@ -42,7 +42,7 @@ export function encode(
 }
 
 /** Returns the length of the record that {@link encode} produces. */
-export const encodedBytes = (sidecar: Sidecar.SidecarState, index: LogIndex, bytes: number) =>
+export const encodedBytes = (sidecar: SidecarState.SidecarState, index: LogIndex, bytes: number) =>
   SessionRecord.resultOverheadBytes +
   (mustSeal(sidecar, index) ? Envelope.overheadBytes : 0) +
   bytes
@@ -86,8 +86,8 @@ export function resultOf(
 }
 
 /** Returns true if value encryption was turned on by a log entry before `index`. */
-const mustSeal = (sidecar: Sidecar.SidecarState, index: LogIndex): boolean =>
-  Sidecar.phase(sidecar) >= 1 && index > sidecar.storageEnvelopeIndex
+const mustSeal = (sidecar: SidecarState.SidecarState, index: LogIndex): boolean =>
+  SidecarState.phase(sidecar) >= 1 && index > sidecar.storageEnvelopeIndex
 
 /** Returns the session's separately stored results (one row each), ordered by sequence number. */
 export function rowsOf(

@@ -41,7 +41,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as IntroductionHandler from "../peer/IntroductionHandler.ts"
-import * as PeerListener from "../peer/Listener.ts"
+import * as Listener from "../peer/Listener.ts"
 import type { PeerSocket } from "../peer/Socket.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as AdmissionRetry from "./AdmissionRetry.ts"
@@ -198,7 +198,7 @@ const collect = Effect.fnUntraced(function* (options: ResolvedOptions, node: Wri
     return answer._tag === "Waiting" && why !== undefined ? { ...answer, why } : answer
   }
   const { address } = introductionOf(options, node)
-  yield* PeerListener.listen(
+  yield* Listener.listen(
     options.listen ?? address,
     yield* makeAccept(doorOf(options, answer), identity)
   )

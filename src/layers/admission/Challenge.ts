@@ -16,7 +16,7 @@ import type { Endpoint } from "../../domain/Endpoint.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as CapabilityLive from "../encryption/CapabilityLive.ts"
-import * as PeerListener from "../peer/Listener.ts"
+import * as Listener from "../peer/Listener.ts"
 import type { PeerSocket } from "../peer/Socket.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
@@ -37,5 +37,5 @@ export const listen = Effect.fnUntraced(function* (address: Endpoint, node: Writ
       socket.endWith("capability", CapabilityAnswer.encode(answer))
       yield* socket.closed.pipe(RunningClock.timeout(peerConnectTimeoutMillis))
     }).pipe(Effect.ignore)
-  yield* PeerListener.listen(address, accept)
+  yield* Listener.listen(address, accept)
 })

@@ -22,8 +22,8 @@ import * as SignedMessage from "../../domain/peer/SignedMessage.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as PeerDial from "../peer/Dial.ts"
-import * as PeerTls from "../peer/Tls.ts"
+import * as Dial from "../peer/Dial.ts"
+import * as Tls from "../peer/Tls.ts"
 
 /**
  * Sends the introduction and returns the answer. With a secret, the introduction is signed and sent over TLS.
@@ -38,15 +38,15 @@ export const introduce = Effect.fnUntraced(function* (
   if (secret !== undefined) {
     return yield* introduceWithProof(address, introduction, secret).pipe(
       Effect.scoped,
-      PeerDial.inTime(address, peerConnectTimeoutMillis)
+      Dial.inTime(address, peerConnectTimeoutMillis)
     )
   }
   const body = Introduction.encode(introduction)
-  return yield* PeerDial.dialled(address).pipe(
-    Effect.flatMap((socket) => PeerDial.asked(address, socket, { type: "introduction", body })),
+  return yield* Dial.dialled(address).pipe(
+    Effect.flatMap((socket) => Dial.asked(address, socket, { type: "introduction", body })),
     Effect.scoped,
     Effect.flatMap((answer) => answerOf(address, answer)),
-    PeerDial.inTime(address, peerConnectTimeoutMillis),
+    Dial.inTime(address, peerConnectTimeoutMillis),
     Effect.catch((failure) => diagnoseFailure(address, failure, peerConnectTimeoutMillis))
   )
 })
@@ -72,16 +72,13 @@ const introduceWithProof = Effect.fnUntraced(function* (
 ) {
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   invariant(identity !== undefined, "a node must have its own key to send a signed introduction")
-  const socket = yield* PeerDial.dialled(
-    address,
-    PeerTls.diallingFor(PeerTls.keysOf(identity), expected)
-  )
+  const socket = yield* Dial.dialled(address, Tls.diallingFor(Tls.keysOf(identity), expected))
   const { binding, pin } = socket
   if (expected !== undefined && expected !== pin) {
     return yield* new AdmissionRefused({ by: Endpoint.format(address), reason: otherKey })
   }
   if (pin === undefined || binding === undefined) {
-    return yield* PeerDial.failure(address, "greet", "it is not a Sealog peer port")
+    return yield* Dial.failure(address, "greet", "it is not a Sealog peer port")
   }
   // Raise the socket's limit on the frame size, because the answer lists the pins of all members.
   socket.trust(answerBytesMax)
@@ -89,17 +86,17 @@ const introduceWithProof = Effect.fnUntraced(function* (
   const proof = SignedMessage.by(key, place, Introduction.encode(introduction))
   const first = { type: "proven", body: SignedMessage.encode(proof) } as const
   const { body, type } = yield* Effect.mapError(
-    PeerDial.asked(address, socket, first),
+    Dial.asked(address, socket, first),
     // `expected` is undefined while this node is founding a cluster. In that case, report a missing answer as
     // a mismatch of secrets, because a node with a different secret closes the connection without answering.
-    (failure) => (expected === undefined ? PeerDial.failure(address, "greet", notProven) : failure)
+    (failure) => (expected === undefined ? Dial.failure(address, "greet", notProven) : failure)
   )
   const answer = type === "proven" ? Result.getOrUndefined(SignedMessage.decode(body)) : undefined
   const isValid =
     answer !== undefined &&
     SignedMessage.isGood(answer, { direction: "answer", binding, pin }) &&
     (expected !== undefined || answer.signature.by.equals(NodeKey.publicOf(key)))
-  if (!isValid) return yield* PeerDial.failure(address, "greet", notProven)
+  if (!isValid) return yield* Dial.failure(address, "greet", notProven)
   return yield* answerOf(address, { type: "admission", body: answer.said })
 })
 
@@ -118,7 +115,7 @@ const answerOf = (
   const isOtherVersion = answer?.failure.reason === "unknownVersion"
   return isOtherVersion
     ? Effect.succeed({ _tag: "Refused", reason: "protocolUnknown" })
-    : Effect.fail(PeerDial.failure(address, "greet", "its answer cannot be read"))
+    : Effect.fail(Dial.failure(address, "greet", "its answer cannot be read"))
 }
 
 /**

@@ -6,7 +6,7 @@
 import type * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Operations from "../../domain/api/Operations.ts"
-import type * as RpcConnection from "../wire/Connection.ts"
+import type * as Connection from "../wire/Connection.ts"
 import type * as Endpoints from "./Endpoints.ts"
 
 /** The operations that have a single response. */
@@ -30,7 +30,7 @@ export const make =
   <T extends Tag>(tag: T, ...[payload]: Operations.Arguments<T>) => {
     const requestPayload = payload as Operations.PayloadOf<T>
     const repeat = Operations.repeatOf(tag, requestPayload)
-    const send = (rpc: RpcConnection.Rpc) => (rpc[tag] as unknown as Send<T>)(requestPayload)
+    const send = (rpc: Connection.Rpc) => (rpc[tag] as unknown as Send<T>)(requestPayload)
     // `ask` does not implement the retry rule `untilKnown`, so this call falls back to the rule
     // `ifNotProposed`. That rule does not retry after an unknown outcome. A caller that needs those retries
     // must use `Idempotent`.

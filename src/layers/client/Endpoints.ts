@@ -20,10 +20,10 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as Operations from "../../domain/api/Operations.ts"
 import * as Target from "../../domain/api/Target.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import * as SocketDial from "../socket/Dial.ts"
+import * as Dial from "../socket/Dial.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 
 export interface Options {
@@ -32,14 +32,14 @@ export interface Options {
   /** How long a request is retried across nodes. The default is 30 s. */
   readonly deadlineMillis?: number | undefined
   /** Opens a connection. The default uses a socket; the simulator uses its own network. */
-  readonly open?: typeof RpcConnection.open
+  readonly open?: typeof Connection.open
 }
 
 /** The retry rules from `Operations` that this module implements. `Idempotent` implements `untilKnown`. */
 export type Repeat = Exclude<Operations.Repeat, "untilKnown">
 
 /** The transport failures that any call can have. A call can also fail with an error from the node. */
-export type CallFailure = RpcConnection.CallFailure | EndpointUnreachable
+export type CallFailure = Connection.CallFailure | EndpointUnreachable
 
 interface Failure {
   readonly _tag: string
@@ -73,7 +73,7 @@ const clientClosed = new EndpointUnreachable({
 /** A connection that is open or still being opened. Closing its scope closes the connection. */
 interface ConnectionSlot {
   readonly scope: Scope.Closeable
-  connection: RpcConnection.RpcConnection | undefined
+  connection: Connection.RpcConnection | undefined
 }
 
 /**
@@ -83,10 +83,10 @@ interface ConnectionSlot {
 export const wayTo = (
   target: Target.Target,
   credentials: Credentials | undefined
-): SocketDial.Connect => {
+): Dial.Connect => {
   if (Target.isLocalSocket(target)) return LocalSocket.dialled(target.path)
   return credentials === undefined
-    ? SocketDial.withoutTls(target)
+    ? Dial.withoutTls(target)
     : ClientTls.dialled(credentials, target)
 }
 
@@ -99,14 +99,14 @@ const hintFor = (
   credentials: Credentials | undefined,
   cause: string
 ): string =>
-  Target.isLocalSocket(target) || credentials !== undefined || !cause.includes(RpcConnection.closed)
+  Target.isLocalSocket(target) || credentials !== undefined || !cause.includes(Connection.closed)
     ? ""
     : "; the node may require an access file (--access); on the node's own machine, you can use --endpoint DIRECTORY/SOCKET instead"
 
 /** Keeps one connection per endpoint, and opens it on demand. A connection that has ended is replaced. */
 const makeConnections = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Target.Target>,
-  { credentials, open: openConnection = RpcConnection.open }: Options
+  { credentials, open: openConnection = Connection.open }: Options
 ) {
   const clientScope = yield* Effect.scope
   const oneAtATime = yield* Semaphore.make(1)
@@ -189,7 +189,7 @@ const makeConnections = Effect.fnUntraced(function* (
         : Effect.succeed(connection)
     }),
     /** Moves on to the next endpoint. The old connection stays open for the calls that still use it. */
-    leave: (connection: RpcConnection.RpcConnection) => {
+    leave: (connection: Connection.RpcConnection) => {
       if (slots.get(current)?.connection === connection) current = (current + 1) % endpoints.length
     }
   }
@@ -222,7 +222,7 @@ export const make = Effect.fnUntraced(function* (
 
   const once = <A, E, R>(
     repeat: Repeat,
-    call: (rpc: RpcConnection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
+    call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
   ) =>
     Effect.flatMap(connected, (connection) => {
       const answer = connection.ask(call)
@@ -239,7 +239,7 @@ export const make = Effect.fnUntraced(function* (
     })
   const ask = <A, E, R>(
     repeat: Repeat,
-    call: (rpc: RpcConnection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
+    call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
   ): Effect.Effect<A, Exclude<E, RpcClientError> | CallFailure, R> => {
     const attempt = once(repeat, call)
     if (endpoints.length === 1 || repeat === "never") return attempt

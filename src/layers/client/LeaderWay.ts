@@ -16,7 +16,7 @@ import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import * as Target from "../../domain/api/Target.ts"
 import * as Backoff from "../../domain/Backoff.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import * as Endpoints from "./Endpoints.ts"
 
 type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
@@ -31,7 +31,7 @@ const drainMillisMax = 500
 /** A node to which calls are sent. */
 interface Route {
   /** Absent on the route through the node that `Endpoints` chose. */
-  readonly connection?: RpcConnection.RpcConnection
+  readonly connection?: Connection.RpcConnection
   readonly close: Effect.Effect<void>
   /** Open while no call is in flight. */
   readonly isIdle: Latch.Latch
@@ -129,7 +129,7 @@ export const make = Effect.fnUntraced(function* (
 /** Sends a call to the leader. If that node fails or goes silent, no further call uses the route. */
 const askLeader = <A, E, R>(
   route: Route,
-  call: (rpc: RpcConnection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
+  call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
 ): Effect.Effect<A, Exclude<E, RpcClientError> | Endpoints.CallFailure, R> => {
   const { connection } = route
   invariant(connection !== undefined, "a route to the leader has a connection")
@@ -154,7 +154,7 @@ const counted = <A, E, R>(route: Route, call: Effect.Effect<A, E, R>): Effect.Ef
       })
   )
 
-const askStatus = (node: RpcConnection.Rpc) => node.AdminStatus()
+const askStatus = (node: Connection.Rpc) => node.AdminStatus()
 
 /** Returns `undefined` if the node does not report its status in time. */
 const statusAt = <E>(
@@ -166,7 +166,7 @@ const statusAt = <E>(
 const openIfLeader = Effect.fnUntraced(function* (
   target: Target.Target,
   follower: NodeStatus,
-  { credentials, open = RpcConnection.open }: Endpoints.Options
+  { credentials, open = Connection.open }: Endpoints.Options
 ): Effect.fn.Return<Route | undefined, never, Scope.Scope> {
   const scope = yield* Scope.fork(yield* Effect.scope)
   const close = Scope.close(scope, Exit.void)

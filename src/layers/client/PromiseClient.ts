@@ -169,10 +169,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
   const scope = Scope.makeUnsafe()
   const secret = typeof access === "string" ? Redacted.make(access) : access
   const build = Layer.buildWithScope(
-    Layer.provideMerge(
-      LocksLive.layer(),
-      SealogClient.layer({ ...options, access: secret })
-    ),
+    Layer.provideMerge(LocksLive.layer(), SealogClient.layer({ ...options, access: secret })),
     scope
   )
   const context = await Effect.runPromise(

@@ -23,7 +23,6 @@ import type { RangeOptions, TxnOptions, WriteOptions } from "../../services/requ
 import * as Calls from "./Calls.ts"
 import * as Endpoints from "./Endpoints.ts"
 
-
 /**
  * Connects to the first node that responds, or fails. Each node gets three seconds. The connections close
  * with the scope. With several endpoints, the client keeps working while any of the nodes is up.

@@ -20,7 +20,7 @@ import { namePattern } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import * as RpcIdempotent from "../client/Idempotent.ts"
+import * as Idempotent from "../client/Idempotent.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as NewFile from "../operations/NewFile.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
@@ -105,7 +105,7 @@ const add = Command.make(
     yield* NewFile.write(path, (write) =>
       Effect.gen(function* () {
         const { fingerprint } = yield* Progress.untilAnswered(
-          RpcIdempotent.ask(client.addAccess(grant))
+          Idempotent.ask(client.addAccess(grant))
         )
         const content = AccessFile.format({ name, endpoints, fingerprint, secret })
         yield* write(Buffer.from(content))

@@ -19,7 +19,7 @@ import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
 import { ClientTransport } from "../client/ClientTransport.ts"
-import * as RpcEndpoints from "../client/Endpoints.ts"
+import * as Endpoints from "../client/Endpoints.ts"
 import * as KeyWrites from "../client/KeyWrites.ts"
 import * as KvStoreClient from "../client/KvStoreClient.ts"
 import * as LeasesClient from "../client/LeasesClient.ts"
@@ -123,7 +123,7 @@ const openConnection = Effect.fnUntraced(function* ({ access, endpoint }: Connec
     return yield* new ConfigFile.ConfigFileInvalid(unreadable)
   const targets = named ?? [yield* DefaultTarget]
   if (access !== undefined) yield* warnOfSocket(access, targets)
-  const open = RpcEndpoints.make(targets, { credentials: file })
+  const open = Endpoints.make(targets, { credentials: file })
   const way = yield* named === undefined ? Effect.mapError(open, withDefaultHint) : open
   const reportConnected = yield* QuorumDiagnosis.Connected
   reportConnected(Effect.map(open, RpcClientSocket.clientOf))
@@ -155,7 +155,7 @@ export const connectTo = Effect.fnUntraced(function* (
   const credentials = access === undefined ? undefined : yield* read(access)
   const address = Endpoint.parse(endpoint)
   if (address === undefined) return yield* new CommandLineInvalid()
-  return RpcClientSocket.clientOf(yield* RpcEndpoints.make([address], { credentials }))
+  return RpcClientSocket.clientOf(yield* Endpoints.make([address], { credentials }))
 })
 
 /** How long to retry a write whose outcome is unknown. */

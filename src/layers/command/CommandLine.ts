@@ -15,25 +15,25 @@ import { OutageReport } from "../runtime/OutageRetry.ts"
 import * as Access from "./Access.ts"
 import * as Arguments from "./Arguments.ts"
 import * as Dump from "./Dump.ts"
-import * as CommandEncryption from "./encryption/Encryption.ts"
+import * as Encryption from "./encryption/Encryption.ts"
 import * as Failure from "./Failure.ts"
 import * as Http from "./Http.ts"
 import * as Kek from "./Kek.ts"
-import * as CommandKv from "./kv/Kv.ts"
+import * as Kv from "./kv/Kv.ts"
 import * as Leader from "./Leader.ts"
 import * as Lease from "./Lease.ts"
-import * as CommandLock from "./Lock.ts"
+import * as Lock from "./Lock.ts"
 import * as Member from "./Member.ts"
 import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
 import * as QuorumDiagnosis from "./QuorumDiagnosis.ts"
 import * as Recover from "./Recover.ts"
-import * as CommandReport from "./Report.ts"
+import * as Report from "./Report.ts"
 import * as Secret from "./Secret.ts"
 import * as Snapshot from "./Snapshot.ts"
 import * as Status from "./Status.ts"
-import * as CommandConfig from "./serve/ConfigFile.ts"
-import * as CommandServeFlags from "./serve/Definition.ts"
+import * as ConfigFile from "./serve/ConfigFile.ts"
+import * as Definition from "./serve/Definition.ts"
 import * as Ui from "./Ui.ts"
 import * as Upgrade from "./Upgrade.ts"
 import * as Usage from "./Usage.ts"
@@ -41,10 +41,10 @@ import * as Usage from "./Usage.ts"
 const sealog = Command.make("sealog").pipe(
   Command.withDescription("Replicated, encrypted log and key-value store"),
   Command.withSubcommands([
-    CommandServeFlags.command,
-    CommandKv.command,
+    Definition.command,
+    Kv.command,
     Lease.command,
-    CommandLock.command,
+    Lock.command,
     Http.command,
     Ui.command,
     Status.command,
@@ -52,18 +52,18 @@ const sealog = Command.make("sealog").pipe(
     Access.command,
     Upgrade.command,
     Leader.command,
-    CommandEncryption.command,
+    Encryption.command,
     Kek.command,
     Secret.command,
     Snapshot.command,
     Recover.command,
-    CommandReport.command,
+    Report.command,
     Dump.log,
     Dump.sidecar
   ]),
   // Keep `withGlobalFlags` after `withSubcommands`. `withGlobalFlags` affects only the subcommands that were
   // added before it.
-  Command.withGlobalFlags([Output.Json, CommandConfig.File])
+  Command.withGlobalFlags([Output.Json, ConfigFile.File])
 )
 
 /** The tree of all commands, from which the reference in the manual is generated. */
@@ -91,13 +91,13 @@ const parseAndRun = Effect.gen(function* () {
 export const run: Effect.Effect<void, unknown, Command.Environment> = Effect.gen(function* () {
   yield* Arguments.arrived
   const usage = Usage.of(sealog, yield* Arguments.typed)
-  const findings = yield* CommandConfig.applied
+  const findings = yield* ConfigFile.applied
   // A node reports the findings in its own log format.
   for (const finding of usage.command.name === "serve" ? [] : findings) {
-    if (finding.kind !== "noKek") yield* Output.complain(CommandConfig.warningOf(finding))
+    if (finding.kind !== "noKek") yield* Output.complain(ConfigFile.warningOf(finding))
   }
   yield* QuorumDiagnosis.explain(parseAndRun).pipe(
     Effect.provide(environmentOf(usage)),
-    Effect.provideService(CommandConfig.Findings, findings)
+    Effect.provideService(ConfigFile.Findings, findings)
   )
 }).pipe(Failure.report)

@@ -13,7 +13,7 @@ import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as SnapshotReading from "../operations/SnapshotReading.ts"
 import * as SnapshotSave from "../operations/SnapshotSave.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import * as Client from "./Client.ts"
 import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
@@ -194,7 +194,7 @@ const restore = Command.make(
  */
 const requestProof = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
   Effect.catch(client.proveSnapshot(begin), (failure) => {
-    const isEarlier = failure._tag === "RequestDied" && RpcConnection.isUnknownRequest(failure)
+    const isEarlier = failure._tag === "RequestDied" && Connection.isUnknownRequest(failure)
     const reason = isEarlier ? "the node runs an earlier release" : failure.message
     const text = `the cluster could not add a proof of origin to the new file, so a restore might refuse it: ${reason}`
     return Effect.as(Output.complain(text), SnapshotProof.unknown)

@@ -6,7 +6,7 @@
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
-import * as RpcIdempotent from "../client/Idempotent.ts"
+import * as Idempotent from "../client/Idempotent.ts"
 import * as Client from "./Client.ts"
 import * as KeyChangeNote from "./KeyChangeNote.ts"
 import * as Output from "./Output.ts"
@@ -17,7 +17,7 @@ const finish = Command.make(
   Client.flags,
   Effect.fnUntraced(function* (options) {
     const client = yield* Client.connect(options)
-    const result = yield* Progress.untilAnswered(RpcIdempotent.ask(client.finishUpgrade))
+    const result = yield* Progress.untilAnswered(Idempotent.ask(client.finishUpgrade))
     const ownLevel = yield* LevelLimit
     if (result.level < ownLevel) {
       yield* Output.log(

@@ -11,7 +11,7 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type * as Machine from "../../domain/cutover/CutoverMachine.ts"
+import type * as CutoverMachine from "../../domain/cutover/CutoverMachine.ts"
 import * as Preflight from "../../domain/cutover/Preflight.ts"
 import * as Command from "../../domain/encryption/Command.ts"
 import {
@@ -157,7 +157,7 @@ const wasAlreadyActive = (cutoverIndex: LogIndex): CutoverDone => ({
 
 /** Converts the answer of `CutoverMachine` to the result that the caller receives. */
 function resultOf(
-  answer: Machine.CutoverAnswer,
+  answer: CutoverMachine.CutoverAnswer,
   timings: { readonly barrierClosedMillis: number; readonly drainTimeoutMillis: number }
 ): Effect.Effect<CutoverDone, CutoverFailure> {
   const { barrierClosedMillis, drainTimeoutMillis } = timings

@@ -3,7 +3,7 @@
  * reported once, with the time since writes were paused. The outcome is reported last.
  * Proof: `test/layers/telemetry/NodeEvents.test.ts`, `test/layers/encryption/EncryptionAdmin.test.ts`.
  */
-import type * as Machine from "../../domain/cutover/CutoverMachine.ts"
+import type * as CutoverMachine from "../../domain/cutover/CutoverMachine.ts"
 import * as CutoverTimings from "../../domain/cutover/CutoverTimings.ts"
 import type { Term } from "../../domain/Ids.ts"
 import type { CutoverFailure } from "../../services/cutover/Cutover.ts"
@@ -27,7 +27,7 @@ export class CutoverReport {
   }
 
   /** Reports a change of the cutover's state. Call this before performing the actions of the transition. */
-  moved(from: Machine.CutoverState, to: Machine.CutoverState): void {
+  moved(from: CutoverMachine.CutoverState, to: CutoverMachine.CutoverState): void {
     const { barrier, telemetry } = this
     if (from._tag === to._tag) return
     const afterMillis = barrier.closedForMillis() ?? 0
@@ -47,7 +47,7 @@ export class CutoverReport {
   }
 
   /** Reports the end of a cutover. Call this just before the barrier opens, in the same synchronous step. */
-  ended({ _tag: end }: Machine.CutoverEnd): void {
+  ended({ _tag: end }: CutoverMachine.CutoverEnd): void {
     const { barrier, telemetry } = this
     const barrierClosedMillis = barrier.closedForMillis() ?? 0
     telemetry.counters.cutovers[end] += 1

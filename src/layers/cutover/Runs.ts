@@ -8,7 +8,7 @@
  */
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
-import * as Machine from "../../domain/cutover/CutoverMachine.ts"
+import * as CutoverMachine from "../../domain/cutover/CutoverMachine.ts"
 import type * as CutoverTimings from "../../domain/cutover/CutoverTimings.ts"
 import type { ProposalEvent } from "../../domain/engine/PendingProposals.ts"
 import type { Term } from "../../domain/Ids.ts"
@@ -21,7 +21,7 @@ import type { CutoverReport } from "./Report.ts"
 /** One attempt at a cutover. The caller and the engine use this handle to send events to that attempt. */
 export class CutoverRun {
   /** The result of this cutover attempt, which the caller waits for. */
-  readonly answer = Deferred.makeUnsafe<Machine.CutoverAnswer>()
+  readonly answer = Deferred.makeUnsafe<CutoverMachine.CutoverAnswer>()
   private readonly runs: CutoverRuns
 
   constructor(runs: CutoverRuns) {
@@ -29,7 +29,7 @@ export class CutoverRun {
   }
 
   /** Sends an event to `CutoverMachine`. Does nothing once this cutover attempt has ended. */
-  tell(event: Machine.CutoverEvent): void {
+  tell(event: CutoverMachine.CutoverEvent): void {
     this.runs.dispatch(this, event)
   }
 
@@ -59,7 +59,7 @@ interface RunStart {
 
 /** Holds the state of this node's `CutoverMachine`, and the cutover attempt that is in progress. */
 export class CutoverRuns {
-  state: Machine.CutoverState = Machine.idle
+  state: CutoverMachine.CutoverState = CutoverMachine.idle
   private current: { readonly run: CutoverRun; readonly endTurn: () => void } | undefined
   private readonly barrier: QuiescenceBarrier["Service"]
   private readonly wrapFlag: WrapFlag["Service"]
@@ -93,15 +93,15 @@ export class CutoverRuns {
     return this.current?.run === run
   }
 
-  dispatch(run: CutoverRun, event: Machine.CutoverEvent): void {
+  dispatch(run: CutoverRun, event: CutoverMachine.CutoverEvent): void {
     if (!this.isCurrent(run)) return
-    const { actions, state } = Machine.transition(this.state, event)
+    const { actions, state } = CutoverMachine.transition(this.state, event)
     this.report.moved(this.state, state)
     this.state = state
     for (const action of actions) this.carryOut(run, action)
   }
 
-  private carryOut(run: CutoverRun, action: Machine.CutoverAction): void {
+  private carryOut(run: CutoverRun, action: CutoverMachine.CutoverAction): void {
     switch (action._tag) {
       case "CloseBarrier":
         return this.barrier.close()
@@ -124,7 +124,7 @@ export class CutoverRuns {
 
 function markerOutcomeOf(
   event: ProposalEvent & { readonly _tag: "Applied" }
-): Machine.MarkerOutcome {
+): CutoverMachine.MarkerOutcome {
   const { outcome, position } = event
   invariant(outcome._tag === "Encryption", "a cutover marker has an Encryption outcome")
   switch (outcome.outcome._tag) {

@@ -24,7 +24,7 @@ import * as Pool from "./Pool.ts"
 import { retry } from "./Retry.ts"
 import * as Rows from "./Rows.ts"
 import * as Rules from "./Rules.ts"
-import * as Snapshots from "./SqlSnapshots.ts"
+import * as SqlSnapshots from "./SqlSnapshots.ts"
 import * as StatementRunner from "./StatementRunner.ts"
 import * as Statements from "./Statements.ts"
 
@@ -93,7 +93,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
     append: makeAppend(log, ask, statements),
     read,
     follow: Following.follow(read, pause),
-    ...(yield* Snapshots.make(log, ask, statements))
+    ...(yield* SqlSnapshots.make(log, ask, statements))
   })
 })
 

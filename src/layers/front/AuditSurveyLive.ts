@@ -18,7 +18,7 @@ import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { type AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Survey from "../runtime/Survey.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 
 type Unanswered = NonNullable<AuditedMember["unanswered"]>
 type Failure = AskFailure | NodeStopped | NotLeader | Survey.OtherNode | TooManyProposals
@@ -32,7 +32,7 @@ const unansweredOf = (failure: Failure): Unanswered => {
   // Report `TooManyProposals` as `RequestDied`, because a new value of `reason` would fail to decode on an
   // earlier release.
   if (reason === "TooManyProposals") return { reason: "RequestDied", message }
-  if (failure instanceof RequestDied && RpcConnection.isUnknownRequest(failure)) {
+  if (failure instanceof RequestDied && Connection.isUnknownRequest(failure)) {
     return {
       reason: "EarlierRelease",
       message:

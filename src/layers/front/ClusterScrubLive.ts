@@ -23,7 +23,7 @@ import { type AskFailure, MemberConnection } from "../../services/front/MemberCo
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Survey from "../runtime/Survey.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import * as Routes from "./Routes.ts"
 import * as ScrubTurn from "./ScrubTurn.ts"
 
@@ -32,7 +32,7 @@ import * as ScrubTurn from "./ScrubTurn.ts"
  * errors advise a client, and members reach each other at other addresses. So only the cause is passed on.
  */
 const unansweredOf = (asker: NodeName, failure: AskFailure | Error) => {
-  if (RpcConnection.saysUnknownRequest(failure.message)) return { reason: "outdated" } as const
+  if (Connection.saysUnknownRequest(failure.message)) return { reason: "outdated" } as const
   const cause =
     failure instanceof EndpointUnreachable || failure instanceof ConnectionLost
       ? failure.cause

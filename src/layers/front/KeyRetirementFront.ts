@@ -24,7 +24,7 @@ import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Survey from "../runtime/Survey.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import * as Routes from "./Routes.ts"
 
 const countOf = ({ sealed }: SealCount, keyId: KeyId): number =>
@@ -66,7 +66,7 @@ export const makeRecordUsers = Effect.gen(function* () {
   const node = yield* NodeStatus
   const { surveyTimeoutMillis } = yield* NodeConfig
   const isEarlierRelease = (failure: unknown) =>
-    failure instanceof RequestDied && RpcConnection.isUnknownRequest(failure)
+    failure instanceof RequestDied && Connection.isUnknownRequest(failure)
   return Effect.fnUntraced(function* (keyId: KeyId) {
     if (access.current().size === 0) return
     const { memberId: self } = node.read()

@@ -15,7 +15,7 @@ import {
 } from "../../services/front/MemberConnection.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Handlers from "../rpc/Handlers.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import type { MemoryMembers } from "./MemoryMembers.ts"
 
 export interface Options {
@@ -33,8 +33,8 @@ export const layer = ({ members }: Options): Layer.Layer<MemberConnection, never
             const node = members.isCut(self, member) ? undefined : members.at(member)
             if (node === undefined) return yield* new EndpointUnknown({})
             const addressee = { clusterId, memberId: member }
-            const marked = RpcConnection.marked(addressee, request(node))
-            return yield* RpcConnection.answered(`member ${member}`, marked)
+            const marked = Connection.marked(addressee, request(node))
+            return yield* Connection.answered(`member ${member}`, marked)
           }) as MemberCall<A, E>
       })
     })

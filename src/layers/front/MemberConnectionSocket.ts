@@ -26,9 +26,9 @@ import {
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
-import * as SocketDial from "../socket/Dial.ts"
+import * as Dial from "../socket/Dial.ts"
 import * as PeerRequests from "../socket/PeerRequests.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 
 /** The maximum number of open connections, one per member. No real cluster has nearly this many members. */
 const connectionsMax = 64
@@ -56,14 +56,14 @@ const make = Effect.gen(function* () {
         const connection = yield* connectionTo(member)
         yield* requireResponsive(connection)
         const addressee = { clusterId, memberId: member }
-        const answer = connection.ask((rpc) => RpcConnection.marked(addressee, request(rpc)))
+        const answer = connection.ask((rpc) => Connection.marked(addressee, request(rpc)))
         return yield* Effect.raceFirst(answer, connection.silence)
       }).pipe(Effect.scoped) as MemberCall<A, E>
   })
 })
 
 /** Fails unless the member has responded recently or responds within `answerMillisMax`. */
-const requireResponsive = ({ answers, endpoint }: RpcConnection.RpcConnection) =>
+const requireResponsive = ({ answers, endpoint }: Connection.RpcConnection) =>
   RunningClock.timeoutOrElse(answers, {
     duration: answerMillisMax,
     orElse: () => {
@@ -79,17 +79,17 @@ const plaintextWayTo = (
 ): PeerRequests.Connector | undefined => {
   const endpoint = transport.connections().find(({ peer }) => peer === member)?.endpoint
   const at = endpoint === undefined ? undefined : Endpoint.parse(endpoint)
-  return at && { at, connect: SocketDial.withoutTls(at) }
+  return at && { at, connect: Dial.withoutTls(at) }
 }
 
 interface Link {
-  readonly connection: RpcConnection.RpcConnection
+  readonly connection: Connection.RpcConnection
   readonly way: PeerRequests.Connector
 }
 
 const openOnce = (way: PeerRequests.Connector) =>
   Effect.map(
-    RpcConnection.open(Endpoint.format(way.at), way.connect, { pingMillis }),
+    Connection.open(Endpoint.format(way.at), way.connect, { pingMillis }),
     (connection): Link => ({ connection, way })
   )
 

@@ -14,7 +14,7 @@ import { RequestDied } from "../../domain/api/Errors.ts"
 import type { MembershipVerdict } from "../../domain/members/MembershipVerdict.ts"
 import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { type Ask, Newcomers } from "../../services/peer/Newcomers.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 
 const make = Effect.gen(function* () {
   const connection = yield* MemberConnection
@@ -33,7 +33,7 @@ const make = Effect.gen(function* () {
       .pipe(
         Effect.map(({ standing }): MembershipVerdict => standing),
         Effect.catchIf(
-          (failure) => failure instanceof RequestDied && RpcConnection.isUnknownRequest(failure),
+          (failure) => failure instanceof RequestDied && Connection.isUnknownRequest(failure),
           () => standingByList
         ),
         Effect.catchCause(() => Effect.undefined)

@@ -27,7 +27,7 @@ import * as KvHttpApi from "./KvHttpApi.ts"
 import * as KvHttpHandlers from "./KvHttpHandlers.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
 import * as RequestGuard from "./RequestGuard.ts"
-import * as HttpTickets from "./Tickets.ts"
+import * as Tickets from "./Tickets.ts"
 import * as Tokens from "./Tokens.ts"
 
 /** The maximum number of concurrent requests per token. An open watch counts as one request. */
@@ -59,7 +59,7 @@ const tokenShareOf = (token: Tokens.Token): Share => ({
 })
 
 /** Tickets never use the share of their token, and together they leave half of the connections free. */
-const ticketSharesOf = ({ scope, token }: HttpTickets.Rights): ReadonlyArray<Share> => {
+const ticketSharesOf = ({ scope, token }: Tickets.Rights): ReadonlyArray<Share> => {
   const share = (holder: Share["holder"], countMax: number, name: string): Share => ({
     holder,
     countMax,
@@ -83,7 +83,7 @@ const makeShares = () => {
     }
   }
   return <E, R>(
-    rights: HttpTickets.Rights,
+    rights: Tickets.Rights,
     shares: ReadonlyArray<Share>,
     handler: Effect.Effect<Response, E, R>
   ) =>
@@ -120,7 +120,7 @@ const noToken = (message: string) =>
 const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
   Layer.effect(
     KvHttpApi.Caller,
-    Effect.map(HttpTickets.HttpTickets, (tickets) => {
+    Effect.map(Tickets.HttpTickets, (tickets) => {
       const handleAs = makeShares()
       return {
         ticket: (handler, { credential, endpoint }) => {
@@ -280,7 +280,7 @@ export const serve = ({ hostNames, listen, needsTicketScope, tokens }: Options) 
       HttpApiBuilder.layer(KvHttpApi.api, { openapiPath: "/openapi.json" }).pipe(
         Layer.provide(KvHttpHandlers.layer({ needsTicketScope })),
         Layer.provide([callers(tokens), RequestGuard.layer, validation]),
-        Layer.provide(HttpTickets.layer)
+        Layer.provide(Tickets.layer)
       ),
       HttpMethods.others(KvHttpApi.routes),
       standardHeaders,

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { sentenceOf } from "../../domain/capability/Reason.ts"
 import { KeyId, NodeName } from "../../domain/Ids.ts"
-import * as RpcIdempotent from "../client/Idempotent.ts"
+import * as Idempotent from "../client/Idempotent.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import type { UiEncryption } from "./UiEncryption.ts"
 
@@ -61,12 +61,12 @@ export const run = (client: RpcClientSocket.Client, encryption: UiEncryption, ac
       return Effect.as(encryption.start, { text: "Encryption has started" } satisfies ActionResult)
     case "SealValues":
       return Effect.map(
-        RpcIdempotent.ask(client.enableStorageEnvelope),
+        Idempotent.ask(client.enableStorageEnvelope),
         ({ index }): ActionResult => ({ text: `Values written after index ${index} are sealed` })
       )
     case "SealLog":
       return Effect.map(
-        RpcIdempotent.ask(client.enableRaftEnvelope),
+        Idempotent.ask(client.enableRaftEnvelope),
         ({ barrierClosedMillis, cutoverIndex }): ActionResult => ({
           text: `The log is sealed above index ${cutoverIndex}; writes waited ${barrierClosedMillis.toFixed(0)} ms`
         })

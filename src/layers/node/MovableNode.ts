@@ -17,7 +17,7 @@ import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as LogMoveLive from "../database-log/LogMoveLive.ts"
 import { MovableLog } from "../database-log/MovableLog.ts"
 import * as SharedSealingLive from "../database-log/SharedSealingLive.ts"
-import * as SharedSlots from "../database-log/Slots.ts"
+import * as Slots from "../database-log/Slots.ts"
 import * as StaleDirectoryGuard from "../database-log/StaleDirectoryGuard.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as CsprngNode from "./CsprngNode.ts"
@@ -49,7 +49,7 @@ const inDirectory = ({ sealing, ...options }: Options) =>
       Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
     )
     return LogMoveLive.layer({ groupId, movable }).pipe(
-      Layer.provideMerge(SharedSlots.layer),
+      Layer.provideMerge(Slots.layer),
       Layer.provideMerge(NodeWithParts.ownKv(options, SharedNode.log)),
       Layer.provideMerge(NodeIdentityFile.layer(options)),
       Layer.provide(SharedSealingLive.layer(sealing)),

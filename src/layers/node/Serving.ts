@@ -26,7 +26,7 @@ import * as SpaceHandOver from "../administration/SpaceHandOver.ts"
 import * as InvitedMembers from "../front/InvitedMembers.ts"
 import * as MemberConnectionSocket from "../front/MemberConnectionSocket.ts"
 import * as NewcomerInquiry from "../front/NewcomerInquiry.ts"
-import * as RpcServerSocket from "../rpc/ServerSocket.ts"
+import * as ServerSocket from "../rpc/ServerSocket.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as BoundedRelease from "./BoundedRelease.ts"
 
@@ -88,7 +88,7 @@ export const start = Effect.fnUntraced(function* (options: Omit<Options, "hasKek
   }
   const socketPath = join(directory, LocalSocket.fileName)
   const server = yield* BoundedRelease.build(
-    RpcServerSocket.layer(listen, { socketPath }),
+    ServerSocket.layer(listen, { socketPath }),
     socketStopMillisMax
   )
   yield* handOverAtEnd

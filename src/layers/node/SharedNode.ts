@@ -23,12 +23,12 @@ import type { Transport } from "../../services/peer/Transport.ts"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import type { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
-import * as SharedCompaction from "../database-log/Compaction.ts"
-import * as SharedEngine from "../database-log/Engine.ts"
+import * as Compaction from "../database-log/Compaction.ts"
+import * as Engine from "../database-log/Engine.ts"
 import type * as LeaderLog from "../database-log/LeaderLog.ts"
 import * as SharedSealingLive from "../database-log/SharedSealingLive.ts"
-import * as SharedSlots from "../database-log/Slots.ts"
-import * as SharedStores from "../database-log/Stores.ts"
+import * as Slots from "../database-log/Slots.ts"
+import * as Stores from "../database-log/Stores.ts"
 import type * as SnapshotInstall from "../engine/SnapshotInstall.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import { MemoryDisk } from "../storage/MemoryDisk.ts"
@@ -84,7 +84,7 @@ const { groupId } = Node
  *
  * @deprecated Meant only for Sealog itself. Use {@link layer} or {@link layerKv}.
  */
-export const log = { engine: SharedEngine.layer, compaction: SharedCompaction.layer({ groupId }) }
+export const log = { engine: Engine.layer, compaction: Compaction.layer({ groupId }) }
 
 const stateOf = ({ directory }: Options) =>
   directory === undefined
@@ -106,7 +106,7 @@ const settingsOf = ({ settings = {} }: Options): NodeSettingsInput =>
  */
 const foundation = ({ sealing, ...options }: Options) => {
   const common = { nodeName: newName, ...options, settings: settingsOf(options) }
-  return SharedStores.layer({ groupId }).pipe(
+  return Stores.layer({ groupId }).pipe(
     Layer.provideMerge(stateOf(options)),
     Layer.provideMerge(SharedSealingLive.layer(sealing)),
     Layer.provideMerge(
@@ -136,7 +136,7 @@ const openNode = <A, E, R>(
       })
     )
   })
-  return Layer.provide(SharedEngine.closingPromptly(Layer.unwrap(layer)), foundation(options)).pipe(
+  return Layer.provide(Engine.closingPromptly(Layer.unwrap(layer)), foundation(options)).pipe(
     Layer.catchCause((cause) =>
       Layer.unwrap<A, never, never, StartFailure | E, never>(
         Effect.failCause(Cause.map(cause, preferFenced))
@@ -146,7 +146,7 @@ const openNode = <A, E, R>(
   )
 }
 
-const guards = Layer.merge(SharedSealingLive.guard, SharedSlots.layer)
+const guards = Layer.merge(SharedSealingLive.guard, Slots.layer)
 
 /**
  * Opens the `SharedLog` as a node with your own state machine. This process becomes the leader of the log,

@@ -11,7 +11,7 @@ import type { AuditedMember, ClusterAudit } from "../../domain/api/AuditApi.ts"
 import type * as FileHistory from "../../domain/audit/FileHistory.ts"
 import * as MemberAudit from "../../domain/audit/MemberAudit.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import type { Client } from "./ProcedureClient.ts"
 
 /** The connected node does not support audits, so no member was audited. */
@@ -46,7 +46,7 @@ const laggingOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<Audited
 
 export const run = (client: Client) =>
   Effect.catchTag(client.clusterAudit, "RequestDied", (failure) =>
-    Effect.fail(RpcConnection.isUnknownRequest(failure) ? new AuditUnavailable(failure) : failure)
+    Effect.fail(Connection.isUnknownRequest(failure) ? new AuditUnavailable(failure) : failure)
   )
 
 /** Returns the reasons why an audit is not clean, one sentence each. */

@@ -16,7 +16,7 @@ import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as AdminArguments from "../decorators/AdminArguments.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import { OwnNode } from "../node/OwnNode.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import * as ChangeKek from "./ChangeKek.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
 import * as Procedure from "./Procedure.ts"
@@ -34,7 +34,7 @@ const connect = Effect.fnUntraced(function* (level: number, options: RequiredLev
   const rpc = yield* node.connect
   const calls = RpcClientSocket.clientOf({
     ask: (_repeat, call) =>
-      RpcConnection.answered(
+      Connection.answered(
         "this process",
         Effect.suspend(() => call(rpc))
       ),

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
 import { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
 import type { PlaintextKind, Planned } from "../../domain/scrub/ScrubPlan.ts"
-import * as RpcConnection from "../wire/Connection.ts"
+import * as Connection from "../wire/Connection.ts"
 import type { Report } from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
 import * as ScrubWait from "./ScrubWait.ts"
@@ -133,7 +133,7 @@ const fetchPlan = (client: Client, again: boolean, report: Report<Event>) =>
     ScrubWait.run(client, client.scrubPlan(again), report),
     "RequestDied",
     (failure) =>
-      RpcConnection.isUnknownRequest(failure)
+      Connection.isUnknownRequest(failure)
         ? Effect.flatMap(client.status, ({ nodeName }) =>
             Effect.fail(
               new ScrubHeldUp({

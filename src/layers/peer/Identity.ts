@@ -23,7 +23,7 @@ import type { Manners } from "./Dial.ts"
 import type { PeerSocket } from "./Socket.ts"
 import type { PeerTable } from "./Table.ts"
 import * as Tls from "./Tls.ts"
-import * as PeerTrust from "./Trust.ts"
+import * as Trust from "./Trust.ts"
 
 export interface PeerIdentity extends Manners {
   readonly memberId: MemberId
@@ -45,7 +45,7 @@ export interface PeerIdentity extends Manners {
   ) => Buffer
   /** Returns the pin of this node's newest key. */
   readonly newestPin: () => Pin | undefined
-  readonly trust: PeerTrust.PeerTrust
+  readonly trust: Trust.PeerTrust
   /** Sets the address that this node sends in its greetings. Pass the bound port, never port 0. */
   readonly reachedAt: (bound: Endpoint.Endpoint) => void
   /** Logs a refusal, whether by this node or by a peer. Skips repeated and transient refusals. */
@@ -62,7 +62,7 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
   const openings = yield* PeerBoots
   const { report } = yield* Telemetry
   const keys = yield* Tls.ownKeys
-  const trust = yield* PeerTrust.make(table)
+  const trust = yield* Trust.make(table)
   const keyRefusals = yield* makeKeyRefusals
   let address = ""
   const local: Handshake.Local = {

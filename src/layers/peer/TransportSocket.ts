@@ -28,7 +28,7 @@ import { PeerRequests } from "../socket/PeerRequests.ts"
 import * as PeerMetrics from "../telemetry/PeerMetrics.ts"
 import * as Accept from "./Accept.ts"
 import * as Dial from "./Dial.ts"
-import * as PeerIdentity from "./Identity.ts"
+import * as Identity from "./Identity.ts"
 import * as Listener from "./Listener.ts"
 import { PeerSender } from "./Sender.ts"
 import { PeerTable, type RunningSender } from "./Table.ts"
@@ -49,7 +49,7 @@ export interface Options {
 const make = Effect.fnUntraced(function* (options: Options) {
   const { clientEndpoint } = options
   const openings = yield* PeerBoots
-  const identity: PeerIdentity.PeerIdentity = yield* PeerIdentity.make({
+  const identity: Identity.PeerIdentity = yield* Identity.make({
     clientEndpoint,
     table: () => table
   })
@@ -87,7 +87,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
 
 /** Returns a function that starts a sender for one peer. The sender's fibre redials until it is stopped. */
 const makeStartSender = Effect.fnUntraced(function* (
-  identity: PeerIdentity.PeerIdentity,
+  identity: Identity.PeerIdentity,
   table: () => PeerTable
 ) {
   const settings = yield* NodeConfig
@@ -130,7 +130,7 @@ const makeStartSender = Effect.fnUntraced(function* (
 /** Sends each snapshot on its own connection. Raft retries a transfer that fails. */
 const makeSendSnapshot = Effect.fnUntraced(function* (
   table: PeerTable,
-  identity: PeerIdentity.PeerIdentity
+  identity: Identity.PeerIdentity
 ) {
   const { peerConnectTimeoutMillis, peerStallMillis, snapshotTransfersMax } = yield* NodeConfig
   const slots = new Transfer.TransferSlots(snapshotTransfersMax)
@@ -159,7 +159,7 @@ const makeSendSnapshot = Effect.fnUntraced(function* (
  */
 const registerRequestDialler = Effect.fnUntraced(function* (
   table: PeerTable,
-  identity: PeerIdentity.PeerIdentity
+  identity: Identity.PeerIdentity
 ) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
   const requests = Option.getOrUndefined(yield* Effect.serviceOption(PeerRequests))

@@ -17,7 +17,7 @@ import * as Layer from "effect/Layer"
 import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
-import * as Steps from "./CircuitSteps.ts"
+import * as CircuitSteps from "./CircuitSteps.ts"
 import * as ExpiringRecords from "./ExpiringRecords.ts"
 import * as FailureLog from "./FailureLog.ts"
 
@@ -53,11 +53,15 @@ const make = Effect.fnUntraced(function* ({
   const idleMillis = ExpiringRecords.millisOf("idleTimeToLive", idleTimeToLive)
   const probeMillis = ExpiringRecords.millisOf("probeLease", probeLease)
   const logFailures = yield* FailureLog.make
-  const updateRecord = yield* ExpiringRecords.make({ prefix, schema: Steps.Circuit, timeout })
+  const updateRecord = yield* ExpiringRecords.make({
+    prefix,
+    schema: CircuitSteps.Circuit,
+    timeout
+  })
 
   const update = <A>(
     key: string,
-    stepOf: (call: Steps.Call) => ExpiringRecords.Step<Steps.Circuit, A>
+    stepOf: (call: CircuitSteps.Call) => ExpiringRecords.Step<CircuitSteps.Circuit, A>
   ) =>
     Effect.suspend(() => {
       // Pick the generation number at random. A counter would restart when the circuit's record expires, and
@@ -70,7 +74,7 @@ const make = Effect.fnUntraced(function* ({
   const keepProbing = (key: string, generation: number) =>
     logFailures(
       "renew a circuit breaker's claim on its trial call",
-      update(key, (call) => Steps.renewProbe(call, generation))
+      update(key, (call) => CircuitSteps.renewProbe(call, generation))
     ).pipe(
       Effect.orElseSucceed(() => true),
       Effect.delay(probeMillis / 3),
@@ -79,13 +83,13 @@ const make = Effect.fnUntraced(function* ({
 
   return CircuitBreaker.CircuitBreakerStore.of({
     admit: Effect.fnUntraced(function* (key) {
-      const answer = yield* update(key, Steps.admit)
+      const answer = yield* update(key, CircuitSteps.admit)
       if ("_tag" in answer) return yield* new CircuitBreaker.CircuitBreakerError({ reason: answer })
       if (answer.probe) yield* Effect.forkScoped(keepProbing(key, answer.generation))
       return answer
     }),
-    record: (report) => update(report.key, (call) => Steps.record(call, report)),
-    state: (key) => update(key, () => Steps.read(key))
+    record: (report) => update(report.key, (call) => CircuitSteps.record(call, report)),
+    state: (key) => update(key, () => CircuitSteps.read(key))
   })
 })
 

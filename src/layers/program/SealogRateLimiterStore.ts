@@ -17,7 +17,7 @@ import * as RateLimiter from "effect/persistence/RateLimiter"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ExpiringRecords from "./ExpiringRecords.ts"
-import * as Steps from "./RateLimitSteps.ts"
+import * as RateLimitSteps from "./RateLimitSteps.ts"
 
 /** Says where the limits are stored, and how long a call waits for the cluster. */
 export interface Options {
@@ -39,17 +39,28 @@ export const layer = (
 
 const make = Effect.fnUntraced(function* ({ prefix = "rate-limiter/", timeout }: Options) {
   const under = (name: string) => ({ prefix: `${prefix}${name}/`, timeout })
-  const updateWindow = yield* ExpiringRecords.make({ ...under("window"), schema: Steps.Window })
-  const updateBucket = yield* ExpiringRecords.make({ ...under("bucket"), schema: Steps.Bucket })
-  const updatePace = yield* ExpiringRecords.make({ ...under("adaptive"), schema: Steps.Pace })
+  const updateWindow = yield* ExpiringRecords.make({
+    ...under("window"),
+    schema: RateLimitSteps.Window
+  })
+  const updateBucket = yield* ExpiringRecords.make({
+    ...under("bucket"),
+    schema: RateLimitSteps.Bucket
+  })
+  const updatePace = yield* ExpiringRecords.make({
+    ...under("adaptive"),
+    schema: RateLimitSteps.Pace
+  })
 
   return RateLimiter.RateLimiterStore.of({
-    fixedWindow: (call) => checked(call, updateWindow(call.key, Steps.takeFromWindow(call))),
-    tokenBucket: (call) => checked(call, updateBucket(call.key, Steps.takeFromBucket(call))),
-    adaptiveConsume: (call) => checked(call, updatePace(call.key, Steps.takeAtPace(call))),
+    fixedWindow: (call) =>
+      checked(call, updateWindow(call.key, RateLimitSteps.takeFromWindow(call))),
+    tokenBucket: (call) =>
+      checked(call, updateBucket(call.key, RateLimitSteps.takeFromBucket(call))),
+    adaptiveConsume: (call) => checked(call, updatePace(call.key, RateLimitSteps.takeAtPace(call))),
     adaptiveFeedback: ({ retryAfter, ...call }) =>
       call.status === 429 && retryAfter !== undefined
-        ? checked(call, updatePace(call.key, Steps.slowDown({ ...call, retryAfter })))
+        ? checked(call, updatePace(call.key, RateLimitSteps.slowDown({ ...call, retryAfter })))
         : Effect.void
   })
 })

@@ -28,14 +28,14 @@ import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { FaultReport } from "../../services/telemetry/FaultReport.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
-import type * as RpcConnection from "../wire/Connection.ts"
+import type * as Connection from "../wire/Connection.ts"
 import * as AccessHandlers from "./AccessHandlers.ts"
 import * as AdminHandlers from "./AdminHandlers.ts"
 import * as AuditHandlers from "./AuditHandlers.ts"
 import * as Authorization from "./Authorization.ts"
 import * as ClientQuotas from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
-import * as RpcDrain from "./Drain.ts"
+import * as Drain from "./Drain.ts"
 import * as KvHandlers from "./KvHandlers.ts"
 import * as LeaseHandlers from "./LeaseHandlers.ts"
 import * as MemberHandlers from "./MemberHandlers.ts"
@@ -84,7 +84,7 @@ export const buildInProcess = (kind: "client" | "member") =>
   Layer.merge(layer, Authorization.layer).pipe(
     // The handlers look up these services once, at construction, and not on each call.
     Layer.provideMerge(
-      Layer.mergeAll(RpcDrain.layer, ClientQuotas.layer, Layer.succeed(ConnectionKind, kind))
+      Layer.mergeAll(Drain.layer, ClientQuotas.layer, Layer.succeed(ConnectionKind, kind))
     ),
     Layer.provideMerge(ServiceSpans.serverTracer),
     Layer.fresh,
@@ -94,15 +94,15 @@ export const buildInProcess = (kind: "client" | "member") =>
 /** Returns a client that calls these handlers. */
 export const clientOver = (
   handlers: Effect.Success<ReturnType<typeof buildInProcess>>
-): Effect.Effect<RpcConnection.Rpc, never, Scope.Scope> =>
+): Effect.Effect<Connection.Rpc, never, Scope.Scope> =>
   Effect.gen(function* () {
     const client = RpcTest.makeClient(SealogApi, { disableFatalDefects: true })
     // The cast is safe: `Rpc` only adds `RpcClientError`, which an in-memory call never produces.
-    return (yield* Effect.provideContext(client, handlers)) as unknown as RpcConnection.Rpc
+    return (yield* Effect.provideContext(client, handlers)) as unknown as Connection.Rpc
   })
 
 /** Returns a client that calls the handlers directly, until the scope closes. Each call is authorized. */
 export const clientInProcess = (
   kind: "client" | "member"
-): Effect.Effect<RpcConnection.Rpc, never, Scope.Scope | Services> =>
+): Effect.Effect<Connection.Rpc, never, Scope.Scope | Services> =>
   Effect.flatMap(buildInProcess(kind), clientOver)

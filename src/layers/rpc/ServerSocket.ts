@@ -27,7 +27,7 @@ import * as Authorization from "./Authorization.ts"
 import * as ClientConnections from "./ClientConnections.ts"
 import * as ClientQuotas from "./ClientQuotas.ts"
 import * as DirectServer from "./DirectServer.ts"
-import * as RpcDrain from "./Drain.ts"
+import * as Drain from "./Drain.ts"
 import * as Handlers from "./Handlers.ts"
 import * as Listeners from "./Listeners.ts"
 import * as ResponseBudget from "./ResponseBudget.ts"
@@ -64,7 +64,7 @@ const listening = (options: Listeners.Options) =>
  * the request, and the memory for its response stays reserved.
  */
 const makeTrackRequest = Effect.map(
-  RpcDrain.RpcDrain,
+  Drain.RpcDrain,
   (drain) =>
     <A, E, R>(response: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
       drain.count(ResponseBudget.answering(response))
@@ -112,7 +112,7 @@ const leaderWaitMillis = 500
  */
 const drainFirst = Layer.effectDiscard(
   Effect.gen(function* () {
-    const { drain } = yield* RpcDrain.RpcDrain
+    const { drain } = yield* Drain.RpcDrain
     const { leaveStalled } = yield* ClientConnections.ClientConnections
     const { read } = yield* NodeStatus
     // Stop waiting if there is no leader, because the requests could only time out.
@@ -137,6 +137,6 @@ export const layer = (
     Layer.provide(server),
     Layer.provideMerge(listening({ listen, ...options })),
     Layer.provide(authorization),
-    Layer.provide([RpcDrain.layer, ClientConnections.layer]),
+    Layer.provide([Drain.layer, ClientConnections.layer]),
     Layer.provide([ClientQuotas.layer, ServiceSpans.serverTracer])
   )

@@ -13,7 +13,7 @@ import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as DuplexSocket from "./DuplexSocket.ts"
 import * as IdleTimeout from "./IdleTimeout.ts"
-import * as SocketWriter from "./Writer.ts"
+import * as Writer from "./Writer.ts"
 
 /** An effect that connects a socket, which the caller then owns. A failed attempt leaves nothing open. */
 export type Connect = Effect.Effect<NetSocket, unknown, Scope.Scope>
@@ -27,7 +27,7 @@ export interface Options {
    */
   readonly silenceMillisMax: number
   /** Receives the connection's writer once the connection is open. */
-  readonly onOpen?: (writer: SocketWriter.SocketWriter) => void
+  readonly onOpen?: (writer: Writer.SocketWriter) => void
 }
 
 export const layer = ({
@@ -40,10 +40,10 @@ export const layer = ({
     Socket.Socket,
     Effect.gen(function* () {
       const now = yield* MonotonicClock.now
-      let writer: SocketWriter.SocketWriter | undefined
+      let writer: Writer.SocketWriter | undefined
       const acquireWriter = (socket: NetSocket) =>
         Effect.acquireRelease(
-          Effect.sync(() => new SocketWriter.SocketWriter(socket, now)),
+          Effect.sync(() => new Writer.SocketWriter(socket, now)),
           (newWriter) => Effect.sync(() => newWriter.endSoon())
         )
       const connectInTime = connect.pipe(
@@ -62,9 +62,9 @@ export const layer = ({
       )
       const { reader } = yield* DuplexSocket.make(connection)
       const write: Socket.Writer["write"] = (chunk) =>
-        Effect.suspend(() => writer?.write(chunk) ?? SocketWriter.closed)
+        Effect.suspend(() => writer?.write(chunk) ?? Writer.closed)
       const writeAll: Socket.Writer["writeAll"] = (chunks) =>
-        Effect.suspend(() => writer?.writeAll(chunks) ?? SocketWriter.closed)
+        Effect.suspend(() => writer?.writeAll(chunks) ?? Writer.closed)
       return Socket.make({ reader, writer: Effect.succeed({ write, writeAll }) })
     })
   )

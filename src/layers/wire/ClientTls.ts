@@ -12,7 +12,7 @@ import type { Credentials } from "../../domain/access/AccessFile.ts"
 import { otherFingerprint } from "../../domain/api/Errors.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import * as SocketDial from "../socket/Dial.ts"
+import * as Dial from "../socket/Dial.ts"
 import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import type { ServerKeys } from "../socket/ServerKeys.ts"
@@ -39,7 +39,7 @@ export const met = (
   Effect.suspend(() => {
     const servername = NodeKey.hostNameOf(fingerprint)
     const options = { ...NodeTls.keysOf(key, protocols), host, port, servername }
-    return SocketDial.opening(() => tls.connect(options).setNoDelay(true), "secureConnect")
+    return Dial.opening(() => tls.connect(options).setNoDelay(true), "secureConnect")
   }).pipe(
     Effect.flatMap((socket) => {
       const certificate = NodeTls.certificateOf(socket, protocols)
@@ -51,7 +51,7 @@ export const met = (
     })
   )
 
-export const dialled = (credentials: Credentials, at: Endpoint.Endpoint): SocketDial.Connect =>
+export const dialled = (credentials: Credentials, at: Endpoint.Endpoint): Dial.Connect =>
   Effect.map(met(credentials, at), ({ socket }) => socket)
 
 /**

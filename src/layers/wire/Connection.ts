@@ -24,7 +24,7 @@ import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
-import * as SocketDial from "../socket/Dial.ts"
+import * as Dial from "../socket/Dial.ts"
 import * as IdleTimeout from "../socket/IdleTimeout.ts"
 import type { SocketWriter } from "../socket/Writer.ts"
 import { DirectClient } from "./DirectClient.ts"
@@ -81,7 +81,7 @@ export interface RpcConnection {
 /** Connects within three seconds, or fails. The connection closes with the scope. */
 export const open = Effect.fnUntraced(function* (
   endpoint: string,
-  connect: SocketDial.Connect,
+  connect: Dial.Connect,
   { pingMillis = pingMillisDefault }: Options = {}
 ) {
   const connected = yield* Deferred.make<void, EndpointUnreachable>()
@@ -119,7 +119,7 @@ export const open = Effect.fnUntraced(function* (
       hooks,
       Layer.provide(
         socket,
-        SocketDial.layer({ connect, onOpen, openMillisMax: connectMillisMax, silenceMillisMax })
+        Dial.layer({ connect, onOpen, openMillisMax: connectMillisMax, silenceMillisMax })
       ),
       RpcSerialization.layerSchemaBinary({ maxFrameSize: frameBytesMax })
     ])

@@ -10,20 +10,20 @@ import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
-import * as RpcConnection from "./Connection.ts"
+import * as Connection from "./Connection.ts"
 
 /**
  * The connections whose node has answered that it does not support frames. On a new connection, the client
  * tries frames again.
  */
-const withoutFrames = new WeakSet<RpcConnection.Rpc>()
+const withoutFrames = new WeakSet<Connection.Rpc>()
 
 const isUnknown = (defect: unknown): boolean =>
-  RpcConnection.saysUnknownRequest(String(defect instanceof Error ? defect.message : defect))
+  Connection.saysUnknownRequest(String(defect instanceof Error ? defect.message : defect))
 
 /** Runs `framed`, or falls back to `single` if the node does not support frames. */
 const framedOr = <E>(
-  node: RpcConnection.Rpc,
+  node: Connection.Rpc,
   framed: Effect.Effect<{ readonly answers: ReadonlyArray<KvFrame.Answer> }, E>,
   single: Effect.Effect<ReadonlyArray<KvFrame.Answer>, RpcClientError>
 ): Effect.Effect<ReadonlyArray<KvFrame.Answer>, E | RpcClientError> =>
@@ -55,7 +55,7 @@ const toFrameAnswer = <A, E>(
 const isAnswer = (failure: unknown): failure is KvFrame.CallFailure =>
   (failure as { readonly _tag: string })._tag !== "RpcClientError"
 
-const writeOne = (node: RpcConnection.Rpc, { command, session }: KvFrame.Write) => {
+const writeOne = (node: Connection.Rpc, { command, session }: KvFrame.Write) => {
   const sessionField = session === undefined ? {} : { session }
   switch (command._tag) {
     case "Put":
@@ -93,14 +93,14 @@ const sendEach = <A>(
  * Sends the writes. If the effect fails, the outcome of every write is unknown. If a write can have a large
  * result, send that write alone.
  */
-export const writeAll = (node: RpcConnection.Rpc, writes: ReadonlyArray<KvFrame.Write>) => {
+export const writeAll = (node: Connection.Rpc, writes: ReadonlyArray<KvFrame.Write>) => {
   const oneByOne = sendEach(writes, (write) => writeOne(node, write))
   return writes.every(({ command }) => KvFrame.isSmall(command))
     ? framedOr(node, node.KvWriteAll({ writes }), oneByOne)
     : oneByOne
 }
 
-export const getAll = (node: RpcConnection.Rpc, keys: ReadonlyArray<Uint8Array>, stale: boolean) =>
+export const getAll = (node: Connection.Rpc, keys: ReadonlyArray<Uint8Array>, stale: boolean) =>
   framedOr(
     node,
     node.KvGetAll({ keys, stale }),

@@ -16,7 +16,7 @@ import * as Schema from "effect/Schema"
 import type { SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import { EncryptionDisableUnsupported } from "../../../domain/encryption/Errors.ts"
 import { KeyId } from "../../../domain/Ids.ts"
-import * as RpcIdempotent from "../../client/Idempotent.ts"
+import * as Idempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as Client from "../Client.ts"
 import * as Failure from "../Failure.ts"
@@ -66,7 +66,7 @@ const enableStorageEnvelope = Command.make(
   Client.flags,
   Effect.fnUntraced(function* (input) {
     const client = yield* Client.connect(input)
-    const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.enableStorageEnvelope))
+    const outcome = yield* Progress.untilAnswered(Idempotent.ask(client.enableStorageEnvelope))
     yield* Output.answer(Phases.storageEnvelope(outcome))
   }, Effect.scoped)
 ).pipe(
@@ -97,7 +97,7 @@ const enableRaftEnvelope = Command.make(
   Effect.fnUntraced(function* (input) {
     const client = yield* Client.connect(input)
     if (input.dryRun) return yield* rehearse(client)
-    const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.enableRaftEnvelope))
+    const outcome = yield* Progress.untilAnswered(Idempotent.ask(client.enableRaftEnvelope))
     yield* Output.answer(Phases.raftEnvelope(outcome))
   }, Effect.scoped)
 ).pipe(

@@ -9,7 +9,7 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import type { RewriteStatus } from "../../../domain/api/AdminApi.ts"
-import * as RpcIdempotent from "../../client/Idempotent.ts"
+import * as Idempotent from "../../client/Idempotent.ts"
 import * as RewriteWait from "../../operations/RewriteWait.ts"
 import * as Client from "../Client.ts"
 import * as Output from "../Output.ts"
@@ -45,7 +45,7 @@ export const command = Command.make(
   },
   Effect.fnUntraced(function* (flags) {
     const client = yield* Client.connect(flags)
-    const start = yield* Progress.untilAnswered(RpcIdempotent.ask(client.rewrite))
+    const start = yield* Progress.untilAnswered(Idempotent.ask(client.rewrite))
     if (flags.detach) {
       const summary = start.wasAlreadyBegun
         ? `the rewrite with key ${start.keyId} was already started at index ${start.index}`

@@ -10,7 +10,7 @@ import { type PlaintextKind, plaintextKinds } from "../../../domain/scrub/ScrubP
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as RollingScrub from "../../operations/RollingScrub.ts"
 import * as ScrubWait from "../../operations/ScrubWait.ts"
-import * as CommandClient from "../Client.ts"
+import * as Client from "../Client.ts"
 import * as MemberProgress from "../MemberProgress.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
@@ -101,14 +101,14 @@ const summaryOf = ({ cutoverIndex, members }: RollingScrub.Result): string => {
 export const command = Command.make(
   "scrub",
   {
-    ...CommandClient.flags,
+    ...Client.flags,
     again: Flag.Boolean("again").pipe(
       Flag.withDescription("Also scrub members that were already scrubbed since the cutover"),
       Flag.withDefault(false)
     )
   },
   Effect.fnUntraced(function* ({ again, ...flags }) {
-    const client = yield* CommandClient.connect(flags)
+    const client = yield* Client.connect(flags)
     const result = yield* Progress.rendering(
       (event: RollingScrub.Event) => show(client, event),
       (report) => RollingScrub.run(client, { again }, report)

@@ -23,7 +23,7 @@ import { KeyEncryptionKey } from "../../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped, SlotRefused } from "../../../domain/encryption/Errors.ts"
 import { type KeySlot, SlotName } from "../../../domain/encryption/KeySlot.ts"
 import * as RecoveryKey from "../../../domain/encryption/RecoveryKey.ts"
-import * as RpcIdempotent from "../../client/Idempotent.ts"
+import * as Idempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as ChangeKek from "../../operations/ChangeKek.ts"
 import * as CommandClient from "../Client.ts"
@@ -113,7 +113,7 @@ const fingerprintText = (fingerprint: string | undefined): string =>
     : ""
 
 const addSlot = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
-  const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.addSlot(slot)))
+  const outcome = yield* Progress.untilAnswered(Idempotent.ask(client.addSlot(slot)))
   return { ...slot, ...outcome }
 })
 
