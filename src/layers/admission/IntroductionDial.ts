@@ -24,6 +24,7 @@ import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as Dial from "../peer/Dial.ts"
 import * as Tls from "../peer/Tls.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /**
  * Sends the introduction and returns the answer. With a secret, the introduction is signed and sent over TLS.
@@ -130,7 +131,7 @@ const diagnoseFailure = Effect.fnUntraced(function* (
   // A socket error means that nothing is listening there.
   if (failure.cause instanceof Error) return yield* failure
   const client = Effect.flatMap(RpcClientSocket.connect(address), ({ status }) => status)
-  const status = yield* Effect.option(Effect.timeout(Effect.scoped(client), millis))
+  const status = yield* Effect.scoped(client).pipe(RunningClock.timeout(millis), Effect.option)
   if (Option.isNone(status)) return yield* failure
   return yield* new AdmissionRefused({ by: Endpoint.format(address), reason: clientPort })
 })

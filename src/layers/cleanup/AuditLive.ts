@@ -34,6 +34,7 @@ import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 
 /**
@@ -210,8 +211,8 @@ const makeConfirmed = Effect.gen(function* () {
   const { surveyTimeoutMillis } = yield* NodeConfig
   return readIndex.pipe(
     Effect.retry(Schedule.spaced(pauseMillis)),
-    Effect.timeoutOption(surveyTimeoutMillis),
-    Effect.match({ onFailure: () => false, onSuccess: Option.isSome })
+    RunningClock.timeout(surveyTimeoutMillis),
+    Effect.isSuccess
   )
 })
 

@@ -16,6 +16,7 @@ import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import * as Target from "../../domain/api/Target.ts"
 import * as Backoff from "../../domain/Backoff.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as Endpoints from "./Endpoints.ts"
 
@@ -160,7 +161,7 @@ const askStatus = (node: Connection.Rpc) => node.AdminStatus()
 const statusAt = <E>(
   request: Effect.Effect<NodeStatus, E>
 ): Effect.Effect<NodeStatus | undefined> =>
-  Effect.catchCause(Effect.timeout(request, statusMillisMax), () => Effect.undefined)
+  Effect.catchCause(RunningClock.timeout(statusMillisMax)(request), () => Effect.undefined)
 
 /** Returns a route if the node at `target` is the leader that `follower` reports. Otherwise disconnects. */
 const openIfLeader = Effect.fnUntraced(function* (

@@ -12,6 +12,7 @@ import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Lag from "../../domain/members/Lag.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Survey from "../runtime/Survey.ts"
 import * as Output from "./Output.ts"
 
@@ -39,7 +40,10 @@ export const survey = Effect.fnUntraced(function* (
   own: NodeStatus
 ) {
   const members = yield* client.members
-  const relayed = yield* Effect.option(Effect.timeout(client.statusSurvey, 2 * answerMillisMax))
+  const relayed = yield* client.statusSurvey.pipe(
+    RunningClock.timeout(2 * answerMillisMax),
+    Effect.option
+  )
   const statusOf = (member: MemberStatus): Effect.Effect<NodeStatus | undefined, unknown> => {
     if (member.id === own.memberId) return Effect.succeed(own)
     if (Option.isNone(relayed)) return askDirectly(member)

@@ -13,6 +13,7 @@ import type * as Scope from "effect/Scope"
 import type * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import { ImportStopped } from "../operations/KvImport.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as MemberSurvey from "./MemberSurvey.ts"
 import * as Progress from "./Progress.ts"
 
@@ -121,7 +122,7 @@ const surveyed = Effect.fnUntraced(
     return sentenceOf(status.nodeName, presenceOf(yield* MemberSurvey.survey(client, status)))
   },
   Progress.during("asking which members answer"),
-  Effect.timeout(surveyMillisMax),
+  RunningClock.timeout(surveyMillisMax),
   Effect.orElseSucceed(() => undefined)
 )
 

@@ -22,6 +22,7 @@ import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import { type AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Survey from "../runtime/Survey.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as Routes from "./Routes.ts"
@@ -92,7 +93,7 @@ const make = Effect.gen(function* () {
         while: (isLagging) => isLagging,
         schedule: Schedule.spaced(matchPollMillis)
       }),
-      Effect.timeoutOption(surveyTimeoutMillis)
+      (matched) => RunningClock.timeoutOption(matched, surveyTimeoutMillis)
     )
   const requireLeader = Effect.suspend(() => {
     const { leader, role } = node.read()

@@ -12,6 +12,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Survey from "../runtime/Survey.ts"
 import * as ClusterView from "./ClusterView.ts"
 
@@ -69,7 +70,7 @@ const seriesOf = (metrics: string, name: string, label = ""): number =>
 const probeKey = new TextEncoder().encode("\u0000sealog ui")
 
 const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-  Effect.timeoutOrElse(effect, {
+  RunningClock.timeoutOrElse(effect, {
     duration: answerMillisMax,
     orElse: () => Effect.fail({ message: `timed out after ${answerMillisMax / 1_000} seconds` })
   })

@@ -26,6 +26,7 @@ import { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
 import * as RemoteLockWaiter from "../locks/RemoteLockWaiter.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as Preconditions from "./Preconditions.ts"
 import * as TicketScope from "./TicketScope.ts"
@@ -375,7 +376,7 @@ const health = HttpApiBuilder.group(KvHttpApi.api, "health", (handlers) =>
   Effect.gen(function* () {
     const store = yield* KvStore
     const probe = yield* store.range({ span: Span.empty, limit: 1 }).pipe(
-      Effect.timeout(probeMillisMax),
+      RunningClock.timeout(probeMillisMax),
       Effect.mapBoth({
         onSuccess: () => ({ healthy: true as const }),
         onFailure: ({ _tag }) =>

@@ -15,6 +15,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { type Ask, type Decision, type Newcomer, Newcomers } from "../../services/peer/Newcomers.ts"
 import { PeerKeys } from "../../services/storage/PeerKeys.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /**
  * The maximum number of newcomers tracked. At the limit, the oldest newcomer is forgotten. If it reconnects,
@@ -60,7 +61,7 @@ const make = Effect.gen(function* () {
       const { newcomer } = entry
       const answers = yield* Effect.forEach(
         members,
-        (member) => Effect.timeoutOption(askMember(member, newcomer), answerMillisMax),
+        (member) => RunningClock.timeoutOption(askMember(member, newcomer), answerMillisMax),
         { concurrency: "unbounded" }
       )
       const decision = MembershipVerdict.agreed(answers.map(Option.getOrUndefined)) ?? "unanswered"

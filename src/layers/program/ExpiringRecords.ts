@@ -25,6 +25,7 @@ import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type { Operation } from "../../domain/kv/Txn.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as KeyText from "./KeyText.ts"
 import * as KvSwap from "./KvSwap.ts"
 import * as RecordSweep from "./RecordSweep.ts"
@@ -114,7 +115,7 @@ export const make = Effect.fnUntraced(function* <S extends Expiring>({
     Effect.flatMap(Effect.fromResult(keys.encode(key)), (bytes) => commit(bytes, batch))
   )
   return <A>(key: string, step: Step<S, A>) =>
-    Effect.timeoutOrElse(join(key, step) as Effect.Effect<A, UpdateFailure>, {
+    RunningClock.timeoutOrElse(join(key, step) as Effect.Effect<A, UpdateFailure>, {
       duration: timeoutMillis,
       orElse: () => unavailable("timedOut")
     })

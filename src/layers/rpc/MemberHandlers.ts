@@ -24,6 +24,7 @@ import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Newcomers } from "../../services/peer/Newcomers.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as Requests from "./Requests.ts"
 
@@ -103,7 +104,7 @@ const makeStandingOf = Effect.gen(function* () {
       const readStanding = () =>
         MembershipVerdict.standingOf(applied?.members ?? Members.empty, newcomer)
       if (readStanding() !== "removed") {
-        yield* Effect.ignore(Effect.timeout(replica.caughtUp, capabilityTimeoutMillis))
+        yield* Effect.ignore(RunningClock.timeoutOption(replica.caughtUp, capabilityTimeoutMillis))
       }
       return { standing: readStanding() }
     })

@@ -5,6 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
+import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import { KekProviderNone, KvStore, MemoryDisk, NodeName, Sealog } from "../../../src/index.ts"
@@ -14,6 +15,7 @@ import * as Writes from "../../../src/layers/client/Writes.ts"
 import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
 import * as RetryPolicies from "../../../src/layers/front/RetryPolicies.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
+import * as ExpiringRecords from "../../../src/layers/program/ExpiringRecords.ts"
 import * as RunningClock from "../../../src/layers/runtime/RunningClock.ts"
 
 /** Blocks the thread: as under SIGSTOP, time passes and no timer fires. */
@@ -50,8 +52,14 @@ describe("a paused process", () => {
       const get = yield* Gets.make(way(), { deadlineMillis, stale: false })
       const write = yield* Writes.make(way(), { deadlineMillis, isPatient: true })
       const session = { sessionId: "0".repeat(32), sequence: 1 } as never
+      const update = yield* ExpiringRecords.make({
+        prefix: "r/",
+        schema: Schema.Struct({ expiresAtMillis: Schema.Finite }),
+        timeout: deadlineMillis
+      })
       const calls: Record<string, Effect.Effect<unknown, { readonly _tag: string }>> = {
         proposal: store.put(key, key),
+        record: update("a", (_, now) => [undefined, { expiresAtMillis: now + 60_000 }]),
         patience: duringElection(election(key)),
         request: Effect.retry(election(key), yield* RetrySchedule.until(deadlineMillis)),
         get: get(key),
