@@ -286,7 +286,7 @@ describe("the rules have teeth", () => {
     [commandsNeedNoTests, "scripts/start.ts", 'import "../test/support/Seed.ts"\n'],
     [commandsNeedNoTests, "scripts/demo/Scenes.ts", 'import "../nemesis.ts"\n'],
     [walls, layer, 'import * as Kv from "../command/kv/Kv.ts"\n'],
-    [walls, "src/layers/runtime/TimeSlice.ts", 'import * as Node from "./node/Node.ts"\n'],
+    [walls, "src/layers/runtime/TimeSlice.ts", 'import * as Node from "../node/Node.ts"\n'],
     [walls, "src/layers/attic/Old.ts", header],
     [proofs, core, "/** A file. Proof:\n * `test/none/None.test.ts`. */\n"],
     [proofs, core, "/** A file.\n * Proof: `test/tidy.test.ts`,\n * `None.test.ts`. */\n"],

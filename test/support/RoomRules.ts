@@ -66,8 +66,12 @@ interface File {
   readonly text: string
 }
 
-/** Returns `undefined` for a file that is not in a folder of `src/layers`. */
-const roomOf = (path: string): string | undefined => /^src\/layers\/([^/]+)\//.exec(path)?.[1]
+/**
+ * Returns `undefined` for a file that is not in a folder of `src/layers`, and for the folders `runtime` and
+ * `decorators`, which every folder may import.
+ */
+const roomOf = (path: string): string | undefined =>
+  /^src\/layers\/(?!runtime\/|decorators\/)([^/]+)\//.exec(path)?.[1]
 
 /** The paths of the project's files that a file imports, for types too. */
 const targetsOf = ({ path, text }: File): ReadonlyArray<string> =>

@@ -91,7 +91,8 @@ export function changeEncryption(
   if (missingKeys.length > 0) throw new NeedsKeys(missingKeys)
   state.changeSidecar(sidecar)
   // If the cutover happens in the Raft term in which the cluster was founded, the log never held plaintext
-  // user data. The flag `isSealedFromStart` records that fact. The flag requires `Level.accessStaysClosed` or higher.
+  // user data. The flag `isSealedFromStart` records that fact. The flag requires `Level.accessStaysClosed` or
+  // higher.
   if (command._tag === "EnableRaftEnvelope" && state.members.level >= Level.accessStaysClosed) {
     state.members = { ...state.members, isSealedFromStart: term === Founding.term }
   }

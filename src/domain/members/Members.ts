@@ -36,7 +36,9 @@ export interface Members {
    * machine then need an access file. Always false below `Level.accessStaysClosed`.
    */
   readonly isClosed: boolean
-  /** True if the cluster was encrypted before its first write. Always false below `Level.accessStaysClosed`. */
+  /**
+   * True if the cluster was encrypted before its first write. Always false below `Level.accessStaysClosed`.
+   */
   readonly isSealedFromStart: boolean
   /**
    * The id of the DEK from which the cluster key is derived (SPEC §21). 0 stands for the oldest storage DEK.

@@ -5,10 +5,10 @@
  * Shape: a version byte, a 2-byte count, and then the members in ascending order of id, as `Member` encodes
  * them. A context that describes no member is empty.
  *
- * Version 0x01 has no pins, and version 0x02 has pins. Below `Level.memberPins`, some members might run a release
- * that cannot read version 0x02. All replicas must reach the same result, so newer releases also reject
- * version 0x02 at those levels. Version 0x03 has the bytes of version 0x02, and describes joining learners.
- * It is rejected below `Level.joiningLearners`.
+ * Version 0x01 has no pins, and version 0x02 has pins. Below `Level.memberPins`, some members might run a
+ * release that cannot read version 0x02. All replicas must reach the same result, so newer releases also
+ * reject version 0x02 at those levels. Version 0x03 has the bytes of version 0x02, and describes joining
+ * learners. It is rejected below `Level.joiningLearners`.
  * Proof: `test/domain/members/MembersRecord.test.ts`.
  */
 import * as Result from "effect/Result"

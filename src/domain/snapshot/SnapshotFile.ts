@@ -109,8 +109,9 @@ const slotsOf = ({ origin: { proofs, signature }, slot }: Head): ReadonlyArray<S
 }
 
 /**
- * Returns the file's format version. From `Level.sealedNodeKeys` on, the version is the cluster's level. A Sealog
- * release that is too old for that level therefore reports an unknown version instead of a damaged file.
+ * Returns the file's format version. From `Level.sealedNodeKeys` on, the version is the cluster's level. A
+ * Sealog release that is too old for that level therefore reports an unknown version instead of a damaged
+ * file.
  */
 const versionOf = (level: number): number => (level < Level.sealedNodeKeys ? firstVersion : level)
 

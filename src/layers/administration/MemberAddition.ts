@@ -146,8 +146,8 @@ const resumeAdditions = Effect.fnUntraced(function* (
 /**
  * Builds the check that runs before a node is added or promoted (SPEC §15). If the cluster has DEKs, the
  * check verifies that the node can use them, and registers the node as a writer (a node that may encrypt log
- * entries). If the cluster's level is at least `Level.memberPins`, the check returns the pin (public key hash) of
- * a joining node.
+ * entries). If the cluster's level is at least `Level.memberPins`, the check returns the pin (public key
+ * hash) of a joining node.
  */
 const makeRequireCapable = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
   const applied = yield* AppliedState

@@ -1,6 +1,7 @@
 /**
  * Validates the arguments of administration, locks and elections, for programs without type checking. As in
- * `ByteArguments`, a refused argument causes a defect. Proof: `test/layers/decorators/OptionArguments.test.ts`.
+ * `ByteArguments`, a refused argument causes a defect. Proof:
+ * `test/layers/decorators/OptionArguments.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

@@ -1,6 +1,6 @@
 /**
- * The services that RPC handlers and embedding programs call. A call passes through retries (`RetryPolicies`),
- * then through forwarding, and then reaches the node's own service (SPEC §9, §13).
+ * The services that RPC handlers and embedding programs call. A call passes through retries
+ * (`RetryPolicies`), then through forwarding, and then reaches the node's own service (SPEC §9, §13).
  *
  * Retries are outermost, so that a call starts over and finds the new leader after an election.
  * Proof: `test/layers/front/Forwarding.test.ts`.

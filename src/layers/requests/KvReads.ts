@@ -4,7 +4,8 @@
  *
  * All rows of a page are read from the same state. A linearizable read waits until this node has applied the
  * log up to the read index.
- * Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/ResponseBudget.test.ts`, `test/e2e/LargeReads.test.ts`.
+ * Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/ResponseBudget.test.ts`,
+ * `test/e2e/LargeReads.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
@@ -49,7 +50,9 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
       appliedRevision >= atLeast ? Effect.void : caughtUp
     )
   }
-  /** Waits until the applied state is recent enough, and then runs `read` in a time slice (`SharedTimeSlice`). */
+  /**
+   * Waits until the applied state is recent enough, and then runs `read` in a time slice (`SharedTimeSlice`).
+   */
   const inTurn = <A, E>(options: Freshness, read: Effect.Effect<A, E>) =>
     Effect.andThen(
       ready(options),

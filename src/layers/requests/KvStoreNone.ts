@@ -15,7 +15,8 @@ import { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 
 /**
- * Rejects a call with an `AccessDenied` defect, which `PermissionGuard.refusalFails` turns into a normal failure.
+ * Rejects a call with an `AccessDenied` defect, which `PermissionGuard.refusalFails` turns into a normal
+ * failure.
  */
 const refusal = Effect.die(new AccessDenied({ reason: "noStore" }))
 

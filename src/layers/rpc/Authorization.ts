@@ -140,8 +140,8 @@ const make = Effect.gen(function* () {
 type LogDenial = Effect.Success<typeof DeniedRequests.make>
 
 /**
- * Provides `CallAuthorizer` to the handler of a frame, which is a batch of calls. The handler authorizes each call
- * as if it had been sent alone.
+ * Provides `CallAuthorizer` to the handler of a frame, which is a batch of calls. The handler authorizes each
+ * call as if it had been sent alone.
  */
 const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
   const { confirmed, current } = yield* AccessAdmin

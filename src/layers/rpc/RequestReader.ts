@@ -3,7 +3,8 @@
  *
  * A large request is read only after memory is reserved for the whole request. A client without access cannot
  * reserve memory. Clients therefore cannot fill the memory with unfinished requests, and a slow client cannot
- * keep other clients waiting. Proof: `test/layers/rpc/RequestReader.test.ts`, `test/security/Strangers.test.ts`.
+ * keep other clients waiting. Proof: `test/layers/rpc/RequestReader.test.ts`,
+ * `test/security/Strangers.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,6 @@
 /**
- * An in-memory version of `LeftoverFilesDirectory`. The only possible leftovers on a {@link MemoryDisk} are other
- * state generations.
+ * An in-memory version of `LeftoverFilesDirectory`. The only possible leftovers on a {@link MemoryDisk} are
+ * other state generations.
  *
  * Proof: `test/contracts/Audit.ts`.
  */
