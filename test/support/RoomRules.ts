@@ -3,8 +3,8 @@ import { posix } from "node:path"
 import { importsOf, type Rule } from "./ImportRules.ts"
 
 /**
- * The folders that each folder of `src/layers` may import. Every folder may import the files in `src/layers`
- * itself. A row names only folders above it, so there is no cycle.
+ * The folders that each folder of `src/layers` may import. Every folder may import `runtime` and
+ * `decorators`. A row names only folders above it, so there is no cycle.
  */
 export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   administration: [],

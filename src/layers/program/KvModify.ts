@@ -75,9 +75,9 @@ export interface Replacement<A> {
 }
 
 /**
- * Calls `change` with the key's current entry. If `change` returns a `ReplaceMemberAdvice`, stores its
- * `bytes` and returns its `result`. If `change` returns `undefined`, writes nothing. After a conflict, calls
- * `change` again with the newer entry.
+ * Calls `change` with the key's current entry. If `change` returns a `Replacement`, stores its `bytes` and
+ * returns its `result`. If `change` returns `undefined`, writes nothing. After a conflict, calls `change`
+ * again with the newer entry.
  */
 export const run = <A, E, R>(
   store: Store,
