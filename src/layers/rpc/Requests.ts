@@ -30,14 +30,14 @@ const cacheMillis = 250
  * would keep serving clients whose access was revoked. The node's operator can still read the node's data.
  */
 const makeUnlessRemoved = Effect.gen(function* () {
-  const { read } = yield* NodeStatus
+  const { read, unready: readUnready = () => read().unready } = yield* NodeStatus
   const nowMillis = yield* MonotonicClock.now
   let checkedAt = Number.NEGATIVE_INFINITY
   let removal: NotLeader | undefined
   const refresh = () => {
     if (nowMillis() - checkedAt < cacheMillis) return
     checkedAt = nowMillis()
-    const { unready } = read()
+    const unready = readUnready()
     removal =
       unready?.reason === "Removed"
         ? new NotLeader({ leader: undefined, detail: unready.detail })

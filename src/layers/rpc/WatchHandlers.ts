@@ -74,7 +74,7 @@ type WatchEnd = Effect.Effect<never, NodeStopped | NotLeader>
  */
 const makeWatchEnd = Effect.gen(function* () {
   const { current } = yield* AccessAdmin
-  const status = yield* NodeStatus
+  const { read, unready: readUnready = () => read().unready } = yield* NodeStatus
   const { draining } = yield* RpcDrain
   /** The waiting watchers. A `Set` is used because each change can add and remove thousands of watchers. */
   const watchers = new Set<(failure: WatchEnd) => void>()
@@ -102,7 +102,7 @@ const makeWatchEnd = Effect.gen(function* () {
     for (const resume of [...watchers]) resume(recheck as WatchEnd)
   }
   const checkStatus = Effect.sync(() => {
-    const { unready } = status.read()
+    const unready = readUnready()
     judgeAgain()
     if (isStopping) return
     if (unready === undefined) failure = undefined
