@@ -185,48 +185,49 @@ function readMessage(reader: ByteReader, ends: Ends): Message {
     const requester = readMember(reader)
     return { _tag: "ReadIndex", ...ends, request: { requester, requestId: reader.u64BigInt() } }
   }
-  const head = { ...ends, term: reader.u64() as Term }
+  const { from, to } = ends
+  const term = reader.u64() as Term
   switch (tag) {
     case tags.Append:
-      return readAppend(reader, head)
+      return readAppend(reader, ends, term)
     case tags.AppendResponse: {
       const index = readIndex(reader)
       const rejectionHint = readFlag(reader) ? readPosition(reader) : undefined
-      return { _tag: "AppendResponse", ...head, index, rejectionHint }
+      return { _tag: "AppendResponse", from, to, term, index, rejectionHint }
     }
     case tags.Vote: {
       const last = readPosition(reader)
-      return { _tag: "Vote", ...head, last, isTransfer: readFlag(reader) }
+      return { _tag: "Vote", from, to, term, last, isTransfer: readFlag(reader) }
     }
     case tags.PreVote:
-      return { _tag: "PreVote", ...head, last: readPosition(reader) }
+      return { _tag: "PreVote", from, to, term, last: readPosition(reader) }
     case tags.VoteResponse:
-      return { _tag: "VoteResponse", ...head, ...readVote(reader) }
+      return { _tag: "VoteResponse", from, to, term, ...readVote(reader) }
     case tags.PreVoteResponse:
-      return { _tag: "PreVoteResponse", ...head, ...readVote(reader) }
+      return { _tag: "PreVoteResponse", from, to, term, ...readVote(reader) }
     case tags.Heartbeat: {
       const commit = readIndex(reader)
-      return { _tag: "Heartbeat", ...head, commit, readPosition: reader.u64() }
+      return { _tag: "Heartbeat", from, to, term, commit, readPosition: reader.u64() }
     }
     case tags.HeartbeatResponse:
-      return { _tag: "HeartbeatResponse", ...head, readPosition: reader.u64() }
+      return { _tag: "HeartbeatResponse", from, to, term, readPosition: reader.u64() }
     case tags.InstallSnapshot: {
       const position = readPosition(reader)
       const membership = MembershipRecord.read(reader)
-      return { _tag: "InstallSnapshot", ...head, snapshot: { ...position, membership } }
+      return { _tag: "InstallSnapshot", from, to, term, snapshot: { ...position, membership } }
     }
     case tags.TransferLeadership:
-      return { _tag: "TransferLeadership", ...head, transferee: readMember(reader) }
+      return { _tag: "TransferLeadership", from, to, term, transferee: readMember(reader) }
     case tags.ReadIndexResponse: {
       const index = readIndex(reader)
-      return { _tag: "ReadIndexResponse", ...head, index, requestId: reader.u64BigInt() }
+      return { _tag: "ReadIndexResponse", from, to, term, index, requestId: reader.u64BigInt() }
     }
     default:
-      return { _tag: "TimeoutNow", ...head }
+      return { _tag: "TimeoutNow", from, to, term }
   }
 }
 
-function readAppend(reader: ByteReader, head: Ends & { readonly term: Term }): Append {
+function readAppend(reader: ByteReader, { from, to }: Ends, term: Term): Append {
   const previous = readPosition(reader)
   const commit = readIndex(reader)
   const count = reader.count("u32", entryHeaderBytes)
@@ -234,11 +235,11 @@ function readAppend(reader: ByteReader, head: Ends & { readonly term: Term }): A
   for (let at = 0; at < count && !reader.isRefused; at++) {
     const index = (previous.index + 1 + at) as LogIndex
     if (!Number.isSafeInteger(index)) reader.refuse("outOfRange")
-    const term = reader.within("u64", 1, Number.MAX_SAFE_INTEGER) as Term
+    const entryTerm = reader.within("u64", 1, Number.MAX_SAFE_INTEGER) as Term
     const kind = kinds[reader.choice(1, kinds.length, "unknownTag") - 1] ?? "normal"
-    entries.push({ term, index, kind, data: reader.block("u32", 0, 0xffffffff) })
+    entries.push({ term: entryTerm, index, kind, data: reader.block("u32", 0, 0xffffffff) })
   }
-  return { _tag: "Append", ...head, previous, entries, commit }
+  return { _tag: "Append", from, to, term, previous, entries, commit }
 }
 
 function readVote(reader: ByteReader): Pick<VoteResponse, "granted" | "committed"> {
