@@ -175,7 +175,8 @@ const makeKeep = Effect.gen(function* () {
     const history = History.isKept(applied.history) ? applied.history : undefined
     const bytesMax = bytes ?? history?.bytesMax ?? Limits.historyBytesDefault
     const isDue = isRenewed && nowMillis() - renewedAt >= historyIdleMillis / renewalsMax
-    if (isDue || history?.bytesMax !== bytesMax) {
+    // Always propose a limit, because this node may not have applied the latest one.
+    if (isDue || bytes !== undefined || history === undefined) {
       yield* coordinator.keepHistory(bytesMax)
       // Remember the time, to limit the rate of renewals. Only the leader reaches this line. On a follower,
       // `keepHistory` fails, and the call is forwarded to the leader.
