@@ -6,7 +6,14 @@ import type * as Operations from "../../../src/domain/api/Operations.ts"
 import { isDefinite, tagOf } from "../ClusterCalls.ts"
 import type { Observer, Request } from "../SimulatedRpc.ts"
 import type { World } from "../World.ts"
-import { type ClusterHistory, clusterKeyOf, namesOf, type State, slotOf } from "./ClusterHistory.ts"
+import {
+  type ClusterHistory,
+  clusterKeyOf,
+  namesOf,
+  type State,
+  slotOf,
+  usesExposedKey
+} from "./ClusterHistory.ts"
 import { type Claim, claims, type Success } from "./OperationClaims.ts"
 
 /** `endedAt` stays infinite while the request may still take effect. */
@@ -84,7 +91,8 @@ export class ClaimsHold {
         const hasRival = this.calls.some(
           (other) => other !== call && tags.includes(other.tag) && other.endedAt >= startedAt
         )
-        if (hasRival) return
+        // A leader replaces an exposed key without a request.
+        if (hasRival || (request.tag === "RotateDek" && states.some(usesExposedKey))) return
         findings.reach("nothing was done")
         const parts = new Set(
           states.map((state) => claim.touches?.(state, request.payload as never))

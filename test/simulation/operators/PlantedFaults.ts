@@ -44,7 +44,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
     ],
     violation: /^fingerprint/,
-    seed: 64
+    seed: 84
   },
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
@@ -67,7 +67,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "domain/members/Administration.ts", from: "newcomer.learner !== true &&", to: "" }
     ],
     violation: /was to stay a learner/,
-    seed: 3
+    seed: 23
   },
   removalWithoutProbe: {
     edits: [
@@ -89,12 +89,12 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^unfinished: .*removed as compromised/,
-    seed: 3
+    seed: 18
   },
   statusHidesEncryption: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
     violation: /^status: it passes/,
-    seed: 1
+    seed: 21
   },
   scrubWithoutCatchUp: {
     edits: [
@@ -105,6 +105,6 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: ScrubMember/,
-    seed: 56
+    seed: 141
   }
 }
