@@ -54,7 +54,10 @@ export interface KeystoreSlots {
   readonly wrap: (
     keys: ReadonlyArray<WrappedKey>,
     slots: ReadonlyArray<KeySlot>,
-    options?: { readonly isExposed: boolean }
+    options?: {
+      /** Marks every key as exposed, as after the removal of a compromised member. */
+      readonly isExposed: boolean
+    }
   ) => ReadonlyArray<NewKey>
   /**
    * Generates a throwaway data key, wrapped for the KEKs in `slots`. By unwrapping this key, a node proves

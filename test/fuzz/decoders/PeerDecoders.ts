@@ -1,5 +1,6 @@
 /** The formats that arrive at the peer port (SPEC §3, §9, §16). */
 import * as Result from "effect/Result"
+import { ByteWriter } from "../../../src/domain/bytes/ByteWriter.ts"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import type {
   ClusterId,
@@ -18,10 +19,12 @@ import * as Introduction from "../../../src/domain/peer/Introduction.ts"
 import * as Invitation from "../../../src/domain/peer/Invitation.ts"
 import * as Join from "../../../src/domain/peer/Join.ts"
 import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
+import * as KeyProof from "../../../src/domain/peer/KeyProof.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as PeerKeysRecord from "../../../src/domain/peer/PeerKeysRecord.ts"
 import * as PeerMessages from "../../../src/domain/peer/PeerMessages.ts"
 import * as SealedNodeKey from "../../../src/domain/peer/SealedNodeKey.ts"
+import * as Signature from "../../../src/domain/peer/Signature.ts"
 import * as SignedMessage from "../../../src/domain/peer/SignedMessage.ts"
 import * as Membership from "../../../src/domain/raft/Membership.ts"
 import * as MembershipRecord from "../../../src/domain/raft/MembershipRecord.ts"
@@ -29,6 +32,9 @@ import type { Message } from "../../../src/domain/raft/Message.ts"
 import { type Decoder, piecesOf, refused, type Verdict } from "../Decoder.ts"
 import { codec, groupId } from "./Codec.ts"
 import { incarnation, nodeName } from "./LogDecoders.ts"
+
+const keyProofOf = (proof: Signature.Signature) =>
+  Signature.write(ByteWriter.allocate(Signature.bytes), proof).done()
 
 const member = (id: number) => id as MemberId
 const ends = { from: member(2), to: member(1) }
@@ -257,6 +263,14 @@ export const decoders: ReadonlyArray<Decoder> = [
     refusals: malformed,
     decode: SignedMessage.decode,
     encode: SignedMessage.encode
+  }),
+  codec({
+    name: "key-proof",
+    modules: ["domain/peer/KeyProof.ts"],
+    seeds: [keyProofOf(voucher)],
+    refusals: malformed,
+    decode: KeyProof.decode,
+    encode: keyProofOf
   }),
   codec({
     name: "peer-keys",
