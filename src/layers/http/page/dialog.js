@@ -2,7 +2,7 @@
 import { at, focusAgain, made } from "./elements.js"
 import * as session from "./session.js"
 
-/** @typedef {import("../UiActions.ts").Told} Told */
+/** @typedef {import("../UiActions.ts").ActionResult} ActionResult */
 /** @typedef {{ title: string, text: string, go: string, action: object, rehearse?: boolean }} Proposal */
 /** @typedef {Proposal & { closesOnSuccess?: boolean }} Plan */
 
@@ -15,7 +15,7 @@ let current
 /** The button that opened the dialog. @type {{ id: string, section: Element | null }} */
 let opener = { id: "", section: null }
 
-/** @param {object} action @returns {Promise<Told & { error?: string, message?: string }>} */
+/** @param {object} action @returns {Promise<ActionResult & { error?: string, message?: string }>} */
 const ask = async (action) => {
   try {
     const answer = await session.post("/do", action)
