@@ -48,6 +48,7 @@ const samples = [
     places: [{ reason: "clients", clients: ["app"], isUnrecorded: true }]
   }),
   new Encryption.TooManyDeks({ countMax: 1024 }),
+  new Encryption.SlotRefused({ slotName: "kek", reason: "lastSlot" }),
   new Encryption.RotationOutcomeUnknown({ purpose: "raft", replaces: 7, cause: "no answer" }),
   new Encryption.EncryptionDisableUnsupported({}),
   new Encryption.KekMismatch({ keyIds: [1, 2] }),
