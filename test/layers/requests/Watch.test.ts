@@ -5,7 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
+import * as Limits from "../../../src/domain/Limits.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
 import { describeWatch } from "../../contracts/Watch.ts"
@@ -21,6 +23,21 @@ describeWatch(
   Effect.gen(function* () {
     const { address } = yield* servedNode
     return servicesOf(yield* Layer.build(SealogClient.layer({ endpoints: [address] })))
+  })
+)
+
+it.live("a limit goes through the log even if this node believes that it is set", () =>
+  Effect.gen(function* () {
+    const { node } = yield* servedNode
+    const { watch } = servicesOf(node)
+    const lastIndex = () => Context.get(node, NodeStatus).read().lastIndex
+    const limit = { bytes: Limits.historyBytesMin }
+    yield* watch.keep(limit)
+    const before = lastIndex()
+    yield* watch.keep({})
+    assert.strictEqual(lastIndex(), before)
+    yield* watch.keep(limit)
+    assert.strictEqual(lastIndex(), before + 1)
   })
 )
 
