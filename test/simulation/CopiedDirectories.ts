@@ -17,7 +17,7 @@ import * as Raft from "../../src/domain/raft/Raft.ts"
 import type { Station } from "../../src/layers/peer/MemoryNetwork.ts"
 import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
-import { TestCluster as MemoryCluster } from "../support/TestCluster.ts"
+import { TestCluster } from "../support/TestCluster.ts"
 import { settings } from "./ClusterCalls.ts"
 import { sourceOf } from "./Keks.ts"
 import { Sim } from "./Sim.ts"
@@ -109,7 +109,7 @@ class RunningCopy {
   private readonly copy: Copy
   private readonly id: number
   private readonly sim: Sim
-  private readonly cluster: MemoryCluster
+  private readonly cluster: TestCluster
   private raft: Raft.Raft | undefined
   private isOver = false
 
@@ -121,7 +121,7 @@ class RunningCopy {
     this.id = idOf(world, copy)!
     this.sim = new Sim(seed)
     this.sim.advance(world.sim.currentTimeMillisUnsafe())
-    this.cluster = new MemoryCluster({
+    this.cluster = new TestCluster({
       founders: world.names.slice(0, program.founders),
       seed,
       settings,

@@ -8,7 +8,7 @@ import * as Option from "effect/Option"
 import type { SessionSequence } from "../../src/domain/log/Request.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import * as NodeCalls from "../support/NodeCalls.ts"
-import { TestCluster as MemoryCluster, type NodeServices } from "../support/TestCluster.ts"
+import { type NodeServices, TestCluster } from "../support/TestCluster.ts"
 import { settings } from "./ClusterCalls.ts"
 import { anyOf } from "./Keks.ts"
 import type { SimulatedDisk } from "./SimulatedDisk.ts"
@@ -20,12 +20,12 @@ export interface LifeOptions {
 }
 
 export class Life {
-  readonly cluster: MemoryCluster
+  readonly cluster: TestCluster
   private readonly names: ReadonlyArray<string>
 
   constructor({ disks, seed }: LifeOptions) {
     this.names = disks.map(({ name }) => name)
-    this.cluster = new MemoryCluster({
+    this.cluster = new TestCluster({
       founders: this.names,
       seed,
       settings,

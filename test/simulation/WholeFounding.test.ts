@@ -12,7 +12,7 @@ import { BeginsSealed } from "../../src/services/admission/BeginsSealed.ts"
 import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
 import { LocalStore } from "../../src/services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
-import { TestCluster as MemoryCluster } from "../support/TestCluster.ts"
+import { TestCluster } from "../support/TestCluster.ts"
 import { settings } from "./ClusterCalls.ts"
 import { Sim } from "./Sim.ts"
 import { type DiskWatch, SimulatedDisk } from "./SimulatedDisk.ts"
@@ -34,7 +34,7 @@ function partlyFounded({ makeCore = Raft.make, stores = NodeMemory.stores }: Bug
     stateReplaced: () => {}
   }
   const makeDisk = (name: string) => new SimulatedDisk(name, watch)
-  const cluster = new MemoryCluster({ founders, settings, stores, makeDisk })
+  const cluster = new TestCluster({ founders, settings, stores, makeDisk })
   cluster.network.fate = () => [2]
   const cutoverIndexOf = (name: string) => cluster.applier(name).sidecar.raftEnvelopeCutoverIndex
   const exit = new Sim(1).run(

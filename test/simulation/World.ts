@@ -16,11 +16,7 @@ import { BeginsSealed } from "../../src/services/admission/BeginsSealed.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
-import {
-  clusterId,
-  TestCluster as MemoryCluster,
-  type NodeServices
-} from "../support/TestCluster.ts"
+import { clusterId, type NodeServices, TestCluster } from "../support/TestCluster.ts"
 import { operatedSettings, settings, tagOf } from "./ClusterCalls.ts"
 import { Findings } from "./Findings.ts"
 import { GateKeepsOut } from "./invariants/GateKeepsOut.ts"
@@ -54,7 +50,7 @@ export class World {
   readonly findings: Findings
   readonly watch: Watch
   private readonly gate: GateKeepsOut
-  readonly cluster: MemoryCluster
+  readonly cluster: TestCluster
   readonly rpc: SimulatedRpc = new SimulatedRpc(this)
   readonly nodes = new Map<string, SimulatedNode>()
   /** Node names by member id. A spare gets an id when it is admitted. */
@@ -96,7 +92,7 @@ export class World {
     for (const [at, name] of names.slice(0, program.founders).entries()) {
       this.nameOf.set(at + 1, name)
     }
-    this.cluster = new MemoryCluster({
+    this.cluster = new TestCluster({
       founders: names.slice(0, program.founders),
       seed: program.seed,
       settings: { ...(program.founding ? operatedSettings : settings), ...planted.settings },

@@ -19,14 +19,13 @@ export type Call = <T extends Tag>(
   ...args: Operations.Arguments<T>
 ) => Effect.Effect<Operations.SuccessOf<T>, Failure<T>>
 
-type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
 type Send<T extends Tag> = (
   payload: Operations.PayloadOf<T>
 ) => Effect.Effect<Operations.SuccessOf<T>, Operations.FailureOf<T> | RpcClientError>
 
 /** Returns a function that sends operations through `ask`. */
 export const make =
-  ({ ask }: Pick<Sender, "ask">): Call =>
+  ({ ask }: Pick<Endpoints.Sender, "ask">): Call =>
   <T extends Tag>(tag: T, ...[payload]: Operations.Arguments<T>) => {
     const requestPayload = payload as Operations.PayloadOf<T>
     const repeat = Operations.repeatOf(tag, requestPayload)

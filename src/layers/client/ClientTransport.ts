@@ -7,9 +7,6 @@ import type * as Target from "../../domain/api/Target.ts"
 import * as Endpoints from "./Endpoints.ts"
 import * as LeaderWay from "./LeaderWay.ts"
 
-/** Sends requests to a node, and switches to another node if the connection fails. */
-export type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
-
 export interface Options extends Pick<Endpoints.Options, "credentials"> {
   readonly endpoints: ReadonlyArray<Target.Target>
   /** How long a request is retried. It is always tried at least once. */
@@ -24,9 +21,9 @@ export class ClientTransport extends Context.Service<
   ClientTransport,
   {
     /** The connections, which all services of the client share. */
-    readonly way: Sender
+    readonly way: Endpoints.Sender
     /** Carries writes and linearizable gets to the leader. If it is absent, they use `way`. */
-    readonly leaderWay?: Sender
+    readonly leaderWay?: Endpoints.Sender
     /** How long a request is retried. It is always tried at least once. */
     readonly deadlineMillis: number
   }

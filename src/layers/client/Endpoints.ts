@@ -261,3 +261,6 @@ export const make = Effect.fnUntraced(function* (
     }
   }
 })
+
+/** Sends requests to a node, and switches to another node if the connection fails. */
+export type Sender = Effect.Success<ReturnType<typeof make>>

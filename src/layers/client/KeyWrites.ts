@@ -15,7 +15,7 @@ import * as Limits from "../../domain/Limits.ts"
 import * as LeaseErrors from "../../domain/lease/Errors.ts"
 import type { PutOptions, TxnOptions, WriteOptions } from "../../services/requests/KvStore.ts"
 import * as Calls from "./Calls.ts"
-import type { Sender } from "./ClientTransport.ts"
+import type { Sender } from "./Endpoints.ts"
 import * as Writes from "./Writes.ts"
 
 export const make = Effect.fnUntraced(function* (way: Sender, options: Writes.Options) {

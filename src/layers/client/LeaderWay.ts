@@ -20,8 +20,6 @@ import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as Endpoints from "./Endpoints.ts"
 
-type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
-
 /** The pause between two checks of the leader. It doubles for as long as the leader is out of reach. */
 const pauseMillis = { min: 5_000, max: 80_000 }
 /** How long a node may take to report its status. */
@@ -52,10 +50,10 @@ const routeOf = (parts: Pick<Route, "close" | "connection">): Route => ({
  * sockets and network addresses does not move, because its rights differ between the two.
  */
 export const make = Effect.fnUntraced(function* (
-  way: Sender,
+  way: Endpoints.Sender,
   endpoints: ReadonlyArray<Target.Target>,
   options: Endpoints.Options
-): Effect.fn.Return<Sender, never, Scope.Scope> {
+): Effect.fn.Return<Endpoints.Sender, never, Scope.Scope> {
   const isMixed = new Set(endpoints.map(Target.isLocalSocket)).size > 1
   if (endpoints.length === 1 || isMixed) return way
   const scope = yield* Effect.scope
@@ -68,7 +66,7 @@ export const make = Effect.fnUntraced(function* (
     !route.hasFailed && route.connection?.isAnswering() === true && route.connection.isOpen()
       ? route
       : home
-  const ask: Sender["ask"] = (repeat, call) =>
+  const ask: Endpoints.Sender["ask"] = (repeat, call) =>
     Effect.suspend(() => {
       if (repeat !== "never") return way.ask(repeat, call)
       if (move !== undefined) return Effect.andThen(Deferred.await(move), ask(repeat, call))

@@ -37,13 +37,11 @@ export const connect = Effect.fnUntraced(function* (
 
 export type Client = ReturnType<typeof clientOf>
 
-type Sender = Effect.Success<ReturnType<typeof Endpoints.make>>
-
 /**
  * Builds the client that the command line uses, with one method per request, on top of an `Endpoints`
  * connection.
  */
-export const clientOf = ({ ask, endpoint }: Sender) => {
+export const clientOf = ({ ask, endpoint }: Endpoints.Sender) => {
   const call = Calls.make({ ask })
   return {
     call,

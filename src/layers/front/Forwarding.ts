@@ -13,7 +13,7 @@ import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
 import { type Member, MemberConnection } from "../../services/front/MemberConnection.ts"
-import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 import * as ForwardedOutcome from "./ForwardedOutcome.ts"
 
@@ -27,10 +27,10 @@ export const isElsewhere = (error: unknown): error is NotLeader & { readonly lea
  */
 export const makeUnlessRemoved = Effect.map(
   NodeStatus,
-  ({ read, unready: readUnready = () => read().unready }) =>
+  (status) =>
     <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NotLeader, R> =>
       Effect.mapError(request, (refusal) => {
-        const unready = refusal instanceof NotLeader ? readUnready() : undefined
+        const unready = refusal instanceof NotLeader ? unreadyOf(status) : undefined
         return unready?.reason === "Removed"
           ? new NotLeader({ leader: undefined, detail: unready.detail })
           : refusal

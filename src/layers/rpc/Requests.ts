@@ -12,7 +12,7 @@ import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
-import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
@@ -30,14 +30,14 @@ const cacheMillis = 250
  * would keep serving clients whose access was revoked. The node's operator can still read the node's data.
  */
 const makeUnlessRemoved = Effect.gen(function* () {
-  const { read, unready: readUnready = () => read().unready } = yield* NodeStatus
+  const status = yield* NodeStatus
   const nowMillis = yield* MonotonicClock.now
   let checkedAt = Number.NEGATIVE_INFINITY
   let removal: NotLeader | undefined
   const refresh = () => {
     if (nowMillis() - checkedAt < cacheMillis) return
     checkedAt = nowMillis()
-    const unready = readUnready()
+    const unready = unreadyOf(status)
     removal =
       unready?.reason === "Removed"
         ? new NotLeader({ leader: undefined, detail: unready.detail })

@@ -14,7 +14,7 @@ import { WatchApi } from "../../domain/api/WatchApi.ts"
 import { type NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
-import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import type { Room } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
@@ -74,7 +74,7 @@ type WatchEnd = Effect.Effect<never, NodeStopped | NotLeader>
  */
 const makeWatchEnd = Effect.gen(function* () {
   const { current } = yield* AccessAdmin
-  const { read, unready: readUnready = () => read().unready } = yield* NodeStatus
+  const status = yield* NodeStatus
   const { draining } = yield* RpcDrain
   /** The waiting watchers. A `Set` is used because each change can add and remove thousands of watchers. */
   const watchers = new Set<(failure: WatchEnd) => void>()
@@ -102,7 +102,7 @@ const makeWatchEnd = Effect.gen(function* () {
     for (const resume of [...watchers]) resume(recheck as WatchEnd)
   }
   const checkStatus = Effect.sync(() => {
-    const unready = readUnready()
+    const unready = unreadyOf(status)
     judgeAgain()
     if (isStopping) return
     if (unready === undefined) failure = undefined

@@ -8,7 +8,7 @@
  */
 import type { Unready } from "../../domain/engine/Readiness.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
-import type { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { type NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 
 /** The result of a health or readiness check. `text` is the one-line body of the HTTP response. */
 export interface Verdict {
@@ -62,6 +62,6 @@ export class NodeHealth {
   }
 
   private get unready(): Unready | undefined {
-    return this.node?.read().unready
+    return this.node && unreadyOf(this.node)
   }
 }

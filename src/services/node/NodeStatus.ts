@@ -18,3 +18,7 @@ export class NodeStatus extends Context.Service<
     node.read()
   )
 }
+
+/** Returns why the node is not ready. Reads the whole status only if the service has no cheaper way. */
+export const unreadyOf = (node: NodeStatus["Service"]): Shape["unready"] =>
+  node.unready === undefined ? node.read().unready : node.unready()
