@@ -32,7 +32,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^refusal: UpgradeFinish/,
-    seed: 372
+    seed: 142
   },
   removalNotResumed: {
     edits: [{ file: "layers/encryption/SlotChange.ts", from: "exposure.isPresent()", to: "false" }],
@@ -49,7 +49,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
     violation: /was replaced, although/,
-    seed: 58
+    seed: 108
   },
   learnerNotResumed: {
     edits: [
@@ -60,7 +60,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^unfinished: .*stays a learner/,
-    seed: 3
+    seed: 28
   },
   wantedLearnerPromoted: {
     edits: [
@@ -78,7 +78,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: MemberRemove/,
-    seed: 3
+    seed: 33
   },
   compromisedKeysNotMarked: {
     edits: [

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { World } from "../World.ts"
-import { type ClusterHistory, namesOf } from "./ClusterHistory.ts"
+import { type ClusterHistory, namesOf, type State } from "./ClusterHistory.ts"
 
 export const kinds = [
   "crash",
@@ -26,7 +26,14 @@ const worstAt: Readonly<Record<string, Kind>> = {
   AccessRenewKey: "slowRequest",
   SlotsRemove: "interruption",
   MemberAdd: "interruption",
-  MemberRemove: "pause"
+  MemberRemove: "pause",
+  levelEntry: "crash",
+  learnerEntry: "crash"
+}
+
+const stepOf = (before: State, after: State): string => {
+  if (after.members.level > before.members.level) return "levelEntry"
+  return after.members.byId.size > before.members.byId.size ? "learnerEntry" : "entry"
 }
 
 export class StepFaults {
@@ -42,29 +49,38 @@ export class StepFaults {
     this.world = world
     this.history = history
     this.rarity = world.pick([2, 4, 10])!
-    history.listeners.push(() => {
-      if (world.sim.numbers.below(2) === 0) this.aimAt("entry")
+    history.listeners.push((before, after) => {
+      const step = stepOf(before, after)
+      if (world.sim.numbers.below(2) === 0 || this.worstAt(step)) this.aimAt(step, false)
     })
   }
 
+  private worstAt(step: string): Kind | undefined {
+    return this.world.program.seed % 2 === 0 ? worstAt[step] : undefined
+  }
+
   /** May start a fault. Returns for how many milliseconds the request is held up. */
-  aimAt(step: string): number {
+  aimAt(step: string, isRequest = true): number {
     const { world } = this
     const { below } = world.sim.numbers
-    const worst = world.program.seed % 2 === 0 ? worstAt[step] : undefined
+    const worst = this.worstAt(step)
     if (this.isOver || (worst === undefined && below(this.rarity) > 0)) return 0
-    const kind =
-      worst ?? world.pick(kinds.filter((kind) => kind !== "slowRequest" || step !== "entry"))!
+    const kind = worst ?? world.pick(kinds.filter((kind) => kind !== "slowRequest" || isRequest))!
     const millis = 50 + below(world.pick([500, 3_000, 6_000])!)
     world.findings.reach(`${kind} at ${step}`)
     if (kind === "slowRequest") return millis
     const strike = () => {
-      const leader = worst === undefined && below(2) === 0 ? world.cluster.leader() : undefined
+      const isAtLeader = worst === undefined ? below(2) === 0 : step === "learnerEntry"
+      const leader = isAtLeader ? world.cluster.leader() : undefined
       this.strike(kind, leader ?? world.pick(namesOf(this.history.now))!, millis)
     }
-    if (worst === undefined && below(2) === 0) world.sim.afterTurn(strike)
-    else world.endsAfter(below(25), strike)
-    return 0
+    if (below(2) === 0) {
+      world.endsAfter(below(25), strike)
+      return 0
+    }
+    // The fault comes first. A request then arrives before the other members can notice the fault.
+    world.sim.afterTurn(strike)
+    return below(25)
   }
 
   strike(kind: Exclude<Kind, "slowRequest">, name: string, millis: number): void {
