@@ -177,7 +177,7 @@ export const awaitMembers = Effect.fnUntraced(function* (
     const unreachable = nodes.flatMap(({ nodeName, status }) =>
       status === undefined ? [nodeName] : []
     )
-    if (!isReported && (unreachable.length > 0 || hasWaited(quietMillis))) {
+    if (!isReported && (unreachable.length === nodeNames.length || hasWaited(quietMillis))) {
       isReported = true
       yield* report({ _tag: "WaitingForMembers", nodeNames, unreachable, waitMillisMax })
     }

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"
 import { MemberUnknown } from "../../domain/members/Errors.ts"
 import * as Procedure from "./Procedure.ts"
-import type { Client } from "./ProcedureClient.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
 import * as RenewKey from "./RenewKey.ts"
 
 export type Event = Procedure.Step<"remove" | "replaceKeys">
@@ -49,7 +49,8 @@ const remove = Effect.fnUntraced(function* (
   )
   yield* report({ _tag: "Step", step: "replaceKeys" })
   // Do not rely on the leader here: it may run an earlier release, or the cluster's level may be too low.
-  yield* client.rotateDek({ purpose: "raft" })
+  // The client may have lost its node with the removal. A repeated rotation does no harm.
+  yield* untilKnown(client, client.rotateDek({ purpose: "raft" }))
   const result: Result = { id, ...(yield* RenewKey.run(client)) }
   return result
 })

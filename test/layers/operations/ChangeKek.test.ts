@@ -10,6 +10,8 @@ import {
   runProcedure
 } from "../../../src/client.ts"
 import { KekProvider } from "../../../src/index.ts"
+import { awaitMembers } from "../../../src/layers/operations/ChangeKek.ts"
+import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"
 
@@ -73,3 +75,23 @@ describe("changeKek", () => {
     })
   )
 })
+
+it.live(
+  "a wait for a member that is down does not name the members that are only a moment behind",
+  () =>
+    Effect.gen(function* () {
+      const surveys = [false, true].map((isPast) => [
+        { nodeName: "n1", status: { appliedIndex: 5, kek: { index: 5, isPast } } },
+        { nodeName: "n3", status: undefined }
+      ])
+      const client = { encryptionSurvey: Effect.sync(() => surveys.shift()) } as unknown as Client
+      const reports: Array<unknown> = []
+      const report = (event: unknown) =>
+        Effect.andThen(
+          Effect.sync(() => reports.push(event)),
+          Effect.interrupt
+        )
+      yield* Effect.exit(awaitMembers(client, 5, report))
+      expect(reports).toMatchObject([{ nodeNames: ["n3"], unreachable: ["n3"] }])
+    })
+)

@@ -1,0 +1,28 @@
+/** `RemoveCompromised`, with a client whose node is the one that is removed. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import { NodeName } from "../../../src/domain/Ids.ts"
+import * as Procedure from "../../../src/layers/operations/Procedure.ts"
+import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
+import * as RemoveCompromised from "../../../src/layers/operations/RemoveCompromised.ts"
+
+it.live("replaces both keys although the first request after the removal finds no leader", () =>
+  Effect.gen(function* () {
+    const requests: Array<string> = []
+    const client = {
+      call: () => Effect.succeed({ id: 3 }),
+      rotateDek: ({ purpose }: { purpose: string }) =>
+        Effect.suspend(() =>
+          requests.push(purpose) === 1
+            ? Effect.fail(new NotLeader({ leader: undefined }))
+            : Effect.succeed({ keyId: 7 })
+        ),
+      renewClusterKey: () => Effect.succeed("fingerprint"),
+      accesses: Effect.succeed([])
+    } as unknown as Client
+    const result = yield* Procedure.run(RemoveCompromised.make(client, NodeName.make("n3")))
+    expect(result).toEqual({ id: 3, fingerprint: "fingerprint", clients: [] })
+    expect(requests).toEqual(["raft", "raft", "storage"])
+  })
+)
