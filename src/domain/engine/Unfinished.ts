@@ -78,7 +78,10 @@ function encryptionOf(facts: Facts): ReadonlyArray<Unfinished> {
     : missing("scrub", `the files of ${nodeName} may still hold plaintext`)
 }
 
-function keyReplacementOf({ members, sidecar }: Facts): ReadonlyArray<Unfinished> {
+export function keyReplacementOf({
+  members,
+  sidecar
+}: Pick<Facts, "members" | "sidecar">): ReadonlyArray<Unfinished> {
   if (sidecar.rewrappedIndex === 0) return []
   const isExposed = (id: number | undefined) =>
     sidecar.keys.some((key) => key.id === id && SlottedDek.read(key.wrapped)?.isExposed === true)
@@ -87,6 +90,8 @@ function keyReplacementOf({ members, sidecar }: Facts): ReadonlyArray<Unfinished
     detail: `a removed KEK or a compromised member exposes ${what}, which is still in use`,
     command
   })
+  // Earlier releases ended a removal without renewing the cluster key. Leave that key alone while the
+  // cluster may still have such members.
   const hasClusterKey = members.level >= Level.datedKeys
   return [
     ...(["storage", "raft"] as const)

@@ -23,6 +23,7 @@ import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped, SlotRefused } from "../../domain/encryption/Errors.ts"
 import * as KeySlot from "../../domain/encryption/KeySlot.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
+import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import type { KeyId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -202,17 +203,9 @@ const makeExposure = Effect.fnUntraced(function* ({
     const [state, members] = [sidecar.state(), applied.members]
     if (state.rewrappedIndex === 0) return false
     if (clean?.state === state && clean.members === members) return false
-    if (usesExposedKey(state)) return true
+    if (Unfinished.keyReplacementOf({ members, sidecar: state }).length > 0) return true
     clean = { state, members }
     return false
-  }
-  const usesExposedKey = (state: SidecarState.SidecarState): boolean => {
-    if (isExposed(state.active.storage) || isExposed(state.active.raft)) return true
-    // Earlier releases ended a removal without renewing the cluster key. Leave that key alone while the
-    // cluster may still have such members.
-    if (applied.members.level < Level.datedKeys) return false
-    const clusterKeyId = ClusterKeyId.clusterKeyIdOf(applied.members, state)
-    return clusterKeyId !== undefined && isExposed(clusterKeyId)
   }
   const end = Effect.gen(function* () {
     yield* rotateIfExposed("storage")

@@ -8,9 +8,16 @@
 
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import type { PayloadOf } from "../../domain/api/Operations.ts"
+import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
+import * as Formats from "../../domain/capability/Formats.ts"
+import * as Endpoint from "../../domain/Endpoint.ts"
 import { CutoverOutcomeUnknown } from "../../domain/encryption/Errors.ts"
+import type { NodeName } from "../../domain/Ids.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
-import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import { type AddRequest, ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import type { Audit } from "../../services/cleanup/Audit.ts"
 import type { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import type { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
@@ -22,23 +29,23 @@ import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.
 import type { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import type { MemberConnection } from "../../services/front/MemberConnection.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import { Leases } from "../../services/requests/Leases.ts"
-import type { Replica } from "../../services/requests/Replica.ts"
-import type { Watch } from "../../services/requests/Watch.ts"
+import { Replica } from "../../services/requests/Replica.ts"
+import { Watch } from "../../services/requests/Watch.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as AuditSurveyLive from "./AuditSurveyLive.ts"
-import * as ClusterAdminFront from "./ClusterAdminFront.ts"
 import * as ClusterScrubLive from "./ClusterScrubLive.ts"
 import * as EncryptionAdminFront from "./EncryptionAdminFront.ts"
 import * as EncryptionSurveyLive from "./EncryptionSurveyLive.ts"
 import * as KeyRetirementFront from "./KeyRetirementFront.ts"
 import * as KvStoreFront from "./KvStoreFront.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
+import * as MemberKeyStatuses from "./MemberKeyStatuses.ts"
 import * as ReplicaFront from "./ReplicaFront.ts"
 import * as Routes from "./Routes.ts"
-import * as WatchFront from "./WatchFront.ts"
 
 type Administration =
   | AccessAdmin
@@ -106,6 +113,117 @@ const makeCutover = Effect.gen(function* () {
 })
 
 /**
+ * Provides `ClusterAdmin` on any member. Changes are forwarded to the leader. During an election, a change
+ * waits until there is a leader (SPEC §9, §13). The list of members comes from this node.
+ * Proof: `test/layers/administration/ClusterAdmin.test.ts`.
+ */
+const makeClusterAdmin = Effect.gen(function* () {
+  const admin = yield* ClusterAdmin
+  const { leader } = yield* Routes.make
+  const withStatuses = yield* MemberKeyStatuses.make
+  const ownLevel = yield* LevelLimit
+  /**
+   * Checks that `raiseLevel` reached the highest level that this node supports. A leader on an earlier
+   * release raises the level only as far as that release supports, and still reports success.
+   */
+  const requireOwnLevel = ({ level }: { readonly level: number }) => {
+    if (level >= ownLevel) return Effect.void
+    const { name: format, version: needed } = Formats.ofLevel(ownLevel)[0]!
+    const nodeName =
+      admin.members().find(({ isLeader }) => isLeader)?.nodeName ?? ("leader" as NodeName)
+    const reason = { _tag: "FormatTooOld", format, needed, understood: level } as const
+    return Effect.fail(new CapabilityCheckFailed({ nodes: [{ nodeName, reason }], level }))
+  }
+  return ClusterAdmin.of({
+    members: admin.members,
+    readMembers: admin.readMembers,
+    add: (request) => leader("MemberAdd", payloadOf(request), admin.add(request)),
+    promote: (nodeName) => leader("MemberPromote", { nodeName }, admin.promote(nodeName)),
+    remove: (nodeName) => leader("MemberRemove", { nodeName }, admin.remove(nodeName)),
+    removeWith: (request) =>
+      leader(
+        "MemberRemove",
+        request,
+        admin.removeWith?.(request) ?? admin.remove(request.nodeName)
+      ),
+    raiseLevel: Effect.tap(
+      leader("UpgradeFinish", undefined, withStatuses(admin.raiseLevel)),
+      requireOwnLevel
+    ),
+    transferLeadership: (nodeName) =>
+      leader("LeaderTransfer", { nodeName }, admin.transferLeadership(nodeName))
+  })
+})
+
+const payloadOf = ({
+  address,
+  introduction,
+  learner,
+  nodeName
+}: AddRequest): PayloadOf<"MemberAdd"> => {
+  const payload = { nodeName, learner, address: Endpoint.format(address) }
+  const pin = introduction?.pin
+  return pin === undefined ? payload : { ...payload, introduced: { ...introduction!, pin } }
+}
+
+/**
+ * How many times per `historyIdleMillis` a node with watchers asks the leader to keep the change history. The
+ * cluster drops the history if no node has asked for that long.
+ */
+const renewals = 4
+
+/**
+ * Provides `Watch` on any member (SPEC §9, §22).
+ *
+ * Before a watch starts, this layer asks the leader to keep the history of changes. If an election is in
+ * progress, the layer waits for a leader. It keeps asking for as long as this node has watchers.
+ * Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
+ */
+const makeWatch = Effect.gen(function* () {
+  const replica = yield* Replica
+  const watch = yield* Watch
+  const { historyIdleMillis } = yield* NodeConfig
+  const { here, leader } = yield* Routes.make
+  const caughtUp = here("Watch", replica.caughtUp)
+  const keep: Watch["Service"]["keep"] = (options) => {
+    const { bytes, isRenewed = false } = options
+    return bytes === undefined
+      ? leader("WatchKeep", { isRenewed }, watch.keep(options))
+      : leader("WatchLimit", { bytes }, watch.keep(options))
+  }
+
+  /** The number of watchers on this node. */
+  let watcherCount = 0
+  const countWatcher = Effect.acquireRelease(
+    Effect.sync(() => {
+      watcherCount += 1
+    }),
+    () =>
+      Effect.sync(() => {
+        watcherCount -= 1
+      })
+  )
+  const renew = Effect.suspend(() =>
+    watcherCount === 0 ? Effect.void : Effect.ignore(keep({ isRenewed: true }))
+  )
+  yield* Periodic.every(historyIdleMillis / renewals, renew)
+  return Watch.of({
+    changes: (options) =>
+      Stream.unwrap(
+        Effect.gen(function* () {
+          yield* Effect.catchTag(keep({}), "HistoryBytesOutOfRange", Effect.die)
+          // Catch up with the leader first. Otherwise a lagging node would report writes from before the
+          // watch began.
+          yield* caughtUp
+          yield* countWatcher
+          return watch.changes(options)
+        })
+      ),
+    keep
+  })
+})
+
+/**
  * Provides `Leases` on any member. Every call is forwarded to the leader, and is safe to repeat (SPEC §9,
  * §23).
  *
@@ -135,7 +253,7 @@ const makeSnapshotSaver = Effect.gen(function* () {
 const administrationOver = Layer.mergeAll(
   EncryptionAdminFront.layer,
   Layer.effect(Cutover, makeCutover),
-  ClusterAdminFront.layer,
+  Layer.effect(ClusterAdmin, makeClusterAdmin),
   Layer.effect(AccessAdmin, makeAccessAdmin),
   Layer.effect(SnapshotSaver, makeSnapshotSaver),
   ClusterScrubLive.layer,
@@ -159,7 +277,7 @@ export type Store = KvStore | Leases | Watch
 
 const storeOver = Layer.mergeAll(
   KvStoreFront.layer,
-  WatchFront.layer,
+  Layer.effect(Watch, makeWatch),
   Layer.effect(Leases, makeLeases)
 )
 

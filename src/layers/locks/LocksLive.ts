@@ -1,16 +1,21 @@
 /**
  * Implements locks and elections on the key-value store, for an embedded node or a client (SPEC §23).
  *
- * Proof: `test/layers/locks/Locks.test.ts`.
+ * Proof: `test/layers/locks/Locks.test.ts`, `WithLock.test.ts`.
  */
+
+import * as Context from "effect/Context"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import { dual } from "effect/Function"
 import * as Layer from "effect/Layer"
+import type * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
+import type { LockLost } from "../../domain/lease/Errors.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { Elections } from "../../services/locks/Elections.ts"
-import { Locks } from "../../services/locks/Locks.ts"
+import { type Held, type LockFailure, Locks } from "../../services/locks/Locks.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
@@ -20,8 +25,6 @@ import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import { drawId, millisOf, type Times } from "./HeldLease.ts"
 import * as LockLoss from "./LockLoss.ts"
 import * as LockQueue from "./LockQueue.ts"
-
-export { Holding, withLock, withLockIfAvailable } from "./WithLock.ts"
 
 /** The timing of locks and elections. The times apply to every lock of the layer. */
 export interface Options {
@@ -111,3 +114,39 @@ const leadingOf = ({ createRevision: fencing, value }: KeyedValue) => ({
   fencing,
   value: new TextDecoder().decode(value)
 })
+
+/** The innermost lock that the running Effect holds: `const { fencing } = yield* SealogLocks.Holding`. */
+export class Holding extends Context.Service<Holding, Held>()("sealog/Holding") {}
+
+/** An Effect that runs under a lock. It requires `Locks`, and no longer requires `Holding`. */
+type Locked<A, E, R> = Effect.Effect<A, E | LockFailure | LockLost, Exclude<R, Holding> | Locks>
+
+/**
+ * Waits for the lock, and holds it while the Effect runs. Waiters get the lock in order of arrival. If the
+ * lock might be lost, interrupts the Effect and fails with `LockLost`. The lock is not re-entrant.
+ *
+ * @example
+ * ```ts
+ * const nightly = Effect.log("only one process at a time").pipe(SealogLocks.withLock("nightly"))
+ * ```
+ */
+export const withLock: {
+  (name: string): <A, E, R>(self: Effect.Effect<A, E, R>) => Locked<A, E, R>
+  <A, E, R>(self: Effect.Effect<A, E, R>, name: string): Locked<A, E, R>
+} = dual(2, <A, E, R>(self: Effect.Effect<A, E, R>, name: string) =>
+  Locks.use((locks) => locks.withLock(name, (held) => Effect.provideService(self, Holding, held)))
+)
+
+/** Like {@link withLock}, but returns `None` at once if another caller holds the lock or waits for it. */
+export const withLockIfAvailable: {
+  (name: string): <A, E, R>(self: Effect.Effect<A, E, R>) => Locked<Option.Option<A>, E, R>
+  <A, E, R>(self: Effect.Effect<A, E, R>, name: string): Locked<Option.Option<A>, E, R>
+} = dual(2, <A, E, R>(self: Effect.Effect<A, E, R>, name: string) =>
+  Locks.use(
+    (locks) =>
+      locks.withLockIfAvailable?.(name, (held) => Effect.provideService(self, Holding, held)) ??
+      Effect.die(
+        new Error("this Locks service lacks withLockIfAvailable; add it to your test double")
+      )
+  )
+)

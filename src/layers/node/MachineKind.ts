@@ -7,16 +7,22 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import * as Command from "../../domain/kv/Command.ts"
+import * as KvMachine from "../../domain/kv/KvMachine.ts"
+import * as Level from "../../domain/level/Level.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import { Replica } from "../../services/requests/Replica.ts"
-import type { StateMachine } from "../../services/requests/StateMachine.ts"
+import { StateMachine } from "../../services/requests/StateMachine.ts"
 import * as LeadershipLive from "../administration/LeadershipLive.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import * as NodeFront from "../front/NodeFront.ts"
-import * as KvServices from "../requests/KvServices.ts"
+import * as HistoryExpiryLive from "../requests/HistoryExpiryLive.ts"
+import * as KvStoreLive from "../requests/KvStoreLive.ts"
 import * as KvStoreNone from "../requests/KvStoreNone.ts"
-import * as StateMachineKv from "../requests/StateMachineKv.ts"
+import * as LeasesLive from "../requests/LeasesLive.ts"
+import * as WatchLive from "../requests/WatchLive.ts"
 
 /**
  * The layers that differ between kinds of node. `Machine` is the state machine service that the kind
@@ -24,7 +30,7 @@ import * as StateMachineKv from "../requests/StateMachineKv.ts"
  */
 export interface MachineKind<Machine, Store> {
   readonly machine: Layer.Layer<Machine>
-  readonly store: Layer.Layer<Store, never, Layer.Services<typeof KvServices.layer>>
+  readonly store: Layer.Layer<Store, never, Layer.Services<typeof kvServices>>
   /**
    * On a node without the key-value store, provides stubs that reject key-value, watch and lease requests.
    * Only a node that serves RPCs needs this layer.
@@ -39,6 +45,24 @@ export interface MachineKind<Machine, Store> {
     Layer.Services<typeof program> | Store
   >
 }
+
+/** The key-value services that a program calls: keys, watches and leases (SPEC §7, §22, §23). */
+const kvServices = Layer.mergeAll(
+  KvStoreLive.layer,
+  WatchLive.layer,
+  LeasesLive.layer,
+  HistoryExpiryLive.layer
+)
+
+const kvMachine: Layer.Layer<StateMachine> = Layer.succeed(StateMachine, {
+  apply: KvMachine.apply,
+  canApply: (request, level) => {
+    const command = Command.decode(request)
+    if (Result.isFailure(command)) return false
+    return level >= Level.watchesAndLeases || Command.leaseOf(command.success) === undefined
+  },
+  read: KvMachine.read
+})
 
 const program = Layer.mergeAll(
   LeadershipLive.layer,
@@ -60,8 +84,8 @@ export const custom: MachineKind<never, never> = {
 
 /** The node runs the key-value store, with leases and watches. */
 export const kv: MachineKind<StateMachine, NodeFront.Store> = {
-  machine: StateMachineKv.layer,
-  store: KvServices.layer,
+  machine: kvMachine,
+  store: kvServices,
   missingStore: Layer.empty,
   frontOver: NodeFront.layerOver,
   program: Layer.merge(program, ServiceSpans.store)

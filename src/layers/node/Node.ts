@@ -13,13 +13,15 @@ import type { Introductions } from "../../services/admission/Introductions.ts"
 import { PeerAddress } from "../../services/admission/PeerAddress.ts"
 import type { PeerBoots } from "../../services/admission/PeerBoots.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Applier } from "../../services/engine/Applier.ts"
 import type { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { ClientEndpoint } from "../../services/node/ClientEndpoint.ts"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import { OwnName } from "../../services/node/OwnName.ts"
-import type { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
+import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
 import type { Transport } from "../../services/peer/Transport.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
@@ -42,12 +44,10 @@ import * as CapabilityGateLive from "../encryption/CapabilityGateLive.ts"
 import * as CapabilityLive from "../encryption/CapabilityLive.ts"
 import * as ClusterKeyLive from "../encryption/ClusterKeyLive.ts"
 import * as EncryptionAdminLive from "../encryption/EncryptionAdminLive.ts"
-import * as AppliedStateLive from "../engine/AppliedStateLive.ts"
 import * as ApplierLive from "../engine/ApplierLive.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as RaftEngineLive from "../engine/RaftEngineLive.ts"
 import * as SnapshotSaverLive from "../engine/SnapshotSaverLive.ts"
-import * as MemberChallengeNone from "../peer/MemberChallengeNone.ts"
 import * as MemberChallengeSocket from "../peer/MemberChallengeSocket.ts"
 import * as NewcomersLive from "../peer/NewcomersLive.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
@@ -173,7 +173,7 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
     Layer.provideMerge(peers),
     Layer.provideMerge(CapabilityLive.layer),
     Layer.provideMerge(log.compaction),
-    Layer.provideMerge(AppliedStateLive.layer),
+    Layer.provideMerge(Layer.effect(AppliedState, Applier)),
     Layer.provideMerge(ApplierLive.layer),
     Layer.provideMerge(opening),
     Layer.provideMerge(TelemetryLive.layer({ nodeName, groupId })),
@@ -189,7 +189,12 @@ type Peers = Transport | MemberChallenge
  * {@link NodeParts}.
  */
 export const replicaOn = <Need>(options: Named, log: LogParts<Need>) =>
-  assemble({ ...options, log, opening: openingOf(options), peers: MemberChallengeNone.layer })
+  assemble({
+    ...options,
+    log,
+    opening: openingOf(options),
+    peers: Layer.succeed(MemberChallenge, { ask: () => Effect.fail("noAddress") })
+  })
 
 /** Like {@link replicaOn}, but uses the node's own log and the default parts. Requires a KEK provider. */
 export const replica = (options: Named) =>

@@ -17,11 +17,11 @@ import * as SocketServer from "effect/socket/SocketServer"
 import { ListenRefused } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Level from "../../domain/level/Level.ts"
+import { successorOf } from "../../domain/raft/Successor.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as LeadershipHandOver from "../administration/LeadershipHandOver.ts"
 import * as SpaceHandOver from "../administration/SpaceHandOver.ts"
 import * as InvitedMembers from "../front/InvitedMembers.ts"
 import * as MemberConnectionSocket from "../front/MemberConnectionSocket.ts"
@@ -101,16 +101,20 @@ export const start = Effect.fnUntraced(function* (options: Omit<Options, "hasKek
   return served
 })
 
-/** Hands over the leadership when shutdown begins, so that later requests go to the new leader. */
+/**
+ * Hands over the leadership when shutdown begins, so that later requests go to the new leader (SPEC §15). The
+ * transfer has its own time-out, so the node stops even if no member takes over.
+ */
 const handOverAtEnd = Effect.gen(function* () {
   const { report } = yield* Telemetry
-  const context = yield* Effect.context<RaftEngine>()
+  const { status, transferLeadership } = yield* RaftEngine
   yield* Effect.addFinalizer((exit) => {
     // Skip the hand-over after a failure. The node has halted, and the halt is already logged.
     const isOrderlyStop = exit._tag === "Success" || Cause.hasInterruptsOnly(exit.cause)
     if (!isOrderlyStop) return Effect.void
     report({ _tag: "Draining" })
-    return Effect.provideContext(LeadershipHandOver.handOver, context)
+    const successor = successorOf(status())
+    return successor === undefined ? Effect.void : Effect.ignore(transferLeadership(successor))
   })
 })
 

@@ -2,7 +2,7 @@
  * Makes the leader turn off the history of changes when no client has used a watch for a long time, because
  * recording that history slows every write (SPEC §22).
  *
- * While a node has watchers, it asks the leader at intervals to keep the history (`WatchFront`).
+ * While a node has watchers, it asks the leader at intervals to keep the history (`NodeFront`).
  * Proof: `test/layers/requests/HistoryExpiry.test.ts`.
  */
 import * as Effect from "effect/Effect"

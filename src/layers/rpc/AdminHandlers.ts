@@ -1,13 +1,15 @@
 /**
- * The RPC handlers for node status and the encryption phases (SPEC §2, §12).
+ * The RPC handlers for node status, the encryption phases and access (SPEC §2, §12).
  *
  * If a client disconnects, its handler is interrupted, but a running cutover continues (SPEC §12, release
  * rule).
  * Proof: `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import { AccessApi } from "../../domain/api/AccessApi.ts"
 import { AdminApi, type CutoverRehearsal as Answer } from "../../domain/api/AdminApi.ts"
 import type { CutoverTimings } from "../../domain/cutover/CutoverTimings.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { Cutover, type CutoverRehearsal } from "../../services/cutover/Cutover.ts"
@@ -64,3 +66,28 @@ const rehearsalOf = ({ cutoverIndex, nodes }: CutoverRehearsal): typeof Answer.T
     ...(reason === undefined ? {} : { reason })
   }))
 })
+
+/** The RPC handlers for access control (SPEC §21). Proof: `test/e2e/Access.test.ts`. */
+export const access = AccessApi.toLayer(
+  Effect.gen(function* () {
+    const admin = yield* AccessAdmin
+    const { serve } = yield* Requests.make
+    return AccessApi.of({
+      AccessList: () =>
+        Effect.sync(() => {
+          const fingerprint = admin.fingerprint()
+          const fingerprintField = fingerprint === undefined ? {} : { fingerprint }
+          return [...admin.current().values()]
+            .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+            .map((grant) => ({ ...grant, accessFile: admin.fileOf(grant), ...fingerprintField }))
+        }),
+      AccessAdd: (grant, request) => serve(request, admin.add(grant)),
+      AccessRenewKey: ({ keyId }, request) =>
+        Effect.map(serve(request, admin.renewKey(keyId)), (fingerprint) => ({ fingerprint })),
+      AccessSeen: (use, request) => serve(request, admin.record(use)),
+      AccessUsers: ({ keyId }) => Effect.sync(() => admin.usersOf(keyId)),
+      AccessRemove: ({ name }, request) => serve(request, admin.remove(name)),
+      AccessOpen: (_, request) => serve(request, admin.open)
+    })
+  })
+)

@@ -26,10 +26,9 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as OpenRequests from "../socket/OpenRequests.ts"
 import * as AdminEventFields from "./AdminEventFields.ts"
 import { CallAuthorizer } from "./CallAuthorizer.ts"
-import type { ClientQuotas } from "./ClientQuotas.ts"
+import { type ClientQuotas, makeInFlightLimit } from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DeniedRequests from "./DeniedRequests.ts"
-import * as InFlightLimit from "./InFlightLimit.ts"
 import { type CallerRequest, judge, refusalFails, whileAllowed } from "./PermissionGuard.ts"
 
 const stranger = { _tag: "Stranger" } as const
@@ -57,7 +56,7 @@ const makeReporter =
 const make = Effect.gen(function* () {
   const { confirmed, current, isClosed } = yield* AccessAdmin
   const { report } = yield* Telemetry
-  const countRequest = yield* InFlightLimit.make
+  const countRequest = yield* makeInFlightLimit
   const logDenial = yield* DeniedRequests.make
   const serveFrame = yield* makeServeFrame(logDenial)
 

@@ -6,12 +6,17 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import type { Caller } from "../../domain/access/AccessPolicy.ts"
+import * as Operations from "../../domain/api/Operations.ts"
+import { TooManyProposals } from "../../domain/engine/Errors.ts"
 import { grantOf } from "../../domain/grants/Access.ts"
+import type { Full } from "../../domain/shares/Quotas.ts"
 import { type Holder, Quotas } from "../../domain/shares/Quotas.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { CallerRequest } from "./PermissionGuard.ts"
 
 /**
  * The limits on concurrent audits and snapshots, which are both costly. An audit reads all data of a node.
@@ -59,3 +64,30 @@ export const layer: Layer.Layer<ClientQuotas, never, AccessAdmin | NodeConfig> =
   ClientQuotas,
   make
 )
+
+/**
+ * Rejects a request if too many requests are already in progress. Without limits, requests would pile up
+ * while they wait for an election, a cutover or the leader's answer.
+ */
+export const makeInFlightLimit = Effect.gen(function* () {
+  const { holderOf, shares } = yield* ClientQuotas
+  /**
+   * Counts the request as in progress until its fiber ends. Returns an error instead if a limit is reached.
+   */
+  return (
+    fiber: Fiber.Fiber<unknown, unknown>,
+    { caller, payload, request }: CallerRequest
+  ): TooManyProposals | undefined => {
+    const load = Operations.loadOf(request, payload)
+    const holder = holderOf(caller)
+    const full = shares.take(load, holder)
+    if (full !== undefined) return refusalOf(full)
+    fiber.addObserver(() => shares.give(load, holder))
+    return undefined
+  }
+})
+
+const refusalOf = ({ held, max, taken: load }: Full): TooManyProposals =>
+  held === "watches" || held === "audits" || held === "snapshots"
+    ? new TooManyProposals({ pendingCount: max, pendingBytes: 0, held })
+    : new TooManyProposals({ pendingCount: load.requests ?? 0, pendingBytes: load.bytes ?? 0 })

@@ -29,10 +29,9 @@ import type { FaultReport } from "../../services/telemetry/FaultReport.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import type * as Connection from "../wire/Connection.ts"
-import * as AccessHandlers from "./AccessHandlers.ts"
 import * as AdminHandlers from "./AdminHandlers.ts"
-import * as AuditHandlers from "./AuditHandlers.ts"
 import * as Authorization from "./Authorization.ts"
+import * as CleanupHandlers from "./CleanupHandlers.ts"
 import * as ClientQuotas from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as Drain from "./Drain.ts"
@@ -40,7 +39,6 @@ import * as KvHandlers from "./KvHandlers.ts"
 import * as LeaseHandlers from "./LeaseHandlers.ts"
 import * as MemberHandlers from "./MemberHandlers.ts"
 import * as ReplicaHandlers from "./ReplicaHandlers.ts"
-import * as ScrubHandlers from "./ScrubHandlers.ts"
 import * as SnapshotHandlers from "./SnapshotHandlers.ts"
 import * as WatchHandlers from "./WatchHandlers.ts"
 
@@ -70,11 +68,11 @@ export const layer = Layer.mergeAll(
   KvHandlers.layer,
   AdminHandlers.layer,
   MemberHandlers.layer,
-  AccessHandlers.layer,
+  AdminHandlers.access,
   SnapshotHandlers.layer,
-  AuditHandlers.layer,
+  CleanupHandlers.audit,
   ReplicaHandlers.layer,
-  ScrubHandlers.layer,
+  CleanupHandlers.scrub,
   WatchHandlers.layer,
   LeaseHandlers.layer
 )

@@ -13,7 +13,10 @@
  * Proof: `test/layers/telemetry/MetricsServer.test.ts`, `test/e2e/Metrics.test.ts`,
  * `test/e2e/Certificate.test.ts`.
  */
+
+import { randomBytes } from "node:crypto"
 import { createServer, type Server } from "node:http"
+import { createServer as createSecureServer } from "node:https"
 import type { TLSSocket } from "node:tls"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
@@ -34,8 +37,9 @@ import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as HttpHost from "../socket/HttpHost.ts"
 import * as HttpMethods from "../socket/HttpMethods.ts"
+import * as NodeTls from "../socket/NodeTls.ts"
+import type { ServerKeys } from "../socket/ServerKeys.ts"
 import type { NodeHealth, Verdict } from "./NodeHealth.ts"
-import * as SecureServer from "./SecureServer.ts"
 
 /** The maximum number of open connections. A scraper needs only one connection. */
 export const connectionsMax = 64
@@ -46,7 +50,8 @@ export interface MetricsServer {
 }
 
 /** Decides whether a caller may read the metrics, based on the caller's public key. */
-export interface Guard extends SecureServer.Options {
+export interface Guard {
+  readonly keys: Pick<ServerKeys, "asked" | "shown">
   /** Whether callers on this machine must present a key too. */
   readonly isNeededLocally: boolean
   /**
@@ -71,7 +76,7 @@ export const serve = Effect.fnUntraced(function* (
 ) {
   const { host, port } = Endpoint.toBind(listen)
   const isOpen = Endpoint.isLoopback(listen) && !guard.isNeededLocally
-  const server = isOpen ? createServer(HttpConnections.timeouts) : SecureServer.make(guard)
+  const server = isOpen ? createServer(HttpConnections.timeouts) : secureServer(guard)
   HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: true })
   const http = NodeHttpServer.layer(() => server, { host, port })
   const routes = isOpen
@@ -164,3 +169,35 @@ const listenFailure = (listen: Endpoint.Endpoint, cause: unknown) =>
     listen: Endpoint.format(listen),
     cause: cause instanceof Error ? cause.message : String(cause)
   })
+
+const handshakeMillisMax = 10_000
+
+/**
+ * An HTTPS server that presents the node's current certificate (`ServerKeys`), and requests a certificate
+ * from every caller. Until the node has a certificate, the server uses a temporary one, so that health checks
+ * still work.
+ */
+const secureServer = ({ keys }: Guard): Server => {
+  /**
+   * A temporary TLS key, which the server uses until the real TLS key is available. The real key is derived
+   * from a data key, unless the operator provides a certificate.
+   */
+  const throwaway = NodeTls.shownOf(NodeKey.ofSeed(randomBytes(NodeKey.seedBytes)))
+  let current = throwaway
+  const server = createSecureServer({
+    ...NodeTls.contextOptionsOf(current),
+    SNICallback: keys.asked,
+    requestCert: true,
+    rejectUnauthorized: false,
+    handshakeTimeout: handshakeMillisMax,
+    ...HttpConnections.timeouts
+  })
+  // On each new connection, switch to the current certificate if it has changed. `prependListener` makes this
+  // run before the handshake starts.
+  return server.prependListener("connection", () => {
+    const next = keys.shown ?? throwaway
+    if (next === current) return
+    server.setSecureContext(NodeTls.contextOptionsOf(next))
+    current = next
+  })
+}
