@@ -21,7 +21,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   kekCheckedInMemory: {
     edits: [{ file: "layers/encryption/KeystoreLive.ts", from: "proveFromSource:", to: "unused:" }],
     violation: /^restart: .* removes the KEK/,
-    seed: 12
+    seed: 32
   },
   levelRisesUnreported: {
     edits: [
@@ -44,7 +44,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
     ],
     violation: /^fingerprint/,
-    seed: 84
+    seed: 104
   },
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
@@ -94,7 +94,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   statusHidesEncryption: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
     violation: /^status: it passes/,
-    seed: 21
+    seed: 31
   },
   scrubWithoutCatchUp: {
     edits: [
@@ -105,6 +105,6 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: ScrubMember/,
-    seed: 141
+    seed: 271
   }
 }
