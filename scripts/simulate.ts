@@ -18,9 +18,10 @@ import * as Campaign from "../test/simulation/campaign/Campaign.ts"
 import * as Planting from "../test/simulation/campaign/Planting.ts"
 import * as Replay from "../test/simulation/campaign/Replay.ts"
 import * as OperatorCampaign from "../test/simulation/operators/OperatorCampaign.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
 
 async function isGood(): Promise<boolean> {
-  const mode = Arguments.parse(process.argv.slice(2))
+  const mode = Arguments.of(await ScriptCommand.parse("simulate", Arguments.flags))
   if (mode._tag === "Operators") return OperatorCampaign.run(mode.options)
   if (mode._tag === "Planting") return Planting.search(mode.options)
   return mode._tag === "Campaign" ? Campaign.run(mode.options) : Replay.replay(mode.options)

@@ -7,17 +7,40 @@
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Cause from "effect/Cause"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as ScriptCommand from "./ScriptCommand.ts"
 import * as LocalCluster from "./start/LocalCluster.ts"
-import * as Options from "./start/Options.ts"
+import * as Plan from "./start/Plan.ts"
 
-const options = Options.parse(process.argv.slice(2))
+const switchOf = (name: string, description: string) =>
+  Flag.Boolean(name).pipe(Flag.withDescription(description), Flag.withDefault(false))
 
-const program =
-  options instanceof Options.OptionsRefused ? Effect.fail(options) : LocalCluster.run(options)
+const options = await ScriptCommand.parse("start", {
+  beginsInPlaintext: switchOf(
+    "begin-in-plaintext",
+    "Do not encrypt a new cluster, so that you can try `sealog encryption enable`"
+  ),
+  verbose: switchOf("verbose", "Print the nodes' whole logs, and not only warnings and errors"),
+  reset: switchOf("reset", "Remove what the three nodes have stored, and begin anew"),
+  port: Flag.Int("port").pipe(
+    Flag.filter(
+      (port) => port >= 1 && port <= Plan.portMax,
+      () => `a port from 1 to ${Plan.portMax}`
+    ),
+    Flag.withDescription(
+      `First of the ports, ${Plan.portDefault} if not given: clients PORT to PORT+2, peers PORT+5 to PORT+7, metrics PORT+20 to PORT+22`
+    ),
+    Flag.withDefault(Plan.portDefault)
+  ),
+  directory: Flag.String("data-dir").pipe(
+    Flag.withDescription("Where the nodes store, ./data if not given"),
+    Flag.withDefault("data")
+  )
+})
 
-program.pipe(
+LocalCluster.run(options).pipe(
   Effect.tapCause((cause) =>
     Effect.sync(() => {
       if (Cause.hasInterruptsOnly(cause)) return

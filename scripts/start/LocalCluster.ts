@@ -2,15 +2,24 @@
 import { existsSync } from "node:fs"
 import { mkdir, rm } from "node:fs/promises"
 import { dirname, join, relative } from "node:path"
+import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Idempotent from "../../src/layers/client/Idempotent.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
-import * as Options from "./Options.ts"
 import * as Plan from "./Plan.ts"
 import * as ReadableLine from "./ReadableLine.ts"
 import * as Supervisor from "./Supervisor.ts"
+
+export interface Options extends Plan.PlanOptions {
+  /** Whether to remove the nodes' data before starting. */
+  readonly reset: boolean
+  /** Whether to print the nodes' routine events too. */
+  readonly verbose: boolean
+}
+
+class StartRefused extends Data.TaggedError("StartRefused")<{ readonly message: string }> {}
 
 const width = 8
 const say = (text: string, source = "cluster") => {
@@ -32,7 +41,7 @@ const generateKek = Effect.fnUntraced(function* ({ kekFile }: Plan.Plan) {
   if (existsSync(kekFile)) return
   yield* Effect.promise(() => mkdir(dirname(kekFile), { recursive: true }))
   const { code, stderr } = yield* NodeProcess.run("kek", "generate", "--out", kekFile)
-  if (code !== 0) return yield* new Options.OptionsRefused({ message: stderr.trim() })
+  if (code !== 0) return yield* new StartRefused({ message: stderr.trim() })
   say(`made a key-encryption key, ${relative(process.cwd(), kekFile)}`)
 })
 
@@ -67,7 +76,7 @@ const announce = ({ nodes }: Plan.Plan, encryption: string) => {
 }
 
 /** Runs until it is interrupted or no node is left. */
-export const run = Effect.fnUntraced(function* (options: Options.Options) {
+export const run = Effect.fnUntraced(function* (options: Options) {
   const plan = Plan.planOf(options)
   if (options.reset) yield* reset(plan)
   yield* generateKek(plan)
@@ -105,5 +114,5 @@ export const run = Effect.fnUntraced(function* (options: Options.Options) {
     Effect.onInterrupt(() => Effect.sync(() => say("all nodes have stopped"))),
     Effect.tap(() => Effect.sync(() => say("no node is left")))
   )
-  return yield* new Options.OptionsRefused({ message: "every node has refused to start or halted" })
+  return yield* new StartRefused({ message: "every node has refused to start or halted" })
 }, Effect.scoped)

@@ -11,11 +11,20 @@ it.each([
   "scripts/demo.ts",
   "scripts/disaster.ts",
   "scripts/interop.ts",
-  "scripts/spec.ts"
+  "scripts/simulate.ts",
+  "scripts/spec.ts",
+  "scripts/start.ts"
 ])("%s", (script) => {
   const { status, stderr, stdout } = spawnSync(process.execPath, [script, "--mistyped"], {
     encoding: "utf8"
   })
   expect(stderr).toMatch(/^[^\n]*--mistyped[^\n]*\n$/)
   expect({ status, stdout }).toEqual({ status: 1, stdout: "" })
+})
+
+it("`npm start` refuses a port that leaves no room for the others", () => {
+  const args = ["scripts/start.ts", "--port", "65530"]
+  const { status, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" })
+  expect(stderr).toMatch(/^start: .*--port.*a port from 1 to \d+.*\n$/)
+  expect(status).toBe(1)
 })

@@ -190,19 +190,23 @@ describe("what makes no sense", () => {
     ["--resume f", /--resume goes with --seeds/],
     ["--resume f --seeds 2 --planted", /--resume goes with --seeds/],
     ["--bug none", /none is no planted bug/],
-    ["--planted --bug none", /none is no planted bug/],
-    ["--sed 4", /Unknown option/]
+    ["--planted --bug none", /none is no planted bug/]
   ])("is %s", (args, message) => {
-    expect(() => Arguments.parse(args.split(" "))).toThrow(message)
+    const pairs = args
+      .split("--")
+      .slice(1)
+      .map((flag) => flag.trim().split(" "))
+    const values = Object.fromEntries(pairs.map(([name, value = true]) => [name, value]))
+    expect(() => Arguments.of(values)).toThrow(message)
   })
 
   it("is nothing else", () => {
-    expect(Arguments.parse(["--seed", "4", "--only", "0,3"])).toEqual({
+    expect(Arguments.of({ seed: "4", only: "0,3" })).toEqual({
       _tag: "Replay",
       options: { seed: 4, nodes: 3, bug: undefined, only: [0, 3] }
     })
-    expect(Arguments.parse(["--only", "none"])).toMatchObject({ options: { seed: 1, only: [] } })
-    expect(Arguments.parse(["--planted", "--bug", bug])).toMatchObject({
+    expect(Arguments.of({ only: "none" })).toMatchObject({ options: { seed: 1, only: [] } })
+    expect(Arguments.of({ planted: true, bug })).toMatchObject({
       _tag: "Planting",
       options: { bug, seedsMax: 2_000 }
     })

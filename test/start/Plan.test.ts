@@ -1,36 +1,8 @@
-/** Tests the options, node plan, restart policy and log format of `npm start`. */
+/** Tests the node plan, restart policy and log format of `npm start`. */
 import { assert, describe, it } from "@effect/vitest"
-import * as Options from "../../scripts/start/Options.ts"
 import * as Plan from "../../scripts/start/Plan.ts"
 import * as ReadableLine from "../../scripts/start/ReadableLine.ts"
 import * as Restart from "../../scripts/start/Restart.ts"
-
-describe("the options", () => {
-  it("have defaults", () => {
-    const unset = { beginsInPlaintext: false, verbose: false }
-    assert.deepStrictEqual(Options.parse([]), {
-      ...unset,
-      reset: false,
-      port: 7070,
-      directory: "data"
-    })
-    const args = ["--reset", "--port", "9000", "--data-dir", "/tmp/d"]
-    assert.deepStrictEqual(Options.parse(args), {
-      ...unset,
-      reset: true,
-      port: 9000,
-      directory: "/tmp/d"
-    })
-  })
-
-  it("are refused with the usage", () => {
-    for (const args of [["--port", "65530"], ["--port", "x"], ["--rest"], ["again"]]) {
-      const result = Options.parse(args)
-      assert(result instanceof Options.OptionsRefused)
-      assert.include(result.message, "usage: npm start")
-    }
-  })
-})
 
 describe("the plan", () => {
   it("has three nodes with ports and directories of their own, and one list", () => {

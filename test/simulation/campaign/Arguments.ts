@@ -1,5 +1,6 @@
-/** Parses the arguments of `npm run simulate`. */
-import { parseArgs } from "node:util"
+/** The flags of `npm run simulate`. */
+import type * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
 import type * as OperatorCampaign from "../operators/OperatorCampaign.ts"
 import * as PlantedBugs from "../PlantedBugs.ts"
 import type * as Campaign from "./Campaign.ts"
@@ -12,29 +13,30 @@ export type Asked =
   | { readonly _tag: "Planting"; readonly options: Planting.Options }
   | { readonly _tag: "Replay"; readonly options: Seed.Asked }
 
-/** Throws an error with a one-line message if the arguments are invalid. */
-export function parse(args: ReadonlyArray<string>): Asked {
-  const { values } = parseArgs({
-    args: [...args],
-    options: {
-      seeds: { type: "string" },
-      seed: { type: "string", default: "1" },
-      nodes: { type: "string", default: "3" },
-      workers: { type: "string", default: "1" },
-      resume: { type: "string" },
-      only: { type: "string" },
-      planted: { type: "boolean", default: false },
-      operators: { type: "boolean", default: false },
-      trial: { type: "boolean", default: false },
-      bug: { type: "string" }
-    }
-  })
+const text = (name: string) => Flag.String(name).pipe(Flag.withDefault(undefined))
+const isSet = (name: string) => Flag.Boolean(name).pipe(Flag.withDefault(false))
+
+export const flags = {
+  seeds: text("seeds"),
+  seed: text("seed"),
+  nodes: text("nodes"),
+  workers: text("workers"),
+  resume: text("resume"),
+  only: text("only"),
+  planted: isSet("planted"),
+  operators: isSet("operators"),
+  trial: isSet("trial"),
+  bug: text("bug")
+}
+
+/** Throws an error with a one-line message if the values are invalid, or do not go together. */
+export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>): Asked {
   const { bug, resume: stateFile } = values
-  const seed = wholeNumber("seed", values.seed, 0)
-  const nodes = wholeNumber("nodes", values.nodes, 3)
+  const seed = wholeNumber("seed", values.seed ?? "1", 0)
+  const nodes = wholeNumber("nodes", values.nodes ?? "3", 3)
   if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
   const seeds = values.seeds === undefined ? undefined : wholeNumber("seeds", values.seeds, 1)
-  const workers = wholeNumber("workers", values.workers, 1)
+  const workers = wholeNumber("workers", values.workers ?? "1", 1)
   if (values.operators) {
     if (nodes !== 3 || values.planted || values.trial || (stateFile ?? values.only) !== undefined) {
       throw new Error("--operators goes only with --seed, --seeds, --workers and --bug")
@@ -48,7 +50,7 @@ export function parse(args: ReadonlyArray<string>): Asked {
   if (stateFile !== undefined && (isReplay || values.planted)) {
     throw new Error("--resume goes with --seeds, and not with --planted")
   }
-  const { trial: isTrial } = values
+  const { trial: isTrial = false } = values
   if (isTrial && !values.planted) throw new Error("--trial goes with --planted")
   if (values.planted) {
     const seedsMax = seeds ?? 2_000
