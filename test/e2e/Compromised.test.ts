@@ -41,7 +41,10 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
     const removed = json(yield* sealog(...remove)) as Removed
     expect(removed).toMatchObject({ id: 3, clients: ["app"] })
     const after = json(yield* sealog("encryption", "status", "--json", ...socket))
-    expect(keysOf(after)).toBe(keysOf(before) + 2)
+    // The command replaces both keys. The leader may have replaced one or both just before.
+    expect(keysOf(after) - keysOf(before)).toBeOneOf([2, 3, 4])
+    expect(activeIdsOf(after)).toHaveLength(2)
+    expect(activeIdsOf(after).filter((id) => activeIdsOf(before).includes(id))).toEqual([])
 
     // The client's access file works with the old fingerprint and with the new one, but not with any other.
     const file = JSON.parse(readFileSync(out, "utf8")) as { readonly fingerprint: string }
@@ -69,5 +72,11 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
   })
 )
 
-const keysOf = (status: unknown): number =>
-  (status as { readonly keys: ReadonlyArray<unknown> }).keys.length
+interface Status {
+  readonly keys: ReadonlyArray<{ readonly id: number; readonly isActive: boolean }>
+}
+
+const keysOf = (status: unknown): number => (status as Status).keys.length
+
+const activeIdsOf = (status: unknown): ReadonlyArray<number> =>
+  (status as Status).keys.filter(({ isActive }) => isActive).map(({ id }) => id)
