@@ -46,7 +46,11 @@ const laggingOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<Audited
 
 export const run = (client: Client) =>
   Effect.catchTag(client.clusterAudit, "RequestDied", (failure) =>
-    Effect.fail(Connection.isUnknownRequest(failure) ? new AuditUnavailable(failure) : failure)
+    Effect.fail(
+      Connection.isUnknownRequest(failure)
+        ? new AuditUnavailable({ endpoint: failure.endpoint })
+        : failure
+    )
   )
 
 /** Returns the reasons why an audit is not clean, one sentence each. */
