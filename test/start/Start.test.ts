@@ -148,11 +148,11 @@ describe("npm start", () => {
       yield* first.says(/see them in a browser/)
       assert.include(first.output, "the log is in plaintext")
       assert.notInclude(first.output, "ECONNREFUSED")
-      // A busy machine adds warnings about slow requests.
+      // A busy machine adds warnings about slow requests and a blocked thread.
       const lines = first.output
         .trimEnd()
         .split("\n")
-        .filter((line) => !/WARN.*slow/.test(line))
+        .filter((line) => !/WARN.*(slow|thread was blocked)/.test(line))
       assert.isAtMost(lines.length, 10, first.output)
 
       const endpoint = ["--endpoint", `127.0.0.1:${port}`]
