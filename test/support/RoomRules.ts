@@ -9,6 +9,7 @@ import { importsOf, type Rule } from "./ImportRules.ts"
 export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   administration: [],
   cutover: [],
+  integrity: [],
   locks: [],
   program: [],
   socket: [],
@@ -29,6 +30,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   node: [
     "administration",
     "cutover",
+    "integrity",
     "socket",
     "storage",
     "cleanup",

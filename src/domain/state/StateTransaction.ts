@@ -21,11 +21,15 @@ export interface KeyRange {
   readonly limit?: number | undefined
   /** Reading stops once the keys and values reach this many bytes. The last row may take the total higher. */
   readonly bytesMax?: number | undefined
+  /** If true, a damaged row is returned with the field `damage`. Otherwise it throws `RecordCorrupted`. */
+  readonly isTolerant?: boolean | undefined
 }
 
 export interface Row {
   readonly key: Uint8Array
   readonly value: Uint8Array
+  /** Set only in a tolerant read. After damage to the `head`, even the key and the length may be wrong. */
+  readonly damage?: "head" | "body" | undefined
 }
 
 export interface StateReader {

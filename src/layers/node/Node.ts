@@ -48,6 +48,7 @@ import * as ApplierLive from "../engine/ApplierLive.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as RaftEngineLive from "../engine/RaftEngineLive.ts"
 import * as SnapshotSaverLive from "../engine/SnapshotSaverLive.ts"
+import * as DamageMarkLive from "../integrity/DamageMarkLive.ts"
 import * as MemberChallengeSocket from "../peer/MemberChallengeSocket.ts"
 import * as NewcomersLive from "../peer/NewcomersLive.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
@@ -175,6 +176,7 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
     Layer.provideMerge(log.compaction),
     Layer.provideMerge(Layer.effect(AppliedState, Applier)),
     Layer.provideMerge(ApplierLive.layer),
+    Layer.provideMerge(DamageMarkLive.layer),
     Layer.provideMerge(opening),
     Layer.provideMerge(TelemetryLive.layer({ nodeName, groupId })),
     Layer.provideMerge(NodeParts.ownParts)

@@ -1,0 +1,23 @@
+/**
+ * Says whether this member's state is damaged (SPEC §26). The mark is stored with the log, and belongs to one
+ * generation of the state, so a new state file voids it.
+ */
+import * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
+import type * as Mark from "../../domain/integrity/Mark.ts"
+
+export class DamageMark extends Context.Service<
+  DamageMark,
+  {
+    /** Returns the reason of the mark, or `undefined` if the current state has no mark. */
+    readonly current: () => Mark.Reason | undefined
+    /** Marks the state, unless it has a graver mark. The mark counts at once, and is stored soon after. */
+    readonly set: (reason: Mark.Reason) => void
+    /** Removes the mark if it has one of these reasons. */
+    readonly clear: (...reasons: ReadonlyArray<Mark.Reason>) => void
+    /** False if this member cannot rebuild its state now, for example because it did so within a day. */
+    readonly canRebuild: Effect.Effect<boolean>
+    /** Stores the mark and halts the node, so that the node rebuilds its state when it is reopened. */
+    readonly stopToRebuild: Effect.Effect<void>
+  }
+>()("sealog/DamageMark") {}
