@@ -1,4 +1,5 @@
 /** The contract of `LocalStore`, run against each of its layers (SPEC §3, §6). */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type {
@@ -13,6 +14,7 @@ import type {
 } from "../../src/domain/Ids.ts"
 import type { LocalRecord } from "../../src/domain/log/LocalRecord.ts"
 import { LocalStore } from "../../src/services/storage/LocalStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import type { MakeStores } from "./Stores.ts"
 
 const record: LocalRecord = {
@@ -49,6 +51,23 @@ export function suite(name: string, makeStores: MakeStores): void {
           yield* store.write({ ...record, bootCount: 4 })
         }).pipe(Effect.provide(stores.open()))
         expect(yield* read.pipe(Effect.provide(stores.open()))).toEqual({ ...record, bootCount: 4 })
+      })
+    })
+
+    it.live("keeps a note through a scrub of the log and a restart, until it is removed", () => {
+      const stores = makeStores()
+      return Effect.gen(function* () {
+        yield* Effect.gen(function* () {
+          yield* (yield* LocalStore).writeNote("note/a", Buffer.from("body"))
+          yield* (yield* RaftLogStore).writeAnew
+        }).pipe(Effect.provide(stores.open()))
+        yield* Effect.gen(function* () {
+          const { readNote, writeNote } = yield* LocalStore
+          expect(readNote("note/a")).toEqual(Buffer.from("body"))
+          expect(readNote("note/b")).toBeUndefined()
+          yield* writeNote("note/a", undefined)
+          expect(readNote("note/a")).toBeUndefined()
+        }).pipe(Effect.provide(stores.open()))
       })
     })
 

@@ -12,6 +12,7 @@
  *
  * Proof: `test/contracts/RaftLogStore.ts` and `test/contracts/LocalStore.ts`, against both backends.
  */
+
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -23,6 +24,7 @@ import * as EntryRecord from "../../domain/log/EntryRecord.ts"
 import { LogCorrupted, LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as HardStateRecord from "../../domain/log/HardStateRecord.ts"
 import * as LocalRecord from "../../domain/log/LocalRecord.ts"
+import * as Note from "../../domain/log/Note.ts"
 import { RecentEntries } from "../../domain/log/RecentEntries.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
@@ -169,7 +171,8 @@ function makeRaftLogStore(
 
   const hardState = () => LogReading.readHardState(groupId, tables)
   const { commit } = writer
-  const beginning = LogPrefix.make({ groupId, cursor, commit, term, hardState })
+  const hasMark = () => tables.record(Note.damage) !== undefined
+  const beginning = LogPrefix.make({ groupId, cursor, commit, term, hardState, hasMark })
 
   const store: RaftLogStore["Service"] = {
     reader: {
@@ -234,6 +237,13 @@ function makeLocalStore(
     write: (record) =>
       Effect.suspend(() =>
         commit(LogPrefix.changesOf("write local record", undefined, [recordOf(record)]))
+      ),
+    readNote: (name) => Note.decode(groupId, name, tables.record(name)),
+    writeNote: (name, body) =>
+      commit(
+        LogPrefix.changesOf("write a note", undefined, [
+          { name, record: Note.encode(groupId, name, body) }
+        ])
       ),
     found: (record, entries) =>
       Effect.suspend(() => {

@@ -75,7 +75,7 @@ function logTables(
     const removals = changes.remove && LogRowsLmdb.remove(file.tables, changes.remove)
     const writes = LogRowsLmdb.put(file.tables, changes)
     for (const { name, record } of changes.records) {
-      writes.add(tableOf(name).put(recordKeys[name], record))
+      writes.add(tableOf(name).put(Buffer.from(name), record))
     }
     observeLater(entries)
     const [results] = await Promise.all([Promise.all(writes), Promise.all(removals ?? [])])
@@ -85,7 +85,7 @@ function logTables(
   return {
     entry: (index) => LogRowsLmdb.read(file.tables, index),
     extent: () => LogRowsLmdb.extentOf(file.tables),
-    record: (name) => tableOf(name).get(recordKeys[name]),
+    record: (name) => tableOf(name).get(Buffer.from(name)),
     commit: (changes) =>
       Effect.callback<void, unknown>((resume) => {
         const onError = (error: unknown) => {
@@ -99,7 +99,7 @@ function logTables(
           onError(error)
         }
       }),
-    writeAnew: (recordOf) => file.writeAnew(recordKeys.writtenAnew, recordOf)
+    writeAnew: (recordOf) => file.writeAnew(Buffer.from(FileCreationRecord.key), recordOf)
   }
 }
 
@@ -108,12 +108,4 @@ const bytesOf = ({ entries, records }: LogEnvironment.LogChanges): number => {
   for (const { record } of entries) bytes += record.length
   for (const { record } of records) bytes += record.length
   return bytes
-}
-
-const recordKeys: Readonly<Record<LogEnvironment.RecordName, Buffer>> = {
-  formatVersion: Buffer.from("formatVersion"),
-  hardState: Buffer.from("hardState"),
-  snapshotPointer: Buffer.from("snapshotPointer"),
-  writtenAnew: Buffer.from(FileCreationRecord.key),
-  local: Buffer.from("local")
 }

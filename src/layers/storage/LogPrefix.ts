@@ -7,6 +7,7 @@
  * removed in commits of limited size, however long the log is.
  * Proof: `test/contracts/LogInstallation.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../domain/Ids.ts"
@@ -14,6 +15,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as HardStateRecord from "../../domain/log/HardStateRecord.ts"
+import * as Note from "../../domain/log/Note.ts"
 import type { SnapshotPointer } from "../../domain/log/SnapshotPointer.ts"
 import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
 import type { HardState } from "../../domain/raft/HardState.ts"
@@ -60,6 +62,8 @@ export interface Parts {
   /** Behaves like `LogReader.term`. */
   readonly term: (index: LogIndex) => Term | undefined
   readonly hardState: () => HardState
+  /** Whether the state has ever been marked as damaged. */
+  readonly hasMark: () => boolean
 }
 
 /** One commit removes at most this many entries and bytes, which keeps each transaction short. */
@@ -180,7 +184,7 @@ const makeReplaceState =
  * 3. Removes the obsolete entries up to the pointer.
  */
 const makeInstall = (
-  { commit, cursor, groupId, hardState, term }: Parts,
+  { commit, cursor, groupId, hardState, hasMark, term }: Parts,
   exclusively: Exclusively
 ) => {
   const truncate = (first: LogIndex) =>
@@ -209,6 +213,9 @@ const makeInstall = (
       const records: Records = [
         pointerRecord(groupId, pointer),
         { name: "hardState", record: HardStateRecord.encode(groupId, nextHardState) },
+        ...(hasMark()
+          ? [{ name: Note.damage, record: Note.encode(groupId, Note.damage, undefined) }]
+          : []),
         // A log that has never held an entry is as clean as a scrubbed one.
         ...(cursor.last === 0 ? [creationRecord(groupId, Position.after(index))] : [])
       ]

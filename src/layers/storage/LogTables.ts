@@ -3,14 +3,22 @@
  *
  * `LogEnvironment` builds the log store on these tables. Proof: `test/contracts/RaftLogStore.ts`.
  */
+
 import type * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Ids.ts"
+import type * as Note from "../../domain/log/Note.ts"
 
 /**
  * The names of the records that the log stores besides its entries. The record `local` has its own table, and
  * the other records are in the table `meta`.
  */
-export type RecordName = "formatVersion" | "hardState" | "snapshotPointer" | "writtenAnew" | "local"
+export type RecordName =
+  | "formatVersion"
+  | "hardState"
+  | "snapshotPointer"
+  | "writtenAnew"
+  | "local"
+  | Note.Name
 
 /** One atomic commit. */
 export interface LogChanges {

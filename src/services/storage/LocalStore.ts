@@ -5,10 +5,12 @@
  * from an old copy, the counters in the record (the epoch and the boot count) return to earlier values. The
  * cluster uses these counters to detect that the disk was restored. Proof: `test/contracts/LocalStore.ts`.
  */
+
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import type { LocalRecord } from "../../domain/log/LocalRecord.ts"
+import type * as Note from "../../domain/log/Note.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 
 export class LocalStore extends Context.Service<
@@ -21,6 +23,13 @@ export class LocalStore extends Context.Service<
     readonly read: () => LocalRecord | undefined
     /** Replaces the record; returns when it is durable. A failure is fatal to the node. */
     readonly write: (record: LocalRecord) => Effect.Effect<void, LogWriteFailure>
+    /** Returns the body of a note, if there is one. Throws `RecordCorrupted` if the note is damaged. */
+    readonly readNote: (name: Note.Name) => Buffer | undefined
+    /** Replaces or removes a note; returns when that is durable. A failure is fatal to the node. */
+    readonly writeNote: (
+      name: Note.Name,
+      body: Uint8Array | undefined
+    ) => Effect.Effect<void, LogWriteFailure>
     /**
      * Founds a cluster. Atomically writes the record and the first log entries, and marks those entries as
      * committed. The log must be empty.
