@@ -37,6 +37,10 @@ export const headerBytesOf = ({ lease }: Pick<Value, "lease">): number =>
 
 const flags = { sealed: 1, leased: 4 } as const
 
+/** Returns the size of the header that starts with these flags. A row's head checksum covers that much. */
+export const headerBytesFor = (flagBits: number): number =>
+  flagBits <= flags.sealed ? headerBytes : headerBytesMax
+
 export const encode = (value: Value): Buffer =>
   writeHeader(ByteWriter.allocate(headerBytesOf(value) + value.bytes.length), value)
     .bytes(value.bytes)

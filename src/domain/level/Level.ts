@@ -19,7 +19,8 @@
  *     Access control stays on after the last grant is removed.
  * 11. The remaining time of leases and the creation dates of data keys are stored. The names of keys are
  *     encrypted in new state files.
- * 12. A learner's record says whether the learner is to become a voter.
+ * 12. A learner's record says whether the learner is to become a voter. The rows of new state files have
+ *     checksums.
  *
  * Shape of the command: `0x07 ‖ 0x01 ‖ level(1) ‖ count(2)`, then `memberId(8) ‖ pin(32)` for each member, in
  * ascending order. Numbers in parentheses are sizes in bytes. The command lists every member's pin, because
@@ -87,6 +88,9 @@ export const sealedNames = 11
 
 /** At this level or higher, any leader promotes a learner that was added to become a voter. */
 export const joiningLearners = 12
+
+/** At this level or higher, the rows of new state files have checksums. */
+export const rowChecksums = 12
 
 /** Returns the levels from `level` to `last`, inclusive. */
 export const between = (level: number, last: number): ReadonlyArray<number> =>

@@ -45,7 +45,7 @@ export const mayKeepNames = (level: number, head: NamesRecord.Head | undefined):
 /** Tracks the encryption state and the cluster's level, which decide whether names are sealed. Mutable. */
 export class NameSealing {
   private readonly groupId: GroupId
-  private level = Level.first
+  level: number = Level.first
   sidecar: SidecarState | undefined = undefined
 
   constructor(groupId: GroupId) {

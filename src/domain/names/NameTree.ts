@@ -4,6 +4,7 @@
  * All changes of a commit are made in one call, so each node is encoded only once per commit. The tree knows
  * nothing about encryption or LMDB. Proof: `NameTree.test.ts`, which compares the tree with a sorted list.
  */
+import { RecordCorrupted } from "../bytes/Errors.ts"
 import { invariant } from "../Invariant.ts"
 import * as NameNode from "./NameNode.ts"
 
@@ -47,30 +48,55 @@ export function find(nodes: Nodes, name: Uint8Array): Buffer | undefined {
   return at < 0 ? undefined : NameNode.dataAt(node, at)
 }
 
-/** Visits the names from `first` on, in ascending order, until `visit` returns false. */
+/** The names that a subtree can hold: `[from, until)`. The last subtree has no upper bound. */
+export interface Bounds {
+  readonly from: Buffer
+  readonly until: Buffer | undefined
+}
+
+/**
+ * Visits the names from `first` on, in ascending order, until `visit` returns false. With `visitLost`, a
+ * damaged node is visited as a whole instead of throwing `RecordCorrupted`.
+ */
 export function scan(
   nodes: Nodes,
   first: Uint8Array,
-  visit: (name: Buffer, data: Buffer) => boolean
+  visit: (name: Buffer, data: Buffer) => boolean,
+  visitLost?: (bounds: Bounds, error: RecordCorrupted) => boolean
 ): void {
-  const scanNode = (node: Buffer, from: Uint8Array): boolean => {
-    const count = NameNode.countOf(node)
-    if (NameNode.levelOf(node) === 0) {
-      const position = NameNode.search(node, from)
-      for (let at = position < 0 ? ~position : position; at < count; at++) {
-        if (!visit(NameNode.nameAt(node, at), NameNode.dataAt(node, at))) return false
-      }
-      return true
+  const scanId = (id: number, from: Uint8Array, bounds: Bounds): boolean => {
+    let node: Buffer
+    try {
+      node = nodes.get(id)
+    } catch (error) {
+      if (visitLost === undefined || !(error instanceof RecordCorrupted)) throw error
+      return visitLost(bounds, error)
     }
-    const start = NameNode.childFor(node, from)
-    for (let at = start; at < count; at++) {
-      const child = nodes.get(NameNode.childAt(node, at))
-      if (!scanNode(child, at === start ? from : lowestName)) return false
+    return NameNode.levelOf(node) === 0 ? scanLeaf(node, from) : scanBranch(node, from, bounds)
+  }
+  const scanLeaf = (node: Buffer, from: Uint8Array): boolean => {
+    const count = NameNode.countOf(node)
+    const position = NameNode.search(node, from)
+    for (let at = position < 0 ? ~position : position; at < count; at++) {
+      if (!visit(NameNode.nameAt(node, at), NameNode.dataAt(node, at))) return false
     }
     return true
   }
-  scanNode(nodes.get(rootId), first)
+  const scanBranch = (node: Buffer, from: Uint8Array, bounds: Bounds): boolean => {
+    const start = NameNode.childFor(node, from)
+    for (let at = start; at < NameNode.countOf(node); at++) {
+      const id = NameNode.childAt(node, at)
+      if (!scanId(id, at === start ? from : lowestName, boundsAt(node, at, bounds))) return false
+    }
+    return true
+  }
+  scanId(rootId, first, { from: lowestName, until: undefined })
 }
+
+const boundsAt = (branch: Buffer, at: number, { from, until }: Bounds): Bounds => ({
+  from: at === 0 ? from : NameNode.nameAt(branch, at),
+  until: at + 1 === NameNode.countOf(branch) ? until : NameNode.nameAt(branch, at + 1)
+})
 
 const lowestName = Buffer.alloc(0)
 

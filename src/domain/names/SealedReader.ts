@@ -9,12 +9,15 @@
  * If a tree node is damaged or a row is missing, the reader throws `RecordCorrupted` instead of reporting a
  * missing key. Proof: `StateFile.test.ts`.
  */
+
 import { RecordCorrupted } from "../bytes/Errors.ts"
 import type { Revision } from "../Ids.ts"
 import {
   assertKey,
   isEmptyRange,
+  isTolerated,
   type KeyRange,
+  keyBytesMax,
   type Row,
   type StateReader,
   type Table,
@@ -24,6 +27,7 @@ import { isSealedRecord, type NameKeys } from "./NameKeys.ts"
 import { encodeId, idBytes, leafDataBytes } from "./NameNode.ts"
 import * as NameTree from "./NameTree.ts"
 import { NodeCache } from "./NodeCache.ts"
+import * as RowChecksum from "./RowChecksum.ts"
 import { isPrivate, nameOf, prefixOf, privateTables, type StoredReader } from "./StoredRows.ts"
 
 export const rowIdIn = (data: Buffer): Buffer => data.subarray(0, idBytes)
@@ -61,6 +65,7 @@ export class SealedReader implements StateReader {
    * can still return plaintext records.
    */
   isConverting = false
+  hasChecksums = false
   private readonly stored: StoredReader
 
   constructor(stored: StoredReader, keys: NameKeys, cacheBytes: number) {
@@ -73,11 +78,20 @@ export class SealedReader implements StateReader {
     get: (id) => {
       const cached = this.pending.get(id) ?? this.cache.get(id)
       if (cached !== undefined) return cached
-      const row = this.stored.get("names", encodeId(id)) ?? this.refuseMissing(`names/${id}`)
-      const node = this.keys.openNode(id, row)
+      const node = this.storedNode(id)
       this.cache.set(id, node)
       return node
     }
+  }
+
+  /** A tolerant read looks for damage, which the cache would hide. */
+  private readonly uncachedNodes: NameTree.Nodes = {
+    get: (id) => this.pending.get(id) ?? this.storedNode(id)
+  }
+
+  private storedNode(id: number): Buffer {
+    const row = this.stored.get("names", encodeId(id)) ?? this.refuseMissing(`names/${id}`)
+    return this.keys.openNode(id, row)
   }
 
   get(table: Table, key: Uint8Array, bytesMax?: number): Uint8Array | undefined {
@@ -85,7 +99,7 @@ export class SealedReader implements StateReader {
     const prefix = prefixOf(table)
     if (prefix !== 0) {
       const data = NameTree.find(this.nodes, nameOf(prefix, key))
-      return data && this.rowOf(table, data, bytesMax)
+      return data && this.rowOf(table, data, strict, bytesMax)?.value
     }
     if (!isPrivate(table, key)) return this.stored.get(table, key, bytesMax)
     const value = this.stored.get(table, key)
@@ -112,16 +126,25 @@ export class SealedReader implements StateReader {
 
   private namedRange(table: Table, prefix: number, range: KeyRange): ReadonlyArray<Row> {
     const { bytesMax = Number.POSITIVE_INFINITY, from = noKey, limit, until } = range
-    const end = until === undefined ? undefined : nameOf(prefix, until)
+    const start = nameOf(prefix, from)
+    const end = until === undefined ? Buffer.of(prefix + 1) : nameOf(prefix, until)
     const rows: Array<Row> = []
     let bytes = 0
-    NameTree.scan(this.nodes, nameOf(prefix, from), (name, data) => {
-      if (name[0] !== prefix || (end !== undefined && name.compare(end) >= 0)) return false
-      const value = this.rowOf(table, data)
-      if (value === undefined) return true
-      rows.push({ key: Buffer.from(name.subarray(1)), value })
-      bytes += name.length - 1 + value.length
-      return rows.length !== limit && bytes < bytesMax
+    const add = (row: Row): boolean => {
+      bytes += row.key.length + row.value.length
+      return rows.push(row) !== limit && bytes < bytesMax
+    }
+    const visit = (name: Buffer, data: Buffer): boolean => {
+      if (name[0] !== prefix || (until !== undefined && name.compare(end) >= 0)) return false
+      const row = this.rowOf(table, data, range)
+      return row === undefined || add({ ...row, key: Buffer.from(name.subarray(1)) })
+    }
+    const nodes = range.isTolerant ? this.uncachedNodes : this.nodes
+    NameTree.scan(nodes, start, visit, (bounds, error) => {
+      if (bounds.from.compare(end) >= 0) return false
+      if (!range.isTolerant) throw error
+      const row = lostRowOf(bounds, { start, end })
+      return Buffer.compare(row.key, from) < 0 || add(row)
     })
     return rows
   }
@@ -130,11 +153,22 @@ export class SealedReader implements StateReader {
    * Reads the row whose id is in `data`. Returns `undefined` for a new row that is not on disk yet. The state
    * store still finds such a row, because it also searches the changes that it keeps in memory.
    */
-  private rowOf(table: Table, data: Buffer, bytesMax?: number): Uint8Array | undefined {
+  private rowOf(table: Table, data: Buffer, range: KeyRange, bytesMax?: number): Row | undefined {
     const rowId = rowIdIn(data)
-    const value = this.stored.get(table, rowId, bytesMax)
-    if (value !== undefined || this.unwritten.has(rowId.readUIntBE(0, idBytes))) return value
+    const row = this.storedRow(table, rowId, bytesMax)
+    if (row !== undefined) {
+      if (isTolerated(row, range)) return row
+      throw RowChecksum.mismatch(table, this.keys.groupId)
+    }
+    if (this.unwritten.has(rowId.readUIntBE(0, idBytes))) return undefined
+    if (range.isTolerant) return { key: rowId, value: noKey, damage: "head" }
     return this.refuseMissing(`${table}/${rowId.toString("hex")}`)
+  }
+
+  private storedRow(table: Table, key: Buffer, bytesMax?: number): Row | undefined {
+    if (this.hasChecksums) return RowChecksum.read(this.stored, table, key, bytesMax)
+    const value = this.stored.get(table, key, bytesMax)
+    return value && { key, value }
   }
 
   private opened(table: Table, row: Row): Row {
@@ -148,3 +182,27 @@ export class SealedReader implements StateReader {
 }
 
 const noKey = new Uint8Array(0)
+const strict: KeyRange = {}
+
+/** Returns the row that stands for the names of a damaged node within `[start, end)`. */
+function lostRowOf(
+  bounds: NameTree.Bounds,
+  { end, start }: { readonly start: Buffer; readonly end: Buffer }
+): Row {
+  const from = bounds.from.compare(start) > 0 ? bounds.from : start
+  const until = bounds.until !== undefined && bounds.until.compare(end) < 0 ? bounds.until : end
+  const lost = {
+    from: Buffer.from(from.subarray(1)),
+    until: until[0] === start[0] ? Buffer.from(until.subarray(1)) : undefined
+  }
+  return { key: lastNameBelow(until).subarray(1), value: noKey, damage: "head", lost }
+}
+
+/** No stored name lies between the result and `name`. */
+function lastNameBelow(name: Buffer): Buffer {
+  if (name.at(-1) === 0) return Buffer.from(name.subarray(0, -1))
+  const last = Buffer.alloc(Math.max(keyBytesMax, name.length), 0xff)
+  last.set(name)
+  last[name.length - 1]! -= 1
+  return last
+}

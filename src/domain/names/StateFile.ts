@@ -7,9 +7,11 @@
  * 2. If the encryption key is missing, the operation throws. Names are never written in plaintext instead.
  * 3. Names are encrypted under the storage key that is active in the transaction that writes them.
  * 4. A sealed file never becomes a plaintext file again.
+ * 5. All rows of `kv`, `history` and `leases` have checksums, or none has. Callers never see those bytes.
  *
  * Proof: `StateFile.test.ts`, `test/contracts/SealedNames.ts`.
  */
+
 import * as Result from "effect/Result"
 import { RecordCorrupted } from "../bytes/Errors.ts"
 import type { DataKey } from "../encryption/DataKey.ts"
@@ -18,12 +20,15 @@ import * as RequiredKey from "../encryption/RequiredKey.ts"
 import type { GroupId, KeyId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
+import * as Level from "../level/Level.ts"
 import { type Changes, keyText } from "../state/Changes.ts"
 import * as FormatVersion from "../state/FormatVersion.ts"
 import type { StateReader, Table } from "../state/StateTransaction.ts"
+import { CheckedReader } from "./CheckedReader.ts"
 import * as NameKeys from "./NameKeys.ts"
 import * as NameSealing from "./NameSealing.ts"
 import * as NamesRecord from "./NamesRecord.ts"
+import * as RowChecksum from "./RowChecksum.ts"
 import { SealedReader } from "./SealedReader.ts"
 import { type RowChange, SealedWriter, type Options as WriterOptions } from "./SealedWriter.ts"
 import * as StoredRows from "./StoredRows.ts"
@@ -52,6 +57,8 @@ export class StateFile {
   readonly reader: StateReader
   /** The fixed fields of a sealed file's `names` record, or `undefined` for a plaintext file. */
   head: NamesRecord.Head | undefined
+  /** True in the formats 3 and 4. */
+  hasChecksums: boolean
   private readonly options: Options
   private readonly sealing: NameSealing.NameSealing
   private current: StateReader
@@ -71,7 +78,8 @@ export class StateFile {
     const { groupId, stored } = options
     this.options = options
     this.head = recordIn(stored, groupId)
-    this.current = this.head === undefined ? stored : lockedReader(stored)
+    this.hasChecksums = hasChecksumsIn(stored, groupId)
+    this.current = this.head === undefined ? plaintextReader(stored, groupId) : lockedReader(stored)
     this.isConvertible = this.head === undefined && !NameSealing.hasHeldKey(stored, groupId)
     this.sealing = new NameSealing.NameSealing(groupId)
     this.sealing.observeStored(stored)
@@ -140,6 +148,32 @@ export class StateFile {
    * Throws `RecordCorrupted`.
    */
   rowsFor(changes: Changes): ReadonlyArray<StoredRows.StoredChange> {
+    const previousVersion = this.version
+    this.beginChecksums()
+    const bareRows = this.bareRowsFor(changes)
+    const rows = this.hasChecksums ? bareRows.map(RowChecksum.added) : bareRows
+    if (this.version === previousVersion) return rows
+    const value = FormatVersion.encode("state", this.options.groupId, this.version)
+    return [{ table: "meta", key: FormatVersion.key, value }, ...rows]
+  }
+
+  /** The file's format version, once the write in progress has ended. */
+  get version(): number {
+    const { hasChecksums, head } = this
+    return FormatVersion.stateVersionOf({ hasChecksums, isSealed: head !== undefined })
+  }
+
+  /** Checksums begin only while the tables on disk are empty, so the readers can switch before the write. */
+  private beginChecksums(): void {
+    const { groupId, stored } = this.options
+    if (this.hasChecksums || this.sealing.level < Level.rowChecksums) return
+    if (StoredRows.namedTables.some((table) => stored.range(table, { limit: 1 }).length > 0)) return
+    this.hasChecksums = true
+    if (this.writer !== undefined) this.writer.reader.hasChecksums = true
+    else if (this.head === undefined) this.current = new CheckedReader(stored, groupId)
+  }
+
+  private bareRowsFor(changes: Changes): ReadonlyArray<StoredRows.StoredChange> {
     const { groupId, stored } = this.options
     const { nextKey } = this
     this.nextKey = undefined
@@ -151,7 +185,8 @@ export class StateFile {
       this.isConvertible &&= !hasKeys(changes)
       return rows
     }
-    const removals = stored.range("leases", {}).map(({ key, value }): StoredRows.StoredChange => {
+    const leases = this.current.range("leases", {})
+    const removals = leases.map(({ key, value }): StoredRows.StoredChange => {
       const text = keyText(key)
       if (changes.find("leases", text) === undefined) changes.set("leases", text, { key, value })
       return { table: "leases", key, value: undefined }
@@ -160,9 +195,7 @@ export class StateFile {
     this.head = { salt, plaintextUntil: NameSealing.plaintextUntilOf(stored, groupId) }
     const writer = this.useKeys(NameKeys.make(groupId, this.head, nextKey))
     writer.beginConversion()
-    const value = FormatVersion.encode("state", groupId, FormatVersion.sealedState)
-    const format = { table: "meta", key: FormatVersion.key, value } as const
-    return [...removals, format, ...writer.rowsFor(listOf(changes), undefined)]
+    return [...removals, ...writer.rowsFor(listOf(changes), undefined)]
   }
 
   /** Ends the write. Call this only after the written rows can be read from the disk. */
@@ -172,13 +205,20 @@ export class StateFile {
 
   /** Returns a reader for `moment`, a point-in-time view of the disk. The view must have just been opened. */
   readerAt(moment: StoredRows.StoredReader): StateReader {
-    if (moment.get("meta", NamesRecord.key) === undefined) return moment
+    const { groupId } = this.options
+    if (moment.get("meta", NamesRecord.key) === undefined) return plaintextReader(moment, groupId)
     // The write in progress may rotate the name key. `keys` includes both the old and the new name key, so it
     // can decrypt a view from before or after that write.
     const keys = this.writer?.reader.keys
-    return keys === undefined
-      ? lockedReader(moment)
-      : new SealedReader(moment, keys, smallCacheBytes)
+    if (keys === undefined) return lockedReader(moment)
+    const reader = new SealedReader(moment, keys, smallCacheBytes)
+    reader.hasChecksums = hasChecksumsIn(moment, groupId)
+    return reader
+  }
+
+  /** Returns the rows of `moment` as they are stored, but without their checksums. This needs no key. */
+  storedAt(moment: StoredRows.StoredReader): StoredRows.StoredReader {
+    return hasChecksumsIn(moment, this.options.groupId) ? RowChecksum.stripped(moment) : moment
   }
 
   private chooseKey(): void {
@@ -195,6 +235,7 @@ export class StateFile {
 
   private useKeys(keys: NameKeys.NameKeys): SealedWriter {
     const reader = new SealedReader(this.options.stored, keys, this.cacheBytes)
+    reader.hasChecksums = this.hasChecksums
     this.current = reader
     this.writer = new SealedWriter(reader, this.options)
     return this.writer
@@ -209,6 +250,17 @@ function recordIn(
   const record = stored.get("meta", NamesRecord.key)
   return record && Result.getOrThrow(NamesRecord.decode(groupId, record))
 }
+
+/** A file in memory has no version record until it leaves the first format. Throws `RecordCorrupted`. */
+function hasChecksumsIn(stored: StoredRows.StoredReader, groupId: GroupId): boolean {
+  const record = stored.get("meta", FormatVersion.key)
+  if (record === undefined) return false
+  const version = Result.getOrThrow(FormatVersion.check("state", groupId, record))
+  return FormatVersion.stateFormatOf(version).hasChecksums
+}
+
+const plaintextReader = (stored: StoredRows.StoredReader, groupId: GroupId): StateReader =>
+  hasChecksumsIn(stored, groupId) ? new CheckedReader(stored, groupId) : stored
 
 const hasKeys = (changes: Changes): boolean => changes.has("kv") || changes.has("history")
 

@@ -3,7 +3,8 @@
  * keys (SPEC §8).
  *
  * In a plaintext file, the rows on disk are the rows that `StateReader` returns. In a sealed file, the rows
- * of the tables in `namedTables` are stored under random ids. Proof: `StateFile.test.ts`.
+ * of the tables in `namedTables` are stored under random ids. Both kinds of file can add a `RowChecksum`.
+ * Proof: `StateFile.test.ts`.
  */
 import * as RewriteRecord from "../apply/RewriteRecord.ts"
 import * as MembersRecord from "../members/MembersRecord.ts"
@@ -17,7 +18,15 @@ export type StoredTable = (typeof storedTables)[number]
 export interface StoredReader {
   readonly get: (table: StoredTable, key: Uint8Array, bytesMax?: number) => Uint8Array | undefined
   readonly range: (table: StoredTable, range: KeyRange) => ReadonlyArray<Row>
+  /** Required for a plaintext file with checksums. */
+  readonly walk?: Walk | undefined
 }
+
+/**
+ * Searches for `key`, and lazily yields rows in their stored order. `up` starts at the row where the search
+ * ends, and `down` at the row before it. Only `up` accepts an empty key. Consume the rows at once.
+ */
+export type Walk = (table: Table, key: Uint8Array, direction: "up" | "down") => Iterable<Row>
 
 /** A row to write. An `undefined` value removes the row. */
 export interface StoredChange {
@@ -32,7 +41,7 @@ export const namedTables = ["kv", "history", "leases"] as const
 /**
  * Returns the byte that precedes this table's keys in the name tree, or 0 if the table is not in the tree.
  */
-export const prefixOf = (table: Table): number =>
+export const prefixOf = (table: StoredTable): number =>
   table === "kv" ? 1 : table === "history" ? 2 : table === "leases" ? 3 : 0
 
 /** Returns a row's name in the tree: the one-byte `prefix`, followed by `key`. */

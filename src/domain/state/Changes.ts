@@ -13,6 +13,7 @@ import {
   assertKey,
   behind,
   isEmptyRange,
+  isTolerated,
   type KeyRange,
   type Row,
   type StateReader,
@@ -198,7 +199,10 @@ export const readerOver = (
       .filter((changes) => changes !== undefined)
     if (overlays.length === 0) return base.range(table, range)
     const entries = merge(copyChanges(overlays.reduce(merge)), rowsOf(base, table, range))
-    return taken(liveRows(entries), range)
+    return taken(
+      liveRows(entries, range, (key) => base.get(table, key)),
+      range
+    )
   }
 })
 
@@ -233,9 +237,21 @@ function* copyChanges(changes: Iterable<KeyedChange>): Generator<KeyedChange> {
   }
 }
 
-function* liveRows(entries: Iterable<KeyedChange>): Generator<Row> {
-  for (const [, { key, value }] of entries) {
-    if (value !== undefined) yield { key, value }
+/**
+ * A damaged body counts only if no pending change replaces the row. Such a row is read again with
+ * `readStrictly`, which throws the store's error.
+ */
+function* liveRows(
+  entries: Iterable<KeyedChange>,
+  range: KeyRange,
+  readStrictly: (key: Uint8Array) => unknown
+): Generator<Row> {
+  for (const [, change] of entries) {
+    if (change.value === undefined) continue
+    const row = change as Row
+    if (!isTolerated(row, range)) readStrictly(row.key)
+    invariant(isTolerated(row, range), "a strict read of a damaged row throws")
+    yield row
   }
 }
 
@@ -255,10 +271,18 @@ const secondPageRows = 4
  */
 function* rowsOf(base: StateReader, table: Table, range: KeyRange): Generator<KeyedChange> {
   const bytesMax = Math.min(range.bytesMax ?? pageBytesMax, pageBytesMax)
+  const { isTolerant, until } = range
   let { from } = range
   let limit = Math.min(range.limit ?? pageRowsMax, pageRowsMax)
   for (let next = secondPageRows; ; next = Math.min(2 * next, pageRowsMax)) {
-    const page = base.range(table, { from, until: range.until, limit, bytesMax })
+    const page = base.range(table, {
+      from,
+      until,
+      limit,
+      bytesMax,
+      isTolerant,
+      toleratesBody: true
+    })
     // The range is finished only when a page is empty. A short page might just have hit the byte limit.
     const last = page.at(-1)
     if (last === undefined) return

@@ -21,12 +21,31 @@ export type EnvironmentName = "log" | "state"
 export const first = 1
 /** The format version of a state file in which the names of the stored keys are encrypted. */
 export const sealedState = 2
+/** Like {@link first} and {@link sealedState}, with checksums on the rows (`RowChecksum`). */
+const checkedState = 3
+const checkedSealedState = 4
+
+export interface StateFormat {
+  readonly isSealed: boolean
+  readonly hasChecksums: boolean
+}
+
+export const stateFormatOf = (version: number): StateFormat => ({
+  isSealed: version === sealedState || version === checkedSealedState,
+  hasChecksums: version >= checkedState
+})
+
+export function stateVersionOf({ hasChecksums, isSealed }: StateFormat): number {
+  if (hasChecksums) return isSealed ? checkedSealedState : checkedState
+  return isSealed ? sealedState : first
+}
+
 /**
  * The newest format versions that this release can read. The log's version rises with the cluster's `Level`.
  */
 export const newest: Readonly<Record<EnvironmentName, number>> = {
   log: Level.open,
-  state: sealedState
+  state: checkedSealedState
 }
 
 /** The key under which a state file stores its format version, in the table `meta`. */

@@ -56,6 +56,16 @@ export class SortedTexts {
     }
   }
 
+  /** Yields the texts below `until` in descending order. Do not modify the set while iterating. */
+  *below(until: string): Generator<string> {
+    const place = this.placeOf(until)
+    for (let { block } = place; block >= 0; block--) {
+      const texts = this.blocks[block] ?? []
+      for (let at = block === place.block ? place.at : texts.length; at > 0; at--)
+        yield texts[at - 1]!
+    }
+  }
+
   copy(): SortedTexts {
     const copy = new SortedTexts()
     copy.blocks = this.blocks.map((texts) => texts.slice())

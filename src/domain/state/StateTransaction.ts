@@ -23,6 +23,8 @@ export interface KeyRange {
   readonly bytesMax?: number | undefined
   /** If true, a damaged row is returned with the field `damage`. Otherwise it throws `RecordCorrupted`. */
   readonly isTolerant?: boolean | undefined
+  /** Tolerates only a damaged `body`, so the keys and lengths of the rows are equal on all members. */
+  readonly toleratesBody?: boolean | undefined
 }
 
 export interface Row {
@@ -30,12 +32,23 @@ export interface Row {
   readonly value: Uint8Array
   /** Set only in a tolerant read. After damage to the `head`, even the key and the length may be wrong. */
   readonly damage?: "head" | "body" | undefined
+  /**
+   * Set if this row stands for an unreadable part of the name tree: any keys in `[from, until)` are lost.
+   * The row's `key` is then only a position behind which to continue.
+   */
+  readonly lost?: Pick<KeyRange, "from" | "until"> | undefined
 }
+
+/** Returns whether a read of `range` may return this row. */
+export const isTolerated = ({ damage }: Row, range: KeyRange): boolean =>
+  damage === undefined ||
+  range.isTolerant === true ||
+  (damage === "body" && range.toleratesBody === true)
 
 export interface StateReader {
   /**
    * Returns the value, or `undefined` if the key does not exist. The caller may keep or modify the bytes.
-   * With `bytesMax`, the store may return only that many leading bytes.
+   * With `bytesMax`, the store may return only that many leading bytes, and verify only the value's header.
    */
   readonly get: (table: Table, key: Uint8Array, bytesMax?: number) => Uint8Array | undefined
   /**

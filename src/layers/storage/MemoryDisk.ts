@@ -72,11 +72,23 @@ export class SortedTable {
 
   range(range: KeyRange): ReadonlyArray<Row> {
     if (isEmptyRange(range)) return []
-    return taken(this.rows(range), range)
+    const { from, until } = range
+    return taken(
+      this.rows(this.keys.between(from && keyText(from), until && keyText(until))),
+      range
+    )
   }
 
-  private *rows({ from, until }: KeyRange): Generator<Row> {
-    for (const key of this.keys.between(from && keyText(from), until && keyText(until))) {
+  /** Yields the rows from `key` upwards, or the rows below `key` downwards. */
+  walk(key: Uint8Array, direction: "up" | "down"): Iterable<Row> {
+    const text = keyText(key)
+    return this.rows(
+      direction === "up" ? this.keys.between(text, undefined) : this.keys.below(text)
+    )
+  }
+
+  private *rows(keys: Iterable<string>): Generator<Row> {
+    for (const key of keys) {
       yield { key: Buffer.from(key, "latin1"), value: Buffer.from(this.values.get(key)!) }
     }
   }
@@ -105,8 +117,8 @@ const emptyTables = (): Tables => ({
 })
 
 /**
- * The tables of a state whose key names are encrypted, as LMDB would store them. In a state with plaintext
- * names, these tables are empty.
+ * The tables of a state whose key names are encrypted or whose rows have checksums, as LMDB would store them.
+ * In any other state, these tables are empty.
  */
 export type SealedTables = Record<StoredTable, SortedTable>
 
@@ -133,6 +145,16 @@ export class MemoryState {
   unflushed: Array<Changes> = []
   /** The applied index at which this state was copied or installed. `undefined` for a node's first state. */
   writtenAnew: LogIndex | undefined = undefined
+
+  /** The tables that the node reads: `sealedTables` if they are in use, and otherwise `tables`. */
+  get storedTables(): Tables {
+    return this.sealedTables.meta.size > 0 ? this.sealedTables : this.tables
+  }
+
+  /** The flushed part of `storedTables`. */
+  get durableStoredTables(): Tables {
+    return this.durableSealedTables.meta.size > 0 ? this.durableSealedTables : this.durableTables
+  }
 
   /** Makes changes visible immediately, whether or not they reach the disk. */
   show(changes: Changes): void {
@@ -220,7 +242,7 @@ export class MemoryDisk {
    * sizes in bytes.
    *
    * The names of keys are always plaintext here. If the node encrypts names, `state.sealedTables` has the
-   * encrypted rows.
+   * encrypted rows. To damage a row, change it in `state.storedTables`.
    */
   get tables(): Tables {
     return this.state.tables

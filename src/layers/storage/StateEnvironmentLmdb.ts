@@ -125,8 +125,9 @@ export class StateEnvironment {
     return Effect.map(
       Effect.acquireRelease(begin, (reading) => Effect.sync(() => this.end(reading))),
       (reading) => {
-        const stored = readerOfTables(this.databases, reading.transaction)
-        const reader = this.file.readerAt(stored)
+        const moment = readerOfTables(this.databases, this.options.groupId, reading.transaction)
+        const reader = this.file.readerAt(moment)
+        const stored = this.file.storedAt(moment)
         const whileOpen = <A>(read: () => A): A => {
           invariant(this.readings.has(reading), "a snapshot is read within its scope")
           return read()
@@ -200,7 +201,9 @@ export const open = (
         tables: storedTables,
         mapSizeBytes
       })
-      yield* checkFormat(groupId, environment)
+      yield* Effect.catchDefect(checkFormat(groupId, environment), (error) =>
+        error instanceof RecordCorrupted ? Effect.fail(error) : Effect.die(error)
+      )
       const file = yield* openFile(groupId, environment)
       return new StateEnvironment({ options, environment, file, generation, scope })
     })
@@ -217,18 +220,17 @@ const checkFormat = (
 ): Effect.Effect<void, FormatVersionUnknown | RecordCorrupted | StateWriteFailure> =>
   Effect.suspend(
     (): Effect.Effect<void, FormatVersionUnknown | RecordCorrupted | StateWriteFailure> => {
-      const record = databases.meta.get(FormatVersion.key)
-      const isEmpty = tables.every(
-        (table) => readerOfTables(databases).range(table, { limit: 1 }).length === 0
-      )
+      const stored = readerOfTables(databases, groupId)
+      const record = stored.get("meta", FormatVersion.key)
+      const isEmpty = tables.every((table) => stored.range(table, { limit: 1 }).length === 0)
       if (record !== undefined || !isEmpty) {
-        const isSealed = databases.meta.get(NamesRecord.key) !== undefined
+        const isSealed = stored.get("meta", NamesRecord.key) !== undefined
         return Effect.flatMap(
           Effect.fromResult(FormatVersion.check("state", groupId, record)),
           (version) =>
             // The format version and the `NamesRecord` must agree on whether the names of keys are encrypted.
             // Without this check, an encrypted file that has lost its `NamesRecord` would look empty.
-            isSealed === (version === FormatVersion.sealedState)
+            isSealed === FormatVersion.stateFormatOf(version).isSealed
               ? Effect.void
               : Effect.fromResult(
                   Record.corrupted(
@@ -256,7 +258,11 @@ const openFile = (
   Effect.suspend(() => {
     try {
       return Effect.succeed(
-        new StateFile({ groupId, stored: readerOfTables(databases), drawBytes: randomBytes })
+        new StateFile({
+          groupId,
+          stored: readerOfTables(databases, groupId),
+          drawBytes: randomBytes
+        })
       )
     } catch (error) {
       return error instanceof RecordCorrupted ? Effect.fail(error) : Effect.die(error)

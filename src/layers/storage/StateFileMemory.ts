@@ -2,23 +2,25 @@
  * Encrypts the key names of one state on a {@link MemoryDisk}, with the same code as the LMDB store
  * (SPEC §8).
  *
- * The disk keeps two copies of a sealed state, and every commit updates both. `sealedTables` has encrypted
- * names, as a real disk would. `tables` has plaintext names. The state store reads from `tables`, so that a
- * test can find a row by its key and damage the row.
+ * The disk keeps two copies of a state that is sealed or has checksums, and every commit updates both.
+ * `sealedTables` has the rows as a real disk would, and the state store reads those. `tables` has plaintext
+ * names and no checksums, so that a test can find a row by its key.
  * Proof: `test/contracts/SealedNames.ts`.
  */
+
 import { createHash } from "node:crypto"
 import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { lockedReader, StateFile } from "../../domain/names/StateFile.ts"
 import { prefixOf, type StoredChange, type StoredReader } from "../../domain/names/StoredRows.ts"
 import { type Changes, keyText } from "../../domain/state/Changes.ts"
+import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { assertKey, type StateReader, tables } from "../../domain/state/StateTransaction.ts"
 import type { MemoryState, SealedTables, Tables } from "./MemoryDisk.ts"
 
 /**
  * Returns a reader that reads the tables `meta` and `names` from `sealed`, and all other tables from
- * `source`. Only a sealed file has `meta` and `names`.
+ * `source`. A file of the first format has neither table.
  */
 export const readerOf = (source: () => Tables, sealed: () => SealedTables): StoredReader => {
   const tableOf = (table: keyof SealedTables) =>
@@ -29,7 +31,8 @@ export const readerOf = (source: () => Tables, sealed: () => SealedTables): Stor
       const value = tableOf(table).get(keyText(key))
       return value === undefined ? undefined : Buffer.from(value.subarray(0, bytesMax))
     },
-    range: (table, range) => tableOf(table).range(range)
+    range: (table, range) => tableOf(table).range(range),
+    walk: (table, key, direction) => tableOf(table).walk(key, direction)
   }
 }
 
@@ -42,17 +45,13 @@ export class MemoryFile {
   /** Opens the state's file. Throws `RecordCorrupted` if one of its records is damaged. */
   constructor(state: MemoryState, groupId: GroupId) {
     const sealed = () => state.sealedTables
-    const source = () => (this.isSealed ? sealed() : state.tables)
+    const source = () => state.storedTables
     this.state = state
     let drawCount = 0
     // Generate deterministic bytes instead of random bytes, so that a simulation can be repeated.
     const drawBytes = (outputLength: number) =>
       createHash("shake128", { outputLength }).update(String(drawCount++)).digest()
     this.file = new StateFile({ groupId, stored: readerOf(source, sealed), drawBytes })
-  }
-
-  private get isSealed(): boolean {
-    return this.state.sealedTables.meta.size > 0
   }
 
   unlock(keys: KeyLookup, cacheBytes?: number): void {
@@ -65,7 +64,7 @@ export class MemoryFile {
    * `reader` unchanged.
    */
   guarded(reader: StateReader): StateReader {
-    return this.isUnlocked || !this.isSealed ? reader : lockedReader(reader)
+    return this.isUnlocked || this.file.head === undefined ? reader : lockedReader(reader)
   }
 
   /**
@@ -74,10 +73,10 @@ export class MemoryFile {
    */
   write<A>(changes: Changes, commit: () => A): A {
     const rows = this.file.rowsFor(changes)
-    if (this.file.head !== undefined) {
+    if (this.file.version !== FormatVersion.first) {
       this.state.sealedRows.set(
         changes,
-        this.isSealed ? rows : [...this.rowsWithoutNames(), ...rows]
+        this.state.sealedTables.meta.size > 0 ? rows : [...this.rowsWithoutNames(), ...rows]
       )
     }
     const result = commit()

@@ -138,6 +138,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       unlockCurrent()
     },
     names: () => current.environment.file.head,
+    hasChecksums: () => current.environment.file.hasChecksums,
     sizeOf: (...tables) => current.environment.sizeOf(tables),
     transact: transactOn(() => current.behind, watchers),
     watch: watchers.watch,

@@ -5,14 +5,17 @@
  * Proof: `test/contracts/StateStore.ts`, `test/contracts/StateGenerations.ts`, run by
  * `test/layers/storage/MemoryStores.test.ts`.
  */
+
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import { Changes, changesOf } from "../../domain/state/Changes.ts"
+import * as NamesRecord from "../../domain/names/NamesRecord.ts"
+import { Changes, changesOf, keyText } from "../../domain/state/Changes.ts"
 import { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
 import {
   makeTransact,
@@ -22,13 +25,7 @@ import {
 import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
-import {
-  copyOf,
-  copyOfSealed,
-  type MemoryDisk,
-  type MemoryState,
-  type Tables
-} from "./MemoryDisk.ts"
+import { copyOf, copyOfSealed, type MemoryDisk, type MemoryState } from "./MemoryDisk.ts"
 import { MemoryFile, readerOf } from "./StateFileMemory.ts"
 
 export const layer = (options: {
@@ -68,25 +65,18 @@ interface Files {
 }
 
 function make(disk: MemoryDisk, files: Files): StateStore["Service"] {
-  const guarded = (tables: () => Tables): StateReader => {
-    const rows = readerOf(tables, () => disk.state.sealedTables)
-    return {
-      get: (table, key, bytesMax) => files.current.guarded(rows).get(table, key, bytesMax),
-      range: (table, range) => files.current.guarded(rows).range(table, range)
-    }
-  }
-  const reader = guarded(() => disk.tables)
+  const reader = following(() => files.current.file.reader)
+  const durableRows = readerOf(
+    () => disk.durableTables,
+    () => disk.state.durableSealedTables
+  )
   const writing = new Writing(disk)
   const watchers = new Watchers()
-  const write = (changes: Changes) => {
-    const fault = files.current.write(changes, () => disk.commit(changes))
-    if (fault !== undefined) writing.fail("commit", fault)
-  }
   /**
    * Finishes re-encrypting the key names after a rotation. The LMDB store does this on a timer. This store
    * has no timers, so it does the work on each flush.
    */
-  const finishSweep = () => {
+  const finishSweep = (): undefined => {
     const { current } = files
     while (current.file.hasWork) {
       const changes = new Changes()
@@ -95,12 +85,13 @@ function make(disk: MemoryDisk, files: Files): StateStore["Service"] {
   }
   return {
     reader,
-    durable: guarded(() => disk.durableTables),
+    durable: following(() => files.current.guarded(durableRows)),
     unlock: (keys, cacheBytes) => {
       files.keys = keys
       files.current.unlock(keys, cacheBytes)
     },
     names: () => files.current.file.head,
+    hasChecksums: () => files.current.file.hasChecksums,
     sizeOf: (...tables) => disk.sizeOf(tables),
     transact: makeTransact({
       begin: () => {
@@ -111,14 +102,17 @@ function make(disk: MemoryDisk, files: Files): StateStore["Service"] {
       commit: (changes) => {
         watchers.tell(changes)
         files.current.file.observe(changes)
-        write(changes)
+        const damage = writing.commit(() =>
+          files.current.write(changes, () => disk.commit(changes))
+        )
+        if (damage !== undefined) throw damage
       }
     }),
     room: writing.unlessRefused("commit", () => {}),
-    flush: writing.unlessRefused("flush", () => {
-      finishSweep()
-      disk.flush()
-    }),
+    flush: Effect.andThen(
+      writing.unlessRefused("flush", () => writing.commit(finishSweep)),
+      writing.unlessRefused("flush", () => disk.flush())
+    ),
     watch: watchers.watch,
     writtenAnew: () => disk.writtenAnew,
     snapshot: snapshotOf(disk, files),
@@ -129,36 +123,48 @@ function make(disk: MemoryDisk, files: Files): StateStore["Service"] {
   }
 }
 
+const following = (reader: () => StateReader): StateReader => ({
+  get: (table, key, bytesMax) => reader().get(table, key, bytesMax),
+  range: (table, range) => reader().range(table, range),
+  createRevisionOf: (key) => reader().createRevisionOf?.(key)
+})
+
 function keep(state: MemoryState, changes: Changes): void {
   state.show(changes)
   state.keep(changes)
 }
 
 const snapshotOf = (disk: MemoryDisk, files: Files): StateStore["Service"]["snapshot"] =>
-  Effect.map(
-    Effect.acquireRelease(
-      Effect.sync(() => ({
-        tables: copyOf(disk.durableTables),
-        sealedTables: copyOfSealed(disk.state.durableSealedTables),
-        isOpen: true
-      })),
-      (moment) =>
-        Effect.sync(() => {
-          moment.isOpen = false
-        })
-    ),
-    (moment) => {
-      const openMoment = () => {
-        invariant(moment.isOpen, "a snapshot is read within its scope")
-        return moment
+  Effect.suspend(() => {
+    const { state } = disk
+    // The file drops an earlier name key as soon as a commit has replaced it, so that commit must be in view.
+    if (hasUnflushedKeys(state)) disk.flush()
+    const sealedTables = copyOfSealed(state.durableSealedTables)
+    const tables = sealedTables.meta.size > 0 ? sealedTables : copyOf(state.durableTables)
+    let isOpen = true
+    const whileOpen =
+      <A>(source: A) =>
+      (): A => {
+        invariant(isOpen, "a snapshot is read within its scope")
+        return source
       }
-      const stored = readerOf(
-        () => openMoment().tables,
-        () => openMoment().sealedTables
-      )
-      return { reader: files.current.guarded(stored), stored }
+    const moment = readerOf(whileOpen(tables), whileOpen(sealedTables))
+    const { file } = files.current
+    const view = {
+      reader: following(whileOpen(file.readerAt(moment))),
+      stored: file.storedAt(moment)
     }
-  )
+    return Effect.acquireRelease(Effect.succeed(view), () =>
+      Effect.sync(() => {
+        isOpen = false
+      })
+    )
+  })
+
+function hasUnflushedKeys({ durableSealedTables, sealedTables }: MemoryState): boolean {
+  const durable = durableSealedTables.meta.get(keyText(NamesRecord.key))
+  return durable !== undefined && !sealedTables.meta.get(keyText(NamesRecord.key))?.equals(durable)
+}
 
 /** Tracks whether the store can still write. Writing ends when a write fails or the disk crashes. */
 class Writing {
@@ -179,6 +185,22 @@ class Writing {
   fail(operation: string, cause: Error): void {
     this.failure = new StateWriteFailure({ operation, cause })
     Deferred.doneUnsafe(this.broken, Exit.fail(this.failure))
+  }
+
+  /**
+   * Runs `write`, which returns the disk's fault. As on LMDB, a damaged tree node also ends all writing. The
+   * changes are then not visible, so that failure is returned.
+   */
+  commit(write: () => Error | undefined): StateWriteFailure | undefined {
+    try {
+      const fault = write()
+      if (fault !== undefined) this.fail("commit", fault)
+      return undefined
+    } catch (error) {
+      if (!(error instanceof RecordCorrupted)) throw error
+      this.fail("commit", error)
+      return this.failure
+    }
   }
 
   /** Returns the failure that prevents further writes, if any. */
@@ -285,10 +307,7 @@ function writesOf(
       writeBatch()
       state.flush()
       progress.isComplete = true
-      return readerOf(
-        () => state.durableTables,
-        () => state.durableSealedTables
-      )
+      return file.file.reader
     })
   }
 }

@@ -28,7 +28,7 @@ import type { StateReader, StateTransaction, Table } from "../../domain/state/St
 export interface StateSnapshot {
   /** Valid while the scope is open. Reading after that is a bug. */
   readonly reader: StateReader
-  /** Reads the raw rows without decrypting them, for the audit. This needs no key. */
+  /** Reads the raw rows without decrypting them, for the audit. This needs no key. Omits row checksums. */
   readonly stored: StoredReader
 }
 
@@ -97,6 +97,8 @@ export class StateStore extends Context.Service<
     readonly unlock: (keys: KeyLookup, cacheBytes?: number) => void
     /** Describes how the current file encrypts key names. Returns `undefined` if the names are plaintext. */
     readonly names: () => NamesRecord.Head | undefined
+    /** Returns whether the rows of the current file have checksums. At level 12, a copy gains them. */
+    readonly hasChecksums: () => boolean
     /**
      * Returns the size of the named tables, or of all tables if you name none. Recent commits might not be
      * counted.

@@ -2,6 +2,7 @@
  * The log and the metrics of a node never contain a key, a value, or bytes of a KEK or a DEK (SPEC §4). The
  * test uses the most verbose level, and covers all phases and every failure that a node reports.
  */
+
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -10,7 +11,6 @@ import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
 import * as References from "effect/References"
 import type { GroupId } from "../../../src/domain/Ids.ts"
 import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
-import { keyText } from "../../../src/domain/state/Changes.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
@@ -18,6 +18,7 @@ import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import * as Canary from "../../support/Canary.ts"
+import { flipInValue } from "../../support/FlippedValue.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
 import {
   administer,
@@ -120,11 +121,7 @@ const refusals = (disk: MemoryDisk) =>
     disk.freeBytes = freeBytes
     yield* put(canaryKey, canaryValue)
     disk.flush()
-    for (const tables of [disk.tables, disk.durableTables]) {
-      const stored = Buffer.from(tables.kv.get(keyText(text(canaryKey)))!)
-      stored[stored.length - 1]! ^= 1
-      tables.kv.set(keyText(text(canaryKey)), stored)
-    }
+    flipInValue(disk, text(canaryKey))
     yield* Effect.flip(get(canaryKey))
   })
 

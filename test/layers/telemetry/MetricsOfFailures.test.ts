@@ -1,15 +1,16 @@
 /** The numbers an operator is woken for, made to grow by damaged entries, values and disks. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { GroupId, LocalEpoch } from "../../../src/domain/Ids.ts"
 import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
 import * as LocalRecord from "../../../src/domain/log/LocalRecord.ts"
-import { keyText } from "../../../src/domain/state/Changes.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { settled } from "../../support/Fibers.ts"
+import { flipInValue } from "../../support/FlippedValue.ts"
 import { get, put, ready, text } from "../../support/NodeCalls.ts"
 import { enter, growth, onNode, scrape, sealingReady, valueOf } from "../../support/Scraping.ts"
 
@@ -58,11 +59,7 @@ describe("a number that must stay zero", () => {
         yield* enter(1)
         yield* put("a", "1")
         disk.flush()
-        for (const tables of [disk.tables, disk.durableTables]) {
-          const stored = Buffer.from(tables.kv.get(keyText(text("a")))!)
-          stored[stored.length - 1]! ^= 1
-          tables.kv.set(keyText(text("a")), stored)
-        }
+        flipInValue(disk, text("a"))
         const failures = { envelope: "storage", reason: "tagMismatch" }
         const series = [["sealog_open_failures_total", failures]] as const
         expect(yield* growth(series, Effect.flip(get("a")))).toEqual([1])

@@ -39,6 +39,9 @@ export type Situation =
 const headText = "\0"
 const recordText = keyText(NamesRecord.key)
 
+/** A plaintext file with checksums uses these tables too, but has only its version in `meta`. */
+const isSealedIn = ({ meta, names }: SealedTables): boolean => meta.size > 1 || names.size > 0
+
 const recordIn = ({ meta }: SealedTables): NamesRecord.NamesRecord | undefined => {
   const record = meta.get(recordText)
   return record && Result.getOrThrow(NamesRecord.decode(groupId, record))
@@ -66,9 +69,13 @@ export class SealedNames implements FileWatch {
         if (table === "kv") this.windows.add(key)
       })
     }
-    const isSealed = state.sealedRows.has(changes)
-    const wasSealed = state.sealedTables.meta.size > 0
-    if (wasSealed && state.sealedRows.get(changes)?.some(({ table }) => table === "meta")) {
+    const rows = state.sealedRows.get(changes)
+    const wasSealed = isSealedIn(state.sealedTables)
+    const hasRecord = rows?.some(
+      ({ key, table }) => table === "meta" && keyText(key) === recordText
+    )
+    const isSealed = hasRecord !== undefined && (wasSealed || hasRecord)
+    if (wasSealed && hasRecord) {
       this.reached.add("sealedRotation")
     }
     if (isSealed === wasSealed && !hasHead(changes)) return
@@ -79,7 +86,7 @@ export class SealedNames implements FileWatch {
 
   written({ changes, name, state }: Write): void {
     const rows = state.sealedRows.get(changes)
-    if (rows === undefined) return
+    if (rows === undefined || !isSealedIn(state.sealedTables)) return
     this.reached.add("sealedFile")
     const { sealedTables, tables } = state
     const record = recordIn(sealedTables)
@@ -93,7 +100,7 @@ export class SealedNames implements FileWatch {
 
   inspect(name: string, state: MemoryState, occasion: Occasion): void {
     const { durableSealedTables, durableTables } = state
-    if (durableSealedTables.meta.size === 0) return
+    if (!isSealedIn(durableSealedTables)) return
     if (occasion === "a crash") this.reached.add("sealedCrash")
     if (occasion === "an install") this.reached.add("sealedSnapshot")
     this.checkWhole(`${name}, after ${occasion},`, durableTables, durableSealedTables)
@@ -178,7 +185,7 @@ function sealingOf({ changes, isStaged, state }: Write): "required" | "allowed" 
   const sidecar = Result.getOrThrow(SidecarRecord.decodeRecord(groupId, sidecarRow))
   const { level } = Result.getOrThrow(MembersRecord.decodeHead(groupId, membersRow))
   if (level < Level.sealedNames || sidecar.storageEnvelopeIndex === 0) return "forbidden"
-  if (isStaged || sealedTables.meta.size > 0) return "required"
+  if (isStaged || isSealedIn(sealedTables)) return "required"
   // The name of a key that the file has held might remain in a free page, so only a copy can seal the file.
   if ((appliedIn(tables)?.revision ?? 0) > 0) return "forbidden"
   return sidecar.storageEnvelopeRevision === 0 ? "required" : "allowed"

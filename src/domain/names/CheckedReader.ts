@@ -1,0 +1,128 @@
+/**
+ * Reads a plaintext state file that has checksums (SPEC §8, format 3).
+ *
+ * A row whose key is damaged looks absent, and can mislead the search for other keys. Such a search always
+ * ends next to the damaged row. So a miss, and each end of a range, verifies the rows on both sides.
+ * Proof: `RowChecksum.test.ts`, `test/layers/storage/Checksums.test.ts`.
+ */
+import type { GroupId } from "../Ids.ts"
+import { invariant } from "../Invariant.ts"
+import {
+  behind,
+  isEmptyRange,
+  isTolerated,
+  type KeyRange,
+  type Row,
+  type StateReader,
+  type Table,
+  taken
+} from "../state/StateTransaction.ts"
+import * as RowChecksum from "./RowChecksum.ts"
+import { prefixOf, type StoredReader, type Walk } from "./StoredRows.ts"
+
+/** Even a tolerant read throws after this many consecutive rows that are damaged or out of place. */
+const strayRowsMax = 4_096
+
+const noKey = new Uint8Array(0)
+
+export class CheckedReader implements StateReader {
+  private readonly stored: StoredReader
+  private readonly walk: Walk
+  private readonly groupId: GroupId
+
+  constructor(stored: StoredReader, groupId: GroupId) {
+    invariant(stored.walk !== undefined, "a file with checksums can be walked")
+    this.stored = stored
+    this.walk = stored.walk
+    this.groupId = groupId
+  }
+
+  get(table: Table, key: Uint8Array, bytesMax?: number): Uint8Array | undefined {
+    if (prefixOf(table) === 0) return this.stored.get(table, key, bytesMax)
+    const row = RowChecksum.read(this.stored, table, key, bytesMax)
+    if (row !== undefined) return row.damage === undefined ? row.value : this.refuse(table)
+    this.verifyNeighbour(table, key, "down")
+    this.verifyNeighbour(table, key, "up")
+    return undefined
+  }
+
+  range(table: Table, range: KeyRange): ReadonlyArray<Row> {
+    if (prefixOf(table) === 0) return this.stored.range(table, range)
+    return isEmptyRange(range) ? [] : taken(this.rowsIn(table, range), range)
+  }
+
+  private verifyNeighbour(table: Table, key: Uint8Array, direction: "up" | "down"): void {
+    const [row] = this.walk(table, key, direction)
+    if (row === undefined) return
+    const isInOrder = direction === "up" ? isBelow(key, row.key) : isBelow(row.key, key)
+    if (!isInOrder || !RowChecksum.hasSoundHead(table, row)) this.refuse(table)
+  }
+
+  private *rowsIn(table: Table, range: KeyRange): Generator<Row> {
+    const { from = noKey, isTolerant, until } = range
+    for (const row of isTolerant ? this.tolerantRows(table, from) : this.strictRows(table, from)) {
+      if (until !== undefined && !isBelow(row.key, until)) return
+      if (isTolerant && isBelow(row.key, from)) continue
+      yield isTolerated(row, range) ? row : this.refuse(table)
+    }
+  }
+
+  /** Throws at a damaged head, because that row's key cannot show whether the row is in the range. */
+  private *strictRows(table: Table, from: Uint8Array): Generator<Row> {
+    if (from.length > 0) this.verifyNeighbour(table, from, "down")
+    let previous: Uint8Array | undefined
+    for (const stored of this.walk(table, from, "up")) {
+      const row = RowChecksum.verified(table, stored)
+      const isInOrder = previous ? isBelow(previous, row.key) : !isBelow(row.key, from)
+      if (!isInOrder || row.damage === "head") this.refuse(table)
+      previous = row.key
+      yield row
+    }
+  }
+
+  /**
+   * Yields ascending keys, so that the caller can continue behind any row. A damaged key that does not fit
+   * between its neighbours is replaced by the first key that does.
+   */
+  private *tolerantRows(table: Table, from: Uint8Array): Generator<Row> {
+    let previous: Uint8Array = noKey
+    const strays: Array<Row> = []
+    function* straysBelow(next: Uint8Array | undefined): Generator<Row> {
+      const fits = (key: Uint8Array) => isBelow(previous, key) && (!next || isBelow(key, next))
+      for (const { key, value } of strays.splice(0)) {
+        const place = fits(key) ? key : behind(previous)
+        if (!fits(place)) return
+        previous = place
+        yield { key: place, value, damage: "head" }
+      }
+    }
+    for (const stored of this.rowsAround(table, from)) {
+      const row = RowChecksum.verified(table, stored)
+      if (row.damage === "head" || !isBelow(previous, row.key)) {
+        if (strays.push(row) > strayRowsMax) this.refuse(table)
+        continue
+      }
+      if (strays.length > 0) yield* straysBelow(row.key)
+      previous = row.key
+      yield row
+    }
+    yield* straysBelow(undefined)
+  }
+
+  /** Starts at a sound row below `from`, because a misled search may have passed rows of the range. */
+  private *rowsAround(table: Table, from: Uint8Array): Generator<Row> {
+    const earlier: Array<Row> = []
+    for (const row of from.length === 0 ? [] : this.walk(table, from, "down")) {
+      if (earlier.push(row) > strayRowsMax) this.refuse(table)
+      if (isBelow(row.key, from) && RowChecksum.hasSoundHead(table, row)) break
+    }
+    yield* earlier.reverse()
+    yield* this.walk(table, from, "up")
+  }
+
+  private refuse(table: Table): never {
+    throw RowChecksum.mismatch(table, this.groupId)
+  }
+}
+
+const isBelow = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) < 0
