@@ -97,6 +97,7 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   ReplicaPropose: { request: key },
   ReplicaProposeOnce: { request: key, sessionId: hex(32), sequence: 1 },
   ReplicaOpenSession: { sessionId: hex(32) },
+  ReplicaRead: { query: new Uint8Array(1), stale: true },
   ReplicaCloseSession: { sessionId: hex(32) }
 }
 const tags = Object.keys(payloads) as ReadonlyArray<Tag>
@@ -111,7 +112,7 @@ const requiredRoles: Readonly<Partial<Record<Tag, Role | "call" | "members" | "o
   ...{ KvTxn: "write", LeaseGrant: "write", LeaseList: "write" },
   ...{ KvGetAll: "call", KvWriteAll: "call", AccessOpen: "operator", MemberAccept: "operator" },
   ...{ ReplicaPropose: "members", ReplicaProposeOnce: "members" },
-  ...{ ReplicaOpenSession: "members", ReplicaCloseSession: "members" }
+  ...{ ReplicaOpenSession: "members", ReplicaCloseSession: "members", ReplicaRead: "members" }
 }
 /** These operations name a lease that no client here owns. Only administrators may use another's lease. */
 const isOfOtherLease = (tag: Tag) => tag === "LeaseKeepAlive" || tag === "LeaseRevoke"

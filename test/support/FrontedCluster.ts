@@ -20,6 +20,8 @@ import type { Cutover } from "../../src/services/cutover/Cutover.ts"
 import type { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import type { EncryptionSurvey } from "../../src/services/encryption/EncryptionSurvey.ts"
 import type { KvStore } from "../../src/services/requests/KvStore.ts"
+import type { Replica } from "../../src/services/requests/Replica.ts"
+import type { Watch } from "../../src/services/requests/Watch.ts"
 import { settled, start } from "./Fibers.ts"
 import { TestCluster, type TestClusterOptions } from "./TestCluster.ts"
 
@@ -50,6 +52,8 @@ export type FrontServices =
   | EncryptionAdmin
   | EncryptionSurvey
   | Cutover
+  | Replica
+  | Watch
 
 interface Front {
   readonly scope: Scope.Closeable

@@ -9,9 +9,8 @@ import * as NodeStream from "@effect/platform-node/NodeStream"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as SnapshotInstall from "../../src/layers/engine/SnapshotInstall.ts"
-import * as SnapshotSource from "../../src/layers/engine/SnapshotSource.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
-import { fill, groupId, identity, stateAt } from "./SnapshotStates.ts"
+import { fill, identity, openSource, stateAt } from "./SnapshotStates.ts"
 import { storesIn } from "./SnapshotStores.ts"
 
 export const valueBytes = 8 * 1024
@@ -93,7 +92,7 @@ const write = (socket: Socket, piece: Uint8Array) =>
 const send = (address: string) =>
   Effect.gen(function* () {
     const meter = new Meter("sender")
-    const source = yield* SnapshotSource.open(groupId)
+    const source = yield* openSource
     const socket = yield* Effect.acquireRelease(
       Effect.sync(() => connect(address)),
       (open) => Effect.sync(() => open.end())

@@ -6,10 +6,9 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
 import * as SnapshotInstall from "../../src/layers/engine/SnapshotInstall.ts"
-import * as SnapshotSource from "../../src/layers/engine/SnapshotSource.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
-import { contentOf, fill, groupId, identity, stateAt } from "./SnapshotStates.ts"
+import { contentOf, fill, identity, openSource, stateAt } from "./SnapshotStates.ts"
 
 /** The index of the snapshot; its term is 3. */
 const ceiling = 600
@@ -59,7 +58,7 @@ export type Found = Effect.Success<typeof found>
 export const take = (values: { readonly count: number; readonly valueBytes: number }) =>
   Effect.gen(function* () {
     yield* fill(stateAt(ceiling, 3), values)
-    const source = yield* SnapshotSource.open(groupId)
+    const source = yield* openSource
     const { reader } = yield* StateStore
     return { pieces: yield* Stream.runCollect(source!.bytes), content: contentOf(reader) }
   }).pipe(Effect.scoped)

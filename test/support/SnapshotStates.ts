@@ -12,9 +12,14 @@ import {
   type Revision,
   type Term
 } from "../../src/domain/Ids.ts"
+import * as Value from "../../src/domain/kv/Value.ts"
 import type * as Members from "../../src/domain/members/Members.ts"
 import * as Membership from "../../src/domain/raft/Membership.ts"
+import * as SessionRecord from "../../src/domain/session/SessionRecord.ts"
 import { type StateReader, tables } from "../../src/domain/state/StateTransaction.ts"
+import * as SnapshotSource from "../../src/layers/engine/SnapshotSource.ts"
+import { Keystore } from "../../src/services/encryption/Keystore.ts"
+import { DamageMark } from "../../src/services/integrity/DamageMark.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 
 export const groupId = 0 as GroupId
@@ -62,14 +67,26 @@ export const fill = Effect.fnUntraced(function* (
   }
   store.transact((transaction) => {
     state.save(transaction, undefined)
-    transaction.put("sessions", Buffer.of(7), Buffer.from("a session"))
+    transaction.put("sessions", SessionRecord.countKey, SessionRecord.encodeCount(groupId, 0))
   })
   yield* store.flush
 })
 
 const keyOf = (key: number): Buffer => Buffer.from(`key-${String(key).padStart(9, "0")}`)
 
-const valueOf = (key: number, bytes: number): Buffer => Buffer.alloc(bytes, `${key}/`)
+const valueOf = (key: number, bytes: number): Buffer =>
+  Value.encode({
+    isSealed: false,
+    revision: 1 as Revision,
+    createRevision: 1 as Revision,
+    bytes: Buffer.alloc(Math.max(0, bytes - Value.headerBytes), `${key}/`)
+  })
+
+/** Opens a snapshot of a plaintext store that belongs to no node. */
+export const openSource = SnapshotSource.open(groupId).pipe(
+  Effect.provideService(Keystore, { get: () => undefined } as never),
+  Effect.provideService(DamageMark, { current: () => undefined, set: () => {} } as never)
+)
 
 /** Every row of every table, in hexadecimal. */
 export const contentOf = (reader: StateReader) =>

@@ -155,7 +155,9 @@ export const RewriteStatus = Schema.Struct({
   rowCount: Schema.Int,
   /** This field and `secondsLeft` are present only while the rewrite runs, once they can be estimated. */
   rowsPerSecond: Schema.optionalKey(Schema.Finite),
-  secondsLeft: Schema.optionalKey(Schema.Finite)
+  secondsLeft: Schema.optionalKey(Schema.Finite),
+  /** True while this node's state is damaged. The rewrite skips damaged rows. */
+  isDamaged: Schema.optionalKey(Schema.Boolean)
 })
 export type RewriteStatus = typeof RewriteStatus.Type
 

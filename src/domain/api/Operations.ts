@@ -253,6 +253,7 @@ export const operations = {
   AccessSeen: { ...write, role: "admin", isBetweenMembers: true, waitsFor: "nothing" },
   AccessUsers: { ...adminQuestion, isBetweenMembers: true },
 
+  ReplicaRead: { ...read, role: "admin", isBetweenMembers: true },
   ReplicaPropose: replica,
   ReplicaProposeOnce: replica,
   ReplicaOpenSession: replica,

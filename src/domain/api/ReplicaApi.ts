@@ -9,7 +9,7 @@
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
-import { RequestTooLarge } from "../kv/Errors.ts"
+import { RequestTooLarge, ValueCorrupted } from "../kv/Errors.ts"
 import { SessionId } from "../log/Request.ts"
 import {
   SequenceForgotten,
@@ -35,6 +35,12 @@ export class ReplicaApi extends RpcGroup.make(
       SequenceForgotten,
       SequenceOutOfRange
     ])
+  }),
+  /** Answers a query for a member whose own copy is damaged. */
+  Rpc.make("ReplicaRead", {
+    payload: { query: Schema.Uint8Array, stale: Schema.Boolean },
+    success: Schema.Uint8Array,
+    error: Schema.Union([...proposeFailures, ValueCorrupted])
   }),
   Rpc.make("ReplicaOpenSession", {
     payload: { sessionId: SessionId },

@@ -72,6 +72,8 @@ export interface Parts {
    * Called when the applier finds that log encryption is on, before the new applied index becomes visible.
    */
   readonly onCutOver: (cause: "markerApplied" | "snapshotInstalled") => void
+  /** Called when the rewrite skips a damaged row. */
+  readonly onDamage?: () => void
 }
 
 /** The outcomes of the applied entries, and the reason why the next entry was not applied. */
@@ -373,7 +375,8 @@ export class Applier {
             this.writes.forget()
             const outcome = RewriteSteps.apply(payload, entry.index, state, {
               transaction,
-              reading
+              reading,
+              onDamage: this.parts.onDamage
             })
             return { _tag: "Resealing", outcome }
           }

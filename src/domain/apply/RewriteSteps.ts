@@ -10,11 +10,14 @@
  * unchanged. The row still counts as visited, because progress must be the same on every replica.
  * Proof: `test/domain/apply/RewriteSteps.test.ts`.
  */
+
 import type { ResealOutcome, RewriteCommand } from "../encryption/RewriteCommand.ts"
 import type { LogIndex } from "../Ids.ts"
+import * as RowCheck from "../integrity/RowCheck.ts"
 import * as Level from "../level/Level.ts"
 import * as SessionRecord from "../session/SessionRecord.ts"
 import * as SessionTable from "../session/SessionTable.ts"
+import * as CopyCheck from "../snapshot/CopyCheck.ts"
 import { behind, type Row, type StateTransaction } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
@@ -26,7 +29,7 @@ export function apply(
   command: RewriteCommand,
   index: LogIndex,
   state: ReplicatedState,
-  { reading, transaction }: Parts
+  { onDamage, reading, transaction }: Parts
 ): ResealOutcome {
   const { members, resealing, sidecar } = state
   if (members.level < Level.rewrite) return { _tag: "LevelTooLow" }
@@ -49,8 +52,12 @@ export function apply(
   if (!hasBegun || resealing.endedIndex !== 0) return { _tag: "Stale" }
   const { from, table } = resealing.next
   const { bytesMax, rowsMax: limit } = command
-  const rows = transaction.range(table, { from, limit, bytesMax })
-  const sealedCount = reseal(table, rows, { transaction, reading })
+  // A damaged key or length still throws, because those decide where the next step begins.
+  const rows = transaction.range(table, { from, limit, bytesMax, toleratesBody: true })
+  const checking = CopyCheck.readingOf(state, reading.keys)
+  const soundRows = rows.filter((row) => RowCheck.isSound(table, row, checking))
+  if (soundRows.length < rows.length) onDamage?.()
+  const sealedCount = reseal(table, soundRows, { transaction, reading })
   const hasHistory = state.history !== undefined
   state.resealing = progressAfter(resealing, rows, { index, hasHistory })
   // Count every visited row as sealed, because this count must be the same on all replicas. The number of
@@ -63,6 +70,8 @@ interface Parts {
   readonly transaction: StateTransaction
   /** The data keys and the encryption state at the entry that is being applied. */
   readonly reading: SealedValueStore.Reading
+  /** Called if a step skips a damaged row. */
+  readonly onDamage?: (() => void) | undefined
 }
 
 const tableStarts: Readonly<Record<Place["table"], Place>> = {

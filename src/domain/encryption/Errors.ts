@@ -199,6 +199,7 @@ export const DekPlace = Schema.Struct({
   /**
    * If `reason` is `active`, this field holds the purpose of the data key (earlier releases omit it).
    * If `reason` is `values`, the detail `"names"` means that the data key still encrypts stored names.
+   * The detail `"damaged"` means that some rows are too damaged to show their data key.
    * If `reason` is `unanswered`, this field says why the node did not answer.
    */
   detail: Schema.optionalKey(Schema.String),
@@ -221,9 +222,11 @@ const placeDescriptions: Readonly<Record<DekPlace["reason"], (place: DekPlace) =
   entries: ({ count, nodeName }) =>
     `${nodeName} has ${count} log entries sealed under this key, so run \`sealog encryption scrub --again\` first`,
   values: ({ count, detail, nodeName }) =>
-    detail === "names"
-      ? `${nodeName} is still re-encrypting key names with the new data key; this finishes automatically, so try again shortly`
-      : `${nodeName} has ${count} values sealed under this key, so run \`sealog encryption rewrite\` first`,
+    detail === "damaged"
+      ? `${nodeName} has ${count} damaged rows that might need this key, so run \`sealog check\``
+      : detail === "names"
+        ? `${nodeName} is still re-encrypting key names with the new data key; this finishes automatically, so try again shortly`
+        : `${nodeName} has ${count} values sealed under this key, so run \`sealog encryption rewrite\` first`,
   results: ({ count, nodeName }) =>
     `${nodeName} has ${count} write results sealed under this key (they are kept to answer retries), so run \`sealog encryption rewrite\` first`,
   unanswered: ({ detail, nodeName }) =>

@@ -66,10 +66,15 @@ export class ScrubNotDone extends Schema.TaggedError<ScrubNotDone>()("ScrubNotDo
   reason: Schema.Literals(["behind", "disk", "inProgress", "outpaced"]),
   /** With the reason `inProgress`: the member that is being scrubbed, if that is another member. */
   runsOn: Schema.optionalKey(NodeName),
+  /** With the reason `disk`: the state is damaged, so it was not copied. */
+  isDamaged: Schema.optionalKey(Schema.Boolean),
   detail: Schema.optionalKey(Schema.String)
 }) {
   override get message() {
     const detailText = this.detail === undefined ? "" : ` (${this.detail})`
+    if (this.isDamaged === true) {
+      return `node ${this.nodeName} did not scrub its files: its state is damaged${detailText}. Run \`sealog check\`, and scrub again after the repair`
+    }
     const cause =
       this.runsOn === undefined
         ? failures[this.reason]

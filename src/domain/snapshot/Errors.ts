@@ -17,10 +17,15 @@ export class SnapshotCorrupted extends Schema.TaggedError<SnapshotCorrupted>()(
       "afterEnd",
       "altered",
       "slotUnknown"
-    ])
+    ]),
+    /** True if the bytes arrived intact, but hold a row that was damaged before the snapshot was taken. */
+    hasDamagedRow: Schema.optionalKey(Schema.Boolean)
   }
 ) {
   override get message() {
+    if (this.hasDamagedRow === true) {
+      return "the snapshot holds a row that was damaged before the snapshot was taken. Run `sealog check` to find the damaged member. If this is your only backup, `sealog snapshot restore --skip-damaged` restores the other keys"
+    }
     return `these bytes are not a usable snapshot (${this.reason}); use another snapshot, or fetch this one again`
   }
 }
@@ -48,5 +53,14 @@ export class SnapshotInconsistent extends Schema.TaggedError<SnapshotInconsisten
 ) {
   override get message() {
     return `the snapshot at log index ${this.ceiling} was not installed, because its content does not match its header (${this.reason}). The node will fetch the snapshot again. If the error persists, check the member that sends the snapshot`
+  }
+}
+
+/** The state was not copied, because it is damaged (SPEC §26). `detail` never contains the name of a key. */
+export class StateDamaged extends Schema.TaggedError<StateDamaged>()("StateDamaged", {
+  detail: Schema.String
+}) {
+  override get message(): string {
+    return `the state is damaged, so it was not copied: ${this.detail}. Run \`sealog check\`, and use a healthy member. If there is none, save the other keys with \`sealog kv export --skip-damaged\` or \`sealog recover --skip-damaged\``
   }
 }

@@ -9,7 +9,7 @@
  */
 import type { Changes } from "../state/Changes.ts"
 import { keyText } from "../state/Changes.ts"
-import { behind, type StateReader, type Table } from "../state/StateTransaction.ts"
+import { behind, type Row, type StateReader, type Table } from "../state/StateTransaction.ts"
 import { tablesInOrder } from "./SnapshotStream.ts"
 
 /** A row to copy. Its `value` is `undefined` if the row has been deleted. */
@@ -19,6 +19,8 @@ export interface CopiedRow {
   readonly value: Uint8Array | undefined
 }
 
+export type Verify = (table: Table, row: Row) => void
+
 /** Rows are read in pages. A page is kept small, because reading it blocks the thread that serves users. */
 const pageBytesMax = 256 * 1024
 const pageRowsMax = 1024
@@ -26,6 +28,7 @@ const pageRowsMax = 1024
 /** The progress of one copy of the state. Mutable. */
 export class StateCopy {
   private readonly reader: StateReader
+  private readonly verify: Verify
   private tableAt = 0
   private from: Uint8Array | undefined = undefined
   private fromText = ""
@@ -33,8 +36,9 @@ export class StateCopy {
   /** The number of rows that must be copied again. */
   notedCount = 0
 
-  /** `reader` must return the latest state every time it is read. */
-  constructor(reader: StateReader) {
+  /** `reader` must return the latest state every time it is read. `verify` throws at a damaged row. */
+  constructor(reader: StateReader, verify: Verify = () => {}) {
+    this.verify = verify
     this.reader = reader
   }
 
@@ -66,6 +70,7 @@ export class StateCopy {
     if (table === undefined) return []
     const limits = { limit: pageRowsMax, bytesMax: pageBytesMax }
     const rows = this.reader.range(table, { from: this.from, ...limits })
+    for (const row of rows) this.verify(table, row)
     const last = rows.at(-1)
     this.from = last && behind(last.key)
     this.fromText = this.from === undefined ? "" : keyText(this.from)
@@ -83,6 +88,7 @@ export class StateCopy {
         keys.delete(text)
         this.notedCount -= 1
         const value = this.reader.get(table, key)
+        if (value !== undefined) this.verify(table, { key, value })
         rows.push({ table, key, value })
         bytes += key.length + (value?.length ?? 0)
       }

@@ -15,6 +15,7 @@ import type { RewriteCommand } from "../../domain/encryption/RewriteCommand.ts"
 import { RewritePace } from "../../domain/encryption/RewritePace.ts"
 import type { SidecarState } from "../../domain/encryption/SidecarState.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { Members } from "../../domain/members/Members.ts"
@@ -23,6 +24,7 @@ import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -44,6 +46,7 @@ const checkIntervalMillis = 1_000
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
+  const mark = yield* DamageMark
   const { sizeOf } = yield* StateStore
   const coordinator = yield* Coordinator
   const leading = yield* LeadingTerm.make
@@ -101,7 +104,10 @@ const make = Effect.gen(function* () {
     status: () => {
       const progress = applied.resealing ?? sealedFromStart(applied.members, sidecar.state())
       return (
-        progress && statusOf(progress, sizeOf("kv", "sessions", "history").rowCount, pace.rate())
+        progress && {
+          ...statusOf(progress, sizeOf("kv", "sessions", "history").rowCount, pace.rate()),
+          ...(Mark.isConvicted(mark.current()) && { isDamaged: true })
+        }
       )
     }
   })

@@ -31,13 +31,18 @@ import * as Position from "../../domain/raft/Position.ts"
 import { successorOf } from "../../domain/raft/Successor.ts"
 import { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
 import * as ScrubPlan from "../../domain/scrub/ScrubPlan.ts"
+import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
+import type { Verify } from "../../domain/snapshot/StateCopy.ts"
+import { Counters } from "../../domain/telemetry/Counters.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Scrub, type ScrubFailure } from "../../services/cleanup/Scrub.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
@@ -238,6 +243,26 @@ function lastUnderOldKey(
   return through
 }
 
+/** Returns the check for a row that was just read from the latest state. */
+const makeVerify = Effect.gen(function* () {
+  const sidecar = yield* Sidecar
+  const { get: keys } = yield* Keystore
+  const { groupId } = yield* Boot
+  const counters = new Counters()
+  const applied = yield* AppliedState
+  const verify: Verify = (table, row) => {
+    const reading = {
+      counters,
+      groupId,
+      keys,
+      revision: applied.revision,
+      sidecar: sidecar.state()
+    }
+    CopyCheck.requireSound(table, row, reading)
+  }
+  return verify
+})
+
 /** Runs the steps of a scrub. It is safe to stop after any step, because the next attempt starts over. */
 const makeScrubFiles = Effect.gen(function* () {
   const compaction = yield* LogCompaction
@@ -245,6 +270,8 @@ const makeScrubFiles = Effect.gen(function* () {
   const log = yield* RaftLogStore
   const store = yield* StateStore
   const { groupId, nodeName } = yield* Boot
+  const mark = yield* DamageMark
+  const verify = yield* makeVerify
   const { passes } = (yield* Telemetry).counters
   const context = Context.make(RaftEngine, engine).pipe(
     Context.add(RaftLogStore, log),
@@ -273,7 +300,7 @@ const makeScrubFiles = Effect.gen(function* () {
       passes.scrub = { seenCount: (passes.scrub?.seenCount ?? 0) + count, rowCount }
     }
     return Effect.ensuring(
-      StateScrub.renew(groupId, addProgress),
+      StateScrub.renew(groupId, addProgress, verify),
       Effect.sync(() => delete passes.scrub)
     )
   })
@@ -285,6 +312,10 @@ const makeScrubFiles = Effect.gen(function* () {
       Replaced: () => Effect.fail(notDone("behind")),
       RecordCorrupted: (failure) => orStopped(Effect.fail(failure)),
       SpaceLow: ({ message }) => Effect.fail(notDone("disk", message)),
+      StateDamaged: ({ detail }) => {
+        mark.set("read")
+        return Effect.fail(new ScrubNotDone({ nodeName, reason: "disk", detail, isDamaged: true }))
+      },
       StateWriteFailure: (failure) => orStopped(Effect.fail(failure))
     })
   )

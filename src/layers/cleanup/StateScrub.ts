@@ -15,7 +15,10 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { NodeStopped, SpaceLow } from "../../domain/engine/Errors.ts"
 import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
-import { StateCopy } from "../../domain/snapshot/StateCopy.ts"
+import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
+import type { StateDamaged } from "../../domain/snapshot/Errors.ts"
+import { tablesInOrder } from "../../domain/snapshot/SnapshotStream.ts"
+import { StateCopy, type Verify } from "../../domain/snapshot/StateCopy.ts"
 import type { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
@@ -55,7 +58,21 @@ type Failure =
   | RecordCorrupted
   | Replaced
   | SpaceLow
+  | StateDamaged
   | StateWriteFailure
+
+const read = <A>(step: () => A): Effect.Effect<A, StateDamaged> =>
+  Effect.fromResult(CopyCheck.attempt(step))
+
+/** Checks the order and the number of the rows. The copy cannot count them, because the state keeps changing. */
+const requireWhole: Effect.Effect<void, StateDamaged, StateStore> = Effect.gen(function* () {
+  const turn = yield* TimeSlice.make
+  const view = yield* (yield* StateStore).snapshot
+  for (const table of tablesInOrder) {
+    const pages = CopyCheck.pagesOf(view, table)
+    while ((yield* read(() => turn.portion(() => pages.next()))).done !== true) yield* turn.pause
+  }
+}).pipe(Effect.scoped)
 
 /** Copies rows until the remainder is small enough to copy while the engine is paused. */
 const copyBulk = Effect.fnUntraced(function* (
@@ -68,7 +85,7 @@ const copyBulk = Effect.fnUntraced(function* (
   let scanEndedAt: number | undefined
   while (!copy.isThrough || copy.notedCount > restCountMax) {
     const isRecopy = copy.isThrough || copy.notedCount >= notedCountSoft
-    const rows = turn.portion(() => (isRecopy ? copy.again() : copy.next()))
+    const rows = yield* read(() => turn.portion(() => (isRecopy ? copy.again() : copy.next())))
     yield* staging.write(rows)
     if (!isRecopy) onProgress(rows.length)
     if (copy.isThrough) scanEndedAt ??= nowMillis()
@@ -91,33 +108,40 @@ const finishCopy = Effect.fnUntraced(function* (
   if (log.snapshotPointer().generation !== sourceGeneration || !staging.isFirst()) {
     return yield* Effect.fail<Replaced>({ _tag: "Replaced" })
   }
-  while (copy.notedCount > 0) yield* staging.write(copy.again())
+  while (copy.notedCount > 0) yield* staging.write(yield* read(() => copy.again()))
   yield* staging.complete
   yield* store.install(staging, log.replaceState(staging.generation))
 })
 
-type Refusal = DataDirectoryFailure | Replaced | SpaceLow
+type Refusal = DataDirectoryFailure | Replaced | SpaceLow | StateDamaged
 
 const asResult = (failure: Refusal): Effect.Effect<Result.Result<void, Refusal>> =>
   Effect.succeed(Result.fail(failure))
 
 const scrubState = Effect.fnUntraced(function* (
   groupId: GroupId,
-  onProgress: (rowCount: number) => void
+  onProgress: (rowCount: number) => void,
+  verify: Verify | undefined
 ) {
   const { betweenRounds } = yield* RaftEngine
   const log = yield* RaftLogStore
   const store = yield* StateStore
   const { generation: sourceGeneration } = log.snapshotPointer()
+  if (verify !== undefined) yield* requireWhole
   const staging = yield* store.stage
   const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(store.reader, groupId))
   if (applied !== undefined) staging.begunAt(applied.index)
-  const copy = new StateCopy(store.reader)
+  const copy = new StateCopy(store.reader, verify)
   yield* Effect.acquireRelease(
     Effect.sync(() => store.watch((changes) => copy.changed(changes))),
     (end) => Effect.sync(end)
   )
-  yield* copyBulk(copy, staging, onProgress)
+  // While a snapshot is being installed, its rows may not match the applied state that `verify` uses.
+  yield* Effect.catchIf(
+    copyBulk(copy, staging, onProgress),
+    ({ _tag }) => _tag === "StateDamaged" && log.snapshotPointer().generation !== sourceGeneration,
+    () => Effect.fail<Replaced>({ _tag: "Replaced" })
+  )
   const rest = finishCopy(copy, staging, sourceGeneration).pipe(
     Effect.provideService(RaftLogStore, log),
     Effect.provideService(StateStore, store),
@@ -127,7 +151,8 @@ const scrubState = Effect.fnUntraced(function* (
     Effect.catchTags({
       DataDirectoryFailure: asResult,
       Replaced: asResult,
-      SpaceLow: asResult
+      SpaceLow: asResult,
+      StateDamaged: asResult
     })
   )
   yield* Effect.flatMap(betweenRounds(rest), Effect.fromResult)
@@ -135,10 +160,12 @@ const scrubState = Effect.fnUntraced(function* (
 
 /**
  * Copies the state into a new file, and switches to that file. A failure or interruption before the switch
- * leaves the old state in use. `onProgress` receives the number of rows in each page of the scan.
+ * leaves the old state in use. `onProgress` receives the number of rows in each page of the scan. With
+ * `verify`, a damaged state is not copied.
  */
 export const renew = (
   groupId: GroupId,
-  onProgress: (rowCount: number) => void = () => {}
+  onProgress: (rowCount: number) => void = () => {},
+  verify?: Verify
 ): Effect.Effect<void, Failure, RaftEngine | RaftLogStore | StateStore> =>
-  Effect.scoped(scrubState(groupId, onProgress))
+  Effect.scoped(scrubState(groupId, onProgress, verify))

@@ -35,6 +35,7 @@ export const layer = (options: LogCompactionLive.Options) =>
         const { keep } = yield* SharedLead
         const context = yield* Effect.context<Snapshot.Needs>()
         const before = keep(Snapshot.take(options.groupId)).pipe(
+          Snapshot.failOnDamage,
           Effect.scoped,
           Effect.provideContext(context)
         )

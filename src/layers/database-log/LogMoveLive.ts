@@ -167,7 +167,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
     const options = { groupId, generation: movable.generation, isOfDirectory: () => false }
     const log = yield* LeaderLog.beginAfter(options, { index, term })
     yield* Scope.addFinalizer(scope, log.giveUp)
-    yield* copyBulk(log)
+    yield* Snapshot.failOnDamage(copyBulk(log))
     const finishMove = Effect.gen(function* (): Effect.fn.Return<
       Result.Result<LogIndex, unknown>,
       LogWriteFailure

@@ -13,16 +13,15 @@ import type { DataKey } from "../../domain/encryption/DataKey.ts"
 import { KekMismatch } from "../../domain/encryption/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import { SnapshotCorrupted } from "../../domain/snapshot/Errors.ts"
+import { SnapshotCorrupted, StateDamaged } from "../../domain/snapshot/Errors.ts"
 import * as SnapshotFile from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type { Snapshot } from "../../services/database-log/SharedLog.ts"
 import { PlantedBug, SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
-import type { StateStore } from "../../services/storage/StateStore.ts"
 import * as SnapshotSource from "../engine/SnapshotSource.ts"
 
-export type Needs = Keystore | SharedSealing | StateStore
+export type Needs = SharedSealing | SnapshotSource.Needs
 
 /**
  * Takes a snapshot of the durable state. The new snapshot is encrypted if the option `sealing` is set, or if
@@ -39,9 +38,17 @@ export const take = Effect.fnUntraced(function* (groupId: GroupId) {
     mode === undefined
       ? stored.hasSealedSnapshot && bug !== "unsealsWithoutOption"
       : bug !== "writesPlaintextSnapshot"
-  const bytes = isSealed ? yield* seal(source) : source.bytes
+  const bytes = Stream.orDie(isSealed ? yield* seal(source) : source.bytes)
   return { at: { index, term }, bytes } satisfies Snapshot<never>
 })
+
+/** Turns the damage that {@link take} or its stream met into a failure. A stored stream has no typed errors. */
+export const failOnDamage = <A, E, R>(
+  save: Effect.Effect<A, E, R>
+): Effect.Effect<A, E | StateDamaged, R> =>
+  Effect.catchDefect(save, (defect) =>
+    defect instanceof StateDamaged ? Effect.fail(defect) : Effect.die(defect)
+  )
 
 const seal = Effect.fnUntraced(function* (source: SnapshotSource.SnapshotSource) {
   const { clusterId, keys } = source.sidecar

@@ -69,7 +69,10 @@ const restoreState = Effect.fnUntraced(function* <E>(
   const { hasSealedSnapshot } = (yield* SharedSealing).stored
   const bytes = hasSealedSnapshot ? yield* SharedSnapshot.unseal(snapshot.bytes) : snapshot.bytes
   const keystore = yield* Keystore
-  const stagedState = yield* SnapshotInstall.receive({ groupId, clusterId, keystore }, bytes)
+  const stagedState = yield* SnapshotInstall.receive(
+    { groupId, clusterId, keystore, isLastCopy: true },
+    bytes
+  )
   yield* SnapshotInstall.install(stagedState)
 })
 

@@ -23,6 +23,7 @@ import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { StateMachine } from "../../services/requests/StateMachine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
@@ -37,6 +38,7 @@ const make = Effect.gen(function* () {
   const store = yield* StateStore
   const log = yield* RaftLogStore
   const { counters } = yield* Telemetry
+  const mark = yield* DamageMark
   const wrapFlag = yield* WrapFlag
   const sidecar = yield* Sidecar
   const { nameCacheBytesMax } = yield* NodeConfig
@@ -73,7 +75,8 @@ const make = Effect.gen(function* () {
       store,
       counters,
       logFormat: log.format,
-      onCutOver: wrapFlag.set
+      onCutOver: wrapFlag.set,
+      onDamage: () => mark.set("read")
     },
     state
   )

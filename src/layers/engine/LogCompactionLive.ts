@@ -19,8 +19,9 @@ import type { GroupId, LogIndex } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Compaction from "../../domain/log/Compaction.ts"
-import type { LogWriteFailure } from "../../domain/log/Errors.ts"
+import { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import type { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import type { StateWriteFailure } from "../../domain/state/Errors.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
@@ -30,9 +31,11 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 
 export interface Options {
   readonly groupId: GroupId
-  /** Runs before each compaction. */
-  readonly before?: Effect.Effect<void, LogWriteFailure> | undefined
+  /** Runs before each compaction. After `StateDamaged`, the entries are kept for a rebuild. */
+  readonly before?: Effect.Effect<void, LogWriteFailure | StateDamaged> | undefined
 }
+
+const damagePauseMillis = 1_000
 
 const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Options) {
   const config = yield* NodeConfig
@@ -84,12 +87,22 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
     yield* hasWork.await
     hasWork.closeUnsafe()
     if (Compaction.isDue(extent(), limits)) yield* flush
+    const hasCaller = waiting.length > 0
     const requests = yield* withRewrapped(waiting.splice(0))
     const compaction = yield* Effect.suspend(() => Effect.fromResult(dueCompaction(requests))).pipe(
       // The encryption state (sidecar) was checked at start-up, so an inconsistency here is a bug.
       Effect.catchTag("SidecarInconsistent", Effect.die)
     )
-    if (compaction !== undefined) yield* Effect.andThen(before, compact(compaction))
+    if (compaction !== undefined) {
+      yield* Effect.catchTag(
+        Effect.andThen(before, compact(compaction)),
+        "StateDamaged",
+        (cause) =>
+          hasCaller
+            ? Effect.fail(new LogWriteFailure({ operation: "save a snapshot", cause }))
+            : Effect.sleep(damagePauseMillis)
+      )
+    }
     for (const { done } of requests) Deferred.doneUnsafe(done, Exit.void)
   })
   const failure = yield* Deferred.make<

@@ -12,19 +12,27 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
+import type { Reading } from "../../domain/apply/SealedValueStore.ts"
 import type { KekMismatch, KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { ClusterId, GroupId, LogIndex } from "../../domain/Ids.ts"
+import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import { NameSealing } from "../../domain/names/NameSealing.ts"
 import type { HardState } from "../../domain/raft/HardState.ts"
+import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import {
   SnapshotCorrupted,
   SnapshotInconsistent,
   type SnapshotVersionUnknown
 } from "../../domain/snapshot/Errors.ts"
 import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
-import { SnapshotDecoder, type SnapshotOf } from "../../domain/snapshot/SnapshotStream.ts"
+import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
+import {
+  SnapshotDecoder,
+  type SnapshotOf,
+  type TableRow
+} from "../../domain/snapshot/SnapshotStream.ts"
 import { changesOf } from "../../domain/state/Changes.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
@@ -36,6 +44,8 @@ export interface Received {
   /** The snapshot's encryption state, members and applied position. */
   readonly state: ReplicatedState.ReplicatedState
   readonly staging: Staging
+  /** Why the rows could not be opened; see `defersKeyFailure`. Such a snapshot must not be installed. */
+  readonly keyFailure?: KekMismatch | KekUnavailable | undefined
 }
 
 /** Why a snapshot is rejected. Only a `StateWriteFailure` is fatal to the node. */
@@ -53,9 +63,13 @@ export interface Receiver {
   readonly clusterId: ClusterId
   /**
    * Used to unwrap the DEK that encrypts the names of keys. If this is omitted, the state store must already
-   * have that DEK.
+   * have that DEK, and the rows are not verified.
    */
   readonly keystore?: Keystore["Service"]
+  /** Returns a failure to unwrap the values' DEKs in `keyFailure`, for a caller that halts on it. */
+  readonly defersKeyFailure?: boolean
+  /** Accepts damaged rows, because there is no other copy to fetch. */
+  readonly isLastCopy?: boolean
 }
 
 /**
@@ -63,7 +77,7 @@ export interface Receiver {
  * disk can write. Closing the scope deletes the snapshot unless it has been installed.
  */
 export const receive = <E>(
-  { keystore, ...identity }: Receiver,
+  { defersKeyFailure = false, isLastCopy = false, keystore, ...identity }: Receiver,
   bytes: Stream.Stream<Uint8Array, E>
 ): Effect.Effect<Received, E | ReceiveFailure, StateStore | Scope.Scope> =>
   Effect.gen(function* () {
@@ -71,6 +85,8 @@ export const receive = <E>(
     if (keystore !== undefined) staging.unlock(keystore.get)
     const decoder = new SnapshotDecoder()
     const sealing = new NameSealing(identity.groupId)
+    const verify = keystore === undefined || isLastCopy ? undefined : makeVerify(keystore, identity)
+    let keyFailure: Received["keyFailure"]
     yield* Stream.runForEach(
       bytes,
       Effect.fnUntraced(function* (piece) {
@@ -80,6 +96,8 @@ export const receive = <E>(
         if (keystore !== undefined && sealing.observe(changesOf(heads))) {
           yield* unwrapNamesKey(keystore, sealing, { ...identity, ceiling: decoder.of!.ceiling })
         }
+        if (verify !== undefined) keyFailure ??= yield* verify(rows, decoder.of!.ceiling)
+        if (keyFailure !== undefined && !defersKeyFailure) return yield* keyFailure
         yield* staging.write(rows)
       })
     )
@@ -89,12 +107,44 @@ export const receive = <E>(
     staging.begunAt(of.ceiling)
     const reader = yield* staging.complete
     const state = yield* Effect.fromResult(SnapshotCheck.check(reader, { ...identity, of }))
-    return { of, state, staging }
+    return { of, state, staging, keyFailure }
   })
 
 /**
- * Unwraps the DEK that encrypts the names of keys in the staged file. The other DEKs are unwrapped when the
- * snapshot is installed.
+ * Returns a function that opens each arriving row, because a sender of an earlier release verifies nothing.
+ * That function returns the failure if the data keys cannot be unwrapped.
+ */
+function makeVerify(keystore: Keystore["Service"], { clusterId, groupId }: Receiver) {
+  const metadata = new SnapshotState.SnapshotState()
+  let reading: Reading | undefined
+  return Effect.fnUntraced(function* (rows: ReadonlyArray<TableRow>, ceiling: LogIndex) {
+    for (const row of rows) {
+      metadata.add(row)
+      if (!SnapshotState.isLarge(row.table)) continue
+      if (reading === undefined) {
+        const state = yield* Effect.fromResult(metadata.load(groupId))
+        if (state?.sidecar.clusterId !== clusterId) {
+          return yield* new SnapshotInconsistent({ ceiling, reason: state ? "cluster" : "empty" })
+        }
+        const missing = state.sidecar.keys.filter(
+          ({ id, purpose }) => purpose === "storage" && keystore.get(id) === undefined
+        )
+        const unwrapped = yield* Effect.result(
+          missing.length === 0 ? Effect.void : keystore.unwrap(missing)
+        )
+        if (unwrapped._tag === "Failure") return unwrapped.failure
+        reading = CopyCheck.readingOf(state, keystore.get)
+      }
+      if (!RowCheck.isSound(row.table, row, reading)) {
+        return yield* new SnapshotCorrupted({ reason: "malformed", hasDamagedRow: true })
+      }
+    }
+    return undefined
+  })
+}
+
+/**
+ * Unwraps the DEK that encrypts the names of keys in the staged file.
  */
 const unwrapNamesKey = Effect.fnUntraced(function* (
   keystore: Keystore["Service"],

@@ -29,7 +29,7 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as SnapshotSource from "./SnapshotSource.ts"
 
-type Parts = ClusterKey | Keystore | Boot | Sidecar | StateStore | Telemetry
+type Parts = ClusterKey | Keystore | Boot | Sidecar | SnapshotSource.Needs | Telemetry
 
 const end = new Uint8Array()
 
@@ -54,7 +54,8 @@ const saveDurable = Effect.gen(function* () {
   const origin = yield* originOf(head)
   const writer = new SnapshotFile.SnapshotFileWriter({ ...head, origin }, fileKey?.key)
   return Stream.make<ReadonlyArray<Uint8Array>>(writer.begin).pipe(
-    Stream.concat(Stream.map(source.bytes, (piece) => writer.frame(piece, false))),
+    // Clients of earlier releases cannot decode a new error, but they show the message of a defect.
+    Stream.concat(Stream.map(Stream.orDie(source.bytes), (piece) => writer.frame(piece, false))),
     Stream.concat(
       Stream.suspend(() => {
         counters.snapshotSavedAtMillis = savedAtMillis

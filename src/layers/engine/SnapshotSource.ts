@@ -12,9 +12,14 @@ import * as Stream from "effect/Stream"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { SidecarState } from "../../domain/encryption/SidecarState.ts"
 import type { GroupId, Revision } from "../../domain/Ids.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Snapshot } from "../../domain/raft/Snapshot.ts"
+import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
+import { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import { SnapshotChunks } from "../../domain/snapshot/SnapshotChunks.ts"
 import type { SnapshotOf } from "../../domain/snapshot/SnapshotStream.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 
 export interface SnapshotSource {
@@ -32,37 +37,69 @@ export interface SnapshotSource {
   readonly sidecar: SidecarState
   /**
    * The header, then the chunks, each built on demand. If you consume the stream again, it starts again from
-   * the header.
+   * the header. At a damaged row, the stream marks this member and fails.
    */
-  readonly bytes: Stream.Stream<Uint8Array>
+  readonly bytes: Stream.Stream<Uint8Array, StateDamaged>
 }
 
-/** Opens the current durable state. Returns `undefined` if no entry was applied yet. */
+export type Needs = DamageMark | Keystore | StateStore
+
+/**
+ * Opens the current durable state. Returns `undefined` if no entry was applied yet.
+ *
+ * A convicted member gives its state to no other member. It may still save a file whose rows all pass, because
+ * it might hold the last copy.
+ */
 export const open = (
   groupId: GroupId,
   options?: { readonly isForFile: boolean }
 ): Effect.Effect<
   SnapshotSource | undefined,
-  ReplicatedState.LoadFailure,
-  StateStore | Scope.Scope
+  ReplicatedState.LoadFailure | StateDamaged,
+  Needs | Scope.Scope
 > =>
   Effect.gen(function* () {
-    const { reader } = yield* Effect.flatMap(StateStore, (store) => store.snapshot)
-    const state = yield* Effect.fromResult(ReplicatedState.load(reader, groupId))
+    const keystore = yield* Keystore
+    const mark = yield* DamageMark
+    const setMark = () => Effect.sync(() => mark.set("read"))
+    const requireTrusted = Effect.suspend(() => {
+      const reason = mark.current()
+      const isTrusted =
+        options?.isForFile === true ? reason !== "outvoted" : !Mark.isConvicted(reason)
+      const detail = `this member has the mark "${reason}"`
+      return isTrusted ? Effect.void : Effect.fail(new StateDamaged({ detail }))
+    })
+    yield* requireTrusted
+    const { reader, rowCountOf }: CopyCheck.View = yield* Effect.flatMap(
+      StateStore,
+      (store) => store.snapshot
+    )
+    const state = yield* Effect.tapError(
+      Effect.fromResult(ReplicatedState.load(reader, groupId)),
+      setMark
+    )
     if (state === undefined || state.applied.index === 0) return undefined
     const { applied, members, sidecar } = state
     const { index, revision, term } = applied
     const of = { ceiling: index, cutover: sidecar.raftEnvelopeCutoverIndex, term }
-    const bytes = Stream.suspend(() => streamOf(new SnapshotChunks(reader, of, options)))
+    const reading = CopyCheck.readingOf(state, keystore.get)
+    // The view can be older than the retirement of a data key. A row that fails then proves no damage.
+    const hasKeys = sidecar.keys.every(({ id }) => reading.keys(id) !== undefined)
+    const bytes = Stream.suspend(() =>
+      streamOf(new SnapshotChunks(reader, of, { ...options, reading, rowCountOf }))
+    ).pipe(
+      Stream.tapError(() => (hasKeys ? setMark() : Effect.void)),
+      Stream.tap(() => requireTrusted)
+    )
     const snapshot = { index, term, membership: members.configuration }
     return { of, snapshot, revision, level: members.level, sidecar, bytes }
   })
 
 /** Converts the chunks to a stream that builds each chunk on demand, in its own Effect. */
-const streamOf = (chunks: SnapshotChunks): Stream.Stream<Uint8Array> =>
+const streamOf = (chunks: SnapshotChunks): Stream.Stream<Uint8Array, StateDamaged> =>
   Stream.unfold(chunks, () =>
-    Effect.sync(() => {
-      const piece = chunks.next()
-      return piece === undefined ? undefined : ([piece, chunks] as const)
-    })
+    Effect.map(
+      Effect.suspend(() => Effect.fromResult(CopyCheck.attempt(() => chunks.next()))),
+      (piece) => (piece === undefined ? undefined : ([piece, chunks] as const))
+    )
   )

@@ -20,6 +20,7 @@ import type { Snapshot } from "../../domain/raft/Snapshot.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -29,6 +30,8 @@ import type { Input, Question } from "./Input.ts"
 import * as SnapshotInstall from "./SnapshotInstall.ts"
 import * as SnapshotSource from "./SnapshotSource.ts"
 
+const refusalPauseMillis = 1_000
+
 /**
  * Sends each snapshot in a fiber of its own. The outcome always reaches the driver as a `SnapshotEnded`
  * input.
@@ -37,6 +40,8 @@ export const makeSend = Effect.fnUntraced(function* (offer: (input: Input) => Ef
   const { groupId } = yield* Boot
   const store = yield* StateStore
   const transport = yield* Transport
+  const keystore = yield* Keystore
+  const mark = yield* DamageMark
   const { report } = yield* Telemetry
   const transfers = yield* FiberSet.make<void>()
   const fork = yield* FiberSet.runtime(transfers)<never>()
@@ -51,7 +56,14 @@ export const makeSend = Effect.fnUntraced(function* (offer: (input: Input) => Ef
       const { bytes, snapshot } = source
       yield* transport.sendSnapshot({ ...message, snapshot }, bytes)
       return snapshot.index
-    }).pipe(Effect.provideService(StateStore, store), Effect.scoped)
+    }).pipe(
+      // Raft asks again as soon as a transfer has failed, and each refusal is logged.
+      Effect.tapErrorTag("StateDamaged", () => Effect.sleep(refusalPauseMillis)),
+      Effect.provideService(DamageMark, mark),
+      Effect.provideService(Keystore, keystore),
+      Effect.provideService(StateStore, store),
+      Effect.scoped
+    )
 
   return (message: InstallSnapshot): void => {
     const { to: peer } = message
@@ -98,7 +110,7 @@ export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask
     Effect.gen(function* () {
       if (driver.holds(message.snapshot.index)) return
       const received = yield* SnapshotInstall.receive(
-        { groupId, clusterId, keystore },
+        { groupId, clusterId, keystore, defersKeyFailure: true },
         Stream.tap(bytes, count)
       )
       const { ceiling: index, term } = received.of
@@ -137,8 +149,9 @@ export const makeInstall = Effect.fnUntraced(function* (driver: Driver) {
     invariant(received !== undefined, "the Raft core installs only snapshots that have arrived")
     const { keys } = received.state.sidecar
     // If the snapshot has no data keys, the cluster encrypts nothing, so this node needs no KEK.
+    const unwrap = keys.length === 0 ? Effect.void : keystore.unwrap(keys)
     yield* Effect.mapError(
-      keys.length === 0 ? Effect.void : keystore.unwrap(keys),
+      received.keyFailure === undefined ? unwrap : Effect.fail(received.keyFailure),
       ({ message: reason }) => new EncryptionApplyFailed({ groupId, index, term, reason })
     )
     // Before installing, raise the log's format version to the snapshot's level. A release that is too old to

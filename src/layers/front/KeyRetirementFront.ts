@@ -41,10 +41,13 @@ export const placesOf = (
     if (audit === undefined) {
       return [{ nodeName, reason: "unanswered", detail: unanswered?.message ?? "no reason given" }]
     }
-    const rows = (["entries", "values", "results"] as const).flatMap((reason) => {
+    const rows: Array<DekPlace> = (["entries", "values", "results"] as const).flatMap((reason) => {
       const count = countOf(audit[reason], keyId)
       return count === 0 ? [] : [{ nodeName, reason, count }]
     })
+    // A damaged row does not show which DEK it needs.
+    const count = audit.values.unreadableCount + audit.results.unreadableCount
+    if (count > 0) rows.push({ nodeName, reason: "values", detail: "damaged", count })
     const names = audit.names?.sealed.find((key) => key.keyId === keyId)
     // This DEK may also encrypt the names of stored keys. Older clients cannot decode an unknown `reason`,
     // so the report reuses the reason `values` and sets `detail` to `names`.

@@ -11,14 +11,23 @@ import * as Layer from "effect/Layer"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
+import * as Txn from "../../domain/kv/Txn.ts"
+import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { MemberConnection } from "../../services/front/MemberConnection.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
-import type { NodeStatus } from "../../services/node/NodeStatus.ts"
-import { KvStore, type Together, type WriteOptions } from "../../services/requests/KvStore.ts"
+import type { Member } from "../../services/front/MemberConnection.ts"
+import {
+  KvStore,
+  type RangeOptions,
+  type RangePage,
+  type ReadOptions,
+  type Together,
+  type WriteOptions
+} from "../../services/requests/KvStore.ts"
+import { getWithLease } from "../decorators/GetWithLease.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
 import * as ForwardedOutcome from "./ForwardedOutcome.ts"
 import * as Forwarding from "./Forwarding.ts"
+import * as OtherCopies from "./OtherCopies.ts"
 import * as RetryPolicies from "./RetryPolicies.ts"
 import * as Routes from "./Routes.ts"
 
@@ -26,11 +35,18 @@ const make = Effect.gen(function* () {
   const store = yield* KvStore
   const { here, leader, orAtLeader } = yield* Routes.make
   const { eachDuringCutover } = yield* RetryPolicies.make
+  const askOthers = yield* OtherCopies.make
   const { together } = store
   const attemptWrites = together && makeWriteAll(together.writeAll, orAtLeader.proposal)
   return KvStore.of({
-    get: (key, options) => here("KvGet", store.get(key, options)),
-    range: (options) => here("KvRange", store.range(options)),
+    get: (key, options) =>
+      OtherCopies.onDamage(here("KvGet", store.get(key, options)), (damage) =>
+        askOthers(damage, (member) => getAt(member, key, options), options)
+      ),
+    range: (options) =>
+      OtherCopies.onDamage(here("KvRange", store.range(options)), (damage) =>
+        askOthers(damage, (member) => rangeAt(member, options), options)
+      ),
     put: (key, value, options) =>
       leader(
         "KvPut",
@@ -40,22 +56,48 @@ const make = Effect.gen(function* () {
     delete: (key, options) =>
       leader("KvDelete", { key, ...sessionOf(options) }, store.delete(key, options)),
     txn: ({ atLeast, session, ...txn }) =>
-      leader(
-        "KvTxn",
-        { ...txn, ...sessionOf({ session }) },
-        store.txn({ ...txn, atLeast, session })
+      OtherCopies.onDamage(
+        leader(
+          "KvTxn",
+          { ...txn, ...sessionOf({ session }) },
+          store.txn({ ...txn, atLeast, session })
+        ),
+        (damage) =>
+          Txn.isReadOnly({ _tag: "Txn", ...txn })
+            ? askOthers(damage, (member) => member.KvTxn(txn))
+            : Effect.fail(damage)
       ),
     openSession: (sessionId) =>
       leader("KvOpenSession", { sessionId }, store.openSession(sessionId)),
     closeSession: (sessionId) =>
       leader("KvCloseSession", { sessionId }, store.closeSession(sessionId)),
     together: together && {
-      getAll: (keys, options) => here("KvGetAll", together.getAll(keys, options)),
+      getAll: (keys, options) =>
+        Effect.flatMap(here("KvGetAll", together.getAll(keys, options)), (answers) =>
+          answers.some(OtherCopies.isDamage)
+            ? OtherCopies.completeFrame(askOthers, { keys, stale: options.stale === true }, answers)
+            : Effect.succeed(answers)
+        ),
       writeAll: (writes, judge) =>
         eachDuringCutover(writes, (pending) => attemptWrites!(pending, judge))
     }
   })
 })
+
+const rangeAt = (
+  member: Member,
+  { continuation, limit, span, stale = false, withLease = false }: RangeOptions
+): Effect.Effect<RangePage, unknown> =>
+  member.KvRange({ span, limit, stale, withLease, ...(continuation && { continuation }) })
+
+const getAt = (
+  member: Member,
+  key: Uint8Array,
+  options: ReadOptions = {}
+): Effect.Effect<StoredValue | undefined, unknown> =>
+  options.withLease === true
+    ? getWithLease((page) => rangeAt(member, page), key, options)
+    : Effect.map(member.KvGet({ key, stale: options.stale === true }), ({ found }) => found)
 
 type WriteAll = Together["writeAll"]
 
@@ -105,8 +147,5 @@ const makeWriteAll =
 const sessionOf = ({ session }: WriteOptions = {}) => (session === undefined ? {} : { session })
 
 /** Adds forwarding and retries to the node's own `KvStore`. */
-export const layer: Layer.Layer<
-  KvStore,
-  never,
-  KvStore | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
-> = Layer.effect(KvStore, make)
+export const layer: Layer.Layer<KvStore, never, KvStore | OtherCopies.Needs | QuiescenceBarrier> =
+  Layer.effect(KvStore, make)

@@ -33,6 +33,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import { Leases } from "../../services/requests/Leases.ts"
+import { OtherHistory } from "../../services/requests/OtherHistory.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as Periodic from "../runtime/Periodic.ts"
@@ -44,6 +45,7 @@ import * as KeyRetirementFront from "./KeyRetirementFront.ts"
 import * as KvStoreFront from "./KvStoreFront.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
 import * as MemberKeyStatuses from "./MemberKeyStatuses.ts"
+import * as OtherCopies from "./OtherCopies.ts"
 import * as ReplicaFront from "./ReplicaFront.ts"
 import * as Routes from "./Routes.ts"
 
@@ -184,6 +186,7 @@ const makeWatch = Effect.gen(function* () {
   const watch = yield* Watch
   const { historyIdleMillis } = yield* NodeConfig
   const { here, leader } = yield* Routes.make
+  const otherHistory = OtherCopies.historyOf(yield* OtherCopies.make)
   const caughtUp = here("Watch", replica.caughtUp)
   const keep: Watch["Service"]["keep"] = (options) => {
     const { bytes, isRenewed = false } = options
@@ -216,7 +219,7 @@ const makeWatch = Effect.gen(function* () {
           // watch began.
           yield* caughtUp
           yield* countWatcher
-          return watch.changes(options)
+          return Stream.provideService(watch.changes(options), OtherHistory, otherHistory)
         })
       ),
     keep

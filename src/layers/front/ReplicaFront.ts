@@ -8,6 +8,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Limits from "../../domain/Limits.ts"
+import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -16,6 +18,7 @@ import type { Transport } from "../../services/peer/Transport.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
+import * as OtherCopies from "./OtherCopies.ts"
 import * as RetryPolicies from "./RetryPolicies.ts"
 import * as Routes from "./Routes.ts"
 
@@ -24,6 +27,7 @@ const make = Effect.gen(function* () {
   const { leader } = yield* Routes.make
   const unlessRemoved = yield* Forwarding.makeUnlessRemoved
   const { duringCutover } = yield* RetryPolicies.make
+  const askOthers = yield* OtherCopies.make
   return Replica.of({
     propose: (request) => leader("ReplicaPropose", { request }, replica.propose(request)),
     proposeOnce: (request, write) =>
@@ -32,13 +36,19 @@ const make = Effect.gen(function* () {
       leader("ReplicaOpenSession", { sessionId }, replica.openSession(sessionId)),
     closeSession: (sessionId) =>
       leader("ReplicaCloseSession", { sessionId }, replica.closeSession(sessionId)),
-    read: (query, options) => duringCutover(unlessRemoved(replica.read(query, options))),
+    read: (query, options) =>
+      OtherCopies.onDamage(duringCutover(unlessRemoved(replica.read(query, options))), (damage) => {
+        const stale = options?.stale === true
+        // An oversized message would close the connection that other requests share.
+        if (query.length > Limits.requestBytesMax) return Effect.fail(damage)
+        return askOthers(damage, (member) => member.ReplicaRead({ query, stale }), { stale })
+      }),
     caughtUp: duringCutover(unlessRemoved(replica.caughtUp)),
     stopped: replica.stopped
   })
 })
 
-type Needs = NodeConfig | NodeStatus | QuiescenceBarrier | Replica
+type Needs = ClusterAdmin | NodeConfig | NodeStatus | QuiescenceBarrier | Replica
 
 /** Adds forwarding and retries to the node's own `Replica`. The caller supplies the `MemberConnection`. */
 export const layerOver: Layer.Layer<Replica, never, MemberConnection | Needs> = Layer.effect(

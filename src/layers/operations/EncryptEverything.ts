@@ -151,7 +151,10 @@ const rewriteOnce = Effect.fnUntraced(function* (
   report: Procedure.Report<RewriteWait.Progress>
 ) {
   const { rewrite } = yield* client.encryptionStatus
-  if (hasEnded(rewrite)) return { ...rewrite, index: rewrite.begunIndex, wasAlreadyBegun: true }
+  if (hasEnded(rewrite)) {
+    yield* RewriteWait.requireUndamaged(client, rewrite)
+    return { ...rewrite, index: rewrite.begunIndex, wasAlreadyBegun: true }
+  }
   const start = yield* untilKnown(client, client.rewrite)
   return { ...start, ...(yield* RewriteWait.run(client, start.index, report)) }
 })

@@ -7,9 +7,10 @@
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
 import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
-import type { LogIndex } from "../../domain/Ids.ts"
+import type { LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as Idempotent from "../client/Idempotent.ts"
 import type * as Procedure from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
@@ -30,7 +31,34 @@ export class RewriteNotSeen extends Data.TaggedError("RewriteNotSeen")<{
   }
 }
 
+/** The rewrite has ended, but some members are damaged. A rewrite leaves a damaged row as it is. */
+export class RewriteIncomplete extends Data.TaggedError("RewriteIncomplete")<{
+  readonly nodeNames: ReadonlyArray<NodeName>
+}> {
+  override get message(): string {
+    return `the rewrite is incomplete: it skips damaged rows, and the state of ${this.nodeNames.join(", ")} is damaged. Run \`sealog check\`, and run this command again after the repair`
+  }
+}
+
 const pollMillis = 1_000
+/** How often, and after what pause, the members are asked again while one has not applied the last step. */
+const laggards = { times: 20, schedule: Schedule.spaced(100) } as const
+
+/** Fails if a member reports damage. A silent member is left to the audit, which precedes a retirement. */
+export const requireUndamaged = Effect.fnUntraced(function* (
+  client: Client,
+  { endedIndex }: RewriteStatus
+) {
+  const nodes = yield* Effect.repeat(Idempotent.ask(client.encryptionSurvey, client), {
+    ...laggards,
+    while: (answers) =>
+      answers.some(({ status }) => status !== undefined && status.appliedIndex < endedIndex)
+  })
+  const nodeNames = nodes
+    .filter(({ status }) => status?.rewrite?.isDamaged === true)
+    .map(({ nodeName }) => nodeName)
+  if (nodeNames.length > 0) return yield* new RewriteIncomplete({ nodeNames })
+})
 
 /**
  * Waits for the rewrite that began at `begunIndex`, and returns its final status. If a newer rewrite has
@@ -43,7 +71,7 @@ export const run = Effect.fnUntraced(function* (
 ) {
   for (;;) {
     const status = yield* statusSince(client, begunIndex)
-    if (status.endedIndex !== 0) return status
+    if (status.endedIndex !== 0) return yield* Effect.as(requireUndamaged(client, status), status)
     yield* report({ _tag: "RewriteProgress", status })
     yield* Effect.sleep(pollMillis)
   }

@@ -18,6 +18,7 @@ import * as Span from "../../domain/kv/Span.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { AppliedState } from "../../services/engine/AppliedState.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { RangeOptions, RangePage, ReadOptions, Room } from "../../services/requests/KvStore.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 import type * as ReplicaLive from "./ReplicaLive.ts"
@@ -30,6 +31,7 @@ type Reader = Pick<Effect.Success<typeof ReplicaLive.make>, "caughtUp" | "view">
 type Freshness = Pick<ReadOptions, "atLeast" | "stale">
 
 export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
+  const mark = yield* DamageMark
   const thread = yield* SharedTimeSlice.make
   /**
    * Lets only one range read build its page at a time. Interleaving them would use more memory and save no
@@ -108,7 +110,9 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
       while (!gets.isComplete) {
         yield* thread.run((isOver) => view((applied) => gets.readSome(applied, isOver)))
       }
-      room?.settle(gets.bytes)
+      // After damage, the room stays reserved for the values that another member returns.
+      if (gets.answers.some((answer) => answer instanceof ValueCorrupted)) mark.set("read")
+      else room?.settle(gets.bytes)
       return gets.answers
     },
     Effect.catchTag("Malformed", Effect.die)

@@ -19,6 +19,7 @@ import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import type { SequenceOutOfRange } from "../../domain/session/Errors.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator, type ProposeFailure } from "../../services/requests/Coordinator.ts"
 import {
@@ -36,6 +37,7 @@ import * as RunningClock from "../runtime/RunningClock.ts"
 export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
+  const mark = yield* DamageMark
   const engine = yield* RaftEngine
   const { readTimeoutMillis: timeoutMillis } = yield* NodeConfig
 
@@ -49,7 +51,7 @@ export const make = Effect.gen(function* () {
       const intake = engine.intake()
       return intake._tag === "Shut" && intake.reason instanceof NodeStopped
         ? Effect.fail(intake.reason)
-        : answerOf(() => read(applied))
+        : answerOf(() => read(applied), mark)
     })
   const readNow = (query: Uint8Array) => view((applied) => applied.read(query))
   /**
@@ -123,10 +125,14 @@ const unlessTooLarge = <A, E>(
  * Runs a read. A damaged value or a malformed query fails only that read, and the node keeps running. Any
  * other exception is a bug.
  */
-function answerOf<A>(read: () => A): Effect.Effect<A, ValueCorrupted | Malformed> {
+function answerOf<A>(
+  read: () => A,
+  mark: DamageMark["Service"]
+): Effect.Effect<A, ValueCorrupted | Malformed> {
   try {
     return Effect.succeed(read())
   } catch (error) {
+    if (error instanceof ValueCorrupted) mark.set("read")
     const isTyped = error instanceof ValueCorrupted || error instanceof Malformed
     return isTyped ? Effect.fail(error) : Effect.die(error)
   }
@@ -135,5 +141,5 @@ function answerOf<A>(read: () => A): Effect.Effect<A, ValueCorrupted | Malformed
 export const layer: Layer.Layer<
   Replica,
   never,
-  AppliedState | Coordinator | NodeConfig | RaftEngine
+  AppliedState | Coordinator | DamageMark | NodeConfig | RaftEngine
 > = Layer.effect(Replica, make)

@@ -26,6 +26,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
+import { OtherHistory } from "../../services/requests/OtherHistory.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
@@ -76,13 +77,21 @@ const make = Effect.gen(function* () {
     )
     return from >= applied.feed.since ? read : thread.run(() => read)
   }
-  /** Like `page`, but first reserves room for the largest page. An idle watcher holds no room. */
+  /** Like `page`, but asks the other members if this node's page is damaged. */
+  const anyPage = (options: WatchOptions, from: Revision): ReturnType<typeof page> =>
+    Effect.catchTag(page(options, from), "ValueCorrupted", (damage) =>
+      // A stream runs outside `ForwardedRequest`, so `isOnePage` is what prevents a loop.
+      options.isOnePage === true
+        ? Effect.fail(damage)
+        : Effect.flatMap(OtherHistory, (read) => read(damage, { span: options.span, from }))
+    )
+  /** Like `anyPage`, but first reserves room for the largest page. An idle watcher holds no room. */
   const pageInRoom = (options: WatchOptions, from: Revision): ReturnType<typeof page> => {
     const { room } = options
-    if (room === undefined) return page(options, from)
+    if (room === undefined) return anyPage(options, from)
     room.settle(0)
     return room.take(Limits.answerBytesMax).pipe(
-      Effect.flatMap(() => page(options, from)),
+      Effect.flatMap(() => anyPage(options, from)),
       Effect.map((result) => {
         room.settle(result.sets.length === 0 ? 0 : ChangeFrame.bytesOf(result.sets))
         return result
@@ -130,6 +139,8 @@ const make = Effect.gen(function* () {
     const all = Stream.paginate({ next: first, isMarkDue: false }, ({ isMarkDue, next }) =>
       Effect.gen(function* () {
         const result = yield* pageInRoom(options, next)
+        if (options.isOnePage === true)
+          return [[...result.sets, ...mark(result.next)], Option.none()] as const
         const onwards = { next: result.next, isMarkDue: false }
         if (result.sets.length > 0) return [result.sets, Option.some(onwards)] as const
         if (result.next <= applied.revision) {

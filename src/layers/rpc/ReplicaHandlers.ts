@@ -59,6 +59,12 @@ export const layer = ReplicaApi.toLayer(
         Effect.flatMap(serveMember(metadata, replica.propose(request)), unlessTooLarge),
       ReplicaProposeOnce: ({ request, ...write }, metadata) =>
         Effect.flatMap(serveMember(metadata, replica.proposeOnce(request, write)), unlessTooLarge),
+      ReplicaRead: ({ query, stale }, metadata) =>
+        Effect.flatMap(ConnectionKind, (kind) => {
+          if (kind !== "member") return clientsRefused
+          const read = Effect.catchTag(replica.read(query, { stale }), "Malformed", Effect.die)
+          return Effect.flatMap(serve(metadata, read), unlessTooLarge)
+        }),
       ReplicaOpenSession: ({ sessionId }, metadata) =>
         serveMember(metadata, replica.openSession(sessionId)),
       ReplicaCloseSession: ({ sessionId }, metadata) =>

@@ -34,6 +34,8 @@ export interface WatchOptions {
    * so the latest mark is always a recent enough point at which to resume the watch.
    */
   readonly marks?: boolean | undefined
+  /** Meant only for members, which read for a damaged member. The node ends the watch after one page. */
+  readonly isOnePage?: boolean | undefined
   /**
    * A node reserves memory from this budget before it reads the next changes. If absent, there is no limit. A
    * client ignores this option, because the node decides when to send.

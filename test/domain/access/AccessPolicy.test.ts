@@ -56,6 +56,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
     ...["ScrubMember", "ScrubPlan", "ScrubReadiness"],
     // Only the embedder's state machine knows what these requests do.
     ...["ReplicaCloseSession", "ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce"],
+    "ReplicaRead",
     // Frames are authorized call by call. Judged as a whole, a frame passes only for `admin`.
     ...["KvGetAll", "KvWriteAll"]
   ]

@@ -26,6 +26,7 @@ describe("the operations of a cluster", () => {
       )
       expect(left.filter((tag) => !/^(Kv|Lease|Watch)/.test(tag)).toSorted()).toEqual([
         ...["AccessSeen", "AccessUsers", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
+        "ReplicaRead",
         ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce"]
       ])
       expect(methods).toContain("accessList")

@@ -11,7 +11,6 @@ import * as Stream from "effect/Stream"
 import { ClusterId, type LogIndex } from "../../../src/domain/Ids.ts"
 import * as SnapshotHeader from "../../../src/domain/snapshot/SnapshotHeader.ts"
 import * as SnapshotInstall from "../../../src/layers/engine/SnapshotInstall.ts"
-import * as SnapshotSource from "../../../src/layers/engine/SnapshotSource.ts"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 import * as LogEnvironmentLmdb from "../../../src/layers/storage/LogEnvironmentLmdb.ts"
 import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
@@ -20,7 +19,14 @@ import * as StateStoreLmdb from "../../../src/layers/storage/StateStoreLmdb.ts"
 import * as StateStoreMemory from "../../../src/layers/storage/StateStoreMemory.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
-import { contentOf, fill, groupId, identity, stateAt } from "../../support/SnapshotStates.ts"
+import {
+  contentOf,
+  fill,
+  groupId,
+  identity,
+  openSource,
+  stateAt
+} from "../../support/SnapshotStates.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-transfer-"))
 afterAll(() => rmSync(root, { recursive: true, force: true }))
@@ -53,7 +59,7 @@ const memory = () => {
 /** A snapshot of several chunks. */
 const sourceOf = Effect.gen(function* () {
   yield* fill(stateAt(9, 3), { count: 700, valueBytes: 2_000 })
-  const source = yield* SnapshotSource.open(groupId)
+  const source = yield* openSource
   expect(source).toBeDefined()
   return source!
 })
@@ -170,9 +176,9 @@ for (const [name, make] of [
       run(
         make().open(),
         Effect.gen(function* () {
-          expect(yield* SnapshotSource.open(groupId)).toBeUndefined()
+          expect(yield* openSource).toBeUndefined()
           yield* fill(stateAt(0, 0), { count: 0, valueBytes: 0 })
-          expect(yield* SnapshotSource.open(groupId)).toBeUndefined()
+          expect(yield* openSource).toBeUndefined()
         })
       )
     )

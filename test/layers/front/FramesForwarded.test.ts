@@ -20,6 +20,7 @@ import * as KvResult from "../../../src/domain/kv/Result.ts"
 import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
 import * as KvStoreFront from "../../../src/layers/front/KvStoreFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
+import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { KvStore, type Together } from "../../../src/services/requests/KvStore.ts"
@@ -56,6 +57,7 @@ const fronted = (script: Script, leader: object) => {
   const layer = KvStoreFront.layer.pipe(
     Layer.provide([
       Layer.mock(KvStore, { together }),
+      Layer.mock(ClusterAdmin, { members: () => [] }),
       Layer.mock(MemberConnection, {
         ask: (id, request) => {
           requests.push(`leader ${id}`)

@@ -18,7 +18,11 @@ const waitWith = (...statuses: ReadonlyArray<object | undefined>) =>
     const encryptionStatus = Effect.sync(() => ({
       rewrite: statuses[Math.min(readCount++, statuses.length - 1)]
     }))
-    const client = { encryptionStatus, deadlineMillis: 5_000 } as unknown as Client
+    const client = {
+      encryptionStatus,
+      encryptionSurvey: Effect.succeed([]),
+      deadlineMillis: 5_000
+    } as unknown as Client
     const reported: Array<object> = []
     const wait = RewriteWait.run(client, 20 as LogIndex, ({ status }) =>
       Effect.sync(() => void reported.push(status))

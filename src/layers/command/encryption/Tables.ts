@@ -99,7 +99,8 @@ const rewritesTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> =
 export const rateOf = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0)
 
 /** Returns the remaining time of a rewrite, or the index at which it ended. */
-export const timeLeftOf = ({ endedIndex, secondsLeft }: RewriteStatus): string => {
+export const timeLeftOf = ({ endedIndex, isDamaged, secondsLeft }: RewriteStatus): string => {
+  if (endedIndex !== 0 && isDamaged === true) return "damaged rows"
   if (endedIndex !== 0) return `done at index ${endedIndex}`
   return secondsLeft === undefined ? "-" : `${Math.ceil(secondsLeft)} s`
 }

@@ -1,0 +1,127 @@
+/**
+ * Lets another member answer a read that has met damage on this node (SPEC §26).
+ *
+ * Each member is asked once, in the caller's name. A forwarded read is never passed on, so there is no loop.
+ * If no member answers, the caller gets this node's `ValueCorrupted`.
+ * Proof: `test/layers/front/OtherCopies.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import * as KvFrame from "../../domain/api/KvFrame.ts"
+import { AccessDenied } from "../../domain/grants/Errors.ts"
+import type { LogIndex, MemberId, Revision } from "../../domain/Ids.ts"
+import { ValueCorrupted } from "../../domain/kv/Errors.ts"
+import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
+import { type Ask, type Member, MemberConnection } from "../../services/front/MemberConnection.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import type { OtherHistory } from "../../services/requests/OtherHistory.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import * as FramedCalls from "../wire/FramedCalls.ts"
+
+export type Needs = ClusterAdmin | MemberConnection | NodeConfig | NodeStatus
+
+/** Asks the other members in turn, and returns the first answer. Fails with `damage` if there is none. */
+export type AskOthers = <A>(
+  damage: ValueCorrupted,
+  request: Ask<A, unknown>,
+  options?: { readonly stale?: boolean | undefined }
+) => Effect.Effect<A, ValueCorrupted>
+
+const pollMillis = 50
+
+export const make: Effect.Effect<AskOthers, never, Needs> = Effect.gen(function* () {
+  const cluster = yield* ClusterAdmin
+  const connection = yield* MemberConnection
+  const node = yield* NodeStatus
+  const { readTimeoutMillis } = yield* NodeConfig
+  /** A stale read must not go back in time: its caller may have waited for this node to catch up. */
+  const awaitApplied = (id: MemberId, index: LogIndex) =>
+    connection
+      .ask(id, (member) => member.AdminStatus())
+      .pipe(
+        Effect.repeat({
+          until: ({ appliedIndex }) => appliedIndex >= index,
+          schedule: Schedule.spaced(pollMillis)
+        }),
+        Effect.provideService(RequestCaller, { _tag: "Operator" })
+      )
+  const askOthers: AskOthers = (damage, request, options) =>
+    Effect.gen(function* () {
+      if (yield* ForwardedRequest) return yield* damage
+      const { appliedIndex, memberId } = node.read()
+      const others = cluster.members().filter(({ id }) => id !== memberId)
+      for (const { id } of others.toSorted((a, b) => Number(b.isLeader) - Number(a.isLeader))) {
+        const ready: Effect.Effect<unknown, unknown> =
+          options?.stale === true ? awaitApplied(id, appliedIndex) : Effect.void
+        const answer = yield* ready.pipe(
+          Effect.andThen(connection.ask(id, request)),
+          RunningClock.timeout(readTimeoutMillis),
+          Effect.option
+        )
+        if (answer._tag === "Some") return answer.value
+      }
+      return yield* damage
+    })
+  return askOthers
+})
+
+export const isDamage = (error: unknown): error is ValueCorrupted => error instanceof ValueCorrupted
+
+/** Runs `otherwise` if the read meets damage. */
+export const onDamage = <A, E, F>(
+  read: Effect.Effect<A, E>,
+  otherwise: (damage: ValueCorrupted) => Effect.Effect<NoInfer<A>, F>
+): Effect.Effect<A, E | F> =>
+  Effect.catch(
+    read,
+    (error): Effect.Effect<A, E | F> => (isDamage(error) ? otherwise(error) : Effect.fail(error))
+  )
+
+/** Replaces the damaged answers of a frame. If the frame overflows, the client requests its last keys again. */
+export const completeFrame = Effect.fnUntraced(function* (
+  askOthers: AskOthers,
+  { keys, stale }: { readonly keys: ReadonlyArray<Uint8Array>; readonly stale: boolean },
+  own: ReadonlyArray<KvFrame.Answer>
+): Effect.fn.Return<ReadonlyArray<KvFrame.Answer>> {
+  const answers = [...own]
+  const damage = own.find(isDamage)!
+  const fill = Effect.fnUntraced(function* (member: Member) {
+    const places = [...answers.keys()].filter((place) => isDamage(answers[place]))
+    const results = yield* FramedCalls.getAll(
+      member,
+      places.map((place) => keys[place]!),
+      stale
+    )
+    for (const [at, place] of places.entries()) {
+      const result = results[at]
+      if (!(result instanceof Error) || result instanceof AccessDenied) answers[place] = result
+    }
+    if (answers.some(isDamage)) return yield* damage
+  })
+  yield* Effect.catch(askOthers(damage, fill, { stale }), () => Effect.void)
+  let bytes = 0
+  return answers.map((answer, place) => {
+    bytes += answer instanceof Uint8Array ? answer.length : 0
+    return place > 0 && bytes > KvFrame.resultBytesMax ? undefined : answer
+  })
+})
+
+/** Reads a page of the history as the first response of a watch that gets past `from`. */
+export const historyOf =
+  (askOthers: AskOthers): OtherHistory =>
+  (damage, { from, span }) =>
+    askOthers(damage, (member) =>
+      member.Watch({ span, from, isOnePage: true }).pipe(
+        Stream.filter((sets) => sets.some(({ revision }) => revision >= from)),
+        Stream.runHead,
+        Effect.flatMap(Effect.fromOption),
+        Effect.map((sets) => ({
+          sets: sets.filter(({ changes }) => changes.length > 0),
+          next: (sets.at(-1)!.revision + 1) as Revision
+        }))
+      )
+    )

@@ -1,0 +1,171 @@
+/** No copy of the state carries a damaged row along (SPEC §26). */
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { SnapshotChunks } from "../../../src/domain/snapshot/SnapshotChunks.ts"
+import * as SnapshotInstall from "../../../src/layers/engine/SnapshotInstall.ts"
+import * as SnapshotSource from "../../../src/layers/engine/SnapshotSource.ts"
+import { groupId } from "../../../src/layers/node/Node.ts"
+import * as RewriteWait from "../../../src/layers/operations/RewriteWait.ts"
+import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
+import { Rewriter } from "../../../src/services/cleanup/Rewriter.ts"
+import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
+import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { EncryptionSurvey } from "../../../src/services/encryption/EncryptionSurvey.ts"
+import { Keystore } from "../../../src/services/encryption/Keystore.ts"
+import { SnapshotSaver } from "../../../src/services/engine/SnapshotSaver.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { encrypted, flip } from "../../support/FlippedRows.ts"
+import { founders, inTime, until } from "../../support/FrontedCluster.ts"
+import { status } from "../../support/NodeCalls.ts"
+
+const open = Effect.map(SnapshotSource.open(groupId), (source) => source!)
+const send = Effect.scoped(Effect.flatMap(open, ({ bytes }) => Stream.runDrain(bytes)))
+const backUp = Effect.scoped(
+  SnapshotSaver.use(({ saveOwn }) => Effect.flatMap(saveOwn, Stream.runDrain))
+)
+
+type Cluster = Effect.Success<ReturnType<typeof encrypted>>
+
+/** Rotates the storage key and rewrites all rows. Returns the id of the old key. */
+const rewrite = Effect.fnUntraced(function* ({ at, cluster, leader }: Cluster) {
+  const { storage } = cluster.applier(leader).sidecar.active
+  yield* inTime(
+    at(
+      leader,
+      EncryptionAdmin.use(({ rotateDek }) => rotateDek({ purpose: "storage" }))
+    )
+  )
+  yield* inTime(
+    cluster.on(
+      leader,
+      Rewriter.use(({ begin }) => begin)
+    )
+  )
+  yield* until(() => founders.every((name) => Boolean(cluster.applier(name).resealing?.endedIndex)))
+  return storage
+})
+
+describe.each([11, 12])("at level %i", (level) => {
+  it.effect("a snapshot, a backup and a scrub stop at a damaged row, and mark the member", () =>
+    Effect.gen(function* () {
+      const {
+        cluster,
+        followers: [name],
+        marks
+      } = yield* encrypted(level)
+      yield* cluster.on(name, flip("kv", "b"))
+      const copies: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
+        cluster.on(name, send),
+        cluster.on(name, Effect.catchDefect(backUp, Effect.fail)),
+        cluster.on(
+          name,
+          Scrub.use(({ run }) => run({ again: true }))
+        )
+      ]
+      for (const copy of copies) {
+        marks.clear()
+        expect(String(yield* inTime(Effect.flip(copy)))).toMatch(/table kv .*sealog check/)
+        expect([...marks]).toEqual([name])
+      }
+      expect(cluster.engine(name).halted()).toBeUndefined()
+    })
+  )
+
+  it.effect("a convicted member sends no snapshot, but saves a backup of sound rows", () =>
+    Effect.gen(function* () {
+      const { cluster, leader, marks } = yield* encrypted(level)
+      marks.add(leader)
+      expect((yield* Effect.flip(cluster.on(leader, send)))._tag).toBe("StateDamaged")
+      yield* cluster.on(leader, backUp)
+    })
+  )
+
+  it.effect.each(["kv", "history"] as const)(
+    "a receiver refuses a damaged row of %s from a sender that checks nothing",
+    (table) =>
+      Effect.gen(function* () {
+        const { cluster, followers, leader, marks } = yield* encrypted(level)
+        yield* cluster.on(leader, flip(table, "b"))
+        const {
+          of,
+          sidecar: { clusterId }
+        } = yield* cluster.on(leader, Effect.scoped(open))
+        const chunks = new SnapshotChunks((yield* cluster.on(leader, StateStore)).reader, of)
+        const bytes = Stream.make(chunks.next()!, chunks.next()!)
+        const receive = Keystore.use((keystore) =>
+          Effect.scoped(SnapshotInstall.receive({ groupId, clusterId, keystore }, bytes))
+        )
+        expect(yield* Effect.flip(cluster.on(followers[0], receive))).toMatchObject({
+          hasDamagedRow: true
+        })
+        expect([...marks]).toEqual([])
+      })
+  )
+
+  it.effect("a key that is retired during a snapshot or a read causes no mark", () =>
+    Effect.gen(function* () {
+      const fronted = yield* encrypted(level)
+      const { at, cluster, leader, marks } = fronted
+      yield* cluster.on(
+        leader,
+        StateStore.use(({ flush }) => flush)
+      )
+      const { bytes } = yield* cluster.on(leader, Scope.provide(open, yield* Effect.scope))
+      const page = cluster
+        .applier(leader)
+        .readRows({ from: new Uint8Array(), until: undefined, limit: 9, bytesMax: 999 })
+      const keyId = yield* rewrite(fronted)
+      yield* inTime(
+        at(
+          leader,
+          KeyRetirement.use(({ retire }) => retire(keyId))
+        )
+      )
+      expect((yield* cluster.on(leader, Keystore)).get(keyId)).toBeUndefined()
+      yield* Stream.runDrain(bytes)
+      expect(page.rows.map(page.open)).toHaveLength(3)
+      expect([...marks]).toEqual([])
+    })
+  )
+
+  it.effect.each([-1, 0])(
+    "a rewrite passes a row that is damaged at byte %i, and is not reported as done",
+    (offset) =>
+      Effect.gen(function* () {
+        const fronted = yield* encrypted(level)
+        const {
+          at,
+          cluster,
+          followers: [name],
+          leader,
+          marks
+        } = fronted
+        yield* cluster.on(name, flip("kv", "b", offset))
+        const keyId = yield* rewrite(fronted)
+        const { resealing } = cluster.applier(leader)
+        expect(cluster.applier(name).resealing).toEqual(resealing)
+        const retire = at(
+          leader,
+          KeyRetirement.use(({ retire }) => retire(keyId))
+        )
+        expect(yield* inTime(Effect.flip(retire))).toMatchObject({
+          places: [{ nodeName: name, count: 1 }]
+        })
+        expect([...marks]).toEqual([name])
+        const client = {
+          encryptionStatus: at(leader, status),
+          encryptionSurvey: at(
+            leader,
+            EncryptionSurvey.use(({ read }) => read)
+          )
+        }
+        const wait = RewriteWait.run(client as never, resealing!.begunIndex, () => Effect.void)
+        expect(yield* inTime(Effect.flip(wait))).toMatchObject({
+          _tag: "RewriteIncomplete",
+          nodeNames: [name]
+        })
+      })
+  )
+})

@@ -1,0 +1,118 @@
+/** A read that meets damage is answered by another member (SPEC §26). */
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Stream from "effect/Stream"
+import type { Pin, Revision } from "../../../src/domain/Ids.ts"
+import * as Command from "../../../src/domain/kv/Command.ts"
+import * as KvResult from "../../../src/domain/kv/Result.ts"
+import * as Span from "../../../src/domain/kv/Span.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Replica } from "../../../src/services/requests/Replica.ts"
+import { Watch } from "../../../src/services/requests/Watch.ts"
+import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
+import { encrypted, flip } from "../../support/FlippedRows.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+import { put, text } from "../../support/NodeCalls.ts"
+
+const key = text("b")
+const valueIn = (answer: unknown) => {
+  const result = Result.getOrThrow(KvResult.decode(answer as Uint8Array))
+  return result._tag === "Found" ? result.found.value : undefined
+}
+
+type Read = (stale: boolean) => Effect.Effect<Uint8Array | undefined, unknown, KvStore | Replica>
+const reads: Record<string, Read> = {
+  get: (stale) =>
+    KvStore.use(({ get }) => Effect.map(get(key, { stale }), (found) => found?.value)),
+  withLease: (stale) =>
+    KvStore.use(({ get }) =>
+      Effect.map(get(key, { stale, withLease: true }), (found) =>
+        found?.lease === null ? found.value : undefined
+      )
+    ),
+  range: (stale) =>
+    KvStore.use(({ range }) =>
+      Effect.map(range({ span: Span.all, limit: 9, stale }), ({ entries }) => entries[1]?.value)
+    ),
+  frame: (stale) =>
+    KvStore.use(({ together }) =>
+      Effect.flatMap(together!.getAll([text("a"), key], { stale }), ([, answer]) =>
+        answer instanceof Error ? Effect.fail(answer) : Effect.succeed(valueIn(answer))
+      )
+    ),
+  txn: () =>
+    KvStore.use(({ txn }) =>
+      Effect.map(
+        txn({ compares: [], onSuccess: [{ _tag: "Get", key }], onFailure: [] }),
+        ({ results: [result] }) => (result?._tag === "Found" ? result.found.value : undefined)
+      )
+    ),
+  replica: (stale) =>
+    Replica.use(({ read }) =>
+      Effect.map(read(Command.encode({ _tag: "Get", key }), { stale }), valueIn)
+    )
+}
+
+describe.each([11, 12])("at level %i", (level) => {
+  it.effect("every kind of read finds the one good copy, and fails once there is none", () =>
+    Effect.gen(function* () {
+      const { at, cluster, followers, leader, marks } = yield* encrypted(level)
+      for (const name of [leader, followers[0]]) {
+        yield* cluster.on(name, flip("kv", "b"))
+        for (const [kind, read] of Object.entries(reads)) {
+          for (const stale of [false, true]) {
+            marks.clear()
+            expect(Buffer.from((yield* inTime(at(name, read(stale))))!), kind).toEqual(text("B"))
+            expect([marks.has(name), marks.has(followers[1])], kind).toEqual([true, false])
+          }
+        }
+      }
+      yield* cluster.on(followers[1], flip("kv", "b"))
+      for (const read of Object.values(reads)) {
+        expect(yield* inTime(Effect.flip(at(leader, read(false))))).toMatchObject({
+          _tag: "ValueCorrupted"
+        })
+      }
+    })
+  )
+
+  it.effect("the other member judges the original caller", () =>
+    Effect.gen(function* () {
+      const { at, cluster, leader } = yield* encrypted(level)
+      yield* cluster.on(leader, flip("kv", "b"))
+      const read = Effect.provideService(reads.get!(true), RequestCaller, {
+        _tag: "Client",
+        pin: "ab".repeat(32) as Pin
+      })
+      const outcome = yield* inTime(at(leader, Effect.catchDefect(read, Effect.succeed)))
+      expect(outcome).toMatchObject({ _tag: "AccessDenied" })
+    })
+  )
+
+  it.effect("a watch gets every change once, and fails once no history is whole", () =>
+    Effect.gen(function* () {
+      const { at, cluster, followers, leader, marks } = yield* encrypted(level)
+      const damage = (name: string) => {
+        const { feed, revision } = cluster.applier(name)
+        feed.restart((revision + 1) as Revision)
+        return cluster.on(name, flip("history", "b"))
+      }
+      const watch = Watch.use(({ changes }) =>
+        changes({ span: Span.all, from: 1 as Revision }).pipe(
+          Stream.tap(({ revision }) => (revision === 3 ? put("d", "D") : Effect.void)),
+          Stream.map(({ changes }) => changes.map(({ key }) => Buffer.from(key)).join()),
+          Stream.take(4),
+          Stream.runCollect
+        )
+      )
+      yield* damage(leader)
+      expect(yield* inTime(at(leader, watch))).toEqual([..."abcd"])
+      expect([...marks]).toEqual([leader])
+      yield* Effect.forEach(followers, damage)
+      expect(yield* inTime(Effect.flip(at(leader, watch)))).toMatchObject({
+        _tag: "ValueCorrupted"
+      })
+    })
+  )
+})
