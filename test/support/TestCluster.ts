@@ -5,6 +5,7 @@
  * The first nodes are the founders. Any other node is admitted once the members know it, as with `serve
  * --join`. The cluster uses no real time or randomness, so a simulated scheduler can run it.
  */
+
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -21,6 +22,7 @@ import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
 import * as MemberChallengeMemory from "../../src/layers/peer/MemberChallengeMemory.ts"
 import { MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
+import * as StatePullMemory from "../../src/layers/peer/StatePullMemory.ts"
 import * as TransportMemory from "../../src/layers/peer/TransportMemory.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as NodeIdentityFile from "../../src/layers/storage/NodeIdentityFile.ts"
@@ -28,6 +30,7 @@ import { Admission, type Admitted } from "../../src/services/admission/Admission
 import type { KekProvider } from "../../src/services/encryption/KekProvider.ts"
 import { Applier } from "../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { defaultPolicy, RebuildPolicy } from "../../src/services/integrity/RebuildPolicy.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
 import { csprng, kek, replicaKvOver } from "./MemoryNode.ts"
@@ -54,6 +57,8 @@ export interface TestClusterOptions {
   readonly keyFileOf?: ((name: string) => NodeIdentityFile.KeyFile) | undefined
   /** The level at which the cluster is founded. By default the members begin without pins. */
   readonly level?: number | undefined
+  /** If set, a node rebuilds a damaged state when it starts. */
+  readonly rebuild?: Partial<RebuildPolicy> | undefined
   /** Layers that start after a node's services, and stop before them. */
   readonly above?: (name: string) => Layer.Layer<never, never, NodeServices>
 }
@@ -84,6 +89,7 @@ const identityLayer = (name: string, keyFile: NodeIdentityFile.KeyFile | undefin
 const nodeLayer = (cluster: TestCluster, name: string, seed: number) =>
   replicaKvOver({
     nodeName: name as NodeName,
+    pull: cluster.options.rebuild && StatePullMemory.layer({ network: cluster.network }),
     peers: Layer.merge(
       TransportMemory.layer({ network: cluster.network }),
       MemberChallengeMemory.layer({ network: cluster.network })
@@ -95,6 +101,7 @@ const nodeLayer = (cluster: TestCluster, name: string, seed: number) =>
     Layer.provide(cluster.options.kekOf?.(name) ?? kek()),
     Layer.provideMerge(csprng(seed)),
     Layer.provideMerge(NodeConfigLive.layer(cluster.options.settings)),
+    Layer.provide(Layer.succeed(RebuildPolicy, { ...defaultPolicy, ...cluster.options.rebuild })),
     Layer.provide(Logger.layer(cluster.options.loggers ?? []))
   )
 

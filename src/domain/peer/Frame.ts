@@ -18,6 +18,8 @@ import * as Limits from "../Limits.ts"
  * - `transfer`: a snapshot. The answer is the same as for `hello`. The sender then sends one `messages` frame
  *   with a single message, the `chunk` frames, and `end`. The receiver sends `alive` periodically, and
  *   `outcome` at the end.
+ * - `pull`: a member asks for the state. After the welcome it sends `alive`, and then acts as the receiver of
+ *   a `transfer`.
  * - `requests`: RPC requests. The answer is the same as for `hello`. After the welcome, the RPC protocol
  *   takes over.
  * - `introduction`: a node wants to become a member. The answer is `admission`.
@@ -42,7 +44,8 @@ export const types = {
   capability: 13,
   requests: 14,
   proven: 15,
-  keyProof: 16
+  keyProof: 16,
+  pull: 17
 } as const
 export type FrameType = keyof typeof types
 

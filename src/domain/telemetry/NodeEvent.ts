@@ -7,6 +7,7 @@
  * An event that can occur for each request or entry must be rate-limited.
  * Proof: `test/domain/telemetry/NodeEvent.test.ts`, `test/layers/encryption/Secrecy.test.ts`.
  */
+
 import type { KeyPurpose } from "../encryption/DataKey.ts"
 import type { RenouncedReason } from "../engine/Candidacy.ts"
 import type { Phase, PhaseMillis } from "../engine/Timeline.ts"
@@ -20,6 +21,7 @@ import type {
   NodeName,
   Term
 } from "../Ids.ts"
+import type * as Mark from "../integrity/Mark.ts"
 import * as PrintableText from "../PrintableText.ts"
 import type { Message } from "../raft/Message.ts"
 import type { Implausible } from "../raft/Plausibility.ts"
@@ -110,6 +112,12 @@ export type NodeEvent =
    */
   | { readonly _tag: "Scrubbed"; readonly logIndex: LogIndex; readonly stateIndex: LogIndex }
   | { readonly _tag: "SnapshotNotInstalled"; readonly peer: MemberId; readonly reason: string }
+  | { readonly _tag: "DamageMarked" | "DamageCleared"; readonly reason: Mark.Reason }
+  | { readonly _tag: "RebuildStarted"; readonly reason: Mark.Reason | "requested" }
+  /** The member `name` has sent no usable state. Logged whenever `detail` changes. */
+  | { readonly _tag: "RebuildWaiting"; readonly name: NodeName; readonly detail: string }
+  /** This node has installed the state that the member `name` had at `index`. */
+  | { readonly _tag: "StateRebuilt"; readonly name: NodeName; readonly index: LogIndex }
   /** This node has founded a cluster that is encrypted from the start. */
   | { readonly _tag: "FoundedSealed" }
   /** This node is no longer a member. `index` is the log index of the removal, if known. */
@@ -294,6 +302,14 @@ const lines: Record<NodeEventTag, Line> = {
   SnapshotNotInstalled: {
     severity: "Warn",
     message: "could not install a received snapshot; the leader will send another"
+  },
+  DamageMarked: { severity: "Error", message: "this node's state is marked as damaged" },
+  DamageCleared: { severity: "Info", message: "this node's state is no longer marked as damaged" },
+  RebuildStarted: { severity: "Warn", message: "rebuilding the state from another member" },
+  RebuildWaiting: { severity: "Warn", message: "could not get the state from a member" },
+  StateRebuilt: {
+    severity: "Warn",
+    message: "rebuilt the state from another member; check this node's disk"
   },
   FoundedSealed: {
     severity: "Info",

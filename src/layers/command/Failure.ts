@@ -15,6 +15,7 @@
  *
  * Proof: `test/e2e/`.
  */
+
 import * as Cause from "effect/Cause"
 import * as CliError from "effect/cli/CliError"
 import * as CliOutput from "effect/cli/CliOutput"
@@ -27,6 +28,7 @@ import * as Runtime from "effect/Runtime"
 import { ListenFailure } from "../../domain/api/Errors.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as Halt from "../../domain/engine/Halt.ts"
+import { StateNotRebuilt } from "../../domain/integrity/Rebuild.ts"
 import { NodeHalted } from "../node/NodeHalted.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
 import * as Arguments from "./Arguments.ts"
@@ -88,11 +90,23 @@ class KeyServiceAway extends Data.TaggedError("KeyServiceAway")<{
   }
 }
 
-/** Gives a temporary failure to load a node's KEK the exit code that makes systemd restart the node. */
-export const ofStart = (cause: Error): Error =>
-  cause instanceof KekUnavailable && cause.isTemporary === true
-    ? new KeyServiceAway({ cause })
-    : cause
+/** A damaged node has found no peer to rebuild its state from. The peers may be back at the next start. */
+export class DonorAway extends Data.TaggedError("DonorAway")<{ readonly cause: StateNotRebuilt }> {
+  override readonly [Runtime.errorExitCode] = exitCodeTemporary
+  override get message() {
+    return this.cause.message
+  }
+}
+
+/** Gives a temporary failure of a node's start the exit code that makes systemd restart the node. */
+export function ofStart(error: Error): Error {
+  const { cause } = error
+  if (cause instanceof StateNotRebuilt)
+    return cause.obstacle === "noDonor" ? new DonorAway({ cause }) : cause
+  return error instanceof KekUnavailable && error.isTemporary === true
+    ? new KeyServiceAway({ cause: error })
+    : error
+}
 
 /** Returns the JSON form of a failure. */
 export const jsonOf = (error: unknown): { readonly error: string; readonly message: string } => ({

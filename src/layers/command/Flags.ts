@@ -251,6 +251,14 @@ export const beginInPlaintext = Flag.Boolean("begin-in-plaintext").pipe(
   Flag.withDefault(false)
 )
 
+/** This flag has no environment variable, because it is meant for one start. */
+export const rebuildState = Flag.Boolean("rebuild-state").pipe(
+  Flag.withDescription(
+    "Replace this member's state with another member's, and keep its log; pass it for one start only"
+  ),
+  Flag.withDefault(false)
+)
+
 const count = (name: string, min: number, withDefault: number) =>
   Flag.Int(name).pipe(
     Flag.withFallbackConfig(Config.Int(variableOf(name))),

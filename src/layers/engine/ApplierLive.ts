@@ -30,17 +30,42 @@ import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
+import * as StateRebuild from "./StateRebuild.ts"
 
 const make = Effect.gen(function* () {
   const keystore = yield* Keystore
   const machine = yield* StateMachine
-  const { clusterId, groupId } = yield* Boot
+  const { groupId } = yield* Boot
   const store = yield* StateStore
   const log = yield* RaftLogStore
   const { counters } = yield* Telemetry
   const mark = yield* DamageMark
   const wrapFlag = yield* WrapFlag
   const sidecar = yield* Sidecar
+
+  const state = yield* StateRebuild.around(load)
+
+  const applier = new DomainApplier(
+    {
+      groupId,
+      keys: keystore.get,
+      machine,
+      store,
+      counters,
+      logFormat: log.format,
+      onCutOver: wrapFlag.set,
+      onDamage: () => mark.set("read")
+    },
+    state
+  )
+  sidecar.follow(applier)
+  return applier
+})
+
+const load = Effect.gen(function* () {
+  const keystore = yield* Keystore
+  const { clusterId, groupId } = yield* Boot
+  const store = yield* StateStore
   const { nameCacheBytesMax } = yield* NodeConfig
 
   // First load only the head: the records that can be read without a data key. The head holds the wrapped
@@ -66,22 +91,7 @@ const make = Effect.gen(function* () {
   yield* attempt(() => store.unlock(keystore.get, nameCacheBytesMax))
   const state = yield* Effect.fromResult(ReplicatedState.load(store.reader, groupId))
   invariant(state !== undefined, "the state exists once its head is stored")
-
-  const applier = new DomainApplier(
-    {
-      groupId,
-      keys: keystore.get,
-      machine,
-      store,
-      counters,
-      logFormat: log.format,
-      onCutOver: wrapFlag.set,
-      onDamage: () => mark.set("read")
-    },
-    state
-  )
-  sidecar.follow(applier)
-  return applier
+  return state
 })
 
 /**

@@ -126,7 +126,7 @@ export class RaftEngineMembers {
 }
 
 /** Returns the other members that have an address. */
-const peersOf = (members: Iterable<Member>, self: MemberId): ReadonlyArray<Peer> =>
+export const peersOf = (members: Iterable<Member>, self: MemberId): ReadonlyArray<Peer> =>
   [...members].flatMap(({ address, id, incarnation, nodeName, pin }) =>
     id === self || address === undefined ? [] : [{ id, nodeName, incarnation, address, pin }]
   )

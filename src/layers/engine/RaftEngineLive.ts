@@ -7,6 +7,7 @@
  * services, so that a simulated scheduler can run it.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
+
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -22,6 +23,7 @@ import { TooManyProposals } from "../../domain/engine/Errors.ts"
 import type { Halt } from "../../domain/engine/Halt.ts"
 import type { RegistrationOutcome } from "../../domain/engine/Outcome.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
+import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { preferFenced } from "../../domain/log/Errors.ts"
 import type { Message } from "../../domain/raft/Message.ts"
@@ -47,8 +49,11 @@ import {
   type RegisterWriterFailure,
   type TransferFailure
 } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { StatePull } from "../../services/peer/StatePull.ts"
 import { type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -62,6 +67,8 @@ import { Replay } from "./Replay.ts"
 import { type Machinery, makeRound } from "./Round.ts"
 import { RoundInputs } from "./RoundInputs.ts"
 import * as Snapshots from "./Snapshots.ts"
+import * as StateDonor from "./StateDonor.ts"
+import * as StateRebuild from "./StateRebuild.ts"
 import * as Ticks from "./Ticks.ts"
 
 const scanBytesMax = 64 * Limits.kibibyte
@@ -98,7 +105,8 @@ const make = Effect.gen(function* () {
         : Effect.andThen(Effect.sleep(tickMillis), offer(input))
     )
   const snapshot = yield* Snapshots.makeReceive(driver, ask)
-  transport.attach({ ...makeReceiver({ driver, inbox, counters }), snapshot })
+  const donate = yield* StateDonor.make(raft, driver)
+  transport.attach({ ...makeReceiver({ driver, inbox, counters }), snapshot, donate })
   driver.writer.judgeCandidacy()
   driver.members.begin()
   replay.progressed()
@@ -155,10 +163,23 @@ const startLoop = Effect.fnUntraced(function* (
   })
   const { failed: stateFailed } = yield* StateStore
   const { failed: compactionFailed } = yield* LogCompaction
+  const { stopRequested } = yield* Rebuilds
+  const mark = yield* DamageMark
   const failed = Effect.raceFirst(stateFailed, compactionFailed)
-  const loop = Effect.raceFirst(Effect.forever(round), failed)
+  const loop = Effect.raceFirst(Effect.forever(round), failed).pipe(
+    Effect.onError((cause) =>
+      Effect.sync(() => {
+        if (StateDamage.isDamage(Cause.squash(cause))) mark.set("apply")
+      })
+    ),
+    Effect.raceFirst(stopRequested)
+  )
   yield* Effect.forkScoped(Effect.exit(Effect.onExit(loop, onExit)))
   yield* Effect.forkScoped(ticks.run)
+  if (Option.isSome(yield* Effect.serviceOption(StatePull))) {
+    // After a failed write the log refuses all writes, so the loop reports the failure.
+    yield* Effect.forkScoped(Effect.ignore(StateRebuild.followPeers(appliedBeyond)))
+  }
   return appliedBeyond
 })
 

@@ -9,6 +9,7 @@
  * new change is on disk, the commit index on disk must be at or beyond those earlier changes.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
+
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
@@ -16,6 +17,7 @@ import { EncryptionApplyFailed } from "../../domain/encryption/Errors.ts"
 import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { KeyId, LogIndex } from "../../domain/Ids.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
@@ -26,6 +28,7 @@ import { Boot } from "../../services/admission/Boot.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import { type LogWrite, RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -72,6 +75,7 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     for (const message of snapshots) machinery.sendSnapshot(message)
   }
   const install = yield* makeInstall(driver)
+  const mark = yield* DamageMark
   const rotate = yield* makeRotate(driver)
   const write = yield* makeWrite(machinery)
 
@@ -93,7 +97,10 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     hardState = ready.hardState ?? hardState
     driver.timelines.roundStarted(hardState, turn.nowMillis())
     const logWrite = { entries: ready.entries, hardState }
-    if (ready.snapshot !== undefined) yield* install(ready.snapshot, hardState)
+    if (ready.snapshot !== undefined) {
+      yield* install(ready.snapshot, hardState)
+      mark.clear(...Mark.reasons)
+    }
     const { durable, rest } = split(ready)
     // The leader can send entries to its followers before it has written them to its own disk. That is safe,
     // because the leader counts itself towards the quorum only after that write (Raft thesis §10.2.1).

@@ -1,20 +1,128 @@
-/** Keeps the mark of a damaged state (SPEC §26). */
+/**
+ * Keeps the mark of a damaged state, and the other notes that a rebuild needs (SPEC §26).
+ *
+ * Proof: `test/layers/engine/StateRebuild.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
+import * as PeersNote from "../../domain/integrity/PeersNote.ts"
+import * as Note from "../../domain/log/Note.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
+import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
+import { StatePull } from "../../services/peer/StatePull.ts"
+import { LocalStore } from "../../services/storage/LocalStore.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-export const layer: Layer.Layer<DamageMark> = Layer.sync(DamageMark, () => {
-  let current: Mark.Reason | undefined
-  return {
+const make = Effect.gen(function* () {
+  const { groupId } = yield* Boot
+  const local = yield* LocalStore
+  const { report } = yield* Telemetry
+  const stop = yield* Deferred.make<never, RecordCorrupted>()
+  const rebuilds = yield* makeRebuilds(Deferred.await(stop))
+  const changed = Latch.makeUnsafe(false)
+  let current = storedMark(local)
+  if (current !== undefined) report({ _tag: "DamageMarked", reason: current })
+
+  // After a failed write the log refuses all writes, so the engine reports the failure.
+  const store = Effect.suspend(() => {
+    const hasChanged = changed.closeUnsafe()
+    if (!hasChanged || current === storedMark(local)) return Effect.void
+    return Effect.ignore(local.writeNote(Note.damage, current && Buffer.from(current)))
+  }).pipe(Effect.uninterruptible, Semaphore.makeUnsafe(1).withPermits(1))
+  yield* Effect.addFinalizer(() => store)
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(changed.await, store)))
+
+  const mark: DamageMark["Service"] = {
     current: () => current,
     set: (reason) => {
-      if (Mark.isGraver(reason, current)) current = reason
+      if (!Mark.isGraver(reason, current)) return
+      current = reason
+      report({ _tag: "DamageMarked", reason })
+      changed.openUnsafe()
     },
     clear: (...reasons) => {
-      if (current !== undefined && reasons.includes(current)) current = undefined
+      if (current === undefined || !reasons.includes(current)) return
+      report({ _tag: "DamageCleared", reason: current })
+      current = undefined
+      changed.openUnsafe()
     },
-    canRebuild: Effect.succeed(false),
-    stopToRebuild: Effect.void
+    canRebuild: Effect.sync(() => rebuilds.obstacle() === undefined),
+    stopToRebuild: Effect.gen(function* () {
+      mark.set("scan")
+      yield* store
+      yield* Deferred.fail(
+        stop,
+        new RecordCorrupted({ record: "state", groupId, reason: "inconsistent" })
+      )
+    })
   }
+  const retryOldState = () => {
+    if (current !== "apply" && current !== "unreadable") return
+    current = "scan"
+    changed.openUnsafe()
+  }
+  return Context.make(DamageMark, mark).pipe(Context.add(Rebuilds, { ...rebuilds, retryOldState }))
 })
+
+/** A note that cannot be read counts as the mark `read`, so a scan decides. */
+function storedMark(local: LocalStore["Service"]): Mark.Reason | undefined {
+  const text = Result.getOrElse(
+    Result.try(() => local.readNote(Note.damage)?.toString()),
+    () => "read"
+  )
+  return text === undefined ? undefined : (Mark.reasons.find((reason) => reason === text) ?? "read")
+}
+
+const makeRebuilds = Effect.fnUntraced(function* (
+  stopRequested: Rebuilds["Service"]["stopRequested"]
+) {
+  const clock = yield* Clock.Clock
+  const local = yield* LocalStore
+  const { intervalMillis, retryMillis } = yield* RebuildPolicy
+  const canPull = Option.isSome(yield* Effect.serviceOption(StatePull))
+  /** A damaged note counts as absent, because a healthy node needs neither of these notes. */
+  const read = (name: Note.Name) => Result.getOrUndefined(Result.try(() => local.readNote(name)))
+  const body = read("note/peers")
+  let peers = body && Result.getOrUndefined(PeersNote.decode(body))
+  let failedAtMillis = Number.NaN
+  const millisSince = (atMillis: number) => Math.abs(clock.currentTimeMillisUnsafe() - atMillis)
+  const rebuilds: Omit<Rebuilds["Service"], "retryOldState"> = {
+    peers: () => peers,
+    keepPeers: (next) =>
+      Effect.suspend(() => {
+        const isNews = peers === undefined ? next.members.length > 1 : next.index > peers.index
+        if (!canPull || !isNews) return Effect.void
+        peers = next
+        return local.writeNote("note/peers", PeersNote.encode(next))
+      }),
+    obstacle: () => {
+      if (!canPull || peers === undefined || peers.members.length < 2) return "noPeers"
+      if (millisSince(failedAtMillis) < retryMillis) return "noDonor"
+      return millisSince(Number(read("note/rebuilt")?.toString())) < intervalMillis
+        ? "tooSoon"
+        : undefined
+    },
+    succeeded: Effect.suspend(() =>
+      local.writeNote("note/rebuilt", Buffer.from(String(clock.currentTimeMillisUnsafe())))
+    ),
+    failed: () => {
+      failedAtMillis = clock.currentTimeMillisUnsafe()
+    },
+    stopRequested
+  }
+  return rebuilds
+})
+
+export const layer: Layer.Layer<DamageMark | Rebuilds, never, Boot | LocalStore | Telemetry> =
+  Layer.effectContext(make)

@@ -91,6 +91,11 @@ export interface Options extends Sealog.LmdbOptions {
    * are reloaded when they change.
    */
   readonly tls?: CertificateFile.Paths | undefined
+  /**
+   * If true, the member replaces its state with another member's before it starts, and keeps its log. Pass it
+   * for one start only. A member that has found damage rebuilds its state without this option.
+   */
+  readonly rebuildState?: boolean | undefined
 }
 
 /** Opens a cluster member that runs your own state machine. Use `Replica` to propose and read. */
@@ -138,6 +143,8 @@ export interface MemoryOptions extends Sealog.Options {
   readonly cluster: MemoryCluster
   /** The source of randomness for key ids, keys and identities. The default is the operating system. */
   readonly csprng?: Layer.Layer<Csprng> | undefined
+  /** The same as {@link Options.rebuildState}. */
+  readonly rebuildState?: boolean | undefined
 }
 
 /**

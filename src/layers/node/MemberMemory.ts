@@ -3,11 +3,13 @@
  *
  * Proof: `test/layers/node/MemberMemory.test.ts`.
  */
+
 import * as Layer from "effect/Layer"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import * as SpaceHandOver from "../administration/SpaceHandOver.ts"
 import * as MemberConnectionMemory from "../front/MemberConnectionMemory.ts"
 import * as MemberChallengeMemory from "../peer/MemberChallengeMemory.ts"
+import * as StatePullMemory from "../peer/StatePullMemory.ts"
 import * as TransportMemory from "../peer/TransportMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import type * as EmbeddedNode from "./EmbeddedNode.ts"
@@ -35,6 +37,7 @@ export const layer = <Machine, Store>(
     TransportMemory.layer({ network }),
     MemberChallengeMemory.layer({ network })
   )
+  const pull = StatePullMemory.layer({ network })
   const connection = MemberConnectionMemory.layer({ members })
   const serving = Layer.mergeAll(
     MemberConnectionMemory.served({ members }),
@@ -46,7 +49,7 @@ export const layer = <Machine, Store>(
     Layer.provideMerge(serving),
     Layer.provideMerge(kind.frontOver(connection)),
     Layer.provideMerge(kind.missingStore),
-    Layer.provideMerge(MachineKind.around(kind, Node.replicaWithParts({ nodeName, peers }))),
+    Layer.provideMerge(MachineKind.around(kind, Node.replicaWithParts({ nodeName, peers, pull }))),
     Layer.provideMerge(NodeMemory.stores({ disk })),
     Layer.provide(admission),
     Layer.provideMerge(NodeParts.layerOf(options)),

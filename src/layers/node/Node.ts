@@ -1,6 +1,7 @@
 /**
  * Assembles the layers of a node. `sealog serve` and programs that embed a node both use these assemblies.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId, NodeName } from "../../domain/Ids.ts"
@@ -17,11 +18,13 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import type { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
 import { ClientEndpoint } from "../../services/node/ClientEndpoint.ts"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import { OwnName } from "../../services/node/OwnName.ts"
 import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
+import type { StatePull } from "../../services/peer/StatePull.ts"
 import type { Transport } from "../../services/peer/Transport.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
@@ -51,6 +54,7 @@ import * as SnapshotSaverLive from "../engine/SnapshotSaverLive.ts"
 import * as DamageMarkLive from "../integrity/DamageMarkLive.ts"
 import * as MemberChallengeSocket from "../peer/MemberChallengeSocket.ts"
 import * as NewcomersLive from "../peer/NewcomersLive.ts"
+import * as StatePullSocket from "../peer/StatePullSocket.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
 import * as CoordinatorLive from "../requests/CoordinatorLive.ts"
@@ -94,16 +98,30 @@ export const isolated = <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E,
 
 /** Like {@link isolated}, and also provides the options `nodeName` and `beginSealed` as services. */
 export const isolatedAs =
-  ({ beginSealed = false, nodeName }: Named) =>
+  ({ beginSealed = false, nodeName, rebuildState }: Named) =>
   <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
     isolated(
       Layer.provide(node, [
         Layer.succeed(OwnName, nodeName),
-        Layer.succeed(BeginsSealed, beginSealed)
+        Layer.succeed(BeginsSealed, beginSealed),
+        rebuildState === true ? forcedRebuild : Layer.empty
       ])
     )
 
+const forcedRebuild: Layer.Layer<never> = Layer.effect(
+  RebuildPolicy,
+  Effect.map(RebuildPolicy, (policy) => ({ ...policy, isForced: true }))
+)
+
+/** How a member fetches a peer's state. Without this layer, the node never rebuilds its state. */
+interface Pulling {
+  readonly pull?:
+    | Layer.Layer<StatePull, never, Boot | NodeConfig | PeerBoots | Telemetry>
+    | undefined
+}
+
 interface Named {
+  readonly rebuildState?: boolean | undefined
   readonly nodeName: NodeName
   readonly beginSealed?: boolean | undefined
 }
@@ -144,12 +162,14 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
   log,
   nodeName,
   opening,
-  peers
-}: Named & {
-  readonly log: LogParts<LogNeed>
-  readonly opening: Layer.Layer<Introductions | Boot | PeerBoots, OpeningError, OpeningNeed>
-  readonly peers: Layer.Layer<Peers, PeersError, PeersNeed>
-}) =>
+  peers,
+  pull
+}: Named &
+  Pulling & {
+    readonly log: LogParts<LogNeed>
+    readonly opening: Layer.Layer<Introductions | Boot | PeerBoots, OpeningError, OpeningNeed>
+    readonly peers: Layer.Layer<Peers, PeersError, PeersNeed>
+  }) =>
   Layer.mergeAll(
     ReplicaLive.layer,
     EncryptionAdminLive.layer,
@@ -177,6 +197,7 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
     Layer.provideMerge(Layer.effect(AppliedState, Applier)),
     Layer.provideMerge(ApplierLive.layer),
     Layer.provideMerge(DamageMarkLive.layer),
+    Layer.provide(pull ?? Layer.empty),
     Layer.provideMerge(opening),
     Layer.provideMerge(TelemetryLive.layer({ nodeName, groupId })),
     Layer.provideMerge(NodeParts.ownParts)
@@ -210,19 +231,20 @@ export const replicaKv = (options: Named) => MachineKind.around(MachineKind.kv, 
  * node's identity and applied state. Requires the {@link NodeParts}.
  */
 export const replicaWithParts = <E, R>(
-  options: Named & { readonly peers: Layer.Layer<Peers, E, R> }
+  options: Named & Pulling & { readonly peers: Layer.Layer<Peers, E, R> }
 ) => assemble({ ...options, log: ownLog, opening: openingOf(options) })
 
 /** Waits until the log is replayed, so that the first caller sees every write that the node acknowledged. */
 export const replayed = Layer.effectDiscard(Effect.flatMap(RaftEngine, (engine) => engine.replayed))
 
-type LogOptions = Pick<LogEnvironmentLmdb.Options, "mayBeMoved" | "over">
+type LogOptions = Pick<LogEnvironmentLmdb.Options, "mayBeMoved" | "over"> &
+  Pick<StateStoreLmdb.Options, "mayBeDamaged">
 
 /** Opens the log and the state. The log opens first, because it records which state directory is current. */
 const environments = (space?: StateStoreLmdb.Space, logOptions: LogOptions = {}) => {
   const options = { groupId, mapSizeBytes }
   const log = { ...options, ...logOptions, shortage: space?.shortage }
-  return StateStoreLmdb.layer({ ...options, space }).pipe(
+  return StateStoreLmdb.layer({ ...options, space, mayBeDamaged: logOptions.mayBeDamaged }).pipe(
     Layer.provideMerge(LogEnvironmentLmdb.layer(log))
   )
 }
@@ -305,6 +327,7 @@ const member = <E>(options: MemberOptions<E>) =>
         ...options,
         log: ownLog,
         peers: peers(options),
+        pull: StatePullSocket.layer(options.address.given),
         // Build the `admission` layer inside the node, so that it uses the node's keystore and the KEK is
         // loaded only once. A joining node needs the keystore to prove that it can decrypt the data keys.
         opening: openingOf(options).pipe(Layer.provide(options.admission))
@@ -321,7 +344,7 @@ const foundation = <E>(options: MemberOptions<E>) =>
     PeerRequests.layer,
     ownEndpoint(options.clientEndpoint)
   ).pipe(
-    Layer.provideMerge(stores(options)),
+    Layer.provideMerge(stores({ ...options, mayBeDamaged: true })),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layerOf(options.settings)))
   )
 

@@ -18,6 +18,7 @@ import { invalid } from "./SettingRules.ts"
 
 interface Options extends NodeParts.Options {
   readonly nodeName: NodeName
+  readonly rebuildState?: boolean | undefined
   readonly settings?: NodeSettingsInput | undefined
   readonly routineLogLevel?: NodeEvent.RoutineLevel | undefined
 }
@@ -47,7 +48,7 @@ export const warnOfMemberOptions = (options: Options): Effect.Effect<void> => {
 const names = new Set([
   ...["nodeName", "settings", "beginSealed", "directory", "disk", "cluster", "csprng"],
   ...memberNames,
-  ...["routineLogLevel", "machinePrefixes", "parts"]
+  ...["routineLogLevel", "machinePrefixes", "parts", "rebuildState"]
 ])
 
 /** Whether the node has no source of keys. A keystore of the program can have a source of its own. */
@@ -71,6 +72,9 @@ export const check = Effect.fnUntraced(function* (options: Options) {
   yield* checkName(options)
   if (typeof (options.beginSealed ?? false) !== "boolean") {
     return yield* invalid("beginSealed", "true or false")
+  }
+  if (typeof (options.rebuildState ?? false) !== "boolean") {
+    return yield* invalid("rebuildState", "true or false")
   }
   if (!NodeParts.isReplacements(options.parts ?? {})) {
     return yield* invalid(

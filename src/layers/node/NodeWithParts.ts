@@ -121,7 +121,7 @@ const single = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, o
 const onLmdb = (options: LmdbOptions) =>
   Layer.mergeAll(NodeIdentityFile.layer(options), alone).pipe(
     Layer.provideMerge(replaced(options)),
-    Layer.provideMerge(Node.stores(options)),
+    Layer.provideMerge(Node.stores({ ...options, mayBeDamaged: true })),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
   )
 

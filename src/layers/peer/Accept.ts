@@ -40,6 +40,7 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
   const answerIntroduction = yield* makeAnswerIntroduction
   const answerChallenge = yield* makeAnswerChallenge(table)
   const serveRequests = yield* makeServeRequests(table, identity)
+  const servePull = yield* makeServePull(table, identity)
   const slots = new Transfer.TransferSlots(snapshotTransfersMax)
 
   const servePeer = Effect.fnUntraced(function* (socket: PeerSocket, hello: Handshake.Greeting) {
@@ -84,11 +85,13 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
     yield* checkAddress(table, socket, node)
     yield* identity.judge(greeting.success, socket.pin)
     if (type === "requests") return serveRequests(socket, node)
+    if (type === "pull") return servePull(socket, node)
     return type === "hello" ? servePeer(socket, greeting.success) : receiveSnapshot(socket, node)
   })
   const dispatch = (socket: PeerSocket, frame: Frame) => {
     switch (frame.type) {
       case "hello":
+      case "pull":
       case "requests":
       case "transfer":
         return answerGreeting(socket, frame)
@@ -201,6 +204,30 @@ const makeServeRequests = Effect.fnUntraced(function* (table: PeerTable, identit
         Effect.ensuring(Effect.sync(unregister))
       )
   })
+})
+
+/** Sends the state, but only to a member that has authenticated with its key. */
+const makeServePull = Effect.fnUntraced(function* (table: PeerTable, identity: PeerIdentity) {
+  const { peerStallMillis: stallMillis, snapshotTransfersMax } = yield* NodeConfig
+  const slots = new Transfer.TransferSlots(snapshotTransfersMax)
+  return Effect.fnUntraced(function* (socket: PeerSocket, node: Handshake.Node) {
+    const { memberId: to } = node
+    const greeting = yield* identity.greetingTo(to)
+    const donate = table.receiver?.donate
+    const isPinned = table.rowOf(to)?.pin !== undefined
+    if (donate === undefined || !isPinned || !isStillKeyOf(table, node, socket)) return
+    yield* slots.take(to)
+    // The transfer ends if the member is removed, or if its key is replaced.
+    const unregister = table.requests(to, socket, () => socket.destroy())
+    yield* Effect.addFinalizer(() => Effect.sync(unregister))
+    socket.trust(Limits.snapshotFrameBytesMax + 1)
+    socket.send("welcome", identity.welcomeOf(greeting, node, socket))
+    const frame = yield* RunningClock.timeoutOption(socket.first, stallMillis)
+    if (Option.getOrUndefined(frame)?.type !== "alive") return
+    yield* donate(to, (message, bytes) =>
+      Effect.scoped(Transfer.send(socket, message, bytes, { stallMillis }))
+    )
+  }, Effect.scoped)
 })
 
 /** Checks the key again, because the member's pin may have changed since the greeting was accepted. */

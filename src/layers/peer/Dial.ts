@@ -82,7 +82,7 @@ export const asked = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   socket: PeerSocket,
   first: {
-    readonly type: "hello" | "introduction" | "proven" | "requests" | "transfer"
+    readonly type: "hello" | "introduction" | "proven" | "pull" | "requests" | "transfer"
     readonly body: Buffer
   }
 ) {
@@ -102,14 +102,14 @@ export const inTime =
 
 /**
  * Connects to the peer and verifies its identity. The connection is for messages (`hello`), a snapshot
- * (`transfer`) or `requests`.
+ * (`transfer`, `pull`) or `requests`.
  *
  * During a key change, this node has two TLS keys. If the peer refuses the first key, this node tries the
  * second. If the peer refuses both, this node tries the first key once more, because the peer may have
  * applied the key change between the two attempts.
  */
 export const greeted = (
-  type: "hello" | "requests" | "transfer",
+  type: "hello" | "pull" | "requests" | "transfer",
   peer: Peer,
   manners: Manners
 ): ReturnType<ReturnType<typeof makeGreet>> => {
@@ -125,7 +125,7 @@ export const greeted = (
 }
 
 const makeGreet = (
-  type: "hello" | "requests" | "transfer",
+  type: "hello" | "pull" | "requests" | "transfer",
   peer: Peer,
   { greetingTo, proveKey, vouchers, welcomed }: Manners
 ) =>

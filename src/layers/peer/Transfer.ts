@@ -111,9 +111,11 @@ export const receive = Effect.fnUntraced(function* (
   socket: PeerSocket,
   ends: PeerMessages.Ends,
   snapshot: NonNullable<Receiver["snapshot"]>,
-  { stallMillis }: { readonly stallMillis: number }
+  { isPull, stallMillis }: { readonly stallMillis: number; readonly isPull?: boolean }
 ) {
   const inbox = new Inbox(socket, ends.from)
+  // The donor waits for this frame, so that it sends nothing before the inbox exists.
+  if (isPull) socket.send("alive", Buffer.alloc(0))
   yield* Effect.forkScoped(
     Effect.andThen(
       socket.closed,

@@ -96,7 +96,7 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
 })
 
 /** Builds this node's identity. Its addresses are empty, because a memory network routes by member id. */
-const callerOf = (
+export const callerOf = (
   { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId }: Boot["Service"],
   identity: NodeIdentity["Service"] | undefined
 ): Caller => {

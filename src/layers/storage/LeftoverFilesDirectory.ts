@@ -37,7 +37,7 @@ const lostAndFound = "lost+found"
 
 const kindOf = (folder: string, name: string): Remain["kind"] => {
   if (name.endsWith(".unfinished")) return "unfinished"
-  return folder === "state" && /^\d+$/.test(name) ? "otherState" : "unknown"
+  return folder === "state" && /^(\d+|damaged)$/.test(name) ? "otherState" : "unknown"
 }
 
 /** Lists the entries of a folder in the data directory, except for the expected names. */

@@ -13,7 +13,7 @@ import type { MemoryDisk } from "./MemoryDisk.ts"
 export const layer = ({ disk }: { readonly disk: MemoryDisk }): Layer.Layer<LeftoverFiles> =>
   Layer.succeed(LeftoverFiles, {
     read: Effect.sync(() =>
-      disk.generations
+      [...disk.generations, ...(disk.asideState === undefined ? [] : ["damaged"])]
         .filter((generation) => generation !== disk.generation)
         .map((generation): Remain => ({ path: `state/${generation}`, kind: "otherState" }))
     )

@@ -6,6 +6,7 @@
  * check, LMDB would silently recreate the file, and the node would start with an empty environment.
  * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and the simulated power losses in `test/e2e/`.
  */
+
 import {
   closeSync,
   existsSync,
@@ -17,6 +18,7 @@ import {
   statSync
 } from "node:fs"
 import { dirname, join } from "node:path"
+import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import * as DataDisks from "./DataDisks.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 
@@ -125,7 +127,7 @@ export function requireNotEmpty(path: string): void {
 
 /** Builds the error for a data file that cannot be used. */
 export const damaged = (file: string, reason: string): Error =>
-  new Error(`${file} is damaged (${reason}); restore the data directory from a backup`)
+  new FileDamaged(`${file} is damaged (${reason}); restore the data directory from a backup`)
 
 /** Syncs a directory. LMDB flushes its own file, but not the directory entries that lead to the file. */
 export function syncDirectory(path: string): void {

@@ -145,6 +145,8 @@ export class MemoryState {
   unflushed: Array<Changes> = []
   /** The applied index at which this state was copied or installed. `undefined` for a node's first state. */
   writtenAnew: LogIndex | undefined = undefined
+  /** True if this state stands for a file that cannot be opened. */
+  isLost = false
 
   /** The tables that the node reads: `sealedTables` if they are in use, and otherwise `tables`. */
   get storedTables(): Tables {
@@ -219,6 +221,8 @@ export class MemoryDisk {
   private readonly states = new Map<StateGeneration, MemoryState>()
   /** The generation of the state in use. The store sets it at startup and when it installs a snapshot. */
   generation = 0 as StateGeneration
+  /** The state that a rebuild has set aside, until a scrub removes it. */
+  asideState: MemoryState | undefined = undefined
   /** Whether the disk is open. Like a data directory, the disk can be used by one node at a time. */
   isOpen = false
   /**
@@ -303,6 +307,11 @@ export class MemoryDisk {
     const state = new MemoryState()
     this.states.set(generation, state)
     return state
+  }
+
+  /** Simulates the loss of the state file, while no node has the disk open. The log stays. */
+  loseState(): void {
+    this.stageState(this.generation).isLost = true
   }
 
   /** Discards the state of this generation, if there is one. */

@@ -7,10 +7,12 @@
  * Proof: `test/layers/storage/LmdbStores.test.ts`, and the simulated power losses in `test/e2e/`.
  */
 
+import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
@@ -30,7 +32,9 @@ import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { StateCondition } from "../../services/storage/StateCondition.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
+import * as DamagedStateLmdb from "./DamagedStateLmdb.ts"
 import type { StateEnvironment } from "./StateEnvironmentLmdb.ts"
 import * as StateEnvironmentLmdb from "./StateEnvironmentLmdb.ts"
 import { StagedRows } from "./StateStagedRows.ts"
@@ -48,6 +52,8 @@ export interface Options {
   readonly waitingBytesMax?: number
   /** Checks the free space for every commit and staged batch (SPEC §8). By default, nothing is checked. */
   readonly space?: Space | undefined
+  /** If true, the store opens even if its file is damaged, and `StateCondition` reports the damage. */
+  readonly mayBeDamaged?: boolean | undefined
 }
 
 export type Space = Pick<FreeSpace["Service"], "shortage" | "reserve" | "release">
@@ -64,7 +70,7 @@ export const layer = (
   StateStore,
   DataDirectoryFailure | FormatVersionUnknown | RecordCorrupted | StateWriteFailure,
   DataDirectory | RaftLogStore
-> => Layer.effect(StateStore, make(options))
+> => Layer.effectContext(make(options))
 
 /** One generation of the state, together with its commits that are not on disk yet. */
 interface Current {
@@ -86,17 +92,27 @@ const make = Effect.fnUntraced(function* (options: Options) {
   // Only generation 0 may be created here. If a later generation is missing, its data is lost, and an empty
   // replacement would not match the log.
   const opening = StateEnvironmentLmdb.open(place, { generation, isMade: generation === 0 })
-  let current: Current = yield* Effect.acquireRelease(Effect.map(opening, withWriteBehind), () =>
-    Effect.andThen(current.behind.end, current.environment.close)
+  const guard = options.mayBeDamaged
+    ? yield* DamagedStateLmdb.guard(directory, generation)
+    : undefined
+  const first = Effect.map(opening, withWriteBehind)
+  let opened: Result.Result<Current, DamagedStateLmdb.Damage> = yield* Effect.acquireRelease(
+    guard?.(first) ?? Effect.map(first, Result.succeed),
+    () =>
+      Result.isFailure(opened)
+        ? Effect.void
+        : Effect.andThen(current().behind.end, current().environment.close)
   )
-  yield* StateEnvironmentLmdb.removeOthers(directory, generation)
+  const current = (): Current => Result.getOrThrow(opened)
+  if (Result.isSuccess(opened)) yield* StateEnvironmentLmdb.removeOthers(directory, generation)
   let newest = generation
   const watchers = new Watchers()
   let keys: KeyLookup = () => undefined
+  let isUnlocked = false
   let cacheBytes: number | undefined
   const unlockCurrent = () => {
-    current.environment.file.unlock(keys, cacheBytes)
-    current.behind.scheduleWrite()
+    current().environment.file.unlock(keys, cacheBytes)
+    current().behind.scheduleWrite()
   }
   /** The staged states that may still be installed. */
   const staged = new Map<Staging, { readonly environment: StateEnvironment; rows: StagedRows }>()
@@ -123,33 +139,45 @@ const make = Effect.fnUntraced(function* (options: Options) {
       // `decide` is about to make this state current, so the finalizer must no longer delete the state.
       staged.delete(staging)
       yield* Effect.onError(decide, () => Scope.addFinalizer(storeScope, next.environment.close))
-      const previous = current
-      current = withWriteBehind(next.environment)
-      unlockCurrent()
-      yield* old.remove(previous)
+      const previous = opened
+      opened = Result.succeed(withWriteBehind(next.environment))
+      if (isUnlocked) unlockCurrent()
+      // If a removal fails, the node tries again at its next start.
+      yield* Result.isSuccess(previous)
+        ? old.remove(previous.success)
+        : Effect.ignore(old.removeBelow(staging.generation))
     }).pipe(Effect.uninterruptible)
 
-  return StateStore.of({
-    reader: readerOf(() => current.behind.reader),
-    durable: readerOf(() => current.behind.durable),
+  const store = StateStore.of({
+    reader: readerOf(() => current().behind.reader),
+    durable: readerOf(() => current().behind.durable),
     unlock: (lookup, bytes) => {
       keys = lookup
+      isUnlocked = true
       cacheBytes = bytes
       unlockCurrent()
     },
-    names: () => current.environment.file.head,
-    hasChecksums: () => current.environment.file.hasChecksums,
-    sizeOf: (...tables) => current.environment.sizeOf(tables),
-    transact: transactOn(() => current.behind, watchers),
+    names: () => current().environment.file.head,
+    hasChecksums: () => current().environment.file.hasChecksums,
+    sizeOf: (...tables) => current().environment.sizeOf(tables),
+    transact: transactOn(() => current().behind, watchers),
     watch: watchers.watch,
-    writtenAnew: () => current.environment.writtenAnew(),
-    room: Effect.suspend(() => current.behind.room),
-    flush: Effect.suspend(() => current.behind.flush),
-    snapshot: Effect.suspend(() => current.environment.reading),
+    writtenAnew: () => current().environment.writtenAnew(),
+    room: Effect.suspend(() => current().behind.room),
+    flush: Effect.suspend(() => current().behind.flush),
+    snapshot: Effect.suspend(() => current().environment.reading),
     stage,
     install,
-    removeOld: Effect.suspend(() => old.removeBelow(current.environment.generation)),
+    removeOld: Effect.flatMap(DamagedStateLmdb.removeAside(directory), () =>
+      old.removeBelow(current().environment.generation)
+    ),
     failed: Deferred.await(broken)
+  })
+  return Context.add(Context.make(StateStore, store), StateCondition, {
+    failure: () => (Result.isFailure(opened) ? opened.failure : undefined),
+    setAside: Effect.suspend(() =>
+      DamagedStateLmdb.setAside(directory, current().environment.generation)
+    )
   })
 })
 

@@ -6,6 +6,7 @@
  * `test/layers/storage/MemoryStores.test.ts`.
  */
 
+import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -14,6 +15,7 @@ import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import * as NamesRecord from "../../domain/names/NamesRecord.ts"
 import { Changes, changesOf, keyText } from "../../domain/state/Changes.ts"
 import { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
@@ -24,6 +26,7 @@ import {
 } from "../../domain/state/OverlayTransaction.ts"
 import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { StateCondition } from "../../services/storage/StateCondition.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
 import { copyOf, copyOfSealed, type MemoryDisk, type MemoryState } from "./MemoryDisk.ts"
 import { MemoryFile, readerOf } from "./StateFileMemory.ts"
@@ -33,8 +36,7 @@ export const layer = (options: {
   /** The Raft group that the state belongs to. A Sealog node runs only group 0, which is the default. */
   readonly groupId?: GroupId
 }): Layer.Layer<StateStore, DataDirectoryFailure, RaftLogStore> =>
-  Layer.effect(
-    StateStore,
+  Layer.effectContext(
     Effect.gen(function* () {
       const { disk, groupId = 0 as GroupId } = options
       const { generation } = (yield* RaftLogStore).snapshotPointer()
@@ -46,13 +48,25 @@ export const layer = (options: {
           cause
         })
       }
-      return make(disk, {
+      const store = make(disk, {
         groupId,
         current: new MemoryFile(disk.state, groupId),
         keys: () => undefined
       })
+      return Context.add(Context.make(StateStore, store), StateCondition, conditionOf(disk))
     })
   )
+
+const conditionOf = (disk: MemoryDisk): StateCondition["Service"] => ({
+  failure: () => {
+    if (!disk.state.isLost) return undefined
+    const cause = new FileDamaged("the state file is lost")
+    return new DataDirectoryFailure({ directory: "(memory)", operation: "open state", cause })
+  },
+  setAside: Effect.sync(() => {
+    disk.asideState = disk.state
+  })
+})
 
 /**
  * A mutable holder for the file of the current state. It also holds what the store needs to encrypt a new
@@ -118,7 +132,9 @@ function make(disk: MemoryDisk, files: Files): StateStore["Service"] {
     snapshot: snapshotOf(disk, files),
     ...makeGenerations(disk, writing, files),
     // `install` removes the old state at once, because a view in memory is a copy.
-    removeOld: Effect.void,
+    removeOld: Effect.sync(() => {
+      disk.asideState = undefined
+    }),
     failed: Deferred.await(writing.broken)
   }
 }

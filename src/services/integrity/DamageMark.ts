@@ -1,6 +1,6 @@
 /**
- * Says whether this member's state is damaged (SPEC §26). The mark is stored with the log, and belongs to one
- * generation of the state, so a new state file voids it.
+ * Says whether this member's state is damaged (SPEC §26). The mark is stored with the log. A rebuild or an
+ * installed snapshot removes it, but a scrub does not.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -47,6 +47,11 @@ export interface Receiver {
     message: InstallSnapshot,
     bytes: Stream.Stream<Uint8Array, SnapshotTransferFailure>
   ) => Effect.Effect<void, unknown>
+  /** Passes this node's state to `send`, for a member that rebuilds its own. A damaged node sends nothing. */
+  readonly donate?: (
+    to: MemberId,
+    send: Transport["Service"]["sendSnapshot"]
+  ) => Effect.Effect<void>
 }
 
 /** What the transport must know about the cluster's membership, besides the list of peers. */

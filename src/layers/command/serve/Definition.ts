@@ -27,6 +27,7 @@ export const command = Command.make(
     peerAdvertise: Flags.peerAdvertise,
     ...KekSource.flags,
     beginInPlaintext: Flags.beginInPlaintext,
+    rebuildState: Flags.rebuildState,
     ballastBytes: Flags.ballastBytes,
     compactionEntries: Flags.compactionEntries,
     compactionTailEntries: Flags.compactionTailEntries,

@@ -28,7 +28,9 @@ const formats: Record<LogFormat, Logger.Logger<unknown, string>> = {
 
 const waitingEvents: ReadonlySet<unknown> = new Set<NodeEventTag>([
   "AdmissionWaiting",
-  "IntroductionRefused"
+  "IntroductionRefused",
+  "RebuildStarted",
+  "RebuildWaiting"
 ])
 
 const IsUrgent: Context.Reference<boolean> = Context.Reference("sealog/LogOutput/IsUrgent", {

@@ -6,8 +6,11 @@
  *
  * On SIGTERM or SIGINT, the node first transfers the leadership if it is the leader. It then finishes the
  * requests in progress, closes its stores, and exits with code 0. If the node halts, the exit code is 70.
+ * A member that halts on a damaged state is reopened instead, and then rebuilds its state (SPEC §26).
  * Proof: `test/e2e/Serve.test.ts`.
  */
+
+import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
@@ -16,11 +19,15 @@ import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import * as Endpoint from "../../../domain/Endpoint.ts"
 import type { NodeName } from "../../../domain/Ids.ts"
+import { StateNotRebuilt } from "../../../domain/integrity/Rebuild.ts"
+import * as StateDamage from "../../../domain/integrity/StateDamage.ts"
 import type * as BootstrapList from "../../../domain/peer/BootstrapList.ts"
 import { AdmissionRefused } from "../../../domain/peer/Errors.ts"
 import type { Join } from "../../../domain/peer/Join.ts"
 import { PeerAddress } from "../../../services/admission/PeerAddress.ts"
 import { RaftEngine } from "../../../services/engine/RaftEngine.ts"
+import { defaultPolicy, RebuildPolicy } from "../../../services/integrity/RebuildPolicy.ts"
+import { Rebuilds } from "../../../services/integrity/Rebuilds.ts"
 import * as AdmissionProgress from "../../admission/AdmissionProgress.ts"
 import * as PeerOptions from "../../admission/PeerOptions.ts"
 import * as CertificateFile from "../../encryption/CertificateFile.ts"
@@ -31,9 +38,10 @@ import * as Serving from "../../node/Serving.ts"
 import * as Ballast from "../../storage/Ballast.ts"
 import * as Descriptors from "../../telemetry/Descriptors.ts"
 import * as TraceExport from "../../telemetry/TraceExport.ts"
-import { ofStart, TlsFileMissing } from "../Failure.ts"
+import { DonorAway, ofStart, TlsFileMissing } from "../Failure.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Output from "../Output.ts"
+import { CommandProcess } from "../Process.ts"
 import * as ConfigFile from "./ConfigFile.ts"
 import * as GcTuning from "./GcTuning.ts"
 import * as KekWait from "./KekWait.ts"
@@ -64,6 +72,7 @@ export interface ServeOptions extends KekSource.KekFlags, Metrics.Options {
    * cluster.
    */
   readonly beginInPlaintext: boolean
+  readonly rebuildState?: boolean | undefined
   readonly ballastBytes: number
   readonly compactionEntries: number
   readonly compactionTailEntries: number
@@ -112,13 +121,55 @@ const certificateOf = ({
     : Effect.succeed(CertificateFile.layer({ certificate, key }))
 }
 
+/** The addresses of the ready line. A reopened node listens on the same ports, and prints no second line. */
+type Announced = Pick<ServeOptions, "listen" | "metricsListen">
+
+interface Process {
+  readonly releaseLog: Effect.Effect<void>
+  announced: Announced | undefined
+}
+
 const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effect.Effect<void>) {
   yield* StopDeadline.ofProcess(stopMillisMax)
   yield* GcTuning.ofProcess
-  const { advertise, directory, nodeName } = options
   for (const finding of yield* ConfigFile.findingsFor(options)) {
     yield* LogOutput.warnAtOnce(ConfigFile.warningOf(finding))
   }
+  const state: Process = { releaseLog, announced: undefined }
+  // Loading a KEK deletes its environment variable, but a reopened node needs that KEK again.
+  const { env } = yield* CommandProcess
+  const { kekVariable: variable } = options
+  const kekText = variable && env[variable]
+  // The limit of one automatic rebuild a day bounds this loop.
+  for (let { rebuildState } = options; ; rebuildState = false) {
+    const opening = runNode({ ...options, ...state.announced, rebuildState }, state)
+    yield* Effect.catchIf(
+      opening,
+      (error) => error instanceof MustReopen,
+      () => Effect.void
+    )
+    if (variable && kekText) env[variable] = kekText
+  }
+}, Effect.scoped)
+
+/** Closes a node that has halted on a damaged state. */
+class MustReopen extends Error {}
+
+/** Fails when the node halts. */
+const halted: Effect.Effect<never, Error, RaftEngine | Rebuilds> = Effect.gen(function* () {
+  const { stopped } = yield* RaftEngine
+  const error = Cause.squash(yield* Effect.flip(Effect.sandbox(stopped)))
+  const obstacle = (yield* Rebuilds).obstacle()
+  if (StateDamage.isDamage(error) && obstacle !== "noPeers") {
+    if (obstacle === undefined) return yield* Effect.fail(new MustReopen())
+    const cause = new StateNotRebuilt({ obstacle, problem: (error as Error).message })
+    return yield* obstacle === "noDonor" ? new DonorAway({ cause }) : new NodeHalted({ cause })
+  }
+  return yield* Effect.mapError(stopped, (cause) => new NodeHalted({ cause }))
+})
+
+const runNode = Effect.fnUntraced(function* (options: ServeOptions, state: Process) {
+  const { advertise, directory, nodeName, rebuildState } = options
   const hasKek = KekSource.isGiven(options)
   const listen = yield* Serving.listenOf({ ...options, hasKek })
   const kek = Layer.provide(KekWait.layer, yield* KekSource.layerOf(options))
@@ -151,9 +202,14 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
       settings,
       ...peers,
       admission,
+      rebuildState,
       beginSealed: !options.beginInPlaintext
     }).pipe(Layer.provide(kek))
-  ).pipe(Effect.mapError(ofStart))
+  ).pipe(
+    // A supervisor that gets no answer from `/healthz` would end a long rebuild.
+    Effect.provideService(RebuildPolicy, { ...defaultPolicy, onBegin: Effect.ignore(metrics) }),
+    Effect.mapError(ofStart)
+  )
   if (wasMember && (options.bootstrap ?? options.join) !== undefined) {
     yield* Effect.logInfo(
       `${options.join === undefined ? "--bootstrap" : "--join"} is ignored, because ${directory} already belongs to a cluster`
@@ -171,7 +227,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   yield* Effect.addFinalizer(() => Effect.sync(() => health.stopping()))
   yield* Deferred.succeed(clientAddress, reachedAt)
   const engine = Context.get(node, RaftEngine)
-  const awaitHalt = Effect.mapError(engine.stopped, (cause) => new NodeHalted({ cause }))
+  const awaitHalt = Effect.provideContext(halted, node)
   // If the node halted while replaying the Raft log, fail now, before the ready line is printed.
   if (engine.halted() !== undefined) return yield* awaitHalt
   const otherAddresses = addressesOf({
@@ -180,10 +236,13 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   })
   health.serving()
   // The node keeps serving even if the ready line cannot be written.
-  yield* Effect.ignore(
-    Output.line(JSON.stringify({ ready: true, listen: bound, ...otherAddresses }))
-  )
-  yield* releaseLog
+  const readyLine = JSON.stringify({ ready: true, listen: bound, ...otherAddresses })
+  if (state.announced === undefined) yield* Effect.ignore(Output.line(readyLine))
+  state.announced = {
+    listen: Endpoint.parse(bound ?? "") ?? options.listen,
+    metricsListen: metricsServer?.address
+  }
+  yield* state.releaseLog
   const ballast = Ballast.layer({ directory, bytes: options.ballastBytes })
   const backgroundTasks = Layer.mergeAll(
     ballast,

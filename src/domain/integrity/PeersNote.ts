@@ -1,0 +1,55 @@
+/**
+ * A copy of the member records beside the log, so that a member without a state can dial its peers (SPEC
+ * §26). It never counts for a quorum.
+ *
+ * Shape: `version 0x01 ‖ index(8) ‖ rewrappedIndex(8) ‖ count(2)`, then `version(1) ‖ member` for each member.
+ * Proof: `test/layers/engine/StateRebuild.test.ts`.
+ */
+import type { ReplicatedState } from "../apply/ReplicatedState.ts"
+import type { Decoded } from "../bytes/ByteReader.ts"
+import { ByteReader } from "../bytes/ByteReader.ts"
+import { ByteWriter } from "../bytes/ByteWriter.ts"
+import type { LogIndex } from "../Ids.ts"
+import * as Member from "../members/Member.ts"
+
+export interface PeersNote {
+  /** The applied index at which the copy was made. */
+  readonly index: LogIndex
+  /** The index of the last change of the KEKs. */
+  readonly rewrappedIndex: LogIndex
+  /** All members, including this node. */
+  readonly members: ReadonlyArray<Member.Member>
+}
+
+export const of = (
+  index: LogIndex,
+  { members, sidecar }: Pick<ReplicatedState, "members" | "sidecar">
+): PeersNote => ({
+  index,
+  rewrappedIndex: sidecar.rewrappedIndex,
+  members: [...members.byId.values()]
+})
+
+export function encode({ index, members, rewrappedIndex }: PeersNote): Buffer {
+  const head = ByteWriter.allocate(19).u8(1).u64(index).u64(rewrappedIndex).u16(members.length)
+  return Buffer.concat([head.done(), ...members.map(encodeMember)])
+}
+
+function encodeMember(member: Member.Member): Buffer {
+  const [bytesOf, write] =
+    member.pin === undefined
+      ? [Member.bytesOf, Member.write]
+      : [Member.pinnedBytesOf, Member.writePinned]
+  return write(ByteWriter.allocate(1 + bytesOf(member)).u8(Member.versionOf(member)), member).done()
+}
+
+export function decode(body: Uint8Array): Decoded<PeersNote> {
+  const reader = new ByteReader("peers note", body)
+  reader.version(1)
+  const index = reader.u64() as LogIndex
+  const rewrappedIndex = reader.u64() as LogIndex
+  const members = Array.from({ length: reader.u16() }, () =>
+    Member.readVersion(reader, reader.versionUpTo(3))
+  )
+  return reader.end({ index, rewrappedIndex, members })
+}

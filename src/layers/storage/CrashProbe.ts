@@ -1,0 +1,89 @@
+/**
+ * Finds a state file that crashes the process (SPEC §26). LMDB trusts its pages, so a zeroed page or a cut
+ * file can end in a signal, which no code can catch.
+ *
+ * A note counts the starts that did not end in an orderly stop. After two of them, a child process walks the
+ * file. Only a crash during that walk counts as damage. A kill, a time-out or any other failure does not.
+ * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/e2e/Rebuild.test.ts`.
+ */
+import { execFile } from "node:child_process"
+import { createRequire } from "node:module"
+import { basename } from "node:path"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type * as Scope from "effect/Scope"
+import { LocalStore } from "../../services/storage/LocalStore.ts"
+import * as LmdbFile from "./LmdbFile.ts"
+
+const uncleanCountMax = 2
+const walkMillisMax = 300_000
+const crashSignals: ReadonlySet<unknown> = new Set([
+  "SIGABRT",
+  "SIGBUS",
+  "SIGFPE",
+  "SIGILL",
+  "SIGSEGV"
+])
+
+/**
+ * The child's program. It is text, so that it needs no file of its own in a bundle. It reads every row, and
+ * changes nothing: its write, which reads the list of free pages, is aborted.
+ */
+const program = `
+const [, lmdb, path] = process.argv
+const { ABORT, open } = require(lmdb)
+const options = { keyEncoding: "binary", encoding: "binary" }
+const attempt = (work) => { try { work() } catch { root.resetReadTxn() } }
+require("node:fs").writeSync(1, "walking")
+const root = open({ path, noSubdir: false, maxDbs: 64, overlappingSync: false, ...options })
+for (const key of [...root.getKeys()]) attempt(() => {
+  const table = root.openDB({ name: String(key).replace("\\0", ""), create: false, ...options })
+  for (const reverse of [false, true]) attempt(() => {
+    for (const key of table.getKeys({ reverse })) table.getBinaryFast(key)
+  })
+})
+root.transactionSync(() => { root.put(Buffer.from("probe"), Buffer.alloc(1 << 24)); return ABORT })
+`
+
+/** Walks the environment at `path` in a child process. Returns the signal if the child has crashed. */
+export const walk = (path: string): Effect.Effect<string | undefined> =>
+  Effect.callback((resume, signal) => {
+    // In a packaged application, the executable would start the application instead of the walk.
+    if (!basename(process.execPath).startsWith("node")) return resume(Effect.undefined)
+    try {
+      LmdbFile.requireNotEmpty(path)
+      const lmdb = createRequire(import.meta.url).resolve("lmdb")
+      const env = { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH }
+      const options = { env, signal, timeout: walkMillisMax, killSignal: "SIGKILL" } as const
+      execFile(process.execPath, ["-e", program, lmdb, path], options, (error, output) => {
+        const hasCrashed = output.startsWith("walking") && crashSignals.has(error?.signal)
+        resume(Effect.succeed(hasCrashed ? String(error?.signal) : undefined))
+      })
+    } catch {
+      resume(Effect.undefined)
+    }
+  })
+
+interface Options {
+  /** The directory of the environment. */
+  readonly path: string
+  /** If true, the file is walked however the last runs ended. */
+  readonly isForced: boolean
+}
+
+/** Counts this start until the scope closes, and walks the file if that is due. Returns the walk's signal. */
+export const guard = Effect.fnUntraced(function* ({
+  isForced,
+  path
+}: Options): Effect.fn.Return<string | undefined, never, LocalStore | Scope.Scope> {
+  const local = yield* LocalStore
+  // After a failed write the log refuses all writes, so the next write reports the failure.
+  const store = (count: number) => Effect.ignore(local.writeNote("note/starts", Buffer.of(count)))
+  const count = Result.getOrUndefined(Result.try(() => local.readNote("note/starts")?.[0])) ?? 0
+  const isDue = isForced || count >= uncleanCountMax
+  const signal = isDue ? yield* walk(path) : undefined
+  // After a crash of the child, every start walks the file until a walk succeeds.
+  if (signal !== undefined) yield* store(uncleanCountMax)
+  else yield* Effect.acquireRelease(store(isDue ? 1 : count + 1), () => store(0))
+  return signal
+})

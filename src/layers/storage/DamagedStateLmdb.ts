@@ -1,0 +1,88 @@
+/**
+ * Opens a state file that may be damaged, and sets a state file aside (SPEC §26).
+ *
+ * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/e2e/Rebuild.test.ts`.
+ */
+import { copyFileSync, existsSync, linkSync, rmSync } from "node:fs"
+import { rm } from "node:fs/promises"
+import { dirname, join } from "node:path"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Result from "effect/Result"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import type { StateGeneration } from "../../domain/Ids.ts"
+import * as StateDamage from "../../domain/integrity/StateDamage.ts"
+import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
+import { LocalStore } from "../../services/storage/LocalStore.ts"
+import * as CrashProbe from "./CrashProbe.ts"
+import * as LmdbEnvironment from "./LmdbEnvironment.ts"
+import * as LmdbFile from "./LmdbFile.ts"
+import * as OwnerOnly from "./OwnerOnly.ts"
+import * as StateEnvironmentLmdb from "./StateEnvironmentLmdb.ts"
+
+export type Damage = DataDirectoryFailure | RecordCorrupted
+
+/** The name in `state` of the directory that is set aside. */
+export const asideName = "damaged"
+
+const pathOf = (directory: string, generation: StateGeneration): string =>
+  LmdbEnvironment.pathOf({ directory, environment: "state", generation })
+
+/** Returns a function that opens the file unless it would crash the process, and returns damage as a value. */
+export const guard = Effect.fnUntraced(function* (directory: string, generation: StateGeneration) {
+  const { isForced } = yield* RebuildPolicy
+  const local = Option.getOrThrow(yield* Effect.serviceOption(LocalStore))
+  const path = pathOf(directory, generation)
+  const signal = yield* Effect.provideService(
+    CrashProbe.guard({ path, isForced }),
+    LocalStore,
+    local
+  )
+  const damaged = (reason: string) =>
+    new DataDirectoryFailure({
+      directory,
+      operation: "open state",
+      cause: LmdbFile.damaged(LmdbFile.dataFileOf(path), reason)
+    })
+  return <A, E>(opening: Effect.Effect<A, E>): Effect.Effect<Result.Result<A, Damage>, E> => {
+    if (signal !== undefined)
+      return Effect.succeed(Result.fail(damaged(`reading it ends in ${signal}`)))
+    return Effect.catchCause(Effect.map(opening, Result.succeed), (cause) => {
+      const error = Cause.squash(cause)
+      // An empty `state` may be an unmounted volume. Another generation may be newer than the log.
+      const isOwnState = existsSync(path) || (isForced && !StateEnvironmentLmdb.isThere(directory))
+      if (!isOwnState || !StateDamage.isDamageIn(error)) return Effect.failCause(cause)
+      const isTyped = error instanceof DataDirectoryFailure || error instanceof RecordCorrupted
+      return Effect.succeed(Result.fail(isTyped ? error : damaged(String(error))))
+    })
+  }
+})
+
+/** Gives the file a second name, so that it stays in place until the log points to another generation. */
+export const setAside = (
+  directory: string,
+  generation: StateGeneration
+): Effect.Effect<void, DataDirectoryFailure> =>
+  Effect.try({
+    try: () => {
+      const aside = join(directory, "state", asideName)
+      const from = LmdbFile.dataFileOf(pathOf(directory, generation))
+      const to = LmdbFile.dataFileOf(aside)
+      rmSync(aside, { recursive: true, force: true })
+      OwnerOnly.makeDirectory(aside)
+      // Some file systems have no hard links.
+      if (Result.isFailure(Result.try(() => linkSync(from, to)))) copyFileSync(from, to)
+      for (const path of [to, aside, dirname(aside)]) LmdbFile.syncDirectory(path)
+    },
+    catch: (cause) =>
+      new DataDirectoryFailure({ directory, operation: "set the state aside", cause })
+  })
+
+export const removeAside = (directory: string): Effect.Effect<void, DataDirectoryFailure> =>
+  Effect.tryPromise({
+    try: () => rm(join(directory, "state", asideName), { recursive: true, force: true }),
+    catch: (cause) =>
+      new DataDirectoryFailure({ directory, operation: `remove state ${asideName}`, cause })
+  })

@@ -1,0 +1,309 @@
+/** SPEC §26: a member rebuilds a damaged state from a peer, and keeps its log, term and vote. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Result from "effect/Result"
+import * as TestClock from "effect/testing/TestClock"
+import { ApplyFailed } from "../../../src/domain/apply/Errors.ts"
+import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
+import type { LogIndex, MemberId, Term } from "../../../src/domain/Ids.ts"
+import * as Rebuild from "../../../src/domain/integrity/Rebuild.ts"
+import * as StateDamage from "../../../src/domain/integrity/StateDamage.ts"
+import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
+import * as Members from "../../../src/domain/members/Members.ts"
+import { StateWriteFailure } from "../../../src/domain/state/Errors.ts"
+import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
+import { groupId } from "../../../src/layers/node/Node.ts"
+import { Cutover } from "../../../src/services/cutover/Cutover.ts"
+import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
+import type { RebuildPolicy } from "../../../src/services/integrity/RebuildPolicy.ts"
+import { LeftoverFiles } from "../../../src/services/storage/LeftoverFiles.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { settled, start } from "../../support/Fibers.ts"
+import { get, put } from "../../support/NodeCalls.ts"
+import { TestCluster } from "../../support/TestCluster.ts"
+
+const founders = ["n1", "n2", "n3"]
+
+const until = Effect.fnUntraced(function* (holds: () => boolean) {
+  for (let steps = 0; !holds(); steps++) {
+    if (steps > 400) throw new Error("the condition never holds")
+    yield* TestClock.adjust(50)
+    yield* settled
+  }
+})
+
+const inTime = Effect.fnUntraced(function* <A, E, R>(effect: Effect.Effect<A, E, R>) {
+  const fibre = yield* start(effect)
+  yield* until(() => fibre.pollUnsafe() !== undefined)
+  return yield* Fiber.join(fibre)
+})
+
+/** Three members that all hold the key `a`. */
+const setUp = Effect.gen(function* () {
+  const rebuild = { waitMillis: 500, isForced: false as boolean } satisfies Partial<RebuildPolicy>
+  const cluster = new TestCluster({ founders, rebuild })
+  yield* Effect.addFinalizer(() => Effect.forEach(cluster.openNames, (name) => cluster.stop(name)))
+  yield* inTime(cluster.startAll())
+  yield* until(() => cluster.readyLeader() !== undefined)
+  const leader = cluster.readyLeader()!
+  const [one, other] = founders.filter((name) => name !== leader) as [string, string]
+  const applied = (name: string) => cluster.applier(name).position.index
+  const caughtUp = until(() => cluster.openNames.every((name) => applied(name) === applied(leader)))
+  const write = (key: string) => inTime(cluster.on(leader, put(key, "1")))
+  yield* Effect.andThen(write("a"), caughtUp)
+  return {
+    ...{ applied, caughtUp, cluster, leader, one, other, rebuild, write },
+    markOf: (name: string) => Context.get(cluster.services(name), DamageMark),
+    logOf: (name: string) => Context.get(cluster.services(name), RaftLogStore),
+    read: (name: string, key: string) => cluster.on(name, get(key, { stale: true })),
+    reopen: (name: string) => Effect.andThen(cluster.stop(name), inTime(cluster.start(name))),
+    lose: (name: string) => Effect.map(cluster.stop(name), () => cluster.disk(name).loseState()),
+    /** Makes the next commit of the state meet a broken tree. */
+    breakTree: (name: string) => {
+      cluster.disk(name).nextStateFault = Object.assign(new Error("MDB_CORRUPTED"), {
+        code: -30796
+      })
+    },
+    /** Drops the Raft messages of these members. They can still pull and donate a state. */
+    cutOff: (...names: ReadonlyArray<string>) => {
+      const ids = names.map((name) => cluster.memberId(name))
+      cluster.network.fate = ({ from, to }) => (ids.includes(from) || ids.includes(to) ? [] : [0])
+    }
+  }
+})
+
+describe("the mark", () => {
+  it.effect("survives a crash and the copies of a scrub, until it is cleared", () =>
+    Effect.gen(function* () {
+      const { cluster, logOf, markOf, one, reopen } = yield* setUp
+      markOf(one).set("differs")
+      yield* inTime(cluster.on(one, StateScrub.renew(groupId)))
+      yield* logOf(one).writeAnew
+      yield* cluster.crash([one], () => 0)
+      yield* reopen(one)
+      expect(markOf(one).current()).toBe("differs")
+      markOf(one).clear("differs")
+      yield* reopen(one)
+      expect(markOf(one).current()).toBeUndefined()
+    })
+  )
+
+  it("is for damage to the state only", () => {
+    const record = (label: string) =>
+      new RecordCorrupted({ record: label, groupId, reason: "missing" })
+    const apply = (reason: ApplyFailed["reason"]) =>
+      new ApplyFailed({ groupId, index: 1, term: 1, reason, detail: "" })
+    const commit = (cause: unknown) => new StateWriteFailure({ operation: "commit", cause })
+    const damage = [
+      record("names"),
+      apply("valueCorrupted"),
+      apply("recordCorrupted"),
+      commit(record("names"))
+    ]
+    const others = [
+      ...["hardState", "local", "snapshotPointer", "formatVersion/log", "note/a"].map(record),
+      ...(["badEnvelope", "unknownOpcode", "malformed", "machineThrew"] as const).map(apply),
+      commit({ code: 28 }),
+      { code: -30796 }
+    ]
+    expect([...damage, ...others].filter(StateDamage.isDamage)).toEqual(damage)
+  })
+})
+
+describe("a rebuild", () => {
+  it.effect("follows a halt on damage, once a day unless it is forced", () =>
+    Effect.gen(function* () {
+      const { breakTree, caughtUp, cluster, lose, markOf, one, read, rebuild, reopen, write } =
+        yield* setUp
+      breakTree(one)
+      yield* write("b")
+      yield* inTime(Effect.flip(cluster.engine(one).stopped))
+      expect(markOf(one).current()).toBe("apply")
+      yield* write("c")
+      yield* cluster.crash([one], () => 0)
+      yield* Effect.andThen(reopen(one), caughtUp)
+      expect(yield* read(one, "b")).toBe("1")
+      expect(markOf(one).current()).toBeUndefined()
+      expect(cluster.disk(one)).toMatchObject({ generations: [1], asideState: undefined })
+      expect(yield* markOf(one).canRebuild).toBe(false)
+      yield* lose(one)
+      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "tooSoon" } })
+      rebuild.isForced = true
+      yield* reopen(one)
+      expect(yield* read(one, "b")).toBe("1")
+    })
+  )
+
+  it.effect(
+    "keeps the tail, the vote and the membership, from a lagging donor without a quorum",
+    () =>
+      Effect.gen(function* () {
+        const { applied, cluster, cutOff, leader, logOf, lose, one, other, read, reopen, write } =
+          yield* setUp
+        cutOff(other)
+        yield* write("b")
+        const member = cluster.memberId(other)
+        const change = Members.changeOf(
+          { transition: "auto", steps: [{ action: "addLearner", member }] },
+          []
+        )
+        const { index } = yield* inTime(cluster.engine(leader).changeMembership(change))
+        const { commit, term, vote } = logOf(leader).hardState()
+        expect(commit).toBeLessThan(index)
+        yield* cluster.stop(one)
+        yield* lose(leader)
+        yield* reopen(leader)
+        yield* inTime(cluster.engine(leader).replayed)
+        expect(logOf(leader).snapshotPointer().index).toBe(applied(other))
+        expect(logOf(leader).reader.lastIndex()).toBe(index)
+        expect(logOf(leader).hardState()).toEqual({ term, vote, commit: index })
+        expect(cluster.engine(leader).status().membership.learners).toEqual([member])
+        expect(yield* read(leader, "b")).toBe("1")
+      })
+  )
+
+  it.effect("adopts a donor's higher term, without a vote", () =>
+    Effect.gen(function* () {
+      const { cluster, cutOff, leader, logOf, lose, one, reopen } = yield* setUp
+      cutOff(leader)
+      yield* lose(leader)
+      yield* until(() => cluster.readyLeader() !== undefined)
+      yield* reopen(leader)
+      expect(logOf(leader).hardState()).toMatchObject({
+        term: logOf(one).hardState().term,
+        vote: undefined
+      })
+    })
+  )
+
+  it.effect.each(["transfer", "persist", "install", "remove", "write a note"])(
+    "survives a crash at the step: %s",
+    (step) =>
+      Effect.gen(function* () {
+        const { cluster, cutOff, leader, logOf, markOf, read, reopen } = yield* setUp
+        const { term, vote } = logOf(leader).hardState()
+        const disk = cluster.disk(leader)
+        const oldState = disk.state
+        cutOff(...founders)
+        markOf(leader).set("outvoted")
+        yield* cluster.stop(leader)
+        let hasBegun = false
+        const reach = (current: string) => {
+          hasBegun ||= current === "transfer"
+          if (hasBegun && current === step && disk.opening === 0) disk.crash({ keptCommits: 0 })
+        }
+        cluster.network.piece = () => Effect.sync(() => reach("transfer"))
+        const writeLog = disk.writeLog.bind(disk)
+        disk.writeLog = (opening, changes) => {
+          reach(changes.operation)
+          return writeLog(opening, changes)
+        }
+        disk.flush()
+        expect(Exit.isFailure(yield* Effect.exit(reopen(leader)))).toBe(true)
+        expect(disk.opening).toBe(1)
+        yield* reopen(leader)
+        expect(markOf(leader).current()).toBeUndefined()
+        expect(logOf(leader).hardState()).toMatchObject({ term, vote })
+        expect(disk.generations).toEqual([1])
+        expect(disk.asideState).toBe(oldState)
+        expect(yield* read(leader, "a")).toBe("1")
+      })
+  )
+
+  it.effect("never serves an outvoted state again, and keeps it until a scrub", () =>
+    Effect.gen(function* () {
+      const { cluster, markOf, one, reopen } = yield* setUp
+      markOf(one).set("outvoted")
+      yield* markOf(one).stopToRebuild
+      expect(StateDamage.isDamage(yield* Effect.flip(cluster.engine(one).stopped))).toBe(true)
+      cluster.network.reaches = () => false
+      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "noDonor" } })
+      cluster.network.reaches = () => true
+      yield* reopen(one)
+      const { read } = Context.get(cluster.services(one), LeftoverFiles)
+      expect(yield* read).toEqual([{ path: "state/damaged", kind: "otherState" }])
+      yield* Context.get(cluster.services(one), StateStore).removeOld
+      expect(yield* read).toEqual([])
+    })
+  )
+
+  it.effect("throws nothing away if every member is marked", () =>
+    Effect.gen(function* () {
+      const { cluster, markOf, read, reopen } = yield* setUp
+      for (const name of founders) markOf(name).set("apply")
+      for (const name of founders) {
+        yield* reopen(name)
+        expect(cluster.disk(name).generations).toEqual([0])
+        expect(markOf(name).current()).toBe("scan")
+        expect(yield* markOf(name).canRebuild).toBe(false)
+        expect(yield* read(name, "a")).toBe("1")
+      }
+    })
+  )
+
+  it.effect("keeps the old state if the donor has not passed the entry that failed", () =>
+    Effect.gen(function* () {
+      const { cluster, markOf, one, reopen } = yield* setUp
+      const { state } = cluster.disk(one)
+      markOf(one).set("apply")
+      yield* reopen(one)
+      expect(cluster.disk(one).asideState).toBe(state)
+    })
+  )
+
+  it.effect("does not follow RaftUnwrapFailed", () =>
+    Effect.gen(function* () {
+      const { applied, caughtUp, cluster, leader, markOf, one, reopen, write } = yield* setUp
+      yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).enableStorageEnvelope)
+      yield* inTime(Context.get(cluster.services(leader), Cutover).enableRaftEnvelope)
+      const disk = cluster.disk(one)
+      yield* Effect.andThen(write("b"), caughtUp)
+      disk.flush()
+      yield* Effect.andThen(write("c"), caughtUp)
+      const index = applied(one)
+      yield* cluster.crash([one], () => 0)
+      const entry = Result.getOrThrow(EntryRecord.decode(groupId, index, disk.entries.get(index)!))
+      entry.data[entry.data.length - 1]! ^= 1
+      disk.entries.set(index, EntryRecord.encode(groupId, entry))
+      for (let starts = 0; starts < 2; starts++) {
+        yield* reopen(one)
+        expect(yield* inTime(Effect.flip(cluster.engine(one).stopped))).toMatchObject({
+          _tag: "RaftUnwrapFailed",
+          index
+        })
+        expect(markOf(one).current()).toBeUndefined()
+      }
+    })
+  )
+
+  it.effect("refuses a state that does not fit the log", () =>
+    Effect.gen(function* () {
+      const { cluster, one } = yield* setUp
+      const { membership } = cluster.engine(one).status()
+      const refusalOf = (index: number, term: number, memberId = 1) =>
+        Rebuild.refusalOf(
+          { index: index as LogIndex, term: term as Term, membership },
+          {
+            memberId: memberId as MemberId,
+            hardState: { term: 2 as Term, vote: undefined, commit: 14 as LogIndex },
+            log: {
+              firstIndex: () => 11 as LogIndex,
+              lastIndex: () => 20 as LogIndex,
+              term: () => 2 as Term
+            },
+            peers: { index: 16 as LogIndex, rewrappedIndex: 12 as LogIndex, members: [] }
+          }
+        )
+      expect(refusalOf(9, 2)).toMatch(/older/)
+      expect(refusalOf(10, 2)).toMatch(/KEKs/)
+      expect(refusalOf(12, 2, 4)).toMatch(/does not list/)
+      expect(refusalOf(16, 3)).toMatch(/contradicts/)
+      expect([refusalOf(12, 2), refusalOf(17, 3)]).toEqual([undefined, undefined])
+    })
+  )
+})
