@@ -36,7 +36,6 @@ import type { StateReader, StateTransaction } from "../state/StateTransaction.ts
 import type { Counters } from "../telemetry/Counters.ts"
 import { ChangeFeed } from "../watch/ChangeFeed.ts"
 import * as ChangeReading from "../watch/ChangeReading.ts"
-import * as History from "../watch/History.ts"
 import {
   asApplyFailure,
   failed,
@@ -63,6 +62,7 @@ export interface Parts {
   }
   readonly store: {
     readonly reader: StateReader
+    readonly hasChecksums?: () => boolean
     readonly transact: <A>(body: (transaction: StateTransaction) => A) => A
   }
   readonly counters: Counters
@@ -202,7 +202,15 @@ export class Applier {
 
   private reading(): SealedValueStore.Reading {
     const { counters, groupId, keys } = this.parts
-    return { counters, keys, groupId, sidecar: this.state.sidecar, revision: this.revision }
+    const hasChecksums = this.parts.store.hasChecksums?.()
+    return {
+      counters,
+      keys,
+      groupId,
+      hasChecksums,
+      sidecar: this.state.sidecar,
+      revision: this.revision
+    }
   }
 
   /** Returns a client's session, with the index of the last applied entry that used it. */
@@ -315,13 +323,11 @@ export class Applier {
     let outcome: AppliedOutcome
     try {
       outcome = this.dispatch(entry, state, transaction)
+      StoreChanges.trimHistory(this.changing(state, transaction))
     } catch (error) {
       throw asApplyFailure(error, entry, this.parts.groupId)
     }
     state.applied = { ...state.applied, index: entry.index, term: entry.term }
-    if (state.history !== undefined) {
-      state.history = History.trimmed(transaction, state.history, state.applied.revision)
-    }
     return outcome
   }
 
@@ -435,7 +441,8 @@ export class Applier {
     transaction: StateTransaction
   ): StoreChanges.CommitContext {
     const { counters, groupId, keys } = this.parts
-    return { counters, groupId, keys, feed: this.feed, state, transaction }
+    const hasChecksums = this.parts.store.hasChecksums?.()
+    return { counters, groupId, keys, hasChecksums, feed: this.feed, state, transaction }
   }
 
   /** Applies a write in a session, and stores the result. A retry of the write gets the stored result. */

@@ -39,6 +39,10 @@ export interface Reading {
   readonly keys: Envelope.KeyLookup
   readonly sidecar: SidecarState.SidecarState
   readonly revision: Revision
+  /** True if the store verifies a checksum of each header that it returns. */
+  readonly hasChecksums?: boolean | undefined
+  /** True if the cluster has one member. That member has no peer to differ from, or to rebuild from. */
+  readonly isSole?: boolean | undefined
 }
 
 /**
@@ -50,7 +54,7 @@ export const reader = (state: StateReader, reading: Reading): ValueReader => ({
     const stored = state.get("kv", key)
     return stored === undefined ? undefined : open(stored, key, reading)
   },
-  revisionsOf: (key) => revisionsIn(state.get("kv", key), reading),
+  revisionsOf: (key) => revisionsIn(state, key, reading),
   range: (query) => rangeOf(state, reading, query)
 })
 
@@ -93,6 +97,8 @@ export class SealedValueStore implements ValueStore {
   private readonly reading: Reading
   /** The number of values that this request has sealed. */
   sealCount = 0
+  /** The first damage that this request met. It is kept here, because a state machine can catch the error. */
+  damage: RecordCorrupted | ValueCorrupted | undefined = undefined
   /** The revision of this request. It is assigned when the request first changes something. */
   private ownRevision: Revision | undefined = undefined
   private readonly changes: NotedChanges | undefined
@@ -109,21 +115,23 @@ export class SealedValueStore implements ValueStore {
   }
 
   get(key: Uint8Array): StoredValue | undefined {
-    const stored = this.transaction.get("kv", key)
-    return stored === undefined ? undefined : open(stored, key, this.reading)
+    return this.latching(() => {
+      const stored = this.transaction.get("kv", key)
+      return stored === undefined ? undefined : open(stored, key, this.reading)
+    })
   }
 
   revisionsOf(key: Uint8Array): KeyRevisions | undefined {
-    return revisionsIn(this.transaction.get("kv", key, Value.headerBytesMax), this.reading)
+    return this.latching(() => revisionsIn(this.transaction, key, this.reading))
   }
 
   range(query: RangeQuery): RangePage {
-    return rangeOf(this.transaction, this.reading, query)
+    return this.latching(() => rangeOf(this.transaction, this.reading, query))
   }
 
   put(key: Uint8Array, value: Uint8Array, lease?: LeaseId): Revision {
     invariant(key.length >= 1 && key.length <= Limits.keyBytesMax, "a key is within its limits")
-    const before = this.originOf(key)
+    const before = this.latching(() => this.originOf(key))
     const revision = this.nextRevision()
     const place = { storeKey: key, revision, createRevision: before?.createRevision ?? revision }
     if (before?.lease !== lease) this.moveLease(key, before?.lease, lease)
@@ -134,22 +142,49 @@ export class SealedValueStore implements ValueStore {
   }
 
   remove(key: Uint8Array): boolean {
-    const stored = this.transaction.get("kv", key, Value.headerBytesMax)
-    if (stored === undefined) return false
+    const before = this.latching(() => this.headerToRemove(key))
+    if (before === undefined) return false
     this.nextRevision()
     this.transaction.remove("kv", key)
-    // Detach the key from its lease. Ignore a damaged header, so that a damaged value can still be removed.
-    this.moveLease(key, Result.getOrUndefined(Value.decode(stored))?.lease, undefined)
+    this.moveLease(key, before.lease, undefined)
     this.changes?.remove(key)
     return true
   }
 
   leaseProblem(leaseId: LeaseId, keys: ReadonlyArray<Uint8Array>): "unknown" | "full" | undefined {
-    const lease = LeaseTable.find(this.transaction, this.reading.groupId, leaseId)
-    if (lease === undefined) return "unknown"
-    const isNew = (key: Uint8Array) => !LeaseTable.has(this.transaction, { leaseId, key })
-    const room = Limits.leaseKeysMax - lease.keyCount
-    return keys.length > room && keys.filter(isNew).length > room ? "full" : undefined
+    return this.latching(() => {
+      const lease = LeaseTable.find(this.transaction, this.reading.groupId, leaseId)
+      if (lease === undefined) return "unknown"
+      const isNew = (key: Uint8Array) => !LeaseTable.has(this.transaction, { leaseId, key })
+      const room = Limits.leaseKeysMax - lease.keyCount
+      return keys.length > room && keys.filter(isNew).length > room ? "full" : undefined
+    })
+  }
+
+  private latching<A>(read: () => A): A {
+    try {
+      return read()
+    } catch (error) {
+      if (isDamage(error)) this.damage ??= error
+      throw error
+    }
+  }
+
+  /** A sole member removes a key with a damaged header too, although it cannot detach the key's lease. */
+  private headerToRemove(key: Uint8Array): Pick<Value.Value, "lease"> | undefined {
+    try {
+      const stored = this.transaction.get("kv", key, Value.headerBytesMax)
+      return stored && headerOf(stored, this.reading.groupId)
+    } catch (error) {
+      if (!this.reading.isSole || !isDamage(error)) throw error
+      const [row] = this.transaction.range("kv", {
+        from: key,
+        until: Span.behind(key),
+        isTolerant: true
+      })
+      if (row === undefined || row.lost !== undefined) throw error
+      return {}
+    }
   }
 
   /** Returns the creation revision and lease of an existing key, or `undefined` for a new key. */
@@ -163,8 +198,10 @@ export class SealedValueStore implements ValueStore {
 
   private moveLease(key: Uint8Array, from: LeaseId | undefined, to: LeaseId | undefined): void {
     const { groupId } = this.reading
-    if (from !== undefined) LeaseTable.detach(this.transaction, groupId, { key, leaseId: from })
-    if (to !== undefined) LeaseTable.attach(this.transaction, groupId, { key, leaseId: to })
+    this.latching(() => {
+      if (from !== undefined) LeaseTable.detach(this.transaction, groupId, { key, leaseId: from })
+      if (to !== undefined) LeaseTable.attach(this.transaction, groupId, { key, leaseId: to })
+    })
   }
 
   private nextRevision(): Revision {
@@ -278,12 +315,20 @@ function rangeOf(state: StateReader, reading: Reading, query: RangeQuery): Range
 const plainBytesOf = ({ bytes, isSealed }: Value.Value): number =>
   isSealed ? Math.max(0, bytes.length - Envelope.overheadBytes) : bytes.length
 
+const isDamage = (error: unknown): error is RecordCorrupted | ValueCorrupted =>
+  error instanceof RecordCorrupted || error instanceof ValueCorrupted
+
+/** Without checksums, only the tag of a sealed value can verify its revision, so the value is opened. */
 function revisionsIn(
-  stored: Uint8Array | undefined,
-  { groupId }: Reading
+  state: StateReader,
+  key: Uint8Array,
+  reading: Reading
 ): KeyRevisions | undefined {
+  const needsTag = !reading.hasChecksums && reading.sidecar.storageEnvelopeIndex !== 0
+  const stored = state.get("kv", key, needsTag ? undefined : Value.headerBytesMax)
   if (stored === undefined) return undefined
-  const { createRevision, revision } = headerOf(stored, groupId)
+  const header = headerOf(stored, reading.groupId)
+  const { createRevision, revision } = needsTag ? openValue(header, key, reading) : header
   return { createRevision, revision }
 }
 

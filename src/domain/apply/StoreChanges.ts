@@ -16,7 +16,7 @@ import * as History from "../watch/History.ts"
 import type { KeepHistory } from "../watch/HistoryCommand.ts"
 import { NotedChanges } from "../watch/NotedChanges.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
-import { SealedValueStore } from "./SealedValueStore.ts"
+import { type Reading, SealedValueStore } from "./SealedValueStore.ts"
 
 /** The context of the commit in progress. */
 export interface CommitContext {
@@ -25,6 +25,7 @@ export interface CommitContext {
   readonly counters: Counters
   readonly feed: ChangeFeed
   readonly transaction: StateTransaction
+  readonly hasChecksums?: boolean | undefined
   /** The in-memory state, which these functions update in place. */
   readonly state: ReplicatedState
 }
@@ -34,12 +35,11 @@ export interface CommitContext {
  * watchers can read them.
  */
 export function change<A>(changing: CommitContext, body: (store: SealedValueStore) => A): A {
-  const { counters, feed, groupId, keys, state, transaction } = changing
-  const { history, sidecar } = state
+  const { feed, state, transaction } = changing
+  const { history } = state
   const changeLog = History.isKept(history) ? new NotedChanges() : undefined
-  const reading = { counters, groupId, keys, sidecar, revision: state.applied.revision }
-  const store = new SealedValueStore(transaction, reading, changeLog)
-  const result = body(store)
+  const store = new SealedValueStore(transaction, readingOf(changing), changeLog)
+  const result = unlessDamaged(store, body)
   const { revision } = store
   state.applied = { ...state.applied, revision }
   state.sealed("storage", store.sealCount)
@@ -48,6 +48,33 @@ export function change<A>(changing: CommitContext, body: (store: SealedValueStor
   state.history = History.grown(transaction, history, changes)
   feed.note(changes)
   return result
+}
+
+/** Throws the damage that `body` met, whatever `body` itself returned or threw. */
+function unlessDamaged<A>(store: SealedValueStore, body: (store: SealedValueStore) => A): A {
+  try {
+    const result = body(store)
+    if (store.damage === undefined) return result
+  } catch (error) {
+    if (store.damage === undefined) throw error
+  }
+  throw store.damage
+}
+
+const readingOf = ({ counters, groupId, hasChecksums, keys, state }: CommitContext): Reading => ({
+  counters,
+  groupId,
+  keys,
+  hasChecksums,
+  sidecar: state.sidecar,
+  revision: state.applied.revision,
+  isSole: state.members.byId.size === 1
+})
+
+/** Trims the watch history, as the last step of an entry. Throws `RecordCorrupted`. */
+export function trimHistory(changing: CommitContext): void {
+  const { state, transaction } = changing
+  state.history &&= History.trimmed(transaction, state.history, readingOf(changing))
 }
 
 /** Applies a history command or a lease command. */

@@ -67,7 +67,7 @@ export interface ValueReader {
    * decoded or decrypted.
    */
   readonly get: (key: Uint8Array) => StoredValue | undefined
-  /** Reads the revisions without decrypting the value. Throws `ValueCorrupted` if the header is invalid. */
+  /** Reads the revisions without returning the value. Throws `ValueCorrupted` if they may be damaged. */
   readonly revisionsOf: (key: Uint8Array) => KeyRevisions | undefined
   /** Returns the first entries that fit the limits, and decrypts only those. Throws `ValueCorrupted`. */
   readonly range: (query: RangeQuery) => RangePage
@@ -76,6 +76,8 @@ export interface ValueReader {
 /**
  * A state machine's view of the store while it applies one request. Reads see what the same request has
  * already written. All writes of the request share one revision.
+ *
+ * If a call meets a damaged row, the node halts at this request, even if you catch the error.
  *
  * A key has 1 to 1,024 bytes; any other length halts the node. Do not modify the bytes that you pass in.
  */

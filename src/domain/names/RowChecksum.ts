@@ -35,7 +35,7 @@ export function added(change: StoredChange): StoredChange {
 }
 
 /** Verifies a whole stored row, and returns it without its checksums. */
-export function verified(table: Table, row: Row): Row {
+export function verified(table: StoredTable, row: Row): Row {
   const { key } = row
   const stored = asBuffer(row.value)
   const value = stored.subarray(overheadBytes)
@@ -47,7 +47,7 @@ export function verified(table: Table, row: Row): Row {
 }
 
 /** The stored row may be cut off after the value's header. */
-export function hasSoundHead(table: Table, { key, value }: Row): boolean {
+export function hasSoundHead(table: StoredTable, { key, value }: Row): boolean {
   const stored = asBuffer(value)
   return stored.length >= overheadBytes && stored.readUInt32BE(0) === headOf(table, key, stored)
 }
@@ -67,20 +67,26 @@ export function read(
   return hasSoundHead(table, { key, value }) ? row : { ...row, damage: "head" }
 }
 
-/** Removes the checksums without verifying them. A range's byte limit counts the stored bytes. */
+/**
+ * Removes the checksums, for the audit. A damaged row has an empty value, which no decoder accepts. A range's
+ * byte limit counts the stored bytes.
+ */
 export const stripped = (stored: StoredReader): StoredReader => ({
-  get: (table, key) => stored.get(table, key)?.subarray(overheadOf(table)),
-  range: (table, range) =>
-    stored
-      .range(table, range)
-      .map(({ key, value }) => ({ key, value: value.subarray(overheadOf(table)) }))
+  get: (table, key) => {
+    const value = stored.get(table, key)
+    return value && strippedRow(table, { key, value }).value
+  },
+  range: (table, range) => stored.range(table, range).map((row) => strippedRow(table, row))
 })
+
+function strippedRow(table: StoredTable, stored: Row): Row {
+  const row = prefixOf(table) === 0 ? stored : verified(table, stored)
+  return row.damage === undefined ? row : { ...row, value: new Uint8Array(0) }
+}
 
 /** The error names only the table, because it is logged. */
 export const mismatch = (table: Table, groupId: GroupId): RecordCorrupted =>
   new RecordCorrupted({ record: table, groupId, reason: "checksumMismatch" })
-
-const overheadOf = (table: StoredTable): number => (prefixOf(table) === 0 ? 0 : overheadBytes)
 
 const headerEndIn = (stored: Buffer): number =>
   Math.min(stored.length, overheadBytes + Value.headerBytesFor(stored[overheadBytes] ?? 0))

@@ -260,7 +260,21 @@ function hasChecksumsIn(stored: StoredRows.StoredReader, groupId: GroupId): bool
 }
 
 const plaintextReader = (stored: StoredRows.StoredReader, groupId: GroupId): StateReader =>
-  hasChecksumsIn(stored, groupId) ? new CheckedReader(stored, groupId) : stored
+  hasChecksumsIn(stored, groupId)
+    ? new CheckedReader(stored, groupId)
+    : orderedReader(stored, groupId)
+
+/** A damaged key can lead a range back below its start. A caller that reads page by page would never end. */
+const orderedReader = (stored: StateReader, groupId: GroupId): StateReader => ({
+  get: stored.get,
+  range: (table, range) => {
+    const { from, isTolerant } = range
+    const rows = stored.range(table, range)
+    if (isTolerant || from === undefined || rows.length === 0) return rows
+    if ([rows[0]!, rows.at(-1)!].every(({ key }) => Buffer.compare(key, from) >= 0)) return rows
+    throw new RecordCorrupted({ record: table, groupId, reason: "inconsistent" })
+  }
+})
 
 const hasKeys = (changes: Changes): boolean => changes.has("kv") || changes.has("history")
 

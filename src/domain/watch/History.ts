@@ -5,9 +5,15 @@
  * The history holds every change at revision `since` or later. A revision is always dropped as a whole.
  * Proof: `History.test.ts` compares the history with a plain list of the changes.
  */
+import * as Result from "effect/Result"
+import type { Reading } from "../apply/SealedValueStore.ts"
+import { RecordCorrupted } from "../bytes/Errors.ts"
+import * as Envelope from "../encryption/Envelope.ts"
+import * as SidecarState from "../encryption/SidecarState.ts"
 import type { LogIndex, Revision } from "../Ids.ts"
+import * as Value from "../kv/Value.ts"
 import * as Limits from "../Limits.ts"
-import type { Row, StateReader, StateTransaction } from "../state/StateTransaction.ts"
+import type { KeyRange, Row, StateReader, StateTransaction } from "../state/StateTransaction.ts"
 import { behind } from "../state/StateTransaction.ts"
 import type { KeepHistory } from "./HistoryCommand.ts"
 import * as HistoryRecord from "./HistoryRecord.ts"
@@ -70,39 +76,71 @@ const rowsMax = 2_048
 
 /**
  * Trims the history. First deletes any leftover rows from before `since`. Then deletes the oldest revisions
- * until the history fits its size limit. While the history is enabled, revision `newest` is never dropped.
+ * until the history fits its size limit. While the history is enabled, the newest revision is never dropped.
+ *
+ * A damaged body changes nothing. If a row's revision or size is in doubt, this function throws
+ * `RecordCorrupted`, because the members would trim differently. A sole member drops its whole history instead.
  */
 export function trimmed(
   transaction: StateTransaction,
   history: History,
-  newest: Revision
+  reading: Reading
 ): History {
-  const { bytesMax, since } = history
+  const { groupId, isSole, revision: newest } = reading
+  const { bytesMax } = history
+  let { since } = history
   const isWithinLimits = (bytes: number, oldest: Revision) => bytes <= bytesMax && oldest >= since
   if (history.bytes === 0 || isWithinLimits(history.bytes, history.oldest)) return history
   const targetBytes = bytesMax - Math.min(slackBytesMax, bytesMax / 4)
   let { bytes, oldest } = history
   let rowCount = 0
-  for (const { key, value } of rowsFrom(transaction, oldest)) {
-    const revision = HistoryRecord.revisionOf({ key })
-    if (revision >= oldest) {
+  for (const row of rowsFrom(transaction, oldest, { toleratesBody: true, isTolerant: isSole })) {
+    const { key, value } = row
+    const revision = soundRevisionOf(row, reading)
+    if (revision === undefined) {
+      if (!isSole || row.lost !== undefined) {
+        throw new RecordCorrupted({ record: "history", groupId, reason: "inconsistent" })
+      }
+      since = (newest + 1) as Revision
+    } else if (revision >= oldest) {
       const isLast = bytesMax > 0 && revision >= newest
       const isDone = bytes <= targetBytes && revision >= since
       if (isLast || isDone || rowCount >= rowsMax) break
       oldest = (revision + 1) as Revision
     }
     transaction.remove("history", key)
-    bytes -= HistoryRecord.costOf(HistoryRecord.keyOf({ key }), value)
+    bytes = Math.max(0, bytes - HistoryRecord.costOf(HistoryRecord.keyOf({ key }), value))
     rowCount += 1
   }
   return { ...history, bytes, oldest, since: oldest > since ? oldest : since }
 }
 
+/**
+ * Returns the row's revision, or `undefined` if its key or header is damaged. Without checksums, the key, the
+ * header and the start of the envelope must agree.
+ */
+function soundRevisionOf(row: Row, reading: Reading): Revision | undefined {
+  if (row.damage === "head" || HistoryRecord.keyOf(row).length === 0) return undefined
+  const revision = HistoryRecord.revisionOf(row)
+  if (revision > reading.revision) return undefined
+  if (reading.hasChecksums || HistoryRecord.isRemoval(row.value)) return revision
+  const header = Result.getOrUndefined(Value.decode(row.value))
+  if (header?.revision !== revision) return undefined
+  const hasSoundFlags = header.isSealed
+    ? header.bytes[0] === Envelope.version
+    : !SidecarState.isValueSealed(reading.sidecar, revision)
+  return hasSoundFlags ? revision : undefined
+}
+
 /** Lazily yields the rows starting at `revision`, reading one page at a time. */
-export function* rowsFrom(reader: StateReader, revision: Revision): Generator<Row> {
+export function* rowsFrom(
+  reader: StateReader,
+  revision: Revision,
+  tolerance?: Pick<KeyRange, "isTolerant" | "toleratesBody">
+): Generator<Row> {
   let from: Uint8Array = HistoryRecord.from(revision)
   for (;;) {
-    const rows = reader.range("history", { from, ...page })
+    const rows = reader.range("history", { from, ...page, ...tolerance })
     yield* rows
     const last = rows.at(-1)
     // Only an empty page marks the end. A page with few rows may have been cut short by the byte limit.

@@ -115,7 +115,10 @@ export class StateEnvironment {
   /** Opens a consistent view of the durable state. The view is valid until the scope closes. */
   get reading(): Effect.Effect<StateSnapshot, never, Scope.Scope> {
     const begin = Effect.sync(() => {
-      const reading = { transaction: this.root.useReadTransaction() }
+      const transaction = this.root.useReadTransaction()
+      // Statistics come from the current read transaction, which is this view's until the reset.
+      const rowCounts = tables.map((table) => LmdbEnvironment.rowCountOf(this.databases[table]))
+      const reading = { transaction, rowCounts }
       // Make later, unrelated reads start a new transaction. Without the reset, lmdb-js would reuse this
       // view's transaction and cursors for those reads.
       this.root.resetReadTxn()
@@ -137,6 +140,7 @@ export class StateEnvironment {
             get: (table, key) => whileOpen(() => reader.get(table, key)),
             range: (table, range) => whileOpen(() => reader.range(table, range))
           },
+          rowCountOf: (table) => reading.rowCounts[tables.indexOf(table)]!,
           stored: {
             get: (table, key) => whileOpen(() => stored.get(table, key)),
             range: (table, range) => whileOpen(() => stored.range(table, range))

@@ -27,7 +27,7 @@ import {
 import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateCondition } from "../../services/storage/StateCondition.ts"
-import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
+import { type Staging, type StateSnapshot, StateStore } from "../../services/storage/StateStore.ts"
 import { copyOf, copyOfSealed, type MemoryDisk, type MemoryState } from "./MemoryDisk.ts"
 import { MemoryFile, readerOf } from "./StateFileMemory.ts"
 
@@ -166,7 +166,8 @@ const snapshotOf = (disk: MemoryDisk, files: Files): StateStore["Service"]["snap
       }
     const moment = readerOf(whileOpen(tables), whileOpen(sealedTables))
     const { file } = files.current
-    const view = {
+    const view: StateSnapshot = {
+      rowCountOf: (table) => tables[table].size,
       reader: following(whileOpen(file.readerAt(moment))),
       stored: file.storedAt(moment)
     }

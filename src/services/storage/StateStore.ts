@@ -30,6 +30,8 @@ export interface StateSnapshot {
   readonly reader: StateReader
   /** Reads the raw rows without decrypting them, for the audit. This needs no key. Omits row checksums. */
   readonly stored: StoredReader
+  /** Returns the number of rows that the database has recorded for a table of this view. */
+  readonly rowCountOf: (table: Table) => number
 }
 
 /** Why a snapshot cannot be staged. Only a `StateWriteFailure` is fatal to the node. */

@@ -122,7 +122,8 @@ describe("what a read opens (SPEC §7)", () => {
       }
     }
     const reading = { counters, groupId, keys: allKeys, sidecar: sealing, revision: 3 as Revision }
-    return { values: reader(state, reading), counters, rows: () => rows }
+    const checked = reader(state, { ...reading, hasChecksums: true })
+    return { values: reader(state, reading), checked, counters, rows: () => rows }
   }
   const query = { from: text("k"), until: undefined, limit: 100, bytesMax: 1_000_000 }
 
@@ -145,8 +146,8 @@ describe("what a read opens (SPEC §7)", () => {
     expect(values.range({ ...query, limit: 200 })).toMatchObject({ isComplete: true })
   })
 
-  it("revisions are read without opening the value", () => {
-    const { counters, values } = watched()
+  it("revisions are read without opening the value, if the rows have checksums", () => {
+    const { checked: values, counters } = watched()
     expect(values.revisionsOf(text("k100"))).toEqual({ revision: 3, createRevision: 3 })
     expect(values.revisionsOf(text("nowhere"))).toBeUndefined()
     expect(counters.opens.storage).toBe(0)

@@ -6,7 +6,8 @@ import {
   type StoredChange,
   type StoredReader,
   type StoredTable,
-  storedTables
+  storedTables,
+  type Walk
 } from "../../../src/domain/names/StoredRows.ts"
 import { Changes, changesOf, keyText, readerOver } from "../../../src/domain/state/Changes.ts"
 import type { KeyRange, StateReader } from "../../../src/domain/state/StateTransaction.ts"
@@ -32,6 +33,8 @@ export class FakeDisk implements StoredReader {
   }
 
   readonly range = (table: StoredTable, range: KeyRange) => this.tables.get(table)!.range(range)
+
+  readonly walk: Walk = (table, key, direction) => this.tables.get(table)!.walk(key, direction)
 
   countOf(table: StoredTable): number {
     return this.tables.get(table)!.size

@@ -51,7 +51,7 @@ export function watchedStore({
             else values.put(text(key), text(value))
           }
         })
-        state.history = History.trimmed(transaction, state.history!, state.applied.revision)
+        StoreChanges.trimHistory({ ...parts, transaction })
       })
       feed.tell(bytesMax)
       const { revision } = state.applied

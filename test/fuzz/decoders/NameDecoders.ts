@@ -1,10 +1,12 @@
 /** The record, the nodes and the private records of a sealed state file (SPEC §8). */
+
 import * as Result from "effect/Result"
 import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
 import * as NameKeys from "../../../src/domain/names/NameKeys.ts"
 import * as NameNode from "../../../src/domain/names/NameNode.ts"
 import * as NamesRecord from "../../../src/domain/names/NamesRecord.ts"
+import * as RowChecksum from "../../../src/domain/names/RowChecksum.ts"
 import { leafDataOf, SealedReader } from "../../../src/domain/names/SealedReader.ts"
 import { dataKeyOf } from "../../support/SealingRows.ts"
 import type { Decoder } from "../Decoder.ts"
@@ -32,7 +34,21 @@ function caught<A>(read: () => A): Result.Result<A, RecordCorrupted> {
 /** Returns a reader of a file in which every row has these bytes. */
 const readerOf = (row: Uint8Array) => new SealedReader({ get: () => row, range: () => [] }, keys, 0)
 
+const withChecksums = (value: Uint8Array) =>
+  RowChecksum.added({ table: "kv", key: grantKey, value }).value!
+
 export const decoders: ReadonlyArray<Decoder> = [
+  codec({
+    name: "row-checksums",
+    modules: ["domain/names/RowChecksum.ts"],
+    seeds: [Buffer.of(0xff), Buffer.alloc(40, 1), Buffer.alloc(40, 5)].map(withChecksums),
+    refusals,
+    decode: (stored) => {
+      const { damage, value } = RowChecksum.verified("kv", { key: grantKey, value: stored })
+      return damage ? Result.fail(RowChecksum.mismatch("kv", groupId)) : Result.succeed(value)
+    },
+    encode: withChecksums
+  }),
   codec({
     name: "names-record",
     modules: ["domain/names/NamesRecord.ts"],

@@ -2,9 +2,11 @@
  * The checker of the invariant `names` accepts the sealed file of a real node, and reports each kind of
  * damage to its physical rows. `PlantedNameBugs.ts` covers the checks that run on every write.
  */
+
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { describe, expect, it } from "vitest"
+import * as RowChecksum from "../../../src/domain/names/RowChecksum.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
 import type { SealedTables } from "../../../src/layers/storage/MemoryDisk.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
@@ -39,6 +41,14 @@ function sealedDisk() {
 
 type Damage = (tables: SealedTables, ids: ReadonlyArray<string>) => void
 
+/** Computes a row's checksums again, as a faulty writer would. */
+function withChecksums(id: string, row: Buffer): Buffer {
+  const value = row.subarray(RowChecksum.overheadBytes)
+  return Buffer.from(
+    RowChecksum.added({ table: "kv", key: Buffer.from(id, "latin1"), value }).value!
+  )
+}
+
 const damages: ReadonlyArray<readonly [what: string, damage: Damage, finding: RegExp]> = [
   ["a name without its row", ({ kv }, [id]) => kv.set(id!, undefined), /kv\/.*\(missing\)/],
   ["a row without a name", ({ kv }, [id]) => kv.set("orphan", kv.get(id!)), /every row of kv/],
@@ -49,12 +59,12 @@ const damages: ReadonlyArray<readonly [what: string, damage: Damage, finding: Re
   ],
   [
     "a name with the row of another key",
-    ({ kv }, [first, second]) => kv.set(first!, kv.get(second!)),
+    ({ kv }, [first, second]) => kv.set(first!, withChecksums(first!, kv.get(second!)!)),
     /disagree about the revision/
   ],
   [
     "a row that differs from the logical table",
-    ({ kv }, [id]) => kv.set(id!, Buffer.concat([kv.get(id!)!, Buffer.of(0)])),
+    ({ kv }, [id]) => kv.set(id!, withChecksums(id!, Buffer.concat([kv.get(id!)!, Buffer.of(0)]))),
     /other rows of kv/
   ]
 ]
