@@ -51,6 +51,12 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot become the leader ({{ $labels.reason }})"
           do: Run `sealog status` against this node to see why.
+      - alert: SealogStateDamaged
+        expr: sealog_state_damaged > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.node }} has found damage in its data ({{ $labels.reason }})"
+          do: Run `sealog status` and `sealog check`, and check the node's disk.
       - alert: SealogStateLags
         expr: sealog_committed_index - sealog_applied_index > 10000
         for: 5m

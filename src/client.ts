@@ -84,6 +84,7 @@ export {
 /** Each procedure is a stream of progress events that ends with the result. */
 export {
   changeKek,
+  checkCluster,
   encryptEverything,
   type ImportOptions,
   importKeys,
@@ -221,3 +222,9 @@ export type {
   KvReadFailure as InferredKvReadFailure,
   KvWriteFailure as InferredKvWriteFailure
 } from "./services/requests/KvStore.ts"
+
+// ── The check for damage ─────────────────────────────────────────────────────────────────────────
+
+export type { CheckedMember, ClusterCheck } from "./domain/api/CheckApi.ts"
+export type { Finding as CheckFinding } from "./domain/integrity/Finding.ts"
+export { CheckUnavailable, type Failure as CheckFailure } from "./layers/operations/CheckCluster.ts"

@@ -422,3 +422,9 @@ export type {
   KvReadFailure as InferredKvReadFailure,
   KvWriteFailure as InferredKvWriteFailure
 } from "./services/requests/KvStore.ts"
+
+// ── The check for damage ─────────────────────────────────────────────────────────────────────────
+
+export type { CheckedMember, ClusterCheck } from "./domain/api/CheckApi.ts"
+export type { Finding as CheckFinding } from "./domain/integrity/Finding.ts"
+export { CheckUnavailable, type Failure as CheckFailure } from "./layers/operations/CheckCluster.ts"

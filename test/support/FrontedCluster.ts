@@ -19,6 +19,7 @@ import type { KeyRetirement } from "../../src/services/cleanup/KeyRetirement.ts"
 import type { Cutover } from "../../src/services/cutover/Cutover.ts"
 import type { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import type { EncryptionSurvey } from "../../src/services/encryption/EncryptionSurvey.ts"
+import type { IntegritySurvey } from "../../src/services/integrity/IntegritySurvey.ts"
 import type { KvStore } from "../../src/services/requests/KvStore.ts"
 import type { Replica } from "../../src/services/requests/Replica.ts"
 import type { Watch } from "../../src/services/requests/Watch.ts"
@@ -47,6 +48,7 @@ export const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
 export type FrontServices =
   | AuditSurvey
   | ClusterScrub
+  | IntegritySurvey
   | KeyRetirement
   | KvStore
   | EncryptionAdmin

@@ -47,6 +47,8 @@ import {
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { EncryptionSurvey } from "../../src/services/encryption/EncryptionSurvey.ts"
 import { SnapshotSaver } from "../../src/services/engine/SnapshotSaver.ts"
+import { Integrity } from "../../src/services/integrity/Integrity.ts"
+import { IntegritySurvey } from "../../src/services/integrity/IntegritySurvey.ts"
 import { NodeStatus } from "../../src/services/node/NodeStatus.ts"
 import { Transport } from "../../src/services/peer/Transport.ts"
 import { KvStore, type Together } from "../../src/services/requests/KvStore.ts"
@@ -182,7 +184,9 @@ const administration = (script: Script) =>
       read: script.audit ?? Effect.die("audits are tested against a node"),
       confirmed: script.confirmed ?? Effect.succeed(true)
     }),
-    Layer.succeed(Scrub, { readiness: notScrubbed, run: () => Effect.die("a stub has no files") }),
+    Layer.mock(IntegritySurvey, {}),
+    Layer.mock(Integrity, { own: {} as Integrity["Service"]["own"], maintain: Effect.never }),
+    Layer.mock(Scrub, { readiness: notScrubbed, run: () => Effect.die("a stub has no files") }),
     Layer.mock(ClusterScrub, { readiness: notScrubbed }),
     Layer.succeed(SnapshotSaver, {
       save: Effect.die("a stub has no snapshots"),

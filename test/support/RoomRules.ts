@@ -9,7 +9,6 @@ import { importsOf, type Rule } from "./ImportRules.ts"
 export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   administration: [],
   cutover: [],
-  integrity: [],
   locks: [],
   program: [],
   socket: [],
@@ -19,6 +18,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   requests: ["administration"],
   telemetry: ["socket"],
   wire: ["socket"],
+  integrity: ["wire"],
   client: ["locks", "program", "socket", "wire"],
   encryption: ["administration", "telemetry"],
   peer: ["socket", "telemetry"],

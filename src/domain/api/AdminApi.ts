@@ -89,6 +89,12 @@ export const NodeStatus = Schema.Struct({
    * old state file finish.
    */
   scrubWaitsFor: Schema.optionalKey(Schema.Literals(["catchUp", "readers"])),
+  /** The progress of this node's scan for damage. */
+  scan: Schema.optionalKey(Pass),
+  /** The progress of a comparison that this node leads for `sealog check`. */
+  comparison: Schema.optionalKey(Pass),
+  /** Present if this node's data is damaged. `detail` says what happens next. */
+  damage: Schema.optionalKey(Schema.Struct({ reason: Schema.String, detail: Schema.String })),
   /** The procedures that have begun and not ended, according to this node's state and files. */
   unfinished: Schema.optionalKey(Schema.Array(Unfinished))
 })

@@ -200,6 +200,13 @@ export const operations = {
   MemberAudit: { ...question, holds: { audits: 1 } },
   ClusterAudit: { ...question, holds: { audits: 1 } },
 
+  // Damage.
+  ClusterCheck: { ...adminQuestion, holds: { audits: 1 } },
+  CheckHealth: { ...adminQuestion, isBetweenMembers: true },
+  CheckScan: { ...adminQuestion, isBetweenMembers: true },
+  CheckPage: { ...adminQuestion, isBetweenMembers: true },
+  CheckVerdict: { ...adminQuestion, isBetweenMembers: true },
+
   // Encryption.
   EnableStorageEnvelope: administration,
   EnableRaftEnvelope: { ...administration, waitsFor: "election", takes: "cutover" },

@@ -11,6 +11,7 @@ import * as Limits from "../Limits.ts"
 import { AccessApi, AuthMiddleware } from "./AccessApi.ts"
 import { AdminApi } from "./AdminApi.ts"
 import { AuditApi } from "./AuditApi.ts"
+import { CheckApi } from "./CheckApi.ts"
 import { KvApi } from "./KvApi.ts"
 import { LeaseApi } from "./LeaseApi.ts"
 import { MemberApi } from "./MemberApi.ts"
@@ -25,6 +26,7 @@ export const SealogApi = KvApi.merge(
   AccessApi,
   SnapshotApi,
   AuditApi,
+  CheckApi,
   ReplicaApi,
   ScrubApi,
   WatchApi,

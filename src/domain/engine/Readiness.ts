@@ -21,6 +21,8 @@ export type Unready = typeof Unready.Type
 export interface Standing {
   readonly halted: Halt | undefined
   readonly isRemoved: boolean
+  /** True if a leader knew of entries that this node had acknowledged, and no longer has. */
+  readonly isRolledBack?: boolean
   /** True if the node has not applied any entry of the cluster's log yet. */
   readonly isEmpty: boolean
   /** How long the node has been without a leader. The value is 0 while a leader is known. */
@@ -30,6 +32,10 @@ export interface Standing {
   /** How long a request waits for a leader. */
   readonly patienceMillis: number
 }
+
+/** What a node says after it has noticed that its log went back in time (SPEC §26). */
+export const rolledBack =
+  "this node lacks entries that it has acknowledged, according to the leader, so it no longer votes. If its volume was restored from an older copy, stop the node and run `sealog member replace`. If the leader is faulty instead, stop that leader, and restart this node once with --forget-rollback"
 
 /** Returns `undefined` if the node is ready. */
 export function unready(standing: Standing): Unready | undefined {
@@ -42,6 +48,8 @@ export function unready(standing: Standing): Unready | undefined {
       "the node was removed from the cluster; stop it, and delete its data directory before it joins again"
     return { reason: "Removed", detail }
   }
+  // Earlier releases cannot decode a new reason. This one is true too: the node follows no leader.
+  if (standing.isRolledBack === true) return { reason: "NoLeader", detail: rolledBack }
   // Rejected connections matter only while there is no leader. With a leader, the node can still serve.
   const isLeaderless = leaderlessMillis > 0
   if (isLeaderless && refusals.length > 0) {

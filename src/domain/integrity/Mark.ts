@@ -22,3 +22,17 @@ export const isConvicted = (reason: Reason | undefined): boolean =>
 
 /** True if the member may keep voting, and serving the rows that it can verify. */
 export const allowsServing = (reason: Reason): boolean => !isGraver(reason, "scan")
+
+const rebuilds =
+  "it rebuilds its state once a healthy member can provide it. `sealog check` names the keys"
+
+/** What `sealog status` and the web page say about a marked member. */
+export const details: Readonly<Record<Reason, string>> = {
+  differs:
+    "its rows differ from another member's, and no majority says which are right. Run `sealog check`, and restart the wrong member with --rebuild-state",
+  read: `a read met a damaged row; ${rebuilds}`,
+  scan: `its state has damaged rows; ${rebuilds}`,
+  outvoted: `its rows differ from those of a majority; ${rebuilds}`,
+  apply: `an entry needs a damaged row; ${rebuilds}`,
+  unreadable: `its state file cannot be read; ${rebuilds}`
+}

@@ -13,6 +13,8 @@ export interface LogExtent {
   readonly last: LogIndex
   /** The approximate size of the entries on disk. */
   readonly bytes: number
+  /** A member that receives a snapshot at this index needs the later entries. */
+  readonly held?: LogIndex | undefined
 }
 
 export interface CompactionLimits {
@@ -30,7 +32,7 @@ const countOf = ({ first, last }: LogExtent): number => last - first + 1
 
 /** Returns whether the log exceeds a limit. Must stay cheap, because it runs after every applied batch. */
 export const isDue = (extent: LogExtent, { bytesMax, entriesMax }: CompactionLimits): boolean =>
-  countOf(extent) > entriesMax || extent.bytes > bytesMax
+  (countOf(extent) > entriesMax && extent.held === undefined) || extent.bytes > bytesMax
 
 /**
  * Returns the index of the last entry to remove, or `undefined` if no entry should be removed. Entries after
@@ -46,5 +48,8 @@ export function through(
   const tailEntriesMax = Math.floor(limits.bytesMax / 2 / entryBytes)
   const last = Position.smaller(durable, extent.last)
   const end = Position.plus(last, -Math.min(limits.tailEntries, tailEntriesMax))
-  return end < extent.first ? undefined : end
+  // First remove only what no member needs. If the log is still too large, the next call ignores the hold.
+  const { first, held = end } = extent
+  if (held >= first && held < end) return held
+  return end < first ? undefined : end
 }

@@ -122,7 +122,9 @@ export class Counters {
   /** The bytes of the snapshots that this process has received from leaders. */
   snapshotReceivedBytes = 0
   /** The progress of a running audit or scrub. */
-  readonly passes: Partial<Record<"audit" | "scrub", Pass>> = {}
+  readonly passes: Partial<Record<"audit" | "comparison" | "scan" | "scrub", Pass>> = {}
+  /** The completed scans for damage. */
+  scans = 0
   /** What a running scrub waits for, if anything. */
   scrubWaitsFor: "catchUp" | "readers" | undefined = undefined
   /** The number of encryptions. `raft` counts appended log entries, and `storage` counts stored values. */

@@ -213,6 +213,8 @@ export type NodeEvent =
       readonly kind: Message["_tag"]
       readonly problem: Implausible
     }
+  /** This node has lost entries that it had acknowledged. Logged when it notices, and at each start. */
+  | { readonly _tag: "LogRolledBack"; readonly detail: string }
   /** This node is not a member of a cluster yet. Logged whenever the reason for waiting changes. */
   | { readonly _tag: "AdmissionWaiting"; readonly detail: string }
   /** This node or a peer refused a request to form a cluster. Logged once for each reason. */
@@ -381,6 +383,7 @@ const lines: Record<NodeEventTag, Line> = {
     message:
       "dropped an invalid message from another member; check that member for a bug or damaged data"
   },
+  LogRolledBack: { severity: "Error", message: "the log of this node went back in time" },
   AdmissionWaiting: { severity: "Info", message: "waiting to become a member of a cluster" },
   InvitedNotAdded: { severity: "Warn", message: "an invited node cannot be added yet" },
   IntroductionRefused: {

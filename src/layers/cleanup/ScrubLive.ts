@@ -90,7 +90,7 @@ const make = Effect.gen(function* () {
   const space = yield* FreeSpace
   const store = yield* StateStore
   const { readIndex } = yield* RaftEngine
-  const scrubFiles = yield* makeScrubFiles
+  const { scrubFiles, scrubState } = yield* makeScrubFiles
   const { counters, report } = yield* Telemetry
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const scrubLock = yield* Semaphore.make(1)
@@ -175,8 +175,19 @@ const make = Effect.gen(function* () {
     return result
   })
 
+  const addChecksums = Effect.suspend(() => {
+    if (applied.members.level < Level.rowChecksums || store.hasChecksums()) return Effect.void
+    const { freeBytes, neededBytes } = readiness()
+    return freeBytes < neededBytes ? Effect.void : scrubState
+  }).pipe(
+    scrubLock.withPermitsIfAvailable(1),
+    Effect.catch(({ message }) => Effect.logWarning(`no checksums were added: ${message}`)),
+    Effect.asVoid
+  )
+
   return Scrub.of({
     readiness,
+    addChecksums,
     run: ({ again }) =>
       Effect.flatMap(scrubLock.withPermitsIfAvailable(1)(run(again)), Effect.fromOption).pipe(
         Effect.catchTag("NoSuchElementError", () =>
@@ -319,7 +330,7 @@ const makeScrubFiles = Effect.gen(function* () {
       StateWriteFailure: (failure) => orStopped(Effect.fail(failure))
     })
   )
-  return Effect.fnUntraced(function* (through: LogIndex) {
+  const scrubFiles = Effect.fnUntraced(function* (through: LogIndex) {
     yield* handOver
     yield* orStopped(store.flush)
     yield* orStopped(compaction.forget(through))
@@ -331,6 +342,7 @@ const makeScrubFiles = Effect.gen(function* () {
     if (log.bytes() > logBytesMax) return yield* notDone("outpaced")
     yield* orStopped(log.writeAnew)
   })
+  return { scrubFiles, scrubState }
 })
 
 export const layer = Layer.effect(Scrub, make)

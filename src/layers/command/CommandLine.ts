@@ -14,6 +14,7 @@ import { version } from "../../domain/Version.ts"
 import { OutageReport } from "../runtime/OutageRetry.ts"
 import * as Access from "./Access.ts"
 import * as Arguments from "./Arguments.ts"
+import * as Check from "./Check.ts"
 import * as Dump from "./Dump.ts"
 import * as Encryption from "./encryption/Encryption.ts"
 import * as Failure from "./Failure.ts"
@@ -48,6 +49,7 @@ const sealog = Command.make("sealog").pipe(
     Http.command,
     Ui.command,
     Status.command,
+    Check.command,
     Member.command,
     Access.command,
     Upgrade.command,

@@ -12,8 +12,11 @@ import type * as Progress from "./Progress.ts"
 
 type Look = Progress.Seen | undefined
 
-/** Returns the total progress of an audit or a scrub, over all members that are still working on it. */
-export const passOf = (statuses: ReadonlyArray<NodeStatus>, name: "audit" | "scrub"): Look => {
+/** Returns the total progress of a pass over the rows, over all members that are still working on it. */
+export const passOf = (
+  statuses: ReadonlyArray<NodeStatus>,
+  name: "audit" | "comparison" | "scan" | "scrub"
+): Look => {
   const passes = statuses.flatMap(({ [name]: pass }) => (pass === undefined ? [] : [pass]))
   if (passes.length === 0) return undefined
   return {

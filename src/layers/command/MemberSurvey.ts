@@ -86,7 +86,8 @@ export const jsonOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<object> =
           commitIndex: status.commitIndex,
           appliedIndex: status.appliedIndex,
           lag: Lag.among(statusesOf(survey), status),
-          ...(status.unready === undefined ? {} : { unready: status.unready })
+          ...(status.unready === undefined ? {} : { unready: status.unready }),
+          ...(status.damage === undefined ? {} : { damage: status.damage })
         })
   }))
 

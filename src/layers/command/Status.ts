@@ -75,6 +75,22 @@ class ProcedureUnfinished extends Data.TaggedError("ProcedureUnfinished")<{
   }
 }
 
+/** A member has found damage in its data. */
+class MemberDamaged extends Data.TaggedError("MemberDamaged")<{
+  readonly damaged: ReadonlyArray<string>
+}> {
+  override get message() {
+    return this.damaged.join("; ")
+  }
+}
+
+const damagedOf = (survey: ReadonlyArray<MemberSurvey.Surveyed>): ReadonlyArray<string> =>
+  survey.flatMap(({ member, status }) =>
+    status?.damage === undefined
+      ? []
+      : [`${member.nodeName} reports damage: ${status.damage.detail}`]
+  )
+
 /** Below `Level.joiningLearners`, the cluster does not record whether a learner was meant to vote. */
 const learnersOf = (
   { level = Level.first }: NodeStatus,
@@ -93,7 +109,7 @@ export const command = Command.make(
     ...Client.flags,
     isCheck: Flags.toggle(
       "check",
-      "Exit with 0 if a majority of the voters answers and no procedure is unfinished, and with 1 otherwise"
+      "Exit with 0 if a majority of the voters answers, no member reports damage and no procedure is unfinished, and with 1 otherwise"
     )
   },
   Effect.fnUntraced(function* ({ isCheck, ...flags }) {
@@ -119,11 +135,14 @@ export const command = Command.make(
     const waiting = MemberSurvey.waitingOf(survey)
     const members = QuorumDiagnosis.presenceOf(survey)
     const unfinished = Unfinished.among(survey.flatMap((member) => member.status ?? []))
+    const damaged = damagedOf(survey)
     const finding = !QuorumDiagnosis.hasQuorum(members)
       ? new QuorumDiagnosis.QuorumMissing({ nodeName: status.nodeName, members })
-      : unfinished.length > 0
-        ? new ProcedureUnfinished({ unfinished })
-        : undefined
+      : damaged.length > 0
+        ? new MemberDamaged({ damaged })
+        : unfinished.length > 0
+          ? new ProcedureUnfinished({ unfinished })
+          : undefined
     const failure = isCheck ? finding : undefined
     yield* Output.answer({
       json: {
@@ -136,6 +155,7 @@ export const command = Command.make(
       text: [
         table,
         MemberSurvey.textOf(survey),
+        ...damaged,
         ...waiting.map(invitationOf),
         ...unconfirmedOf(status),
         ...learnersOf(status, survey),

@@ -44,10 +44,12 @@ import { EntrySealer, registrationAnswer, type Parts as WriterParts } from "./En
 import type { AppendResume, Input, SealingResume, TransferResume } from "./Input.ts"
 import { changeAnswer, type Parts as MembersParts, RaftEngineMembers } from "./Members.ts"
 import { RaftEngineReceived } from "./PeerMessageFilter.ts"
+import type { RollbackGuard } from "./RollbackGuard.ts"
 import type { Received } from "./SnapshotInstall.ts"
 
 export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
   readonly barrier: QuiescenceBarrier["Service"]
+  readonly rollback: RollbackGuard
   readonly settings: Pick<
     NodeSettings,
     "electionTicks" | "inboxCountMax" | "readTimeoutMillis" | "receivedBytesMax" | "tickMillis"
@@ -252,7 +254,7 @@ export class Driver {
 
   /** Passes a snapshot to the core, which may ignore it. The caller is answered when the round ends. */
   private snapshotArrived(arrived: SnapshotArrived): void {
-    if (this.parts.raft.problemOf(arrived.message) === undefined) {
+    if (!this.received.isRolledBack && this.parts.raft.problemOf(arrived.message) === undefined) {
       this.parts.raft.step(arrived.message)
     }
     this.arrived.push(arrived)

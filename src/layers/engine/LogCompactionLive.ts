@@ -47,7 +47,10 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
     bytesMax: config.compactionBytes,
     tailEntries: config.compactionTailEntries
   }
+  const holds = new Set<{ readonly index: LogIndex }>()
   const extent = (): Compaction.LogExtent => ({
+    held:
+      holds.size === 0 ? undefined : [...holds].map(({ index }) => index).reduce(Position.smaller),
     first: reader.firstIndex(),
     last: reader.lastIndex(),
     bytes: bytes()
@@ -123,6 +126,14 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
         hasWork.openUnsafe()
         return Effect.raceFirst(Deferred.await(done), Deferred.await(failure))
       }),
+    hold: (index) =>
+      Effect.suspend(() => {
+        const hold = { index }
+        return Effect.acquireRelease(
+          Effect.sync(() => void holds.add(hold)),
+          () => Effect.sync(() => holds.delete(hold))
+        )
+      }),
     failed: Deferred.await(failure)
   })
 })
@@ -152,7 +163,9 @@ function throughOf(
   if (requests.length === 0) return Compaction.through(extent, durable, limits)
   const throughMin = Math.max(...requests.map(({ through }) => through)) as LogIndex
   invariant(throughMin <= durable, "entries are compacted only after their changes are durable")
-  const through = Compaction.through(extent, durable, shortest) ?? Position.before(extent.first)
+  const through =
+    Compaction.through({ ...extent, held: undefined }, durable, shortest) ??
+    Position.before(extent.first)
   const end = Position.larger(through, throughMin)
   return end < extent.first ? undefined : end
 }

@@ -10,12 +10,14 @@ import type { Message } from "../../domain/raft/Message.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import type { RollbackGuard } from "./RollbackGuard.ts"
 
 /** The maximum number of log lines about implausible messages. Further problems are only counted. */
 const loggedProblemsMax = 64
 
 export interface Parts {
   readonly raft: Raft
+  readonly rollback: RollbackGuard
   readonly telemetry: Telemetry["Service"]
   readonly settings: Pick<NodeSettings, "receivedBytesMax">
 }
@@ -31,9 +33,18 @@ export class RaftEngineReceived {
     this.room = new ReceivedMessages({ bytesMax: parts.settings.receivedBytesMax })
   }
 
+  get isRolledBack(): boolean {
+    return this.parts.rollback.isTripped()
+  }
+
   step(message: Message): void {
     this.room.taken(message)
-    const { raft, telemetry } = this.parts
+    const { raft, rollback, telemetry } = this.parts
+    // Without messages, the core can neither vote, nor acknowledge an entry, nor win an election.
+    if (this.isRolledBack) {
+      telemetry.counters.receivedMessages.dropped += 1
+      return
+    }
     // Reject an `InstallSnapshot` that arrives as an ordinary message, because it carries no snapshot data. A
     // real snapshot arrives as the input `SnapshotArrived`.
     const isBare = message._tag === "InstallSnapshot"
@@ -43,6 +54,7 @@ export class RaftEngineReceived {
       return
     }
     telemetry.counters.receivedMessages.implausible += 1
+    if (problem === "commitBeyondLog") rollback.trip()
     const { _tag: kind, from: peer } = message
     const key = `${peer} ${problem}`
     if (this.loggedProblems.has(key) || this.loggedProblems.size >= loggedProblemsMax) return

@@ -61,9 +61,11 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as TimeSlice from "../runtime/TimeSlice.ts"
 import { BetweenRounds } from "./BetweenRounds.ts"
+import * as CatchUpHold from "./CatchUpHold.ts"
 import { Driver } from "./Driver.ts"
 import type { Input, Question, RegisterWriterResume } from "./Input.ts"
 import { Replay } from "./Replay.ts"
+import * as RollbackGuard from "./RollbackGuard.ts"
 import { type Machinery, makeRound } from "./Round.ts"
 import { RoundInputs } from "./RoundInputs.ts"
 import * as Snapshots from "./Snapshots.ts"
@@ -81,6 +83,7 @@ const make = Effect.gen(function* () {
   const transport = yield* Transport
   const failure = yield* Deferred.make<never, EngineFailure>()
   const raft = yield* makeCore
+  const holdFor = yield* CatchUpHold.make(() => raft.status())
   const { driver, replay } = yield* makeDriver(raft)
   depths.inboxCount = () => Queue.sizeUnsafe(inbox)
   yield* reportOpened(raft)
@@ -110,7 +113,7 @@ const make = Effect.gen(function* () {
   driver.writer.judgeCandidacy()
   driver.members.begin()
   replay.progressed()
-  const sendSnapshot = yield* Snapshots.makeSend(offer)
+  const sendSnapshot = yield* Snapshots.makeSend(offer, holdFor)
   const appliedBeyond = yield* startLoop({ ...parts, raft, sendSnapshot }, onExit)
 
   return RaftEngine.of({
@@ -139,6 +142,7 @@ const make = Effect.gen(function* () {
     isRemoved: () => driver.members.isRemoved,
     leaderlessMillis: () => driver.leadership.leaderlessTicks * tickMillis,
     candidacyRenounced: () => driver.writer.renounced,
+    isRolledBack: () => driver.received.isRolledBack,
     appliedBeyond,
     replayed: replay.over,
     halted,
@@ -347,6 +351,7 @@ const makeDriver = Effect.fnUntraced(function* (raft: Raft) {
     raft,
     applier,
     opening: yield* Boot,
+    rollback: yield* RollbackGuard.make,
     keystore: yield* Keystore,
     barrier: yield* QuiescenceBarrier,
     telemetry: yield* Telemetry,

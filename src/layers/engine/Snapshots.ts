@@ -25,6 +25,7 @@ import { type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import type { CatchUpHold } from "./CatchUpHold.ts"
 import type { Driver } from "./Driver.ts"
 import type { Input, Question } from "./Input.ts"
 import * as SnapshotInstall from "./SnapshotInstall.ts"
@@ -36,7 +37,10 @@ const refusalPauseMillis = 1_000
  * Sends each snapshot in a fiber of its own. The outcome always reaches the driver as a `SnapshotEnded`
  * input.
  */
-export const makeSend = Effect.fnUntraced(function* (offer: (input: Input) => Effect.Effect<void>) {
+export const makeSend = Effect.fnUntraced(function* (
+  offer: (input: Input) => Effect.Effect<void>,
+  holdFor: CatchUpHold
+) {
   const { groupId } = yield* Boot
   const store = yield* StateStore
   const transport = yield* Transport
@@ -54,6 +58,7 @@ export const makeSend = Effect.fnUntraced(function* (offer: (input: Input) => Ef
       const source = yield* SnapshotSource.open(groupId)
       invariant(source !== undefined, "a snapshot exists when the Raft core asks to send it")
       const { bytes, snapshot } = source
+      yield* holdFor(message.to, snapshot.index)
       yield* transport.sendSnapshot({ ...message, snapshot }, bytes)
       return snapshot.index
     }).pipe(

@@ -28,7 +28,9 @@ import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier
 import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import type { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
-import type { MemberConnection } from "../../services/front/MemberConnection.ts"
+import { MemberConnection } from "../../services/front/MemberConnection.ts"
+import { Integrity } from "../../services/integrity/Integrity.ts"
+import { IntegritySurvey } from "../../services/integrity/IntegritySurvey.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
@@ -56,8 +58,8 @@ type Administration =
   | Cutover
   | KeyRetirement
   | SnapshotSaver
-type Front = Administration | AuditSurvey | ClusterScrub | EncryptionSurvey
-type Needs = Audit | NodeConfig | NodeStatus | QuiescenceBarrier | Scrub
+type Front = Administration | AuditSurvey | ClusterScrub | EncryptionSurvey | IntegritySurvey
+type Needs = Audit | Integrity | NodeConfig | NodeStatus | QuiescenceBarrier | Scrub
 
 /**
  * Provides `AccessAdmin` on any member. Changes are forwarded to the leader. Reads are served by this node
@@ -253,7 +255,16 @@ const makeSnapshotSaver = Effect.gen(function* () {
   return SnapshotSaver.of({ save: here("SnapshotSave", save), saveOwn, prove })
 })
 
+/** Connects the checks for damage to the other members, and starts those of the background (SPEC §26). */
+const makeIntegritySurvey = Effect.gen(function* () {
+  const { check, maintain } = yield* Integrity
+  const connection = yield* MemberConnection
+  yield* Effect.forkScoped(maintain)
+  return IntegritySurvey.of({ check: Effect.provideService(check, MemberConnection, connection) })
+})
+
 const administrationOver = Layer.mergeAll(
+  Layer.effect(IntegritySurvey, makeIntegritySurvey),
   EncryptionAdminFront.layer,
   Layer.effect(Cutover, makeCutover),
   Layer.effect(ClusterAdmin, makeClusterAdmin),

@@ -91,7 +91,7 @@ const nodeOf = (member: MemberStatus, answers: Answers): NodeView => {
   }
 }
 
-const ofStatus = ({ candidacyRenounced, halted, nodeName, unready }: NodeStatus) => {
+const ofStatus = ({ candidacyRenounced, damage, halted, nodeName, unready }: NodeStatus) => {
   const problems: Array<Attention> = []
   if (halted !== undefined) {
     const what = `${nodeName} has halted (${halted.reason})`
@@ -107,6 +107,10 @@ const ofStatus = ({ candidacyRenounced, halted, nodeName, unready }: NodeStatus)
       what: `${nodeName} is not ready: ${unready.detail}`,
       do: "wait, or check the node's log"
     })
+  }
+  if (damage !== undefined) {
+    const what = `${nodeName} reports damage: ${damage.detail}`
+    problems.push({ isUrgent: true, what, do: "see docs/operate/damage.md" })
   }
   if (candidacyRenounced !== undefined) {
     const what = `${nodeName} cannot lead (${candidacyRenounced})`

@@ -52,6 +52,7 @@ import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as RaftEngineLive from "../engine/RaftEngineLive.ts"
 import * as SnapshotSaverLive from "../engine/SnapshotSaverLive.ts"
 import * as DamageMarkLive from "../integrity/DamageMarkLive.ts"
+import * as IntegrityLive from "../integrity/IntegrityLive.ts"
 import * as MemberChallengeSocket from "../peer/MemberChallengeSocket.ts"
 import * as NewcomersLive from "../peer/NewcomersLive.ts"
 import * as StatePullSocket from "../peer/StatePullSocket.ts"
@@ -177,8 +178,7 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
     KeyRetirementLive.layer,
     AccessAdminLive.layer,
     SnapshotSaverLive.layer,
-    AuditLive.layer,
-    ScrubLive.layer,
+    Layer.provideMerge(IntegrityLive.layer, Layer.merge(AuditLive.layer, ScrubLive.layer)),
     FaultReportLive.layer,
     IntroductionsLive.attached
   ).pipe(

@@ -21,7 +21,7 @@ import {
 import * as SettingRules from "./SettingRules.ts"
 
 /** The default limits and time-outs of a node. Override them with the `settings` option of a node's layer. */
-export const defaults: NodeSettings = {
+export const defaults: Required<NodeSettings> = {
   tickMillis: 100,
   electionTicks: 10,
   heartbeatTicks: 1,
@@ -67,7 +67,9 @@ export const defaults: NodeSettings = {
   compactionEntries: 20_000,
   compactionBytes: 1024 * Limits.mebibyte,
   compactionTailEntries: 5_000,
-  applyBytesMax: 256 * Limits.kibibyte
+  applyBytesMax: 256 * Limits.kibibyte,
+  scanDelayMillis: 60_000,
+  checkIntervalMillis: 24 * 3_600_000
 }
 
 /** The defaults, with some of them replaced. */

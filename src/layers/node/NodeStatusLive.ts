@@ -10,6 +10,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import * as Readiness from "../../domain/engine/Readiness.ts"
 import * as Unfinished from "../../domain/engine/Unfinished.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import * as SnapshotChunks from "../../domain/snapshot/SnapshotChunks.ts"
 import { Boot } from "../../services/admission/Boot.ts"
@@ -17,6 +18,7 @@ import { Introductions } from "../../services/admission/Introductions.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { type Newcomer, Newcomers } from "../../services/peer/Newcomers.ts"
@@ -34,6 +36,13 @@ const make = Effect.gen(function* () {
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
   const unready = yield* makeUnready
   const stored = yield* makeStored
+  const mark = yield* DamageMark
+  const damage = () => {
+    const reason = mark.current()
+    if (engine.isRolledBack())
+      return { damage: { reason: "rolledBack", detail: Readiness.rolledBack } }
+    return reason === undefined ? {} : { damage: { reason, detail: Mark.details[reason] } }
+  }
   const { counters } = yield* Telemetry
   return NodeStatus.of({
     unready,
@@ -66,6 +75,7 @@ const make = Effect.gen(function* () {
         ...(waiting.length === 0 ? {} : { waiting: waiting.map(waitingOf) }),
         ...(unconfirmed.length === 0 ? {} : { unconfirmed: unconfirmed.map(unconfirmedOf) }),
         ...stored(),
+        ...damage(),
         ...(snapshotReceivedBytes === 0 ? {} : { snapshotReceivedBytes }),
         ...counters.passes,
         ...(scrubWaitsFor === undefined ? {} : { scrubWaitsFor })
@@ -139,6 +149,7 @@ const makeUnready = Effect.gen(function* () {
     Readiness.unready({
       halted: engine.halted(),
       isRemoved: wasRemoved(),
+      isRolledBack: engine.isRolledBack(),
       isEmpty: applied.position.index === 0,
       leaderlessMillis: engine.leaderlessMillis(),
       refusals: [...new Set(refusals().map(({ message }) => message))],

@@ -6,12 +6,14 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import type * as KeyValueCsv from "../../domain/kv/KeyValueCsv.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import type { ClientTransport } from "../client/ClientTransport.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ChangeKek from "./ChangeKek.ts"
+import * as CheckCluster from "./CheckCluster.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
 import * as InputFile from "./InputFile.ts"
 import * as KvImport from "./KvImport.ts"
@@ -56,6 +58,10 @@ export const replaceMember = (
   nodeName: NodeName
 ): Procedure<ReplaceMember.Result, ReplaceMember.Event, ReplaceMember.Failure, ClientTransport> =>
   inProgram((client) => ReplaceMember.make(client, nodeName))
+
+/** Scans the state of every member and compares the members, like `sealog check`. Check `isClean`. */
+export const checkCluster: Procedure<ClusterCheck, never, CheckCluster.Failure, ClientTransport> =
+  inProgram(CheckCluster.make)
 
 /** The input of {@link importKeys}, and its format. */
 export interface ImportOptions {

@@ -8,6 +8,7 @@ import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
 import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KeyId } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -18,6 +19,7 @@ import * as OptionArguments from "../decorators/OptionArguments.ts"
 import { OwnNode } from "../node/OwnNode.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as ChangeKek from "./ChangeKek.ts"
+import * as CheckCluster from "./CheckCluster.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
 import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
@@ -130,6 +132,14 @@ export const retireDek = (
       options
     )
   })
+
+/** Scans the state of every member and compares the members, like `sealog check`. Check `isClean`. */
+export const checkCluster = (): Procedure.Procedure<
+  ClusterCheck,
+  never,
+  CheckCluster.Failure | StartFailure,
+  OwnNode
+> => onOwnNode(CheckCluster.make)
 
 /** The errors of `saveSnapshot`. */
 export type SaveFailure = Effect.Error<ReturnType<typeof SnapshotSave.toFile>> | StartFailure

@@ -1,36 +1,41 @@
 /**
- * The RPC handlers for the audit and for scrubbing (SPEC §18).
+ * The RPC handlers for the audit, for scrubbing and for the check (SPEC §18, §26).
  *
  * A stopping node never waits for an audit to finish. Proof: `test/layers/rpc/AuditRequests.test.ts`,
  * `test/e2e/Audit.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { AuditApi } from "../../domain/api/AuditApi.ts"
+import { CheckApi } from "../../domain/api/CheckApi.ts"
 import { ScrubApi } from "../../domain/api/ScrubApi.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
 import { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
+import { Integrity } from "../../services/integrity/Integrity.ts"
+import { IntegritySurvey } from "../../services/integrity/IntegritySurvey.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
 
 /** How often a running audit checks whether the node is stopping. */
 const pauseMillis = 250
 
+const makeUntilStopped = Effect.map(RpcDrain, ({ isDraining }) => {
+  const failWhenStopping = Effect.sleep(pauseMillis).pipe(
+    Effect.repeat({ until: isDraining }),
+    Effect.andThen(Effect.fail(new NodeStopped({ reason: "it is shutting down" })))
+  )
+  return <A, E>(work: Effect.Effect<A, E>) => Effect.raceFirst(work, failWhenStopping)
+})
+
 export const audit = AuditApi.toLayer(
   Effect.gen(function* () {
     const localAudit = yield* Audit
     const survey = yield* AuditSurvey
     const retirement = yield* KeyRetirement
-    const { isDraining } = yield* RpcDrain
+    const untilStopped = yield* makeUntilStopped
     const { serve } = yield* Requests.make
-
-    const failWhenStopping = Effect.sleep(pauseMillis).pipe(
-      Effect.repeat({ until: isDraining }),
-      Effect.andThen(Effect.fail(new NodeStopped({ reason: "it is shutting down" })))
-    )
-    const untilStopped = <A>(audit: Effect.Effect<A>) => Effect.raceFirst(audit, failWhenStopping)
     return AuditApi.of({
       MemberAudit: (_, request) => serve(request, untilStopped(localAudit.read)),
       RetireDek: ({ keyId, ...options }, request) =>
@@ -48,6 +53,22 @@ export const scrub = ScrubApi.toLayer(
       ScrubReadiness: (_, request) => serve(request, Effect.sync(readiness)),
       ScrubPlan: (options, request) => serve(request, plan(options)),
       ScrubMember: ({ memberId, ...options }, request) => serve(request, member(memberId, options))
+    })
+  })
+)
+
+export const check = CheckApi.toLayer(
+  Effect.gen(function* () {
+    const { own } = yield* Integrity
+    const survey = yield* IntegritySurvey
+    const untilStopped = yield* makeUntilStopped
+    const { serve } = yield* Requests.make
+    return CheckApi.of({
+      ClusterCheck: (_, request) => serve(request, untilStopped(survey.check)),
+      CheckHealth: (_, request) => serve(request, own.CheckHealth()),
+      CheckScan: (_, request) => serve(request, untilStopped(own.CheckScan())),
+      CheckPage: (page, request) => serve(request, untilStopped(own.CheckPage(page))),
+      CheckVerdict: (verdict, request) => serve(request, untilStopped(own.CheckVerdict(verdict)))
     })
   })
 )

@@ -18,6 +18,8 @@ import type { Cutover } from "../../services/cutover/Cutover.ts"
 import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import type { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
 import type { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
+import type { Integrity } from "../../services/integrity/Integrity.ts"
+import type { IntegritySurvey } from "../../services/integrity/IntegritySurvey.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
@@ -49,6 +51,8 @@ export type Services =
   | AuditSurvey
   | ClusterAdmin
   | ClusterScrub
+  | Integrity
+  | IntegritySurvey
   | KeyRetirement
   | KvStore
   | Leases
@@ -71,6 +75,7 @@ export const layer = Layer.mergeAll(
   AdminHandlers.access,
   SnapshotHandlers.layer,
   CleanupHandlers.audit,
+  CleanupHandlers.check,
   ReplicaHandlers.layer,
   CleanupHandlers.scrub,
   WatchHandlers.layer,

@@ -40,9 +40,9 @@ export const layer = MemberApi.toLayer(
     const standingOf = yield* makeStandingOf
     /** Whether this node could take over as leader: it has enough disk space, and may stand for election. */
     const canLead = () => {
-      const { candidacyRenounced, halted } = node.read()
+      const { candidacyRenounced, damage, halted } = node.read()
       const mayCampaign = candidacyRenounced === undefined && halted === undefined
-      return mayCampaign && isAmple(space.freeBytes(), config)
+      return mayCampaign && damage === undefined && isAmple(space.freeBytes(), config)
     }
 
     return MemberApi.of({

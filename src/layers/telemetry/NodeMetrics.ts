@@ -14,6 +14,7 @@ import * as Result from "effect/Result"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { RenouncedReason } from "../../domain/engine/Candidacy.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
 import { version } from "../../domain/Version.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
@@ -21,6 +22,7 @@ import { ServerCertificate } from "../../services/encryption/ServerCertificate.t
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -317,6 +319,27 @@ const certificate = Effect.gen(function* () {
     )
   ] satisfies Families
 })
+const integrity = Effect.gen(function* () {
+  const { current } = yield* DamageMark
+  const { isRolledBack } = yield* RaftEngine
+  const { counters } = yield* Telemetry
+  return [
+    {
+      name: "sealog_state_damaged",
+      help: "1 if this node has found damage in its data. The label gives the reason.",
+      type: "gauge",
+      series: stateSet("reason", [...Mark.reasons, "rolledBack"], () =>
+        isRolledBack() ? "rolledBack" : current()
+      )
+    },
+    counter(
+      "sealog_state_scans_total",
+      "Completed scans of the state for damage",
+      () => counters.scans
+    )
+  ] satisfies Families
+})
+
 /** Returns all metric families of the node. The services of the node come from the current Effect context. */
 export const families = Effect.gen(function* () {
   const telemetry = yield* Telemetry
@@ -329,6 +352,7 @@ export const families = Effect.gen(function* () {
     yield* encryption,
     yield* cutover,
     yield* space,
+    yield* integrity,
     yield* certificate
   ]
   return groups.flat()

@@ -45,5 +45,10 @@ export class Scrub extends Context.Service<
      * first tries to transfer the leadership.
      */
     readonly run: (options: { readonly again: boolean }) => Effect.Effect<Scrubbed, ScrubFailure>
+    /**
+     * Copies the state into a file with checksums, if the level allows that and the file has none. Does
+     * nothing during a scrub or without disk space, because the next comparison calls it again.
+     */
+    readonly addChecksums: Effect.Effect<void>
   }
 >()("sealog/Scrub") {}

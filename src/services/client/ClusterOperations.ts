@@ -30,7 +30,7 @@ export type Failure<T extends OperationTag> = FailureOf<T> | LeaderLost | NotLea
 
 /** One method for each administrative request of the API. For example, `accessList` sends `AccessList`. */
 export type Methods = {
-  readonly [T in Exclude<Tag, "CatchUp"> as Uncapitalize<T>]: (
+  readonly [T in Exclude<Tag, "CatchUp" | "ClusterCheck"> as Uncapitalize<T>]: (
     ...args: Arguments<T>
   ) => Effect.Effect<SuccessOf<T>, Failure<T>>
 } & {
@@ -39,6 +39,8 @@ export type Methods = {
    * which answer from that node's state. The client always has this method; a test double may omit it.
    */
   readonly catchUp?: () => Effect.Effect<SuccessOf<"CatchUp">, Failure<"CatchUp">>
+  /** Scans and compares all members, like `sealog check`. Only a test double may omit this method. */
+  readonly clusterCheck?: () => Effect.Effect<SuccessOf<"ClusterCheck">, Failure<"ClusterCheck">>
 }
 
 /**

@@ -6,6 +6,7 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
@@ -26,6 +27,11 @@ export class LogCompaction extends Context.Service<
     readonly forget: (
       through: LogIndex
     ) => Effect.Effect<void, LogWriteFailure | RecordCorrupted | StateWriteFailure>
+    /**
+     * Keeps the entries after `index` until the scope closes, as far as `compactionBytes` allows. `forget`
+     * ignores a hold.
+     */
+    readonly hold: (index: LogIndex) => Effect.Effect<void, never, Scope.Scope>
     /** Fails when a compaction fails. A failed compaction halts the engine, like a failed `persist`. */
     readonly failed: Effect.Effect<never, LogWriteFailure | RecordCorrupted | StateWriteFailure>
   }

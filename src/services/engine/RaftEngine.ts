@@ -157,6 +157,8 @@ export class RaftEngine extends Context.Service<
     readonly leaderlessMillis: () => number
     /** Why this node refuses to become the leader (SPEC §6), or `undefined` if it may become the leader. */
     readonly candidacyRenounced: () => RenouncedReason | undefined
+    /** True if this node has lost entries that it had acknowledged. It then ignores its peers (SPEC §26). */
+    readonly isRolledBack: () => boolean
     /**
      * Waits until this node has replayed its log after a start. In a cluster with several voters, the replay
      * ends at the commit index that is stored on disk. A sole voter that may become the leader replays its

@@ -11,6 +11,8 @@ export class DamageMark extends Context.Service<
   {
     /** Returns the reason of the mark, or `undefined` if the current state has no mark. */
     readonly current: () => Mark.Reason | undefined
+    /** Returns once the state has a mark. */
+    readonly marked: Effect.Effect<void>
     /** Marks the state, unless it has a graver mark. The mark counts at once, and is stored soon after. */
     readonly set: (reason: Mark.Reason) => void
     /** Removes the mark if it has one of these reasons. */

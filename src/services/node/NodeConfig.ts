@@ -165,6 +165,10 @@ export interface NodeSettings {
   readonly compactionTailEntries: number
   /** The maximum bytes of entries that are applied in one commit of the state. Default: 256 KiB. */
   readonly applyBytesMax: number
+  /** How long after its start a node first scans its state for damage. Default: 60,000. */
+  readonly scanDelayMillis?: number
+  /** The pause between two scans for damage. The leader also compares the members. Default: a day. */
+  readonly checkIntervalMillis?: number
 }
 
 /**
@@ -174,7 +178,7 @@ export interface NodeSettings {
 export type NodeDurations = {
   readonly [Setting in keyof NodeSettings as Setting extends `${infer Name}Millis`
     ? Name
-    : never]: NodeSettings[Setting] extends number
+    : never]: Required<NodeSettings>[Setting] extends number
     ? Duration.Input
     : { readonly min: Duration.Input; readonly max: Duration.Input }
 }
@@ -185,4 +189,6 @@ export type NodeDurations = {
  */
 export type NodeSettingsInput = Partial<NodeSettings> & Partial<NodeDurations>
 
-export class NodeConfig extends Context.Service<NodeConfig, NodeSettings>()("sealog/NodeConfig") {}
+export class NodeConfig extends Context.Service<NodeConfig, Required<NodeSettings>>()(
+  "sealog/NodeConfig"
+) {}

@@ -51,6 +51,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
     ],
     ...["EnableStorageEnvelope", "LeaderTransfer", "MemberAdd", "MemberInvite", "MemberPromote"],
     ...["MemberRemove", "MemberRoom", "MemberStanding", "NodeReport", "RetireDek"],
+    ...["CheckHealth", "CheckPage", "CheckScan", "CheckVerdict", "ClusterCheck"],
     ...["Rewrite", "RotateDek"],
     ...["SlotAdd", "SlotsRemove", "SnapshotProve", "UpgradeFinish", "WatchLimit"],
     ...["ScrubMember", "ScrubPlan", "ScrubReadiness"],

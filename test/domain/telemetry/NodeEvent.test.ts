@@ -87,6 +87,7 @@ const samples: {
     reason: "otherIncarnation",
     detail: "node n2 (member 2) is refused"
   },
+  LogRolledBack: { detail: "replace this node" },
   MessageImplausible: { peer: 2 as MemberId, kind: "Heartbeat", problem: "commitBeyondLog" },
   AdmissionWaiting: { detail: "in words" },
   InvitedNotAdded: { name: "n2" as NodeName, detail: "in words" },

@@ -25,9 +25,9 @@ describe("the operations of a cluster", () => {
         (tag) => !methods.some((method) => method.toLowerCase() === tag.toLowerCase())
       )
       expect(left.filter((tag) => !/^(Kv|Lease|Watch)/.test(tag)).toSorted()).toEqual([
-        ...["AccessSeen", "AccessUsers", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
-        "ReplicaRead",
-        ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce"]
+        ...["AccessSeen", "AccessUsers", "CheckHealth", "CheckPage", "CheckScan", "CheckVerdict"],
+        ...["MemberRoom", "MemberStanding", "ReplicaCloseSession"],
+        ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"]
       ])
       expect(methods).toContain("accessList")
     })

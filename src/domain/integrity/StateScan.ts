@@ -1,0 +1,129 @@
+/**
+ * Verifies every row of one member's state, page by page (SPEC §26). Each page may come from a newer commit,
+ * so a scan never keeps a view of the file open. Proof: `test/layers/integrity/Check.test.ts`.
+ */
+import * as Result from "effect/Result"
+import * as ReplicatedState from "../apply/ReplicatedState.ts"
+import type { Reading } from "../apply/SealedValueStore.ts"
+import { RecordCorrupted } from "../bytes/Errors.ts"
+import type { LogIndex, Revision } from "../Ids.ts"
+import * as Limits from "../Limits.ts"
+import { behind, keyBytesMax, type Row, type StateReader } from "../state/StateTransaction.ts"
+import * as HistoryRecord from "../watch/HistoryRecord.ts"
+import { Findings } from "./Finding.ts"
+import * as RowCheck from "./RowCheck.ts"
+
+/** What a node needs to open its rows, apart from the state itself. */
+export type Opening = Pick<Reading, "counters" | "groupId" | "keys">
+
+/** The limits of one read, which takes a few milliseconds. */
+export const page = { limit: 256, bytesMax: 256 * Limits.kibibyte, isTolerant: true } as const
+
+export const noKey: Uint8Array = new Uint8Array(0)
+
+/** Describes the commit that `reader` shows. Throws `RecordCorrupted`. */
+export function readingOf(
+  reader: StateReader,
+  opening: Opening
+): Reading & { readonly index: LogIndex } {
+  const { groupId } = opening
+  const head = Result.getOrUndefined(ReplicatedState.loadHead(reader, groupId))
+  if (head === undefined) {
+    throw new RecordCorrupted({ record: "sidecar", groupId, reason: "inconsistent" })
+  }
+  const { index, revision } = head.applied
+  return { ...opening, sidecar: head.sidecar, index, revision }
+}
+
+/** Where a pass that began at `revision` ends. Without an end, it could follow the history for ever. */
+export const endOf = (table: RowCheck.CheckedTable, revision: number): Uint8Array | undefined =>
+  table === "history" ? HistoryRecord.from((revision + 1) as Revision) : undefined
+
+/** Returns `undefined` if `read` meets damage. */
+export function unlessDamaged<A>(read: () => A): A | undefined {
+  try {
+    return read()
+  } catch (error) {
+    if (error instanceof RecordCorrupted) return undefined
+    throw error
+  }
+}
+
+/** One pass over the state. Mutable. */
+export class StateScan {
+  readonly findings = new Findings()
+  seenCount = 0
+  private readonly opening: Opening
+  private tables: ReadonlyArray<RowCheck.CheckedTable> = RowCheck.tables
+  private from = noKey
+  private firstRevision: Revision | undefined
+
+  constructor(opening: Opening) {
+    this.opening = opening
+  }
+
+  get isComplete(): boolean {
+    return this.tables.length === 0
+  }
+
+  /** Verifies at least one page, and goes on until `isOver` returns true. */
+  advance(reader: StateReader, isOver: () => boolean): void {
+    const reading = unlessDamaged(() => readingOf(reader, this.opening))
+    const isFirst = this.firstRevision === undefined
+    if (
+      reading === undefined ||
+      (isFirst && !unlessDamaged(() => hasSoundMetadata(reader, reading)))
+    ) {
+      this.findings.add({ problem: "damaged", table: "metadata", key: noKey })
+    }
+    if (reading === undefined) {
+      this.tables = []
+      return
+    }
+    this.firstRevision ??= reading.revision
+    do this.verifyPage(reader, reading, this.firstRevision)
+    while (!this.isComplete && !isOver())
+  }
+
+  private verifyPage(reader: StateReader, reading: Reading, firstRevision: Revision): void {
+    const { from } = this
+    const table = this.tables[0]!
+    const until = endOf(table, firstRevision)
+    const rows = unlessDamaged(() => reader.range(table, { ...page, from, until }))
+    for (const row of rows ?? []) {
+      if (RowCheck.isSound(table, row, reading) && isInPlace(reader, table, row)) continue
+      const { key, lost } = row
+      const range = lost && { key: lost.from ?? noKey, ...(lost.until && { until: lost.until }) }
+      this.findings.add(
+        range ? { problem: "unreadable", table, ...range } : { problem: "damaged", table, key }
+      )
+    }
+    this.seenCount += rows?.length ?? 0
+    const last = rows?.at(-1)
+    if (last !== undefined && Buffer.compare(last.key, from) >= 0) {
+      this.from = behind(last.key)
+      return
+    }
+    if (rows?.length !== 0) this.findings.add({ problem: "unreadable", table, key: from })
+    this.tables = this.tables.slice(1)
+    this.from = noKey
+  }
+}
+
+/** A row with a damaged key, or under a damaged branch, appears in a range, but a lookup misses it. */
+const isInPlace = (reader: StateReader, table: RowCheck.CheckedTable, { key }: Row): boolean =>
+  key.length >= 1 &&
+  key.length <= keyBytesMax &&
+  unlessDamaged(() => reader.get(table, key, 1)) !== undefined
+
+/** An optional record with a damaged key looks absent, so every stored row must have been loaded. */
+function hasSoundMetadata(reader: StateReader, { groupId }: Opening): boolean {
+  const state = Result.getOrUndefined(ReplicatedState.load(reader, groupId))
+  if (state === undefined) return false
+  let loadedCount = 0
+  const put = (table: string) => {
+    if (table === "sidecar") loadedCount += 1
+  }
+  state.save({ ...reader, put, putLate: put, remove: () => {} }, undefined)
+  return reader.range("sidecar", {}).length === loadedCount
+}

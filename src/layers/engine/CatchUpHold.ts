@@ -1,0 +1,48 @@
+/**
+ * Keeps the log entries that a member needs after a snapshot (SPEC §16). Without them, a member behind a slow
+ * link would need the next snapshot as soon as the last one has arrived.
+ * Proof: `test/layers/engine/CatchUpHold.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Scope from "effect/Scope"
+import type { LogIndex, MemberId } from "../../domain/Ids.ts"
+import type { Status } from "../../domain/raft/Status.ts"
+import { LogCompaction } from "../../services/engine/LogCompaction.ts"
+
+const pollMillis = 1_000
+/** The hold ends if the member acknowledges nothing new for this many polls. */
+const idlePollsMax = 60
+const pollsMax = 3_600
+
+/** Holds the entries after `index` for a transfer's scope. If that scope succeeds, the hold lasts longer. */
+export type CatchUpHold = (
+  peer: MemberId,
+  index: LogIndex
+) => Effect.Effect<void, never, Scope.Scope>
+
+export const make = Effect.fnUntraced(function* (status: () => Status) {
+  const { hold } = yield* LogCompaction
+  const engineScope = yield* Effect.scope
+  /** A member has caught up once it has everything that was committed at the previous poll. */
+  const caughtUp = Effect.fnUntraced(function* (peer: MemberId) {
+    let idleCount = 0
+    for (let count = 0; count < pollsMax && idleCount < idlePollsMax; count++) {
+      const before = status()
+      yield* Effect.sleep(pollMillis)
+      const match = status().progress.get(peer)?.match
+      if (match === undefined || match >= before.commit) return
+      idleCount = match === before.progress.get(peer)?.match ? idleCount + 1 : 0
+    }
+  })
+  const holdFor: CatchUpHold = Effect.fnUntraced(function* (peer, index) {
+    const scope = yield* Effect.acquireRelease(Scope.fork(engineScope), (scope, exit) => {
+      const release = Scope.close(scope, Exit.void)
+      return Exit.isFailure(exit)
+        ? release
+        : Effect.forkIn(Effect.andThen(caughtUp(peer), release), engineScope)
+    })
+    yield* Scope.provide(hold(index), scope)
+  })
+  return holdFor
+})

@@ -1,0 +1,39 @@
+/**
+ * Remembers that this node has lost entries that it had acknowledged (SPEC §26). Such a node may have lost
+ * votes too. It could help to elect a leader that lacks committed writes, so it must stay out of Raft, also
+ * after a restart. Proof: `test/layers/engine/RollbackGuard.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Readiness from "../../domain/engine/Readiness.ts"
+import { ForgetsRollback } from "../../services/integrity/ForgetsRollback.ts"
+import { LocalStore } from "../../services/storage/LocalStore.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
+
+export interface RollbackGuard {
+  readonly isTripped: () => boolean
+  readonly trip: () => void
+}
+
+const note = "note/rollback"
+
+export const make = Effect.gen(function* () {
+  const { readNote, writeNote } = yield* LocalStore
+  const { report } = yield* Telemetry
+  const isStored = (yield* attempt(() => readNote(note))) !== undefined
+  const isForgotten = isStored && (yield* ForgetsRollback)
+  if (isForgotten) yield* writeNote(note, undefined)
+  let isTripped = isStored && !isForgotten
+  const tripped = Latch.makeUnsafe(isTripped)
+  const store = Effect.suspend(() => {
+    report({ _tag: "LogRolledBack", detail: Readiness.rolledBack })
+    return Effect.catch(writeNote(note, Buffer.of(1)), ({ message }) => Effect.logError(message))
+  })
+  yield* Effect.forkScoped(Effect.andThen(tripped.await, Effect.uninterruptible(store)))
+  const trip = () => {
+    isTripped = true
+    tripped.openUnsafe()
+  }
+  return { isTripped: () => isTripped, trip } satisfies RollbackGuard
+})

@@ -1,0 +1,68 @@
+/** Sends the requests of a check to any member, including this one (SPEC §26). */
+import * as Effect from "effect/Effect"
+import type { RpcClientError } from "effect/rpc/RpcClientError"
+import type { Health } from "../../domain/api/CheckApi.ts"
+import { RequestDied } from "../../domain/api/Errors.ts"
+import type { FailureOf } from "../../domain/api/Operations.ts"
+import type { AccessDenied } from "../../domain/grants/Errors.ts"
+import type { MemberId } from "../../domain/Ids.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { MemberConnection } from "../../services/front/MemberConnection.ts"
+import type { MemberCheck } from "../../services/integrity/Integrity.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import * as Survey from "../runtime/Survey.ts"
+import * as Connection from "../wire/Connection.ts"
+
+type Failure = FailureOf<"CheckScan"> | AccessDenied | RpcClientError
+
+type Request<A> = (check: MemberCheck<Failure>) => Effect.Effect<A, Failure>
+
+export interface Unanswered {
+  readonly message: string
+}
+
+export interface CheckCalls {
+  /** Has no time limit of its own, but the connection to a silent member times out. */
+  readonly ask: <A>(
+    member: MemberId,
+    request: Request<A>
+  ) => Effect.Effect<A, Unanswered, MemberConnection>
+  /** The health of each member that answers. */
+  readonly healths: Effect.Effect<ReadonlyMap<MemberId, Health>, never, MemberConnection>
+}
+
+const earlierRelease: Unanswered = { message: "it runs an earlier release, which has no check" }
+
+export const make = Effect.fnUntraced(function* (own: MemberCheck) {
+  const applied = yield* AppliedState
+  const { memberId: self } = yield* Boot
+  const { surveyTimeoutMillis } = yield* NodeConfig
+  const ask = <A>(member: MemberId, request: Request<A>) =>
+    MemberConnection.use((connection) =>
+      Effect.suspend(
+        (): Effect.Effect<A, Unanswered> =>
+          member === self ? request(own) : connection.ask(member, request)
+      )
+    ).pipe(
+      Effect.mapError((failure) =>
+        failure instanceof RequestDied && Connection.isUnknownRequest(failure)
+          ? earlierRelease
+          : failure
+      ),
+      Effect.catchDefect((defect) => Effect.fail({ message: String(defect) }))
+    )
+  const healths = Effect.gen(function* () {
+    const replies = yield* Survey.run(
+      [...applied.members.byId.keys()],
+      (id) =>
+        Effect.map(
+          ask(id, (member) => member.CheckHealth()),
+          (health) => [id, health] as const
+        ),
+      surveyTimeoutMillis
+    )
+    return new Map(Survey.answersOf(replies))
+  })
+  return { ask, healths } satisfies CheckCalls
+})

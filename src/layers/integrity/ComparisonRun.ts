@@ -1,0 +1,127 @@
+/**
+ * Leads one comparison of the members' rows, and sends each member its verdict (SPEC §26). Any member can lead
+ * a comparison, and nothing is written to the log. Proof: `test/layers/integrity/Check.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { LogIndex, MemberId } from "../../domain/Ids.ts"
+import * as Comparison from "../../domain/integrity/Comparison.ts"
+import { Findings } from "../../domain/integrity/Finding.ts"
+import type * as PageDigests from "../../domain/integrity/PageDigests.ts"
+import * as RowCheck from "../../domain/integrity/RowCheck.ts"
+import * as StateScan from "../../domain/integrity/StateScan.ts"
+import * as Position from "../../domain/raft/Position.ts"
+import { keyText } from "../../domain/state/Changes.ts"
+import { behind } from "../../domain/state/StateTransaction.ts"
+import * as Survey from "../runtime/Survey.ts"
+import type { CheckCalls } from "./CheckCalls.ts"
+
+/** How often in a row a member may answer without a page, for example because it installed a snapshot. */
+const attemptsMax = 8
+
+export interface Options {
+  readonly id: string
+  readonly ask: CheckCalls["ask"]
+  readonly members: ReadonlyArray<MemberId>
+  readonly electorate: Comparison.Electorate
+  readonly answerMillisMax: number
+  /** Runs after each page, with the number of rows so far. */
+  readonly afterPage: (seenCount: number) => Effect.Effect<void>
+}
+
+/** The state of a comparison, and at its end the result. Mutable. */
+export interface Run extends Options {
+  index: LogIndex
+  revision: number
+  comparedCount: number
+  writtenCount: number
+  readonly findings: ReadonlyMap<MemberId, Findings>
+  /** Why each member that has left the comparison did so. */
+  readonly absent: Map<MemberId, string>
+  readonly verdicts: Map<MemberId, Comparison.Verdict | undefined>
+}
+
+type Range = Pick<PageDigests.Request, "table" | "from" | "until">
+
+const presentIn = ({ absent, members }: Run): ReadonlyArray<MemberId> =>
+  members.filter((member) => !absent.has(member))
+
+const bytesOf = (key: string): Buffer => Buffer.from(key, "latin1")
+
+export const run = Effect.fnUntraced(function* (options: Options) {
+  const { ask, electorate, id, members } = options
+  const state: Run = {
+    ...options,
+    index: Position.noIndex,
+    revision: 0,
+    comparedCount: 0,
+    writtenCount: 0,
+    findings: new Map(members.map((member) => [member, new Findings()])),
+    absent: new Map(),
+    verdicts: new Map()
+  }
+  for (const table of RowCheck.tables) yield* compareTable(state, table)
+  const hasDifference = (member: MemberId) => state.findings.get(member)!.count > 0
+  const agreeing = presentIn(state).filter((member) => !hasDifference(member))
+  const cluster = { agreeing, memberCount: members.length }
+  // One member at a time, because a member may copy its state file after the verdict `equal`.
+  for (const member of new Set([...members.filter(hasDifference), ...agreeing])) {
+    const standing = { id: member, hasDifference: hasDifference(member) }
+    const verdict = Comparison.verdictOf(standing, cluster, electorate)
+    state.verdicts.set(member, verdict)
+    yield* Effect.ignore(ask(member, (check) => check.CheckVerdict({ id, verdict })))
+  }
+  return state
+})
+
+const compareTable = Effect.fnUntraced(function* (state: Run, table: RowCheck.CheckedTable) {
+  const until = StateScan.endOf(table, state.revision)
+  for (let from = StateScan.noKey; ; ) {
+    const first = yield* comparePage(state, { table, from, until })
+    if (presentIn(state).length < 2) return
+    const isEqual = first.differences.length === 0
+    const second = isEqual ? first : yield* comparePage(state, { table, from, until })
+    // The second page can end earlier or later. Go on behind the rows that were read twice.
+    const last = [first.last, second.last].sort()[0]
+    if (last === undefined) return
+    for (const { key, member, problem } of Comparison.repeated(first, second)) {
+      state.findings.get(member)!.add({ problem, table, key: bytesOf(key) })
+    }
+    state.comparedCount += second.comparedCount
+    state.writtenCount += second.writtenCount
+    from = behind(bytesOf(last))
+    yield* state.afterPage(state.comparedCount + state.writtenCount)
+  }
+})
+
+/** Asks for one page until every member that is still present has returned it for the same index. */
+const comparePage = Effect.fnUntraced(function* (state: Run, range: Range) {
+  const { absent, answerMillisMax, ask, electorate, id } = state
+  for (let attempt = 1; ; attempt++) {
+    const request = { ...range, id, index: state.index }
+    const askPage = (member: MemberId) => ask(member, (check) => check.CheckPage(request))
+    const pages = new Map<MemberId, PageDigests.Page>()
+    for (const { answer, member } of yield* Survey.run(
+      presentIn(state),
+      askPage,
+      answerMillisMax
+    )) {
+      if (Result.isFailure(answer)) absent.set(member, answer.failure.message)
+      else if (answer.success === undefined)
+        absent.set(member, "it lags behind, or cannot list its rows")
+      else {
+        const { index, page, revision } = answer.success
+        state.index = Position.larger(state.index, index)
+        state.revision = Math.max(state.revision, revision)
+        if (page === undefined) {
+          if (attempt >= attemptsMax) absent.set(member, "its rows change too fast")
+        } else if (isInOrder(page, range)) pages.set(member, page)
+        else absent.set(member, "its rows are out of order")
+      }
+    }
+    if (pages.size === presentIn(state).length) return Comparison.compare(pages, electorate)
+  }
+})
+
+const isInOrder = ({ keys }: PageDigests.Page, { from }: Range): boolean =>
+  keys.every((key, at) => (at === 0 ? key >= keyText(from) : key > keys[at - 1]!))

@@ -1,0 +1,134 @@
+/**
+ * Checks the members' states, on request and in the background (SPEC §26). A member that does not answer is
+ * never counted as clean. Proof: `test/layers/integrity/Check.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
+import type { CheckedMember, ClusterCheck, Health, Scanned } from "../../domain/api/CheckApi.ts"
+import { listedMax } from "../../domain/integrity/Finding.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
+import * as RowCheck from "../../domain/integrity/RowCheck.ts"
+import type { Members } from "../../domain/members/Members.ts"
+import * as Membership from "../../domain/raft/Membership.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { Audit } from "../../services/cleanup/Audit.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { Integrity } from "../../services/integrity/Integrity.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Survey from "../runtime/Survey.ts"
+import * as CheckCalls from "./CheckCalls.ts"
+import * as ComparisonRun from "./ComparisonRun.ts"
+import * as MarkResponse from "./MarkResponse.ts"
+import * as OwnCheck from "./OwnCheck.ts"
+
+/** The pause between two pages of a comparison in the background. A page takes a few milliseconds. */
+const restMillis = 100
+
+const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const engine = yield* RaftEngine
+  const store = yield* StateStore
+  const { confirmed } = yield* Audit
+  const { bootCount, memberId } = yield* Boot
+  const { checkIntervalMillis, readTimeoutMillis, scanDelayMillis } = yield* NodeConfig
+  const { passes } = (yield* Telemetry).counters
+  const { own, scanSlowly } = yield* OwnCheck.make
+  const calls = yield* CheckCalls.make(own)
+  const checkLock = yield* Semaphore.make(1)
+  const respondToMarks = yield* MarkResponse.make(calls, checkLock)
+  let comparisonCount = 0
+
+  const compare = Effect.fnUntraced(function* (
+    { byId, configuration }: Members,
+    isConfirmed: boolean,
+    afterPage: ComparisonRun.Options["afterPage"]
+  ) {
+    const healths = yield* calls.healths
+    const voters = isConfirmed && !Membership.isJoint(configuration) ? configuration.voters : []
+    const trusted = voters.filter(
+      (id) => healths.has(id) && !Mark.isConvicted(healths.get(id)?.mark)
+    )
+    comparisonCount += 1
+    return yield* ComparisonRun.run({
+      id: `${memberId} ${bootCount} ${comparisonCount}`,
+      ask: calls.ask,
+      members: [...byId.keys()],
+      electorate: { trusted: new Set(trusted), voterCount: configuration.voters.length },
+      answerMillisMax: 2 * readTimeoutMillis,
+      afterPage
+    })
+  })
+
+  const check = Effect.gen(function* () {
+    const wasConfirmed = yield* confirmed
+    const { members: listed } = applied
+    const scans = yield* Survey.runWithoutTimeLimit(listed.byId, ([id]) =>
+      calls.ask(id, (member) => member.CheckScan())
+    )
+    const { rowCount } = store.sizeOf(...RowCheck.tables)
+    const run = yield* compare(listed, wasConfirmed, (seenCount) => {
+      passes.comparison = { seenCount, rowCount }
+      return Effect.yieldNow
+    })
+    const healths = yield* calls.healths
+    const members = scans.map(({ answer, member: [id, { nodeName }] }) =>
+      resultOf({ id, nodeName }, answer, run, healths.get(id))
+    )
+    const isConfirmed =
+      wasConfirmed && [...applied.members.byId.keys()].every((id) => listed.byId.has(id))
+    const isClean = isConfirmed && members.every(({ result }) => result === "clean")
+    const { comparedCount, writtenCount } = run
+    return { isClean, isConfirmed, comparedCount, writtenCount, members } satisfies ClusterCheck
+  }).pipe(Effect.ensuring(Effect.sync(() => delete passes.comparison)), checkLock.withPermit)
+
+  const checkSlowly = Effect.gen(function* () {
+    yield* scanSlowly
+    if (engine.status().role !== "Leader" || !(yield* confirmed)) return
+    yield* compare(applied.members, true, () => Effect.sleep(restMillis))
+  }).pipe(
+    Effect.catchTag("NodeStopped", () => Effect.void),
+    Effect.catchDefect((defect) => Effect.logError("the check of the state failed", defect))
+  )
+  const checkDaily = Effect.andThen(
+    Effect.sleep(scanDelayMillis),
+    Effect.forever(Effect.andThen(checkSlowly, Effect.sleep(checkIntervalMillis)))
+  )
+  return Integrity.of({ own, check, maintain: Effect.raceFirst(checkDaily, respondToMarks) })
+})
+
+const notScanned: Scanned = { rowCount: 0, findingCount: 0, findings: [], hasChecksums: false }
+
+/** `health` is from after the comparison, which can meet damage that the scan did not see. */
+function resultOf(
+  member: Pick<CheckedMember, "id" | "nodeName">,
+  scan: Result.Result<Scanned, CheckCalls.Unanswered>,
+  run: ComparisonRun.Run,
+  health: Health | undefined
+): CheckedMember {
+  const scanned = Result.getOrElse(scan, () => notScanned)
+  const differences = run.findings.get(member.id)!
+  const verdict = run.verdicts.get(member.id)
+  const isAlone = run.members.length > 1 && run.absent.size === run.members.length - 1
+  const reason = Result.isFailure(scan)
+    ? scan.failure.message
+    : (run.absent.get(member.id) ??
+      (isAlone ? "no other member could be compared with it" : undefined))
+  const isDamaged =
+    scanned.findingCount > 0 || verdict === "outvoted" || Mark.isConvicted(health?.mark)
+  const withoutFinding = reason === undefined ? "clean" : "notChecked"
+  return {
+    ...member,
+    ...scanned,
+    result: isDamaged ? "damaged" : verdict === "differs" ? "differs" : withoutFinding,
+    ...(reason === undefined ? {} : { reason }),
+    findingCount: scanned.findingCount + differences.count,
+    findings: [...scanned.findings, ...differences.listed].slice(0, listedMax)
+  }
+}
+
+export const layer = Layer.effect(Integrity, make)

@@ -1,0 +1,164 @@
+/**
+ * This member's part in a check: it scans its state, answers a comparison, and accepts a verdict (SPEC §26).
+ * Proof: `test/layers/integrity/Check.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Semaphore from "effect/Semaphore"
+import type { Scanned } from "../../domain/api/CheckApi.ts"
+import { NodeStopped } from "../../domain/engine/Errors.ts"
+import * as PageDigests from "../../domain/integrity/PageDigests.ts"
+import * as RowCheck from "../../domain/integrity/RowCheck.ts"
+import * as StateScan from "../../domain/integrity/StateScan.ts"
+import * as KvMachine from "../../domain/kv/KvMachine.ts"
+import * as Position from "../../domain/raft/Position.ts"
+import { Counters } from "../../domain/telemetry/Counters.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { Scrub } from "../../services/cleanup/Scrub.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import type { MemberCheck } from "../../services/integrity/Integrity.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
+import { StateMachine } from "../../services/requests/StateMachine.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+
+const sliceMillis = 4
+/** In the background, a scan rests this many times as long as it works, so it uses 5 % of the thread. */
+const restFactor = 19
+/** A slice can be long because the process was paused. */
+const restMillisMax = 1_000
+/** A member takes part in this many comparisons at once, and forgets the one that was idle the longest. */
+const comparisonsMax = 16
+
+/** Has its own counters, so that the metrics of decryption show only the work for clients. */
+const makeOpening = Effect.gen(function* () {
+  const { groupId } = yield* Boot
+  const { get: keys } = yield* Keystore
+  return { groupId, keys, counters: new Counters() } satisfies StateScan.Opening
+})
+
+export const make = Effect.gen(function* () {
+  const mark = yield* DamageMark
+  const status = yield* NodeStatus
+  const { scanNow, scanSlowly } = yield* makeScans
+  const own: MemberCheck = {
+    ...(yield* makeComparisons),
+    CheckScan: () => scanNow,
+    CheckHealth: () =>
+      Effect.map(mark.canRebuild, (canRebuild) => ({
+        canRebuild,
+        mark: mark.current(),
+        isReady: unreadyOf(status) === undefined
+      }))
+  }
+  return { own, scanSlowly }
+})
+
+const makeScans = Effect.gen(function* () {
+  const mark = yield* DamageMark
+  const store = yield* StateStore
+  const { counters } = yield* Telemetry
+  const nowMillis = yield* MonotonicClock.now
+  const opening = yield* makeOpening
+  const turn = yield* Semaphore.make(1)
+  /** While a caller waits, the running scan uses half of the thread. */
+  let callerCount = 0
+
+  const run = Effect.gen(function* () {
+    yield* Effect.mapError(store.flush, ({ message: reason }) => new NodeStopped({ reason }))
+    const wasMarked = mark.current() !== undefined
+    const scan = new StateScan.StateScan(opening)
+    const { rowCount } = store.sizeOf(...RowCheck.tables)
+    for (;;) {
+      const startedAt = nowMillis()
+      // A new view has an empty cache, so the scan reads the nodes of the name tree from the file.
+      const slice = Effect.map(store.snapshot, ({ reader }) => {
+        const { count } = scan.findings
+        scan.advance(reader, () => nowMillis() - startedAt >= sliceMillis)
+        if (scan.findings.count > count) mark.set("scan")
+      })
+      yield* Effect.scoped(slice)
+      if (scan.isComplete) break
+      counters.passes.scan = { seenCount: scan.seenCount, rowCount }
+      const restMillis = (nowMillis() - startedAt) * (callerCount > 0 ? 1 : restFactor)
+      yield* Effect.sleep(Math.min(restMillis, restMillisMax))
+    }
+    const { count: findingCount, listed: findings } = scan.findings
+    if (findingCount === 0 && wasMarked) mark.clear("read", "scan")
+    counters.scans += 1
+    const hasChecksums = store.hasChecksums()
+    return { rowCount: scan.seenCount, findingCount, findings, hasChecksums } satisfies Scanned
+  }).pipe(Effect.ensuring(Effect.sync(() => delete counters.passes.scan)))
+
+  const scanSlowly = turn.withPermit(run)
+  const scanNow = Effect.acquireUseRelease(
+    Effect.sync(() => callerCount++),
+    () => scanSlowly,
+    () => Effect.sync(() => callerCount--)
+  )
+  return { scanNow, scanSlowly }
+})
+
+interface Comparison {
+  readonly digests: PageDigests.PageDigests
+  readonly firstFile: unknown
+  readonly stopWatching: () => void
+}
+
+const makeComparisons = Effect.gen(function* () {
+  const engine = yield* RaftEngine
+  const mark = yield* DamageMark
+  const scrub = yield* Scrub
+  const store = yield* StateStore
+  const { readTimeoutMillis } = yield* NodeConfig
+  const opening = yield* makeOpening
+  // A program's own machine may be nondeterministic. A rebuild would hide that, and not cure it.
+  const isDeterministic = (yield* StateMachine).apply === KvMachine.apply
+  const comparisons = new Map<string, Comparison>()
+
+  const end = (id: string) => {
+    comparisons.get(id)?.stopWatching()
+    comparisons.delete(id)
+  }
+  const begin = (): Comparison => {
+    if (comparisons.size >= comparisonsMax) end(comparisons.keys().next().value!)
+    const digests = new PageDigests.PageDigests()
+    const stopWatching = store.watch((changes) => digests.observe(changes))
+    return { digests, stopWatching, firstFile: store.writtenAnew() }
+  }
+  const answerOf = (request: PageDigests.Request) => {
+    const comparison = comparisons.get(request.id) ?? begin()
+    comparisons.delete(request.id)
+    comparisons.set(request.id, comparison)
+    return comparison.digests.answer(request, store.reader, store.writtenAnew(), opening)
+  }
+  return {
+    CheckPage: Effect.fnUntraced(function* (request) {
+      const reached = yield* engine
+        .appliedBeyond(Position.before(request.index))
+        .pipe(RunningClock.timeout(readTimeoutMillis), Effect.option)
+      const halt = engine.halted()
+      if (halt !== undefined) return yield* new NodeStopped({ reason: halt.reason })
+      if (Option.isNone(reached)) return undefined
+      const answer = StateScan.unlessDamaged(() => answerOf(request))
+      if (answer === undefined || answer.page?.digests.includes(PageDigests.damaged))
+        mark.set("read")
+      return answer
+    }),
+    CheckVerdict: ({ id, verdict }) =>
+      Effect.suspend(() => {
+        const comparison = comparisons.get(id)
+        end(id)
+        const isCurrent = comparison !== undefined && comparison.firstFile === store.writtenAnew()
+        if (!isCurrent || verdict === undefined) return Effect.void
+        if (verdict === "equal") mark.clear("differs")
+        else mark.set(isDeterministic ? verdict : "differs")
+        return mark.current() === undefined ? scrub.addChecksums : Effect.void
+      })
+  } satisfies Pick<MemberCheck, "CheckPage" | "CheckVerdict">
+})

@@ -1,0 +1,32 @@
+/** Scans and compares the states of all members (SPEC §26). Proof: `test/e2e/Check.test.ts`. */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
+import * as Connection from "../wire/Connection.ts"
+import * as Procedure from "./Procedure.ts"
+import type { Client } from "./ProcedureClient.ts"
+
+/** The connected node runs an earlier release, so no member was checked. */
+export class CheckUnavailable extends Data.TaggedError("CheckUnavailable")<{
+  /** The node that was asked. */
+  readonly endpoint: string
+}> {
+  override get message(): string {
+    return `the node at ${this.endpoint} runs an earlier release, which has no check; upgrade it, or ask another member`
+  }
+}
+
+export const run = (client: Client) =>
+  Effect.catchTag(client.call("ClusterCheck"), "RequestDied", (failure) =>
+    Effect.fail(
+      Connection.isUnknownRequest(failure)
+        ? new CheckUnavailable({ endpoint: failure.endpoint })
+        : failure
+    )
+  )
+
+/** The errors of a check. A damaged or silent member is not an error, but a part of the result. */
+export type Failure = Effect.Error<ReturnType<typeof run>>
+
+export const make = (client: Client): Procedure.Procedure<ClusterCheck, never, Failure> =>
+  Procedure.make<ClusterCheck, never, Failure, never>(() => run(client))

@@ -1,0 +1,42 @@
+/** SPEC §16: a member behind a slow link catches up after one snapshot. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import type { LogIndex } from "../../../src/domain/Ids.ts"
+import * as Compaction from "../../../src/domain/log/Compaction.ts"
+import { start } from "../../support/Fibers.ts"
+import { elected, inTime, until } from "../../support/FrontedCluster.ts"
+import { put } from "../../support/NodeCalls.ts"
+
+it.effect("the leader keeps its log during a slow transfer, and compacts it afterwards", () =>
+  Effect.gen(function* () {
+    const settings = { compactionEntries: 10, compactionTailEntries: 3 }
+    const {
+      at,
+      cluster,
+      followers: [slow],
+      leader,
+      stop
+    } = yield* elected({ settings })
+    yield* inTime(stop(slow))
+    yield* start(at(leader, Effect.forever(Effect.andThen(put("k", "v"), Effect.sleep(50)))))
+    yield* inTime(Effect.sleep(2_000))
+    const snapshots = new Set<number>()
+    cluster.network.piece = ({ snapshot }) => {
+      snapshots.add(snapshot.index)
+      return Effect.sleep(1_500)
+    }
+    yield* inTime(cluster.start(slow))
+    const log = () => cluster.engine(leader).status()
+    yield* until(() => cluster.applier(slow).position.index >= log().commit - 1)
+    expect(snapshots.size).toBe(1)
+    yield* until(() => log().lastIndex - log().firstIndex <= settings.compactionEntries)
+  })
+)
+
+it("a hold ends at the limit on bytes", () => {
+  const limits = { entriesMax: 10, bytesMax: 1_000, tailEntries: 3 }
+  const [held, last] = [50, 100] as [LogIndex, LogIndex]
+  const through = (first: number, bytes: number) =>
+    Compaction.through({ first: first as LogIndex, last, bytes, held }, last, limits)
+  expect([through(1, 1_000), through(1, 1_001), through(51, 1_001)]).toEqual([undefined, 50, 97])
+})

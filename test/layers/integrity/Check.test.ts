@@ -1,0 +1,245 @@
+/** SPEC §26: the scan and the comparison find damage, and only damage. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type { Table } from "../../../src/domain/state/StateTransaction.ts"
+import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
+import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
+import { IntegritySurvey } from "../../../src/services/integrity/IntegritySurvey.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+import { Watch } from "../../../src/services/requests/Watch.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { start } from "../../support/Fibers.ts"
+import { elected, founders, inTime, until } from "../../support/FrontedCluster.ts"
+import { cutOver, enableStorage, put, text } from "../../support/NodeCalls.ts"
+import type { TestClusterOptions } from "../../support/TestCluster.ts"
+
+const keyCount = 600
+const flipLast = (value: Uint8Array) => value.with(-1, value.at(-1)! ^ 1)
+
+const filled = Effect.fnUntraced(function* (
+  isSealed: boolean,
+  options: Partial<TestClusterOptions> = {}
+) {
+  const fronted = yield* elected({ level: 11, rebuild: {}, ...options })
+  const { at, cluster, leader } = fronted
+  if (isSealed) yield* inTime(at(leader, Effect.andThen(enableStorage, cutOver)))
+  const puts = Array.from({ length: keyCount }, (_, n) => put(`k${n}`, "value"))
+  yield* inTime(at(leader, Effect.all(puts, { concurrency: "unbounded" })))
+  for (const name of founders) yield* inTime(cluster.engine(name).readIndex)
+  const storeOf = (name: string) => Context.get(cluster.services(name), StateStore)
+  return {
+    ...fronted,
+    storeOf,
+    /** Changes one member's row behind the back of its applier. */
+    alter: (
+      name: string,
+      key: string,
+      change: (value: Uint8Array) => Uint8Array | undefined,
+      table: Table = "kv"
+    ) =>
+      storeOf(name).transact((transaction) => {
+        const value = change(transaction.get(table, text(key))!)
+        if (value === undefined) transaction.remove(table, text(key))
+        else transaction.put(table, text(key), value)
+      }),
+    markOf: (name: string) => Context.get(cluster.services(name), NodeStatus).read().damage?.reason,
+    halted: () => cluster.openNames.filter((name) => cluster.engine(name).halted() !== undefined),
+    check: (name = leader) =>
+      Effect.map(
+        inTime(
+          at(
+            name,
+            IntegritySurvey.use(({ check }) => check)
+          )
+        ),
+        (check) => ({
+          ...check,
+          byName: Object.fromEntries(
+            check.members.map(({ findings, nodeName, result }) => [
+              nodeName,
+              [
+                result,
+                ...findings.map(
+                  ({ key, problem, table }) => `${problem} ${table}/${Buffer.from(key)}`
+                )
+              ].join(", ")
+            ])
+          )
+        })
+      )
+  }
+})
+
+const aWhile = inTime(Effect.sleep(6_000))
+
+describe("a check", () => {
+  it.effect("compares every row of healthy members", () =>
+    Effect.gen(function* () {
+      const { check, followers } = yield* filled(true)
+      expect(yield* check(followers[0])).toMatchObject({
+        isClean: true,
+        comparedCount: keyCount,
+        writtenCount: 0
+      })
+    })
+  )
+
+  it.effect("raises no alarm under writes, with a lagging member and a cutover", () =>
+    Effect.gen(function* () {
+      const { at, check, cluster, followers, leader, markOf } = yield* filled(false)
+      yield* inTime(
+        cluster.on(
+          leader,
+          Watch.use(({ keep }) => keep({}))
+        )
+      )
+      const slow = cluster.memberId(followers[0])
+      cluster.network.fate = ({ to }) => [to === slow ? 70 : 3]
+      let count = 0
+      const write = Effect.suspend(() => put(`k${(count++ % 5) * 200}`, `${count}`))
+      yield* start(at(leader, Effect.forever(write)))
+      yield* start(
+        at(leader, Effect.all([Effect.sleep(400), enableStorage, Effect.sleep(400), cutOver]))
+      )
+      for (const name of founders) {
+        const { isClean, writtenCount } = yield* check(name)
+        expect({ isClean, wasBusy: writtenCount > 0 }).toEqual({ isClean: true, wasBusy: true })
+      }
+      expect(founders.map(markOf)).toEqual([undefined, undefined, undefined])
+    })
+  )
+
+  for (const [what, change] of [
+    ["an altered", flipLast],
+    ["a lost", () => undefined]
+  ] as const) {
+    it.effect(`outvotes a leader with ${what} row, which then stops`, () =>
+      Effect.gen(function* () {
+        const { alter, check, followers, halted, leader } = yield* filled(false)
+        alter(leader, "k99", change)
+        expect(yield* check()).toMatchObject({
+          isClean: false,
+          byName: {
+            [leader]: "damaged, outvoted kv/k99",
+            [followers[0]]: "clean",
+            [followers[1]]: "clean"
+          }
+        })
+        yield* aWhile
+        expect(halted()).toEqual([leader])
+      })
+    )
+  }
+
+  it.effect("does not count a silent member, and only alerts without a majority", () =>
+    Effect.gen(function* () {
+      const {
+        alter,
+        at,
+        check,
+        followers: [away, other],
+        halted,
+        leader,
+        markOf,
+        stop
+      } = yield* filled(false)
+      yield* inTime(stop(away))
+      expect(yield* check()).toMatchObject({
+        isClean: false,
+        byName: { [away]: "notChecked", [other]: "clean" }
+      })
+      alter(other, "k7", flipLast)
+      const differs = "differs, differs kv/k7"
+      expect((yield* check()).byName).toMatchObject({ [leader]: differs, [other]: differs })
+      yield* aWhile
+      expect([halted(), markOf(leader), markOf(other)]).toEqual([[], "differs", "differs"])
+      yield* inTime(at(leader, put("k7", "again")))
+      yield* check()
+      expect([markOf(leader), markOf(other)]).toEqual([undefined, undefined])
+    })
+  )
+
+  it.effect("stops no member if each is outvoted on another row", () =>
+    Effect.gen(function* () {
+      const { alter, check, halted, markOf } = yield* filled(false)
+      for (const [at, name] of founders.entries()) alter(name, `k${at}`, flipLast)
+      expect((yield* check()).byName.n2).toBe("differs, outvoted kv/k1")
+      yield* aWhile
+      expect([halted(), founders.map(markOf)]).toEqual([[], ["differs", "differs", "differs"]])
+    })
+  )
+
+  it.effect("keeps the last copies running, and clears the marks once the key is overwritten", () =>
+    Effect.gen(function* () {
+      const { alter, at, check, halted, leader, markOf } = yield* filled(true)
+      for (const name of founders) alter(name, "k300", flipLast)
+      expect(Object.values((yield* check()).byName)).toEqual(
+        founders.map(() => "damaged, damaged kv/k300")
+      )
+      yield* aWhile
+      expect([halted(), founders.map(markOf)]).toEqual([[], ["scan", "scan", "scan"]])
+      yield* inTime(at(leader, put("k300", "again")))
+      yield* aWhile
+      expect([(yield* check()).isClean, halted()]).toEqual([true, []])
+    })
+  )
+
+  it.effect("stops only one of two damaged members", () =>
+    Effect.gen(function* () {
+      const { alter, check, halted } = yield* filled(true)
+      for (const name of ["n2", "n3"]) alter(name, "k1", flipLast)
+      yield* check()
+      yield* aWhile
+      expect(halted()).toEqual(["n2"])
+    })
+  )
+
+  it.effect("finds a record that lies under a wrong key", () =>
+    Effect.gen(function* () {
+      const { alter, check } = yield* filled(false)
+      alter("n2", "A", () => text("a record"), "sidecar")
+      expect((yield* check()).byName.n2).toBe("damaged, damaged metadata/")
+    })
+  )
+
+  it.effect("adds checksums at level 12, only to members that are equal", () =>
+    Effect.gen(function* () {
+      const { alter, check, cluster, followers, leader, storeOf } = yield* filled(false)
+      const hasChecksums = () => [leader, ...followers].map((name) => storeOf(name).hasChecksums())
+      yield* check()
+      yield* inTime(
+        cluster.on(
+          leader,
+          ClusterAdmin.use(({ raiseLevel }) => raiseLevel)
+        )
+      )
+      expect(hasChecksums()).toEqual([false, false, false])
+      alter(followers[1], "k1", flipLast)
+      yield* check()
+      expect(hasChecksums()).toEqual([true, true, false])
+    }).pipe(Effect.provideService(LevelLimit, 12))
+  )
+})
+
+for (const [isSealed, reason] of [
+  [true, "scan"],
+  [false, "outvoted"]
+] as const) {
+  it.effect(`the background finds damage (${reason}), and the member rebuilds its state`, () =>
+    Effect.gen(function* () {
+      const settings = { scanDelayMillis: 1_000, checkIntervalMillis: 3_000 }
+      const { alter, check, cluster, halted, leader, markOf, serve, stop } = yield* filled(
+        isSealed,
+        { settings }
+      )
+      yield* aWhile
+      alter(leader, "k500", flipLast)
+      yield* until(() => halted().length > 0)
+      expect([halted(), markOf(leader)]).toEqual([[leader], reason])
+      expect(cluster.leader()).toBeDefined()
+      yield* inTime(Effect.all([stop(leader), cluster.start(leader), serve(leader)]))
+      expect((yield* check()).isClean).toBe(true)
+    })
+  )
+}
