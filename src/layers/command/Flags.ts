@@ -259,6 +259,14 @@ export const rebuildState = Flag.Boolean("rebuild-state").pipe(
   Flag.withDefault(false)
 )
 
+/** Like `rebuildState`, this flag is meant for one start. */
+export const forgetRollback = Flag.Boolean("forget-rollback").pipe(
+  Flag.withDescription(
+    "Vote again after a faulty leader made this member's log look rolled back; never pass it for a restored volume"
+  ),
+  Flag.withDefault(false)
+)
+
 const count = (name: string, min: number, withDefault: number) =>
   Flag.Int(name).pipe(
     Flag.withFallbackConfig(Config.Int(variableOf(name))),

@@ -108,7 +108,7 @@ const make = Effect.gen(function* () {
         : Effect.andThen(Effect.sleep(tickMillis), offer(input))
     )
   const snapshot = yield* Snapshots.makeReceive(driver, ask)
-  const donate = yield* StateDonor.make(raft, driver)
+  const donate = yield* StateDonor.make(raft, driver, holdFor)
   transport.attach({ ...makeReceiver({ driver, inbox, counters }), snapshot, donate })
   driver.writer.judgeCandidacy()
   driver.members.begin()

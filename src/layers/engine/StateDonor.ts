@@ -14,12 +14,13 @@ import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { Receiver } from "../../services/peer/Transport.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import type { CatchUpHold } from "./CatchUpHold.ts"
 import type { Driver } from "./Driver.ts"
 import * as SnapshotSource from "./SnapshotSource.ts"
 
 type Needs = Exclude<Effect.Services<ReturnType<typeof SnapshotSource.open>>, Scope.Scope>
 
-export const make = Effect.fnUntraced(function* (raft: Raft, driver: Driver) {
+export const make = Effect.fnUntraced(function* (raft: Raft, driver: Driver, holdFor: CatchUpHold) {
   const { groupId, memberId: from } = yield* Boot
   const mark = yield* DamageMark
   const store = yield* StateStore
@@ -32,6 +33,7 @@ export const make = Effect.fnUntraced(function* (raft: Raft, driver: Driver) {
       const source = yield* SnapshotSource.open(groupId)
       if (source === undefined) return
       const { bytes, snapshot } = source
+      yield* holdFor(to, snapshot.index)
       // The term is read after the view, so it is at least the term that committed the view's last entry.
       yield* send({ _tag: "InstallSnapshot", from, to, term: raft.status().term, snapshot }, bytes)
       report({ _tag: "SnapshotSent", peer: to, index: snapshot.index })

@@ -32,6 +32,7 @@ const make = Effect.gen(function* () {
   const rebuilds = yield* makeRebuilds(Deferred.await(stop))
   const changed = Latch.makeUnsafe(false)
   let current = storedMark(local)
+  const isMarked = Latch.makeUnsafe(current !== undefined)
   if (current !== undefined) report({ _tag: "DamageMarked", reason: current })
 
   // After a failed write the log refuses all writes, so the engine reports the failure.
@@ -45,16 +46,19 @@ const make = Effect.gen(function* () {
 
   const mark: DamageMark["Service"] = {
     current: () => current,
+    marked: isMarked.await,
     set: (reason) => {
       if (!Mark.isGraver(reason, current)) return
       current = reason
       report({ _tag: "DamageMarked", reason })
+      isMarked.openUnsafe()
       changed.openUnsafe()
     },
     clear: (...reasons) => {
       if (current === undefined || !reasons.includes(current)) return
       report({ _tag: "DamageCleared", reason: current })
       current = undefined
+      isMarked.closeUnsafe()
       changed.openUnsafe()
     },
     canRebuild: Effect.sync(() => rebuilds.obstacle() === undefined),

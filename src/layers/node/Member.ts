@@ -96,6 +96,11 @@ export interface Options extends Sealog.LmdbOptions {
    * for one start only. A member that has found damage rebuilds its state without this option.
    */
   readonly rebuildState?: boolean | undefined
+  /**
+   * If true, a member that has noticed a rollback of its log votes again. Pass it for one start, and only if
+   * the leader was at fault: with a restored volume, acknowledged writes can be lost.
+   */
+  readonly forgetRollback?: boolean | undefined
 }
 
 /** Opens a cluster member that runs your own state machine. Use `Replica` to propose and read. */
@@ -143,6 +148,8 @@ export interface MemoryOptions extends Sealog.Options {
   readonly cluster: MemoryCluster
   /** The source of randomness for key ids, keys and identities. The default is the operating system. */
   readonly csprng?: Layer.Layer<Csprng> | undefined
+  /** The same as {@link Options.forgetRollback}. */
+  readonly forgetRollback?: boolean | undefined
   /** The same as {@link Options.rebuildState}. */
   readonly rebuildState?: boolean | undefined
 }

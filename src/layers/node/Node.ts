@@ -18,6 +18,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import type { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { ForgetsRollback } from "../../services/integrity/ForgetsRollback.ts"
 import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
 import { ClientEndpoint } from "../../services/node/ClientEndpoint.ts"
 import type { Csprng } from "../../services/node/Csprng.ts"
@@ -99,12 +100,13 @@ export const isolated = <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E,
 
 /** Like {@link isolated}, and also provides the options `nodeName` and `beginSealed` as services. */
 export const isolatedAs =
-  ({ beginSealed = false, nodeName, rebuildState }: Named) =>
+  ({ beginSealed = false, forgetRollback = false, nodeName, rebuildState }: Named) =>
   <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
     isolated(
       Layer.provide(node, [
         Layer.succeed(OwnName, nodeName),
         Layer.succeed(BeginsSealed, beginSealed),
+        Layer.succeed(ForgetsRollback, forgetRollback),
         rebuildState === true ? forcedRebuild : Layer.empty
       ])
     )
@@ -123,6 +125,7 @@ interface Pulling {
 
 interface Named {
   readonly rebuildState?: boolean | undefined
+  readonly forgetRollback?: boolean | undefined
   readonly nodeName: NodeName
   readonly beginSealed?: boolean | undefined
 }

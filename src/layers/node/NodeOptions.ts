@@ -19,6 +19,7 @@ import { invalid } from "./SettingRules.ts"
 interface Options extends NodeParts.Options {
   readonly nodeName: NodeName
   readonly rebuildState?: boolean | undefined
+  readonly forgetRollback?: boolean | undefined
   readonly settings?: NodeSettingsInput | undefined
   readonly routineLogLevel?: NodeEvent.RoutineLevel | undefined
 }
@@ -48,7 +49,7 @@ export const warnOfMemberOptions = (options: Options): Effect.Effect<void> => {
 const names = new Set([
   ...["nodeName", "settings", "beginSealed", "directory", "disk", "cluster", "csprng"],
   ...memberNames,
-  ...["routineLogLevel", "machinePrefixes", "parts", "rebuildState"]
+  ...["routineLogLevel", "machinePrefixes", "parts", "rebuildState", "forgetRollback"]
 ])
 
 /** Whether the node has no source of keys. A keystore of the program can have a source of its own. */
@@ -73,8 +74,8 @@ export const check = Effect.fnUntraced(function* (options: Options) {
   if (typeof (options.beginSealed ?? false) !== "boolean") {
     return yield* invalid("beginSealed", "true or false")
   }
-  if (typeof (options.rebuildState ?? false) !== "boolean") {
-    return yield* invalid("rebuildState", "true or false")
+  for (const name of ["rebuildState", "forgetRollback"] as const) {
+    if (typeof (options[name] ?? false) !== "boolean") return yield* invalid(name, "true or false")
   }
   if (!NodeParts.isReplacements(options.parts ?? {})) {
     return yield* invalid(

@@ -28,6 +28,7 @@ export const command = Command.make(
     ...KekSource.flags,
     beginInPlaintext: Flags.beginInPlaintext,
     rebuildState: Flags.rebuildState,
+    forgetRollback: Flags.forgetRollback,
     ballastBytes: Flags.ballastBytes,
     compactionEntries: Flags.compactionEntries,
     compactionTailEntries: Flags.compactionTailEntries,

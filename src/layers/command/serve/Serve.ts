@@ -73,6 +73,7 @@ export interface ServeOptions extends KekSource.KekFlags, Metrics.Options {
    */
   readonly beginInPlaintext: boolean
   readonly rebuildState?: boolean | undefined
+  readonly forgetRollback?: boolean | undefined
   readonly ballastBytes: number
   readonly compactionEntries: number
   readonly compactionTailEntries: number
@@ -141,8 +142,8 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   const { kekVariable: variable } = options
   const kekText = variable && env[variable]
   // The limit of one automatic rebuild a day bounds this loop.
-  for (let { rebuildState } = options; ; rebuildState = false) {
-    const opening = runNode({ ...options, ...state.announced, rebuildState }, state)
+  for (let spent = {}; ; spent = { rebuildState: false, forgetRollback: false }) {
+    const opening = runNode({ ...options, ...state.announced, ...spent }, state)
     yield* Effect.catchIf(
       opening,
       (error) => error instanceof MustReopen,
@@ -203,6 +204,7 @@ const runNode = Effect.fnUntraced(function* (options: ServeOptions, state: Proce
       ...peers,
       admission,
       rebuildState,
+      forgetRollback: options.forgetRollback,
       beginSealed: !options.beginInPlaintext
     }).pipe(Layer.provide(kek))
   ).pipe(
