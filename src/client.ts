@@ -114,7 +114,7 @@ export {
   MemberIsThere,
   type Result as ReplaceMemberResult
 } from "./layers/operations/ReplaceMember.ts"
-export { RewriteNotSeen } from "./layers/operations/RewriteWait.ts"
+export { RewriteIncomplete, RewriteNotSeen } from "./layers/operations/RewriteWait.ts"
 
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 
@@ -173,6 +173,7 @@ export {
   ValueCorrupted,
   ValueTooLarge
 } from "./domain/kv/Errors.ts"
+export type { LostKeys } from "./domain/kv/LostKeys.ts"
 /** Errors of leases and locks. */
 export {
   LeaseFull,

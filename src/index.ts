@@ -176,7 +176,7 @@ export type {
   Event as RetireDekEvent,
   Options as RetireDekOptions
 } from "./layers/operations/RetireDek.ts"
-export { RewriteNotSeen } from "./layers/operations/RewriteWait.ts"
+export { RewriteIncomplete, RewriteNotSeen } from "./layers/operations/RewriteWait.ts"
 export {
   SnapshotFileUnreadable,
   SnapshotKeyMissing,
@@ -315,6 +315,7 @@ export {
   ValueCorrupted,
   ValueTooLarge
 } from "./domain/kv/Errors.ts"
+export type { LostKeys } from "./domain/kv/LostKeys.ts"
 /** Errors of leases. Nothing was changed. */
 export {
   LeaseFull,

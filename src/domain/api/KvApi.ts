@@ -90,6 +90,12 @@ export const Span = Schema.Union([
   Schema.TaggedStruct("Prefix", { prefix: Schema.Uint8Array })
 ])
 
+const LostKeys = Schema.Struct({
+  key: Schema.optionalKey(Schema.Uint8Array),
+  after: Schema.optionalKey(Schema.Uint8Array),
+  before: Schema.optionalKey(Schema.Uint8Array)
+})
+
 const Operator = Schema.Literals(["equal", "notEqual", "less", "greater"])
 
 export const Compare = Schema.Union([
@@ -179,11 +185,14 @@ export class KvApi extends RpcGroup.make(
       continuation: Schema.optionalKey(Schema.Uint8Array),
       stale: Schema.Boolean,
       /** Earlier releases ignore this field. */
-      withLease: Schema.optionalKey(Schema.Boolean)
+      withLease: Schema.optionalKey(Schema.Boolean),
+      /** Earlier releases ignore this field. */
+      skipsDamaged: Schema.optionalKey(Schema.Boolean)
     },
     /** `continuation` is absent on the last page. */
     success: Schema.Struct({
       entries: Schema.Array(FoundEntry),
+      lost: Schema.optionalKey(Schema.Array(LostKeys)),
       revision: Revision,
       continuation: Schema.optionalKey(Schema.Uint8Array)
     }),

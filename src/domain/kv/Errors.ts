@@ -187,6 +187,6 @@ export class ValueCorrupted extends Schema.TaggedError<ValueCorrupted>()("ValueC
   ])
 }) {
   override get message() {
-    return `a value stored at revision ${this.revision} in group ${this.groupId} is damaged (${this.reason}); restore this node from its peers, or the cluster from a backup`
+    return `a value stored at revision ${this.revision} in group ${this.groupId} is damaged (${this.reason}); run \`sealog check\` to find the damaged keys. If no member has a good copy, restore a backup, or save the other keys with \`sealog kv export --skip-damaged\``
   }
 }

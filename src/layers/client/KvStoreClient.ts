@@ -35,12 +35,19 @@ const make = Effect.gen(function* () {
     continuation,
     limit,
     room,
+    skipsDamaged,
     span,
     stale = false,
     withLease
   }) =>
     KeyWrites.unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () => {
-      const query = { span, limit, stale, ...(continuation && { continuation }) }
+      const query = {
+        span,
+        limit,
+        stale,
+        ...(skipsDamaged === true && { skipsDamaged }),
+        ...(continuation && { continuation })
+      }
       const page = retryRead(call("KvRange", withLease === true ? { ...query, withLease } : query))
       return inRoom(room, Limits.answerBytesMax, page, ({ entries }) =>
         entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)

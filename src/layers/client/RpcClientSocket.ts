@@ -96,8 +96,8 @@ const keysBy = (call: Calls.Call) => ({
    * Reads one page. Pass its continuation to read the next page. The read is linearizable unless `stale` is
    * set.
    */
-  range: ({ continuation, limit, span, stale = false }: RangeOptions) => {
-    const query = { span, limit, stale }
+  range: ({ continuation, limit, skipsDamaged, span, stale = false }: RangeOptions) => {
+    const query = { span, limit, stale, ...(skipsDamaged === true && { skipsDamaged }) }
     return unlessRefused(
       Command.rangeRefusalOf({ span, limit, continuation }),
       call("KvRange", continuation === undefined ? query : { ...query, continuation })

@@ -10,6 +10,7 @@ import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
+import * as SkipDamaged from "./SkipDamaged.ts"
 import * as Snapshot from "./Snapshot.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
 
@@ -26,13 +27,14 @@ export const command = Command.make(
       Flag.withDescription("Directory to create for the new cluster")
     ),
     ...KekSource.flags,
-    keepsAccess: Snapshot.keepsAccess
+    keepsAccess: Snapshot.keepsAccess,
+    skipsDamaged: SkipDamaged.flag
   },
-  Effect.fnUntraced(function* ({ directory, into, keepsAccess, ...flags }) {
+  Effect.fnUntraced(function* ({ directory, into, keepsAccess, skipsDamaged, ...flags }) {
     yield* ConfigFile.requireComplete(flags)
     const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
     const result = yield* Effect.provide(
-      Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess }))),
+      Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess, skipsDamaged }))),
       yield* KekSource.layerOf(flags)
     )
     const { clusterId, head, incomplete, kept: position, keyCount, survivor } = result
@@ -56,6 +58,7 @@ export const command = Command.make(
         lastTerm,
         lastIndex,
         commitIndex,
+        ...(yield* SkipDamaged.report(result)),
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
       text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s log up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess, result)}`

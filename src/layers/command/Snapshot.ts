@@ -19,6 +19,7 @@ import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
+import * as SkipDamaged from "./SkipDamaged.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
 
 const file = Argument.String("FILE").pipe(
@@ -164,23 +165,38 @@ const restore = Command.make(
     nodeName: Flags.nodeName,
     ...KekSource.flags,
     keepsAccess,
+    skipsDamaged: SkipDamaged.flag,
     ...authenticationFlags
   },
   Effect.fnUntraced(function* ({ file: path, ...flags }) {
-    const { directory, keepsAccess, nodeName } = flags
+    const { directory, keepsAccess, nodeName, skipsDamaged } = flags
     yield* ConfigFile.requireComplete(flags)
     const SnapshotRestore = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
     const input = yield* SnapshotReading.opened(path)
     const result = yield* Effect.provide(
       Progress.followReading(
-        SnapshotRestore.make({ input, directory, nodeName, keepsAccess, authentication: flags })
+        SnapshotRestore.make({
+          input,
+          directory,
+          nodeName,
+          keepsAccess,
+          skipsDamaged,
+          authentication: flags
+        })
       ),
       yield* KekSource.layerOf(flags)
     )
     const { clusterId, head, isAuthenticated: authenticated, keyCount } = result
     const kek = head.slot === undefined ? "" : " and the KEK"
     yield* Output.answer({
-      json: { directory, keyCount, clusterId, authenticated, from: jsonOf(head) },
+      json: {
+        directory,
+        keyCount,
+        clusterId,
+        authenticated,
+        from: jsonOf(head),
+        ...(yield* SkipDamaged.report(result))
+      },
       text: `${directory} has ${keyCount} keys, restored from ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${accessNote(keepsAccess, result)}`
     })
   })

@@ -22,6 +22,9 @@ interface Destination {
   readonly lastIndex: LogIndex
 }
 
+/** Notes describe this machine, so they stay in its directory. */
+const isNote = (name: string): boolean => name.startsWith("note/")
+
 /** Tracks the current location of a log. A new instance is created each time a directory is opened. */
 export class MovableLog {
   private readonly groupId: GroupId
@@ -59,7 +62,7 @@ export class MovableLog {
     return {
       entry: (index) => current().entry(index),
       extent: () => current().extent(),
-      record: (name) => current().record(name),
+      record: (name) => (isNote(name) ? tables : current()).record(name),
       commit: (changes) => this.betweenCommits(Effect.suspend(() => this.commit(changes))),
       writeAnew: (recordOf) =>
         this.betweenCommits(Effect.suspend(() => current().writeAnew(recordOf)))
@@ -91,7 +94,9 @@ export class MovableLog {
   }
 
   private commit(changes: LogChanges): Effect.Effect<void, unknown> {
-    if (this.destination === undefined) return this.own.commit(changes)
+    const isOnlyNotes =
+      changes.records.length > 0 && changes.records.every(({ name }) => isNote(name))
+    if (this.destination === undefined || isOnlyNotes) return this.own.commit(changes)
     const pointer = changes.records.filter(({ name }) => name === "snapshotPointer")
     const directoryChanges = LogPrefix.changesOf(changes.operation, undefined, pointer)
     const databaseCommit = this.destination.tables.commit(changes)

@@ -16,6 +16,7 @@ import { SharedLogNotSealed } from "../../domain/database-log/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as LocalRecord from "../../domain/log/LocalRecord.ts"
+import * as Note from "../../domain/log/Note.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { movedFormat } from "../../domain/state/Errors.ts"
@@ -52,11 +53,12 @@ const inspect = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
   return snapshot
 })
 
-/** Replaces the state on this machine with the snapshot. */
-const restoreState = Effect.fnUntraced(function* <E>(
+/** Writes the snapshot beside the state on this machine. */
+const stageSnapshot = Effect.fnUntraced(function* <E>(
   groupId: GroupId,
   { tables }: LeaderLog.LeaderLog,
-  snapshot: Snapshot<E> | undefined
+  snapshot: Snapshot<E> | undefined,
+  { isLastCopy }: { readonly isLastCopy: boolean }
 ) {
   const record = tables.record("local")
   invariant(
@@ -69,12 +71,28 @@ const restoreState = Effect.fnUntraced(function* <E>(
   const { hasSealedSnapshot } = (yield* SharedSealing).stored
   const bytes = hasSealedSnapshot ? yield* SharedSnapshot.unseal(snapshot.bytes) : snapshot.bytes
   const keystore = yield* Keystore
-  const stagedState = yield* SnapshotInstall.receive(
-    { groupId, clusterId, keystore, isLastCopy: true },
-    bytes
-  )
-  yield* SnapshotInstall.install(stagedState)
+  return yield* SnapshotInstall.receive({ groupId, clusterId, keystore, isLastCopy }, bytes)
 })
+
+/**
+ * Replaces a damaged state with the snapshot, or with an empty state if the log is whole. The engine then
+ * replays the log. If the snapshot is damaged too, the state and its mark stay.
+ */
+const rebuildState = Effect.fnUntraced(function* <E>(
+  groupId: GroupId,
+  log: LeaderLog.LeaderLog,
+  snapshot: Snapshot<E> | undefined
+) {
+  const local = yield* RaftLogStore
+  const store = yield* StateStore
+  const staging =
+    snapshot === undefined
+      ? yield* Effect.tap(store.stage, ({ complete }) => complete)
+      : (yield* stageSnapshot(groupId, log, snapshot, { isLastCopy: false })).staging
+  yield* store.install(staging, local.replaceState(staging.generation))
+  yield* (yield* LocalStore).writeNote(Note.damage, undefined)
+  yield* Effect.logWarning("the state was damaged, so it is rebuilt from the database")
+}, Effect.scoped)
 
 /**
  * Checks that the last locally applied entry is still in the database. If the log has been trimmed past that
@@ -89,7 +107,22 @@ const reconcileState = Effect.fnUntraced(function* (groupId: GroupId, log: Leade
     index: applied?.index ?? Position.noIndex
   }
   yield* Effect.catchTag(log.confirm(after), "SharedLogTrimmed", () =>
-    Effect.scoped(restoreState(groupId, log, snapshot))
+    stageSnapshot(groupId, log, snapshot, { isLastCopy: true }).pipe(
+      Effect.flatMap(SnapshotInstall.install),
+      Effect.scoped
+    )
+  )
+  const { readNote } = yield* LocalStore
+  const isMarked = Result.getOrElse(
+    Result.try(() => readNote(Note.damage) !== undefined),
+    () => true
+  )
+  if (!isMarked) return
+  yield* Effect.catchTag(
+    rebuildState(groupId, log, snapshot),
+    ["SnapshotCorrupted", "SpaceLow"],
+    ({ message }) =>
+      Effect.logWarning(`the damaged state cannot be rebuilt from the database: ${message}`)
   )
 })
 
@@ -122,8 +155,11 @@ const open = Effect.fnUntraced(function* (groupId: GroupId) {
     replaceState: (generation) =>
       Effect.andThen(local.replaceState(generation), store.replaceState(generation))
   })
+  // Notes describe this machine, so they stay in its directory.
+  const { readNote, writeNote } = yield* LocalStore
   return Context.make(SharedLead, lead).pipe(
     Context.merge(context),
+    Context.add(LocalStore, { ...Context.get(context, LocalStore), readNote, writeNote }),
     Context.add(RaftLogStore, combinedStore)
   )
 })

@@ -70,10 +70,7 @@ export const open = (
       return isTrusted ? Effect.void : Effect.fail(new StateDamaged({ detail }))
     })
     yield* requireTrusted
-    const { reader, rowCountOf }: CopyCheck.View = yield* Effect.flatMap(
-      StateStore,
-      (store) => store.snapshot
-    )
+    const { reader, rowCountOf } = yield* Effect.flatMap(StateStore, (store) => store.snapshot)
     const state = yield* Effect.tapError(
       Effect.fromResult(ReplicatedState.load(reader, groupId)),
       setMark

@@ -38,15 +38,22 @@ const make = Effect.gen(function* () {
   const askOthers = yield* OtherCopies.make
   const { together } = store
   const attemptWrites = together && makeWriteAll(together.writeAll, orAtLeader.proposal)
+  const range = (options: RangeOptions) =>
+    OtherCopies.onDamage(here("KvRange", store.range(options)), (damage) =>
+      askOthers(damage, (member) => rangeAt(member, options), options)
+    )
   return KvStore.of({
     get: (key, options) =>
       OtherCopies.onDamage(here("KvGet", store.get(key, options)), (damage) =>
         askOthers(damage, (member) => getAt(member, key, options), options)
       ),
     range: (options) =>
-      OtherCopies.onDamage(here("KvRange", store.range(options)), (damage) =>
-        askOthers(damage, (member) => rangeAt(member, options), options)
-      ),
+      options.skipsDamaged === true
+        ? OtherCopies.onDamage(range({ ...options, skipsDamaged: false }), () =>
+            // The first attempt still holds the room.
+            here("KvRange", store.range({ ...options, room: undefined }))
+          )
+        : range(options),
     put: (key, value, options) =>
       leader(
         "KvPut",

@@ -9,7 +9,10 @@
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { PlatformError } from "effect/PlatformError"
+import type { Revision } from "../../domain/Ids.ts"
+import { KeyTooLarge, ValueCorrupted } from "../../domain/kv/Errors.ts"
 import { type ExportSummary, ExportWriter } from "../../domain/kv/ExportFormat.ts"
+import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
 import * as NewFile from "./NewFile.ts"
@@ -42,7 +45,11 @@ export interface Source {
   readonly range: (options: RangeOptions) => Effect.Effect<RangePage, Error>
   /** The approximate number of keys, if it is known. */
   readonly keyCount?: Effect.Effect<number | undefined, Error>
+  /** Leaves out the keys that no member can read, instead of failing. */
+  readonly skipsDamaged?: boolean
 }
+
+export type Summary = ExportSummary & Pick<RangePage, "lost">
 
 /** The maximum number of key-value pairs per page. A page has fewer pairs if they are large. */
 const pageEntries = 1_000
@@ -74,25 +81,59 @@ const exportAll = Effect.fnUntraced(function* <E>(
 ) {
   const writer = new ExportWriter()
   const progress = yield* ProgressMeter.count({ unit: "keys", totalIs: "about" }, source.keyCount)
-  let page = yield* source.range({ span: Span.all, limit: pageEntries })
-  // Write the header only after the first read, so that a refused export writes nothing.
-  yield* write(writer.header())
-  let [firstRevision, lastRevision] = [page.revision, page.revision]
-  let count = page.entries.length
-  progress.add(count)
-  yield* write(writer.entries(page.entries))
-  while (page.continuation !== undefined) {
-    const { continuation } = page
-    page = yield* source.range({ span: Span.all, limit: pageEntries, continuation })
-    // With stale reads, the revision can decrease, because the next page might come from a lagging node.
-    if (page.revision < firstRevision) firstRevision = page.revision
-    if (page.revision > lastRevision) lastRevision = page.revision
-    count += page.entries.length
-    progress.add(page.entries.length)
-    yield* write(writer.entries(page.entries))
-  }
-  const revisions = { firstRevision, lastRevision }
-  yield* write(writer.end(revisions))
-  const summary: ExportSummary = { count, ...revisions }
+  let revisions: Omit<ExportSummary, "count"> | undefined
+  const range: Source["range"] = (options) =>
+    Effect.map(source.range(options), (page) => {
+      const { firstRevision = page.revision, lastRevision = page.revision } = revisions ?? {}
+      // With stale reads, the revision can decrease, because the next page might come from a lagging node.
+      revisions = {
+        firstRevision: Math.min(firstRevision, page.revision) as Revision,
+        lastRevision: Math.max(lastRevision, page.revision) as Revision
+      }
+      return page
+    })
+  const { skipsDamaged = false } = source
+  const lost: Array<LostKeys> = []
+  let count = 0
+  let continuation: Uint8Array | undefined
+  do {
+    const page = yield* range({ span: Span.all, limit: pageEntries, continuation, skipsDamaged })
+    // Write the header only after the first read, so that a refused export writes nothing.
+    if (continuation === undefined) yield* write(writer.header())
+    const entries = [...page.entries]
+    for (const keys of page.lost ?? []) {
+      const copies = yield* readAlone(range, keys)
+      if (copies === undefined) lost.push(keys)
+      else entries.push(...copies)
+    }
+    if (page.lost !== undefined) entries.sort((a, b) => Buffer.compare(a.key, b.key))
+    count += entries.length
+    progress.add(entries.length)
+    yield* write(writer.entries(entries))
+    continuation = page.continuation
+  } while (continuation !== undefined)
+  yield* write(writer.end(revisions!))
+  const summary: Summary = { count, ...revisions!, ...(skipsDamaged && { lost }) }
   return summary
 }, Effect.scoped)
+
+/**
+ * Reads lost keys by themselves, because another member may be damaged elsewhere in the same page. Returns
+ * `undefined` unless that read finds them all.
+ */
+function readAlone(
+  range: Source["range"],
+  { after, before, key }: LostKeys
+): Effect.Effect<RangePage["entries"] | undefined, Error> {
+  const span: Span.Span =
+    key === undefined ? { _tag: "Between", from: new Uint8Array(), until: before } : Span.only(key)
+  return range({ span, limit: pageEntries, continuation: after }).pipe(
+    Effect.map(({ continuation, entries }) =>
+      continuation === undefined && entries.length > 0 ? entries : undefined
+    ),
+    Effect.catchIf(
+      (error) => error instanceof ValueCorrupted || error instanceof KeyTooLarge,
+      () => Effect.undefined
+    )
+  )
+}

@@ -12,14 +12,18 @@
 import { constants, existsSync, rmSync } from "node:fs"
 import { cp } from "node:fs/promises"
 import { basename, resolve } from "node:path"
+import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import { ApplyFailed } from "../../domain/apply/Errors.ts"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
-import { RaftUnwrapFailed } from "../../domain/encryption/Errors.ts"
+import { RaftUnwrapFailed, SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
 import type { LogIndex, NodeName, Term } from "../../domain/Ids.ts"
+import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import { NoNodeInDirectory } from "../../domain/state/Errors.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
@@ -27,11 +31,16 @@ import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import * as KeystoreLive from "../encryption/KeystoreLive.ts"
+import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as Ballast from "../storage/Ballast.ts"
+import * as CrashProbe from "../storage/CrashProbe.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
+import * as LogEnvironmentLmdb from "../storage/LogEnvironmentLmdb.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
+import * as SalvagedSnapshot from "./SalvagedSnapshot.ts"
 import * as SnapshotRestore from "./SnapshotRestore.ts"
 
 export interface Options {
@@ -39,6 +48,8 @@ export interface Options {
   readonly directory: string
   readonly into: string
   readonly keepsAccess: boolean
+  /** Leaves out damaged keys instead of failing, and lists them in `lost`. Default: false. */
+  readonly skipsDamaged?: boolean | undefined
 }
 
 /** The state of the survivor's log. */
@@ -75,18 +86,59 @@ export class RecoveryIncomplete extends Data.TaggedError("RecoveryIncomplete")<{
 
 const notCopied = [Ballast.fileName, LocalSocket.fileName, "LOCK"]
 
-export const recover = Effect.fnUntraced(function* ({ directory, into, keepsAccess }: Options) {
+/** The survivor's state is damaged, so nothing was created. */
+export class SurvivorDamaged extends Data.TaggedError("SurvivorDamaged")<{
+  readonly directory: string
+  readonly detail: string
+  /** True if `--skip-damaged` might still save the other keys. */
+  readonly canSkip: boolean
+}> {
+  override get message(): string {
+    const advice = this.canSkip
+      ? "Recover from another member, or pass --skip-damaged to save the other keys. On a running node, `sealog check` names the damaged keys"
+      : "Even --skip-damaged cannot read it. Keep this directory, and recover from another member or restore a backup"
+    return `the state in ${this.directory} is damaged (${this.detail}). ${advice}`
+  }
+}
+
+export const recover = Effect.fnUntraced(function* (options: Options) {
+  const { directory, into, skipsDamaged = false } = options
   yield* SnapshotRestore.requireUnused(into)
   const copy = `${resolve(into)}.recovering-${process.pid}`
   yield* Effect.acquireRelease(copyDirectory(directory, copy), () =>
     Effect.sync(() => rmSync(copy, { recursive: true, force: true }))
   )
+  yield* requireWalkable(directory, copy)
   const survivor = yield* takenForCommitted.pipe(
     Effect.provide(Node.storesOffline({ directory: copy })),
-    Effect.scoped
+    Effect.scoped,
+    explainDamage(directory, false)
   )
   const { nodeName } = survivor
+  const node = { directory: copy, nodeName }
   const restoration = yield* Effect.gen(function* () {
+    return skipsDamaged ? yield* restoreRest(options, node) : yield* restoreAll(options, node)
+  }).pipe(
+    explainDamage(directory, !skipsDamaged),
+    silently,
+    ProgressMeter.during(`creating a new cluster from the data of ${nodeName}`)
+  )
+  const { halt: cause, kept: position } = restoration
+  if (cause === undefined || position.index === survivor.lastIndex)
+    return { ...restoration, survivor, incomplete: undefined }
+  const missing = { missingFrom: Position.after(position.index), missingTo: survivor.lastIndex }
+  const incomplete = new RecoveryIncomplete({ directory: into, nodeName, ...missing, cause })
+  return { ...restoration, survivor, incomplete }
+})
+
+/** The node in the copy of the survivor's directory. */
+interface Copy {
+  readonly directory: string
+  readonly nodeName: NodeName
+}
+
+const restoreAll = ({ directory, into, keepsAccess }: Options, copy: Copy) =>
+  Effect.gen(function* () {
     const halt = yield* replay
     const position = (yield* AppliedState).position
     const bytes = yield* Effect.flatMap(SnapshotSaver, ({ saveOwn }) => saveOwn)
@@ -94,22 +146,84 @@ export const recover = Effect.fnUntraced(function* ({ directory, into, keepsAcce
     const created = yield* SnapshotRestore.restore({
       input,
       directory: into,
-      nodeName,
+      nodeName: copy.nodeName,
       keepsAccess
     })
     return { ...created, halt, kept: position }
-  }).pipe(
-    Effect.provide(Node.layerCutOff({ directory: copy, nodeName })),
+  }).pipe(Effect.provide(Node.layerCutOff(copy)), Effect.scoped)
+
+/**
+ * Restores the sound rows, even if the node cannot start. The replay ends at an entry that needs a damaged row,
+ * because any outcome of that entry would be a guess.
+ */
+const restoreRest = Effect.fnUntraced(function* (
+  { directory, into, keepsAccess }: Options,
+  copy: Copy
+) {
+  const halt: Error | undefined = yield* replay.pipe(
+    Effect.tap(StateStore.use(({ flush }) => flush)),
+    Effect.provide(Node.layerCutOff(copy)),
     Effect.scoped,
-    silently,
-    ProgressMeter.during(`creating a new cluster from the data of ${nodeName}`)
+    Effect.catchCause((cause) => {
+      const damage = damageIn(cause)
+      return damage === undefined ? Effect.failCause(cause) : Effect.succeed(damage)
+    })
   )
-  const { halt: cause, kept: position } = restoration
-  if (cause === undefined) return { ...restoration, survivor, incomplete: undefined }
-  const missing = { missingFrom: Position.after(position.index), missingTo: survivor.lastIndex }
-  const incomplete = new RecoveryIncomplete({ directory: into, nodeName, ...missing, cause })
-  return { ...restoration, survivor, incomplete }
+  const parts = Layer.merge(
+    Node.storesOffline(copy),
+    Layer.provide(KeystoreLive.layer, CsprngNode.layer)
+  )
+  return yield* Effect.gen(function* () {
+    const { bytes, lost, position } = yield* SalvagedSnapshot.open(Node.groupId)
+    const created = yield* SnapshotRestore.restore({
+      input: { name: directory, bytes, isRepeatable: false },
+      authentication: { allowsUnauthenticated: true },
+      directory: into,
+      nodeName: copy.nodeName,
+      keepsAccess,
+      skipsDamaged: true
+    })
+    return { ...created, lost, halt, kept: position }
+  }).pipe(Effect.scoped, Effect.provide(parts, { local: true }))
 })
+
+/** Walks the state in a child process first, because a zeroed page or a cut file can end in a signal. */
+const requireWalkable = Effect.fnUntraced(function* (directory: string, copy: string) {
+  const log = LogEnvironmentLmdb.layer({ groupId: Node.groupId, mapSizeBytes: Node.mapSizeBytes })
+  const { generation } = yield* Effect.provide(
+    RaftLogStore.useSync(({ snapshotPointer }) => snapshotPointer()),
+    Layer.provide(log, DataDirectoryLock.layer({ directory: copy }))
+  )
+  const signal = yield* CrashProbe.walk(resolve(copy, "state", String(generation))).pipe(
+    ProgressMeter.during(`reading the state of ${directory}`)
+  )
+  if (signal === undefined) return
+  return yield* new SurvivorDamaged({
+    directory,
+    detail: `reading its file ends in ${signal}`,
+    canSkip: false
+  })
+})
+
+function damageIn(cause: Cause.Cause<unknown>): Error | undefined {
+  const error = Cause.squash(cause)
+  const isDamage =
+    error instanceof StateDamaged ||
+    error instanceof SealedStateNotEnabled ||
+    StateDamage.isDamage(error)
+  return isDamage ? (error as Error) : undefined
+}
+
+const explainDamage =
+  (directory: string, canSkip: boolean) =>
+  <A, E, R>(step: Effect.Effect<A, E, R>): Effect.Effect<A, E | SurvivorDamaged, R> =>
+    Effect.catchCause(step, (cause): Effect.Effect<never, E | SurvivorDamaged> => {
+      const damage = damageIn(cause)
+      if (damage === undefined) return Effect.failCause(cause)
+      // Drop the advice after the semicolon, which is meant for a running cluster.
+      const detail = damage instanceof StateDamaged ? damage.detail : damage.message.split(";")[0]!
+      return Effect.fail(new SurvivorDamaged({ directory, detail, canSkip }))
+    })
 
 /**
  * Applies as much of the log as possible.

@@ -33,6 +33,7 @@ export class RewriteNotSeen extends Data.TaggedError("RewriteNotSeen")<{
 
 /** The rewrite has ended, but some members are damaged. A rewrite leaves a damaged row as it is. */
 export class RewriteIncomplete extends Data.TaggedError("RewriteIncomplete")<{
+  /** The damaged members. */
   readonly nodeNames: ReadonlyArray<NodeName>
 }> {
   override get message(): string {

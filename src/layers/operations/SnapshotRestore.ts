@@ -17,12 +17,18 @@ import type {
   ClusterId,
   Incarnation,
   KeyId,
+  LeaseId,
   LogIndex,
   MemberId,
   NodeName
 } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as RowCheck from "../../domain/integrity/RowCheck.ts"
+import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import * as Level from "../../domain/level/Level.ts"
+import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
+import { SnapshotCorrupted } from "../../domain/snapshot/Errors.ts"
+import { RestoredRows } from "../../domain/snapshot/RestoredRows.ts"
 import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
@@ -59,6 +65,8 @@ export interface Options {
   readonly keepsAccess: boolean
   /** How to verify the file's origin. By default, the KEK must prove the origin. */
   readonly authentication?: SnapshotReading.Authentication
+  /** Leaves out damaged keys instead of failing, and lists them in `lost`. Default: false. */
+  readonly skipsDamaged?: boolean | undefined
 }
 
 /** The result of {@link restoreSnapshot}. */
@@ -73,6 +81,10 @@ export type Restored = {
   readonly clusterId: ClusterId
   /** True if the new cluster refuses local users without an access file, as the old cluster did. */
   readonly isClosed?: boolean
+  /** With `skipsDamaged`: the keys that were left out. */
+  readonly lost?: ReadonlyArray<LostKeys>
+  /** With `skipsDamaged`: the leases whose time to live was lost. They now have the longest time. */
+  readonly damagedLeases?: ReadonlyArray<LeaseId>
 }
 
 /** The target directory of a restore is not empty. A restore never overwrites anything. */
@@ -134,6 +146,8 @@ export interface ProgramOptions {
   readonly allowsUnauthenticated?: boolean | undefined
   /** The fingerprint of the cluster that must have signed the snapshot: 32 to 64 hex digits. */
   readonly fingerprint?: string | undefined
+  /** Leaves out damaged keys instead of failing, and lists them in `lost`. Default: false. */
+  readonly skipsDamaged?: boolean | undefined
 }
 
 /**
@@ -153,6 +167,7 @@ export const restoreSnapshot = (
         "nodeName",
         "fingerprint",
         "keepsAccess",
+        "skipsDamaged",
         "allowsUnauthenticated"
       )
     )
@@ -219,7 +234,8 @@ export const restoreHere = Effect.fnUntraced(function* (
     authentication = { allowsUnauthenticated: false },
     input,
     keepsAccess,
-    nodeName
+    nodeName,
+    skipsDamaged
   }: Omit<Options, "directory">,
   createNodeKey: FirstNodeKey.Create,
   report: Report = ignoreEvents
@@ -234,6 +250,8 @@ export const restoreHere = Effect.fnUntraced(function* (
   let keyCount = 0
   const life = { clusterId, member, keepsAccess, level: yield* LevelLimit }
   const begin = yield* Effect.cached(writeState(staging, old, life, createNodeKey))
+  const loadReading = yield* Effect.cached(readingOf(old))
+  const salvage = skipsDamaged === true ? new RestoredRows() : undefined
   yield* report({ _tag: "Step", step: "copy" })
   const of = yield* SnapshotReading.read(InputFile.reporting(input, report), {
     authentication,
@@ -249,11 +267,22 @@ export const restoreHere = Effect.fnUntraced(function* (
         })
         if (storeRows.length === 0) return
         yield* begin
-        keyCount += storeRows.filter(({ table }) => table === "kv").length
-        yield* staging.write(storeRows)
+        const reading = yield* loadReading
+        if (
+          salvage === undefined &&
+          !storeRows.every((row) => RowCheck.isSound(row.table, row, reading))
+        ) {
+          return yield* new SnapshotCorrupted({ reason: "malformed", hasDamagedRow: true })
+        }
+        const soundRows = salvage
+          ? storeRows.flatMap((row) => salvage.rowsFor(row, reading))
+          : storeRows
+        keyCount += soundRows.filter(({ table }) => table === "kv").length
+        yield* staging.write(soundRows)
       })
   })
   const { isClosed, level } = yield* begin
+  if (salvage !== undefined) yield* staging.write(salvage.end(Node.groupId))
   staging.begunAt(of.ceiling)
   yield* report({ _tag: "Step", step: "check" })
   const reader = yield* staging.complete
@@ -261,7 +290,20 @@ export const restoreHere = Effect.fnUntraced(function* (
   yield* report({ _tag: "Step", step: "install" })
   yield* install(staging, { of, level, record: { nodeName, incarnation, clusterId } })
   invariant(origin !== undefined, "a snapshot that was read had a head")
-  return { ...origin, keyCount, clusterId, isClosed } satisfies Restored
+  const losses: Pick<Restored, "damagedLeases" | "lost"> = salvage
+    ? { lost: salvage.lost, damagedLeases: salvage.damagedLeases }
+    : {}
+  return { ...origin, keyCount, clusterId, isClosed, ...losses } satisfies Restored
+})
+
+/** Unwraps the old cluster's storage keys, with which the rows are verified. */
+const readingOf = Effect.fnUntraced(function* (snapshot: SnapshotState.SnapshotState) {
+  const keystore = yield* Keystore
+  const old = yield* Effect.fromResult(snapshot.load(Node.groupId))
+  invariant(old !== undefined, "a snapshot has a state")
+  const keys = old.sidecar.keys.filter(({ purpose }) => purpose === "storage")
+  if (keys.length > 0) yield* keystore.unwrap(keys)
+  return CopyCheck.readingOf(old, keystore.get)
 })
 
 /** Writes the cluster's metadata, which precedes the key-value rows. Returns the new cluster's members. */

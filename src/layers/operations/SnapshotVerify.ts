@@ -5,13 +5,15 @@
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import type { Reading } from "../../domain/apply/SealedValueStore.ts"
 import type { DataKey } from "../../domain/encryption/DataKey.ts"
 import { KekMismatch } from "../../domain/encryption/Errors.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
-import * as StorageEnvelope from "../../domain/encryption/StorageEnvelope.ts"
 import type { GroupId, KeyId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import * as Value from "../../domain/kv/Value.ts"
+import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { SnapshotState } from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
@@ -25,7 +27,7 @@ export class SnapshotValuesUnreadable extends Data.TaggedError("SnapshotValuesUn
   readonly keyCount: number
 }> {
   override get message() {
-    return `${this.unreadable} of ${this.keyCount} values cannot be read, because they were damaged before the snapshot was saved; keep your older snapshots, and check the metric sealog_open_failures_total on the nodes`
+    return `${this.unreadable} of ${this.keyCount} values cannot be read, because they were damaged before the snapshot was saved; keep your older snapshots, and run \`sealog check\`. \`sealog snapshot restore --skip-damaged\` names the damaged keys, and restores the others`
   }
 }
 
@@ -35,13 +37,14 @@ export const verify = Effect.fnUntraced(function* (
 ) {
   const state = new SnapshotState()
   const counts = { keyCount: 0, sealedCount: 0, unreadable: 0 }
-  const keys = yield* Effect.cached(keysOf(path, state))
-  const checkRow = (row: TableRow, dataKeys: ReadonlyMap<KeyId, DataKey>) => {
+  const loadReading = yield* Effect.cached(readingOf(path, state))
+  const checkRow = (row: TableRow, reading: Reading) => {
+    if (!RowCheck.isSound(row.table, row, reading)) counts.unreadable += 1
+    if (row.table !== "kv") return
     counts.keyCount += 1
     const value = Value.decode(row.value)
     const isSealed = Result.isSuccess(value) && value.success.isSealed
     if (isSealed) counts.sealedCount += 1
-    if (!isReadable(row, value, dataKeys)) counts.unreadable += 1
   }
   let authenticated = false
   yield* SnapshotReading.read(yield* SnapshotReading.opened(path), {
@@ -53,31 +56,26 @@ export const verify = Effect.fnUntraced(function* (
     rows: (rows) =>
       Effect.gen(function* () {
         for (const row of rows) state.add(row)
-        const storeRows = rows.filter(({ table }) => table === "kv")
+        const storeRows = rows.filter(({ table }) => table === "kv" || table === "leases")
         if (storeRows.length === 0) return
-        const dataKeys = yield* keys
-        for (const row of storeRows) checkRow(row, dataKeys)
+        const reading = yield* loadReading
+        for (const row of storeRows) checkRow(row, reading)
       })
   })
   const { unreadable, ...totals } = counts
-  const dekCount = (yield* keys).size
+  const dekCount = (yield* loadReading).sidecar.keys.length
   if (unreadable > 0) {
     return yield* new SnapshotValuesUnreadable({ unreadable, keyCount: totals.keyCount })
   }
   return { ...totals, dekCount, authenticated }
 })
 
-const isReadable = (
-  { key }: TableRow,
-  value: ReturnType<typeof Value.decode>,
-  dataKeys: ReadonlyMap<KeyId, DataKey>
-): boolean => {
-  if (Result.isFailure(value)) return false
-  const { bytes, isSealed, revision } = value.success
-  if (!isSealed) return true
-  const place = { groupId, revision, storeKey: key }
-  return Result.isSuccess(StorageEnvelope.open({ ...place, keys: (id) => dataKeys.get(id) }, bytes))
-}
+/** Returns what is needed to verify the rows of this snapshot. */
+const readingOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {
+  const dataKeys = yield* keysOf(path, snapshot)
+  const state = yield* Effect.fromResult(snapshot.load(groupId))
+  return CopyCheck.readingOf(state!, (id) => dataKeys.get(id))
+})
 
 /** Unwraps every data key of the cluster. */
 export const keysOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {

@@ -10,16 +10,22 @@
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
-import type { StoredPage } from "../../domain/apply/SealedValueStore.ts"
+import { forQueries, type StoredPage, storedPage } from "../../domain/apply/SealedValueStore.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import { ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
+import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
+import * as Salvage from "../../domain/snapshot/Salvage.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
 import type { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { RangeOptions, RangePage, ReadOptions, Room } from "../../services/requests/KvStore.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 import type * as ReplicaLive from "./ReplicaLive.ts"
 
@@ -32,6 +38,7 @@ type Freshness = Pick<ReadOptions, "atLeast" | "stale">
 
 export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   const mark = yield* DamageMark
+  const salvage = yield* makeSalvage
   const thread = yield* SharedTimeSlice.make
   /**
    * Lets only one range read build its page at a time. Interleaving them would use more memory and save no
@@ -75,15 +82,22 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
    * are then decoded and decrypted in short time slices, so that other work can run.
    */
   const page = Effect.fnUntraced(
-    function* ({ continuation, limit, span, withLease }: RangeOptions) {
+    function* ({ continuation, limit, skipsDamaged, span, withLease }: RangeOptions) {
       const bytesMax = Limits.answerBytesMax
       const query = { ...Span.boundsOf(span, continuation), limit, bytesMax }
-      const stored = yield* thread.run(() => view((applied) => applied.readRows(query)))
+      const stored: SalvagedPage = yield* thread.run(() =>
+        view((applied) =>
+          skipsDamaged === true
+            ? salvage(applied, { ...query, after: continuation })
+            : applied.readRows(query)
+        )
+      )
       const entries: Array<KeyedValue> = []
       while (entries.length < stored.rows.length) {
         yield* thread.run((isOver) => view(() => openSome(stored, entries, isOver)))
       }
-      return pageOf(stored, withLease === true ? addLeases(stored, entries) : entries)
+      const result = pageOf(stored, withLease === true ? addLeases(stored, entries) : entries)
+      return stored.lost === undefined ? result : { ...result, lost: stored.lost }
     },
     Effect.catchTag("Malformed", Effect.die)
   )
@@ -118,6 +132,34 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
     Effect.catchTag("Malformed", Effect.die)
   )
   return { ready, inTurn, inRoom, range, getAll }
+})
+
+type SalvagedPage = StoredPage & Pick<RangePage, "lost">
+
+/** Builds the read of a page that skips damaged rows. */
+const makeSalvage = Effect.gen(function* () {
+  const { groupId } = yield* Boot
+  const keystore = yield* Keystore
+  const sidecar = yield* Sidecar
+  const store = yield* StateStore
+  return ({ position, revision }: AppliedState["Service"], query: Salvage.Query): SalvagedPage => {
+    const state = { applied: { ...position, revision }, groupId, sidecar: sidecar.state() }
+    const reading = CopyCheck.readingOf(state, keystore.get)
+    const source = {
+      reader: forQueries(store.reader),
+      reading,
+      hasSealedNames: store.names() !== undefined
+    }
+    const { lost, rows } = Salvage.page(source, "kv", query)
+    const all = {
+      from: new Uint8Array(),
+      until: undefined,
+      limit: rows.length,
+      bytesMax: Limits.answerBytesMax
+    }
+    const page = storedPage({ get: () => undefined, range: () => rows }, reading, all)
+    return { ...page, isComplete: rows.length === 0, lost }
+  }
 })
 
 /** Tracks which keys of a multi-key read have been answered. Mutable. */

@@ -7,6 +7,7 @@ import type { SessionRefusal } from "../../domain/engine/Outcome.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { LeaseId, Revision } from "../../domain/Ids.ts"
 import type * as KvErrors from "../../domain/kv/Errors.ts"
+import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import type * as KvResult from "../../domain/kv/Result.ts"
 import type { Span } from "../../domain/kv/Span.ts"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
@@ -50,6 +51,11 @@ export interface RangeOptions extends ReadOptions {
   readonly limit: number
   /** The `continuation` of the previous page; absent for the first page. */
   readonly continuation?: Uint8Array | undefined
+  /**
+   * If no member can read the whole page, returns the readable keys and lists the others in `lost`, instead of
+   * failing with `ValueCorrupted`. Default: false.
+   */
+  readonly skipsDamaged?: boolean | undefined
 }
 
 /** One page of a range. If it has a `continuation`, pass that to read the next page. */
@@ -63,6 +69,8 @@ export interface RangePage {
   readonly revision: Revision
   /** The last key of this page, after which the next page starts. The last page has no continuation. */
   readonly continuation?: Uint8Array
+  /** The damaged keys that this page leaves out. Present only with `skipsDamaged`. */
+  readonly lost?: ReadonlyArray<LostKeys>
 }
 
 /** An atomic transaction. Build its parts with `KvCompare` and `KvOperation`. */

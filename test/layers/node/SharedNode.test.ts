@@ -13,6 +13,7 @@ import { SharedLogFenced } from "../../../src/domain/database-log/Errors.ts"
 import { EncryptionAdmin, NodeStatus, Replica, Sealog, SessionId } from "../../../src/index.ts"
 import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
+import * as Node from "../../../src/layers/node/Node.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
 import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
@@ -20,8 +21,10 @@ import { Watch } from "../../../src/services/requests/Watch.ts"
 import { describeKvStore } from "../../contracts/KvStore.ts"
 import { describeWatch } from "../../contracts/Watch.ts"
 import * as CounterMachine from "../../support/CounterMachine.ts"
+import { flip } from "../../support/FlippedRows.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, get, put } from "../../support/NodeCalls.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const log = "orders"
@@ -69,6 +72,32 @@ describe("a node on a log in a database", () => {
       const found = Effect.all([get("a"), get("b")])
       assert.deepStrictEqual(yield* Effect.provide(found, open()), ["1", "2"])
     })
+  )
+
+  it.live.each([0, 30])(
+    "trims nothing while its state is damaged, and rebuilds it when reopened (%i earlier writes)",
+    (count) =>
+      Effect.gen(function* () {
+        const database = new MemoryDatabase()
+        const directory = yield* temporaryDirectory
+        const open = openerOf(database, { compactionEntries: 20, compactionTailEntries: 2 })
+        const write = (times: number) => Effect.replicateEffect(put("other", ""), times)
+        const stored = () => database.read(log).snapshot?.at.index ?? 0
+        yield* Effect.gen(function* () {
+          yield* Effect.all([put("a", "1"), write(count)])
+          while (count > 0 && stored() === 0) yield* Effect.sleep(10)
+        }).pipe(Effect.provide(open(directory)))
+        yield* Effect.provide(flip("kv", "a", 0), Node.storesOffline({ directory }))
+        yield* Effect.gen(function* () {
+          const { appliedIndex } = yield* NodeStatus.status
+          yield* write(30)
+          assert.strictEqual((yield* Effect.flip(get("a")))._tag, "ValueCorrupted")
+          assert.isAtMost(stored(), appliedIndex)
+          assert.isAtMost(database.read(log).head.trimmed.index, stored())
+        }).pipe(Effect.provide(open(directory)))
+        assert.notInclude([...database.read(log).records.keys()], "note/damage")
+        assert.strictEqual(yield* Effect.provide(get("a"), open(directory)), "1")
+      })
   )
 
   it.live("stops when another process opens the log, and answers for it no more", () =>

@@ -21,6 +21,7 @@ import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
+import * as SkipDamaged from "../SkipDamaged.ts"
 
 const textOf = ({ count, firstRevision, lastRevision }: ExportSummary) =>
   firstRevision === lastRevision
@@ -32,6 +33,7 @@ export const exportation = Command.make(
   {
     ...Client.flags,
     stale: Flags.stale,
+    skipsDamaged: SkipDamaged.flag,
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription("File to create; must not exist. Default: stdout"),
@@ -45,17 +47,19 @@ export const exportation = Command.make(
       stale ? `${textOf(summary)} (read from one node, which may lag behind)` : textOf(summary)
     const source: KvExport.Source = {
       range: (page) => client.range({ ...page, stale }),
+      skipsDamaged: flags.skipsDamaged,
       keyCount: Effect.map(client.status, ({ keyCount }) => keyCount)
     }
     const out = Option.getOrUndefined(flags.out)
     if (out === undefined || out === "-") {
       const summary = yield* Progress.metered(KvExport.toWriter(source, "stdout", Output.part))
+      yield* SkipDamaged.report(summary)
       // The summary goes to stderr, because stdout carries the export.
       return yield* Output.complain(describe(summary))
     }
     const summary = yield* Progress.metered(KvExport.toFile(source, out))
     yield* Output.answer({
-      json: { out, ...summary },
+      json: { out, ...summary, ...(yield* SkipDamaged.report(summary)) },
       text: `${describe(summary)}, to ${out}`
     })
   }, Effect.scoped)

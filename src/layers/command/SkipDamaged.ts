@@ -1,0 +1,46 @@
+/**
+ * The flag `--skip-damaged`, and the report of what a command has left out (SPEC §26).
+ *
+ * Proof: `test/layers/operations/SkipDamaged.test.ts`.
+ */
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import type { LeaseId } from "../../domain/Ids.ts"
+import type { LostKeys } from "../../domain/kv/LostKeys.ts"
+import * as Output from "./Output.ts"
+
+export const flag: Flag.Flag<boolean> = Flag.Boolean("skip-damaged").pipe(
+  Flag.withDescription("Leave out damaged keys instead of failing, and list them on stderr"),
+  Flag.withDefault(false)
+)
+
+interface Losses {
+  readonly lost?: ReadonlyArray<LostKeys>
+  readonly damagedLeases?: ReadonlyArray<LeaseId>
+}
+
+/** Prints one line on stderr for each loss. Returns the fields for the command's JSON. */
+export const report = Effect.fnUntraced(function* ({ damagedLeases, lost }: Losses) {
+  for (const keys of lost ?? []) yield* Output.complain(`lost: ${textOf(keys)}`)
+  for (const leaseId of damagedLeases ?? []) {
+    yield* Output.complain(
+      `lost: the time to live of lease ${leaseId}. The lease now has the longest time; revoke it if its holder is gone`
+    )
+  }
+  return { ...(lost && { lost: lost.map(jsonOf) }), ...(damagedLeases && { damagedLeases }) }
+})
+
+function textOf({ after, before, key }: LostKeys): string {
+  if (key !== undefined) return `the key ${Output.printable(key)}`
+  const bounds = [
+    after && `after ${Output.printable(after)}`,
+    before && `before ${Output.printable(before)}`
+  ]
+  return `keys of unknown name ${bounds.filter(Boolean).join(" and ") || "anywhere in the store"}`
+}
+
+const jsonOf = ({ after, before, key }: LostKeys): object => ({
+  ...(key && Output.inBothForms("key", key)),
+  ...(after && Output.inBothForms("after", after)),
+  ...(before && Output.inBothForms("before", before))
+})
