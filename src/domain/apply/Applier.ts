@@ -72,8 +72,8 @@ export interface Parts {
    * Called when the applier finds that log encryption is on, before the new applied index becomes visible.
    */
   readonly onCutOver: (cause: "markerApplied" | "snapshotInstalled") => void
-  /** Called when the rewrite skips a damaged row. */
-  readonly onDamage?: () => void
+  /** Verifies each row that the rewrite visits. */
+  readonly checkRow?: RewriteSteps.CheckRow
 }
 
 /** The outcomes of the applied entries, and the reason why the next entry was not applied. */
@@ -382,7 +382,7 @@ export class Applier {
             const outcome = RewriteSteps.apply(payload, entry.index, state, {
               transaction,
               reading,
-              onDamage: this.parts.onDamage
+              checkRow: this.parts.checkRow
             })
             return { _tag: "Resealing", outcome }
           }

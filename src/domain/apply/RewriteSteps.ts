@@ -13,11 +13,9 @@
 
 import type { ResealOutcome, RewriteCommand } from "../encryption/RewriteCommand.ts"
 import type { LogIndex } from "../Ids.ts"
-import * as RowCheck from "../integrity/RowCheck.ts"
 import * as Level from "../level/Level.ts"
 import * as SessionRecord from "../session/SessionRecord.ts"
 import * as SessionTable from "../session/SessionTable.ts"
-import * as CopyCheck from "../snapshot/CopyCheck.ts"
 import { behind, type Row, type StateTransaction } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
@@ -29,7 +27,7 @@ export function apply(
   command: RewriteCommand,
   index: LogIndex,
   state: ReplicatedState,
-  { onDamage, reading, transaction }: Parts
+  { checkRow, reading, transaction }: Parts
 ): ResealOutcome {
   const { members, resealing, sidecar } = state
   if (members.level < Level.rewrite) return { _tag: "LevelTooLow" }
@@ -54,9 +52,10 @@ export function apply(
   const { bytesMax, rowsMax: limit } = command
   // A damaged key or length still throws, because those decide where the next step begins.
   const rows = transaction.range(table, { from, limit, bytesMax, toleratesBody: true })
-  const checking = CopyCheck.readingOf(state, reading.keys)
-  const soundRows = rows.filter((row) => RowCheck.isSound(table, row, checking))
-  if (soundRows.length < rows.length) onDamage?.()
+  const current = { ...reading, revision: state.applied.revision }
+  const soundRows = rows.filter(
+    (row) => checkRow?.(table, row, current) ?? row.damage === undefined
+  )
   const sealedCount = reseal(table, soundRows, { transaction, reading })
   const hasHistory = state.history !== undefined
   state.resealing = progressAfter(resealing, rows, { index, hasHistory })
@@ -66,12 +65,18 @@ export function apply(
   return { _tag: "Applied", sealedCount }
 }
 
+/** Returns false if the row is damaged, and reports the damage. The step then skips the row. */
+export type CheckRow = (
+  table: Place["table"],
+  row: Row,
+  reading: SealedValueStore.Reading
+) => boolean
+
 interface Parts {
   readonly transaction: StateTransaction
   /** The data keys and the encryption state at the entry that is being applied. */
   readonly reading: SealedValueStore.Reading
-  /** Called if a step skips a damaged row. */
-  readonly onDamage?: (() => void) | undefined
+  readonly checkRow?: CheckRow | undefined
 }
 
 const tableStarts: Readonly<Record<Place["table"], Place>> = {

@@ -42,7 +42,7 @@ export const take = Effect.fnUntraced(function* (groupId: GroupId) {
   return { at: { index, term }, bytes } satisfies Snapshot<never>
 })
 
-/** Turns the damage that {@link take} or its stream met into a failure. A stored stream has no typed errors. */
+/** Turns damage that {@link take} or its stream met into a failure. A stored stream has no typed errors. */
 export const failOnDamage = <A, E, R>(
   save: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E | StateDamaged, R> =>

@@ -16,6 +16,7 @@ import * as SealedStateCheck from "../../domain/apply/SealedStateCheck.ts"
 import { SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
 import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import * as CutoverDivergence from "../../domain/snapshot/CutoverDivergence.ts"
 import { AppliedIndexOutsideLog, DirectoryOfAnotherCluster } from "../../domain/state/Errors.ts"
 import { Boot } from "../../services/admission/Boot.ts"
@@ -54,7 +55,11 @@ const make = Effect.gen(function* () {
       counters,
       logFormat: log.format,
       onCutOver: wrapFlag.set,
-      onDamage: () => mark.set("read")
+      checkRow: (table, row, reading) => {
+        const isSound = RowCheck.isSound(table, row, reading)
+        if (!isSound) mark.set("read")
+        return isSound
+      }
     },
     state
   )

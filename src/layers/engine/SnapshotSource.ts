@@ -47,8 +47,8 @@ export type Needs = DamageMark | Keystore | StateStore
 /**
  * Opens the current durable state. Returns `undefined` if no entry was applied yet.
  *
- * A convicted member gives its state to no other member. It may still save a file whose rows all pass, because
- * it might hold the last copy.
+ * A convicted member gives its state to no other member. It may still save a file whose rows all pass,
+ * because it might hold the last copy.
  */
 export const open = (
   groupId: GroupId,

@@ -81,7 +81,7 @@ export const onDamage = <A, E, F>(
     (error): Effect.Effect<A, E | F> => (isDamage(error) ? otherwise(error) : Effect.fail(error))
   )
 
-/** Replaces the damaged answers of a frame. If the frame overflows, the client requests its last keys again. */
+/** Replaces a frame's damaged answers. If the frame overflows, the client requests its last keys again. */
 export const completeFrame = Effect.fnUntraced(function* (
   askOthers: AskOthers,
   { keys, stale }: { readonly keys: ReadonlyArray<Uint8Array>; readonly stale: boolean },

@@ -153,8 +153,8 @@ const restoreAll = ({ directory, into, keepsAccess }: Options, copy: Copy) =>
   }).pipe(Effect.provide(Node.layerCutOff(copy)), Effect.scoped)
 
 /**
- * Restores the sound rows, even if the node cannot start. The replay ends at an entry that needs a damaged row,
- * because any outcome of that entry would be a guess.
+ * Restores the sound rows, even if the node cannot start. The replay ends at an entry that needs a damaged
+ * row, because any outcome of that entry would be a guess.
  */
 const restoreRest = Effect.fnUntraced(function* (
   { directory, into, keepsAccess }: Options,

@@ -52,8 +52,8 @@ export interface RangeOptions extends ReadOptions {
   /** The `continuation` of the previous page; absent for the first page. */
   readonly continuation?: Uint8Array | undefined
   /**
-   * If no member can read the whole page, returns the readable keys and lists the others in `lost`, instead of
-   * failing with `ValueCorrupted`. Default: false.
+   * If no member can read the whole page, returns the readable keys and lists the others in `lost`, instead
+   * of failing with `ValueCorrupted`. Default: false.
    */
   readonly skipsDamaged?: boolean | undefined
 }
