@@ -84,6 +84,7 @@ const samples = [
   new Session.SequenceForgotten({ sessionId: "0a", sequence: 3, floor: 4 }),
   new Session.SequenceOutOfRange({ sequence: 0 }),
   new Session.TooManySessions({ sessionsMax: 2 }),
+  new Snapshot.StateDamaged({ detail: "a row of the table kv fails its check" }),
   new Snapshot.SnapshotCorrupted({ reason: "truncated" }),
   new Snapshot.SnapshotVersionUnknown({ version: 0x33 }),
   new Snapshot.SnapshotInconsistent({ ceiling: 7, reason: "term" }),

@@ -1,6 +1,6 @@
 /** The operator of the last copy learns which keys are lost, and saves the rest (SPEC §26). */
 
-import { existsSync, writeFileSync } from "node:fs"
+import { existsSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { describe, expect, it } from "@effect/vitest"
@@ -57,6 +57,24 @@ it.live("kv export fails with advice, and exports the rest with the flag", () =>
     expect(stderr).toContain("lost: the key b")
     expect(JSON.parse(stdout)).toMatchObject({ count: 2, lost })
     expect((yield* run(["kv", "import", out, "--endpoint", address])).code).toBe(0)
+  })
+)
+
+it.live("recover ends with advice if the state file is cut", () =>
+  Effect.gen(function* () {
+    const [directory, into] = [yield* temporaryDirectory, join(yield* temporaryDirectory, "new")]
+    yield* Effect.provide(fill, nodeIn(directory, 11))
+    truncateSync(join(directory, "state/0/data.mdb"), 8192)
+    const { stderr } = yield* run([
+      "recover",
+      "--data-dir",
+      directory,
+      "--into",
+      into,
+      "--skip-damaged"
+    ])
+    expect(stderr).toContain("restore a backup")
+    expect(existsSync(into)).toBe(false)
   })
 )
 
