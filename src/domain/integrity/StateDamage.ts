@@ -36,16 +36,14 @@ export function isDamage(error: unknown): boolean {
     return error.operation === "commit" && isDamageIn(error.cause)
   if (error instanceof DataDirectoryFailure)
     return error.operation === "open state" && isDamageIn(error.cause)
+  // A state ahead of its log shows that the log has lost entries, which no rebuild restores.
+  if (error instanceof AppliedIndexOutsideLog) return error.appliedIndex < error.firstIndex
   return damageTags.some((tag) => Predicate.isTagged(error, tag))
 }
 
 /** Like {@link isDamage}, for an error of code that uses no database but the state. */
 export const isDamageIn = (error: unknown): boolean =>
   error instanceof FileDamaged || hasCorruptionCode(error) || isDamage(error)
-
-/** True if the state is older than the log's beginning. An unmounted volume looks the same. */
-export const isBehindLog = (error: unknown): boolean =>
-  error instanceof AppliedIndexOutsideLog && error.appliedIndex < error.firstIndex
 
 const hasCorruptionCode = (error: unknown): boolean =>
   Predicate.hasProperty(error, "code") && corruptionCodes.has(error.code)

@@ -14,6 +14,9 @@ export type Name = `note/${string}`
 /** The mark of a damaged state. The commit that installs a snapshot removes it. */
 export const damage: Name = "note/damage"
 
+/** The copy of the member records. Only a node that has had peers has this note. */
+export const peers: Name = "note/peers"
+
 export const encode = (groupId: GroupId, label: Name, body: Uint8Array | undefined): Buffer =>
   Record.encode({ label, groupId }, body ?? new Uint8Array())
 

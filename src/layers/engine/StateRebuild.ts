@@ -48,15 +48,14 @@ export const around = Effect.fnUntraced(function* <E, R>(
   const rebuilds = yield* Rebuilds
   const { isForced } = yield* RebuildPolicy
   const condition = Option.getOrUndefined(yield* Effect.serviceOption(StateCondition))
-  const unopened = condition?.failure()
+  const unopened = condition?.failure
   const old = yield* Effect.exit(
     Effect.andThen(unopened === undefined ? Effect.void : Effect.fail(unopened), load)
   )
   const error = Exit.isFailure(old) ? Cause.squash(old.cause) : undefined
   if (Exit.isSuccess(old))
     yield* rebuilds.keepPeers(PeersNote.of(old.value.applied.index, old.value))
-  else if (!StateDamage.isDamageIn(error) && !(isForced && StateDamage.isBehindLog(error)))
-    return yield* old
+  else if (!StateDamage.isDamageIn(error)) return yield* old
   else if (rebuilds.obstacle() === "noPeers") return yield* old
   else mark.set("unreadable")
   const reason = mark.current()

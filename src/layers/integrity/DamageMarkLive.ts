@@ -97,7 +97,7 @@ const makeRebuilds = Effect.fnUntraced(function* (
   const canPull = Option.isSome(yield* Effect.serviceOption(StatePull))
   /** A damaged note counts as absent, because a healthy node needs neither of these notes. */
   const read = (name: Note.Name) => Result.getOrUndefined(Result.try(() => local.readNote(name)))
-  const body = read("note/peers")
+  const body = read(Note.peers)
   let peers = body && Result.getOrUndefined(PeersNote.decode(body))
   let failedAtMillis = Number.NaN
   const millisSince = (atMillis: number) => Math.abs(clock.currentTimeMillisUnsafe() - atMillis)
@@ -108,7 +108,7 @@ const makeRebuilds = Effect.fnUntraced(function* (
         const isNews = peers === undefined ? next.members.length > 1 : next.index > peers.index
         if (!canPull || !isNews) return Effect.void
         peers = next
-        return local.writeNote("note/peers", PeersNote.encode(next))
+        return local.writeNote(Note.peers, PeersNote.encode(next))
       }),
     obstacle: () => {
       if (!canPull || peers === undefined || peers.members.length < 2) return "noPeers"

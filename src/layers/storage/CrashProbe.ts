@@ -3,15 +3,17 @@
  * file can end in a signal, which no code can catch.
  *
  * A note counts the starts that did not end in an orderly stop. After two of them, a child process walks the
- * file. Only a crash during that walk counts as damage. A kill, a time-out or any other failure does not.
+ * file. Only a crash or a missing row counts as damage. A kill, a time-out or any other failure does not.
  * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/e2e/Rebuild.test.ts`.
  */
+
 import { execFile } from "node:child_process"
 import { createRequire } from "node:module"
 import { basename } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import * as Note from "../../domain/log/Note.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 
@@ -33,19 +35,25 @@ const program = `
 const [, lmdb, path] = process.argv
 const { ABORT, open } = require(lmdb)
 const options = { keyEncoding: "binary", encoding: "binary" }
+const say = (word) => require("node:fs").writeSync(1, word)
 const attempt = (work) => { try { work() } catch { root.resetReadTxn() } }
-require("node:fs").writeSync(1, "walking")
+say("walking")
 const root = open({ path, noSubdir: false, maxDbs: 64, overlappingSync: false, ...options })
-for (const key of [...root.getKeys()]) attempt(() => {
+for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
   const table = root.openDB({ name: String(key).replace("\\0", ""), create: false, ...options })
-  for (const reverse of [false, true]) attempt(() => {
-    for (const key of table.getKeys({ reverse })) table.getBinaryFast(key)
+  const { entryCount } = table.getStats()
+  let count = 0
+  attempt(() => {
+    for (const key of table.getKeys({ limit: entryCount + 1 })) if (table.getBinaryFast(key)) count++
   })
+  if (count === entryCount) return
+  say(" incomplete")
+  for (const _ of table.getRange({ limit: entryCount, reverse: true }));
 })
 root.transactionSync(() => { root.put(Buffer.from("probe"), Buffer.alloc(1 << 24)); return ABORT })
 `
 
-/** Walks the environment at `path` in a child process. Returns the signal if the child has crashed. */
+/** Walks an environment in a child process. Returns the signal of a crash, or `incomplete` if rows are lost. */
 export const walk = (path: string): Effect.Effect<string | undefined> =>
   Effect.callback((resume, signal) => {
     // In a packaged application, the executable would start the application instead of the walk.
@@ -57,7 +65,8 @@ export const walk = (path: string): Effect.Effect<string | undefined> =>
       const options = { env, signal, timeout: walkMillisMax, killSignal: "SIGKILL" } as const
       execFile(process.execPath, ["-e", program, lmdb, path], options, (error, output) => {
         const hasCrashed = output.startsWith("walking") && crashSignals.has(error?.signal)
-        resume(Effect.succeed(hasCrashed ? String(error?.signal) : undefined))
+        const finding = output.includes("incomplete") ? "incomplete" : undefined
+        resume(Effect.succeed(hasCrashed ? String(error?.signal) : finding))
       })
     } catch {
       resume(Effect.undefined)
@@ -79,9 +88,15 @@ export const guard = Effect.fnUntraced(function* ({
   const local = yield* LocalStore
   // After a failed write the log refuses all writes, so the next write reports the failure.
   const store = (count: number) => Effect.ignore(local.writeNote("note/starts", Buffer.of(count)))
-  const count = Result.getOrUndefined(Result.try(() => local.readNote("note/starts")?.[0])) ?? 0
+  const read = (name: Note.Name) => Result.getOrUndefined(Result.try(() => local.readNote(name)))
+  const count = read("note/starts")?.[0] ?? 0
   const isDue = isForced || count >= uncleanCountMax
-  const signal = isDue ? yield* walk(path) : undefined
+  const finding = isDue ? yield* walk(path) : undefined
+  const signal = finding === "incomplete" ? undefined : finding
+  // Such a file can crash the replay before any scan runs. With this mark it still opens as the last copy.
+  if (finding === "incomplete" && String(read(Note.damage)) !== "outvoted") {
+    yield* Effect.ignore(local.writeNote(Note.damage, Buffer.from("scan")))
+  }
   // After a crash of the child, every start walks the file until a walk succeeds.
   if (signal !== undefined) yield* store(uncleanCountMax)
   else yield* Effect.acquireRelease(store(isDue ? 1 : count + 1), () => store(0))

@@ -3,6 +3,7 @@
  *
  * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/e2e/Rebuild.test.ts`.
  */
+
 import { copyFileSync, existsSync, linkSync, rmSync } from "node:fs"
 import { rm } from "node:fs/promises"
 import { dirname, join } from "node:path"
@@ -13,9 +14,11 @@ import * as Result from "effect/Result"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { StateGeneration } from "../../domain/Ids.ts"
 import * as StateDamage from "../../domain/integrity/StateDamage.ts"
+import * as Note from "../../domain/log/Note.ts"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import * as CrashProbe from "./CrashProbe.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import * as LmdbFile from "./LmdbFile.ts"
@@ -46,6 +49,18 @@ export const guard = Effect.fnUntraced(function* (directory: string, generation:
       operation: "open state",
       cause: LmdbFile.damaged(LmdbFile.dataFileOf(path), reason)
     })
+  // Otherwise the opening would create an empty state, and a rebuild would fill it.
+  const isUnmounted =
+    !isForced &&
+    !StateEnvironmentLmdb.isThere(directory) &&
+    (yield* RaftLogStore).snapshotPointer().index > 0 &&
+    Result.getOrUndefined(Result.try(() => local.readNote(Note.peers))) !== undefined
+  if (isUnmounted) {
+    const cause = new Error(
+      `${path} is missing. Mount its disk; if the state is lost, start the node once with --rebuild-state`
+    )
+    return yield* new DataDirectoryFailure({ directory, operation: "open state", cause })
+  }
   return <A, E>(opening: Effect.Effect<A, E>): Effect.Effect<Result.Result<A, Damage>, E> => {
     if (signal !== undefined)
       return Effect.succeed(Result.fail(damaged(`reading it ends in ${signal}`)))

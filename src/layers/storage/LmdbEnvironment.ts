@@ -187,7 +187,7 @@ function openFile<Name extends string>(
 
 function openAt<Name extends string>(
   path: string,
-  options: Pick<Options<Name>, "tables" | "mapSizeBytes">
+  options: Pick<Options<Name>, "environment" | "tables" | "mapSizeBytes">
 ): LmdbEnvironment<Name> {
   const root = open<Uint8Array, Uint8Array>({
     path,
@@ -202,13 +202,38 @@ function openAt<Name extends string>(
     ...tableOptions
   })
   sayOnce(root)
-  const tables = Object.fromEntries(
-    options.tables.map((name) => [
-      name,
-      root.openDB<Uint8Array, Uint8Array>({ name, ...tableOptions })
-    ])
+  try {
+    if (options.environment === "state") checkTableNames(path, root, options.tables)
+    const tables = Object.fromEntries(
+      options.tables.map((name) => [
+        name,
+        root.openDB<Uint8Array, Uint8Array>({ name, ...tableOptions })
+      ])
+    )
+    return { root, tables: tables as Record<Name, TableDatabase> }
+  } catch (error) {
+    // An open file would keep its disk space after a rebuild has removed it.
+    root.close().catch(() => {})
+    throw error
+  }
+}
+
+/**
+ * Throws if a table's name is damaged, because LMDB would create an empty table in its place. A file of
+ * another release can have fewer or more tables, but not both.
+ */
+function checkTableNames(
+  path: string,
+  root: RootDatabase<Uint8Array, Uint8Array>,
+  expected: ReadonlyArray<string>
+): void {
+  const names = Array.from(root.getKeys({ limit: 64 }), (key) =>
+    Buffer.from(key).toString().replace(/\0$/, "")
   )
-  return { root, tables: tables as Record<Name, TableDatabase> }
+  const knownCount = expected.filter((name) => names.includes(name)).length
+  if (knownCount < expected.length && knownCount < rowCountOf(root)) {
+    throw LmdbFile.damaged(LmdbFile.dataFileOf(path), "a table has lost its name")
+  }
 }
 
 const tableOptions = {

@@ -174,7 +174,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
     failed: Deferred.await(broken)
   })
   return Context.add(Context.make(StateStore, store), StateCondition, {
-    failure: () => (Result.isFailure(opened) ? opened.failure : undefined),
+    failure: Result.isFailure(opened) ? opened.failure : undefined,
     setAside: Effect.suspend(() =>
       DamagedStateLmdb.setAside(directory, current().environment.generation)
     )

@@ -11,6 +11,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
@@ -28,7 +29,7 @@ import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateCondition } from "../../services/storage/StateCondition.ts"
 import { type Staging, type StateSnapshot, StateStore } from "../../services/storage/StateStore.ts"
-import { copyOf, copyOfSealed, type MemoryDisk, type MemoryState } from "./MemoryDisk.ts"
+import { copyOf, copyOfSealed, type MemoryDisk, MemoryState } from "./MemoryDisk.ts"
 import { MemoryFile, readerOf } from "./StateFileMemory.ts"
 
 export const layer = (options: {
@@ -48,21 +49,30 @@ export const layer = (options: {
           cause
         })
       }
+      const file = Result.try(() => new MemoryFile(disk.state, groupId))
+      const damage = Result.isFailure(file) ? file.failure : undefined
+      if (damage !== undefined && !(damage instanceof RecordCorrupted))
+        return yield* Effect.die(damage)
       const store = make(disk, {
         groupId,
-        current: new MemoryFile(disk.state, groupId),
+        current: Result.getOrElse(file, () => new MemoryFile(new MemoryState(), groupId)),
         keys: () => undefined
       })
-      return Context.add(Context.make(StateStore, store), StateCondition, conditionOf(disk))
+      return Context.add(Context.make(StateStore, store), StateCondition, conditionOf(disk, damage))
     })
   )
 
-const conditionOf = (disk: MemoryDisk): StateCondition["Service"] => ({
-  failure: () => {
-    if (!disk.state.isLost) return undefined
-    const cause = new FileDamaged("the state file is lost")
-    return new DataDirectoryFailure({ directory: "(memory)", operation: "open state", cause })
-  },
+const conditionOf = (
+  disk: MemoryDisk,
+  damage: RecordCorrupted | undefined
+): StateCondition["Service"] => ({
+  failure: disk.state.isLost
+    ? new DataDirectoryFailure({
+        directory: "(memory)",
+        operation: "open state",
+        cause: new FileDamaged("the state file is lost")
+      })
+    : damage,
   setAside: Effect.sync(() => {
     disk.asideState = disk.state
   })

@@ -7,8 +7,8 @@ import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 export class StateCondition extends Context.Service<
   StateCondition,
   {
-    /** Says why the current state is not open. `StateStore` can then only stage and install a state. */
-    readonly failure: () => DataDirectoryFailure | RecordCorrupted | undefined
+    /** Why the state did not open at the start. `StateStore` can then only stage and install a state. */
+    readonly failure: DataDirectoryFailure | RecordCorrupted | undefined
     /** Keeps the current state file as `state/damaged`, until `StateStore.removeOld` runs. */
     readonly setAside: Effect.Effect<void, DataDirectoryFailure>
   }

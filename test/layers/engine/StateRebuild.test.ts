@@ -1,4 +1,5 @@
 /** SPEC §26: a member rebuilds a damaged state from a peer, and keeps its log, term and vote. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -13,7 +14,7 @@ import * as Rebuild from "../../../src/domain/integrity/Rebuild.ts"
 import * as StateDamage from "../../../src/domain/integrity/StateDamage.ts"
 import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
 import * as Members from "../../../src/domain/members/Members.ts"
-import { StateWriteFailure } from "../../../src/domain/state/Errors.ts"
+import { AppliedIndexOutsideLog, StateWriteFailure } from "../../../src/domain/state/Errors.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
 import { groupId } from "../../../src/layers/node/Node.ts"
 import { Cutover } from "../../../src/services/cutover/Cutover.ts"
@@ -99,13 +100,17 @@ describe("the mark", () => {
     const apply = (reason: ApplyFailed["reason"]) =>
       new ApplyFailed({ groupId, index: 1, term: 1, reason, detail: "" })
     const commit = (cause: unknown) => new StateWriteFailure({ operation: "commit", cause })
+    const outside = (appliedIndex: number) =>
+      new AppliedIndexOutsideLog({ appliedIndex, firstIndex: 5, lastIndex: 9 })
     const damage = [
+      outside(3),
       record("names"),
       apply("valueCorrupted"),
       apply("recordCorrupted"),
       commit(record("names"))
     ]
     const others = [
+      outside(10),
       ...["hardState", "local", "snapshotPointer", "formatVersion/log", "note/a"].map(record),
       ...(["badEnvelope", "unknownOpcode", "malformed", "machineThrew"] as const).map(apply),
       commit({ code: 28 }),

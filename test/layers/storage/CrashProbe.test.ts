@@ -1,0 +1,79 @@
+/** SPEC §26: a state file that would crash the process, or open with an empty table, is found. */
+import { readFileSync, truncateSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Scope from "effect/Scope"
+import * as StateDamage from "../../../src/domain/integrity/StateDamage.ts"
+import { lmdbPageBytes } from "../../../src/domain/Limits.ts"
+import * as NodeMemory from "../../../src/layers/node/NodeMemory.ts"
+import * as CrashProbe from "../../../src/layers/storage/CrashProbe.ts"
+import * as LmdbEnvironment from "../../../src/layers/storage/LmdbEnvironment.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+
+const setUp = Effect.gen(function* () {
+  const directory = yield* temporaryDirectory
+  const open = LmdbEnvironment.acquire({
+    directory,
+    environment: "state",
+    tables: ["values", "empty"],
+    mapSizeBytes: 2 ** 30
+  })
+  yield* Effect.scoped(
+    Effect.map(open, ({ root, tables }) =>
+      root.transactionSync(() => {
+        for (let at = 0; at < 256; at++)
+          tables.values.put(Buffer.of(at), Buffer.alloc(at, `<${at}>`))
+      })
+    )
+  )
+  const path = join(directory, "state")
+  return { open, path, file: join(path, "data.mdb") }
+})
+
+describe("the crash probe", () => {
+  it.live("finds nothing in a sound file, and does not change it", () =>
+    Effect.gen(function* () {
+      const { file, path } = yield* setUp
+      const before = readFileSync(file)
+      expect(yield* CrashProbe.walk(path)).toBeUndefined()
+      expect(readFileSync(file).equals(before)).toBe(true)
+    })
+  )
+
+  it.live.each([0, 1])("finds a page with zeros in half %i", (half) =>
+    Effect.gen(function* () {
+      const { file, path } = yield* setUp
+      const bytes = readFileSync(file)
+      const from = (Math.floor(bytes.indexOf("<150>") / lmdbPageBytes) + half / 2) * lmdbPageBytes
+      writeFileSync(file, bytes.fill(0, from, from + lmdbPageBytes / 2))
+      expect(yield* CrashProbe.walk(path)).toBeDefined()
+    })
+  )
+
+  it.live(
+    "runs after two unclean exits in a row, and then at every start until the file is sound",
+    () =>
+      Effect.gen(function* () {
+        const { file, path } = yield* setUp
+        const sound = readFileSync(file)
+        truncateSync(file, 3 * lmdbPageBytes)
+        const guard = CrashProbe.guard({ path, isForced: false })
+        const clean = Effect.scoped(guard)
+        const unclean = Scope.provide(guard, yield* Scope.make())
+        for (const run of [unclean, clean, unclean, unclean]) expect(yield* run).toBeUndefined()
+        for (const run of [clean, clean]) expect(yield* run).toBe("SIGBUS")
+        writeFileSync(file, sound)
+        expect(yield* clean).toBeUndefined()
+      }).pipe(Effect.provide(NodeMemory.stores({ disk: new MemoryDisk() })))
+  )
+})
+
+it.live("a table whose name is damaged does not open as an empty table", () =>
+  Effect.gen(function* () {
+    const { file, open } = yield* setUp
+    writeFileSync(file, readFileSync(file, "latin1").replaceAll("values", "valuer"), "latin1")
+    expect(StateDamage.isDamage(yield* Effect.flip(open))).toBe(true)
+  })
+)
