@@ -1,4 +1,5 @@
 /** SPEC §26: a state file that would crash the process, or open with an empty table, is found. */
+
 import { readFileSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
@@ -6,9 +7,10 @@ import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
 import * as StateDamage from "../../../src/domain/integrity/StateDamage.ts"
 import { lmdbPageBytes } from "../../../src/domain/Limits.ts"
-import * as NodeMemory from "../../../src/layers/node/NodeMemory.ts"
+import { groupId } from "../../../src/layers/node/Node.ts"
 import * as CrashProbe from "../../../src/layers/storage/CrashProbe.ts"
 import * as LmdbEnvironment from "../../../src/layers/storage/LmdbEnvironment.ts"
+import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
@@ -66,7 +68,7 @@ describe("the crash probe", () => {
         for (const run of [clean, clean]) expect(yield* run).toBe("SIGBUS")
         writeFileSync(file, sound)
         expect(yield* clean).toBeUndefined()
-      }).pipe(Effect.provide(NodeMemory.stores({ disk: new MemoryDisk() })))
+      }).pipe(Effect.provide(LogEnvironmentMemory.layer({ groupId, disk: new MemoryDisk() })))
   )
 })
 
