@@ -4,6 +4,8 @@ evaluation_interval: 15s
 tests:
   - interval: 15s
     input_series:
+      - series: sealog_state_damaged{job="sealog",node="n1",reason="scan"}
+        values: 0x8 1x20
       - series: sealog_raft_is_leader{job="sealog",node="n1"}
         values: 1x8 0x20
       - series: sealog_raft_is_leader{job="sealog",node="n2"}
@@ -21,6 +23,14 @@ tests:
       - series: sealog_encryption_phase{job="sealog",node="n2"}
         values: 2x30
     alert_rule_test:
+      - { eval_time: 2m, alertname: SealogStateDamaged }
+      - eval_time: 4m
+        alertname: SealogStateDamaged
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sealog, node: n1, reason: scan }
+            exp_annotations:
+              summary: n1 has found damage in its data (scan)
+              do: Run `sealog status` and `sealog check`, and check the node's disk.
       - { eval_time: 2m, alertname: SealogNobodyLeads }
       - { eval_time: 2m, alertname: SealogDiskNearlyFull }
       - { eval_time: 2m, alertname: SealogDoesNotOpen }

@@ -19,7 +19,7 @@ import type * as Endpoint from "../../src/domain/Endpoint.ts"
 import { NodeName } from "../../src/domain/Ids.ts"
 import * as Span from "../../src/domain/kv/Span.ts"
 import * as LeaseTable from "../../src/domain/lease/LeaseTable.ts"
-import { NodeProcedures, restoreSnapshot, runProcedure, Sealog } from "../../src/index.ts"
+import { Member, NodeProcedures, restoreSnapshot, runProcedure, Sealog } from "../../src/index.ts"
 import * as AdmissionAlone from "../../src/layers/admission/AdmissionAlone.ts"
 import * as AdmissionJoin from "../../src/layers/admission/AdmissionJoin.ts"
 import * as KekProviderFile from "../../src/layers/encryption/KekProviderFile.ts"
@@ -31,6 +31,7 @@ import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { Applier } from "../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { Integrity } from "../../src/services/integrity/Integrity.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { Leases } from "../../src/services/requests/Leases.ts"
 import { Watch } from "../../src/services/requests/Watch.ts"
@@ -78,6 +79,7 @@ for (const release of releases) {
           yield* Effect.gen(function* () {
             yield* ready
             expect((yield* status).phase).toBe(phase)
+            expect((yield* (yield* Integrity).own.CheckScan()).findings).toEqual([])
             expect(yield* everything).toEqual(expected)
             expected.set(...(yield* written("before/1", "a later release")))
             yield* enableStorage
@@ -99,6 +101,28 @@ for (const release of releases) {
   })
 
   describe(`a cluster that ${release} has stored`, () => {
+    it.live("raises no alarm in a check", () =>
+      Effect.gen(function* () {
+        const stored = yield* unpacked(release)
+        const open = (name: string) =>
+          Member.layerKv({
+            directory: join(stored, "cluster", name),
+            nodeName: NodeName.make(name)
+          }).pipe(Layer.provide(KekProviderFile.layer({ path: join(stored, "kek") })), Layer.build)
+        const [first] = yield* Effect.forEach(["n1", "n2", "n3"], open, { concurrency: 3 })
+        const { members } = Context.get(first!, ClusterAdmin)
+        yield* until(() =>
+          members().every(({ isConnected, nodeName }) => isConnected || nodeName === "n1")
+        )
+        const check = yield* Effect.provideContext(
+          runProcedure(NodeProcedures.checkCluster()),
+          first!
+        )
+        expect(check.members.filter(({ result }) => result !== "clean")).toEqual([])
+        expect(check.comparedCount).toBeGreaterThanOrEqual(exported(stored, "cluster").size)
+      }).pipe(Effect.provide(silence))
+    )
+
     it.live("is whole on each member, is written and rotated, and takes another one in", () =>
       Effect.gen(function* () {
         const stored = yield* unpacked(release)

@@ -129,6 +129,7 @@ describe("an event in the log", () => {
       "DekNotRotated",
       "SpaceBelowMark",
       "DescriptorsLow",
+      "LogRolledBack",
       "MessageImplausible",
       "Halted"
     ])

@@ -1,0 +1,59 @@
+/** SPEC §26: a member of the last release is not checked, and the state that it writes raises no alarm. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
+import type { ClusterCheck } from "../../src/client.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
+
+const commit = "0986e36b"
+const program = await ReleasedPrograms.commandOf(commit)
+
+it.live(`a cluster with a member of ${commit} raises no alarm`, (context) =>
+  Effect.gen(function* () {
+    if (program === undefined)
+      return context.skip(`no history here, reason: ${commit} is not in it`)
+    const places = yield* ProcessCluster.places(3)
+    const [first, old] = [places[0]!, places[2]!]
+    const flags = [
+      ...ProcessCluster.bootstrapFlags(places),
+      "--kek-file",
+      (yield* Process.fresh).kekFile
+    ]
+    const nodes = yield* Effect.forEach(
+      places,
+      (place) => ProcessCluster.serveAt(place, flags, place === old ? { program } : {}),
+      { concurrency: 3 }
+    )
+    const atFirst = ProcessCluster.socketOf(first)
+    const run = (...line: Array<string>) => Process.succeed(...line, ...atFirst)
+    const jsonOf = (command: string) =>
+      Effect.map(Process.sealog(command, "--json", ...atFirst), ({ stdout }) => JSON.parse(stdout))
+    const results = Effect.gen(function* () {
+      yield* Effect.repeat(jsonOf("status"), {
+        until: ({ members }) =>
+          members.every((member: { isReachable: boolean }) => member.isReachable),
+        schedule: Schedule.spaced(200)
+      })
+      const { members }: ClusterCheck = yield* jsonOf("check")
+      return members.map(({ reason, result }) => reason ?? result)
+    })
+
+    yield* ProcessCluster.put(places, "first", "without a history")
+    yield* run("kv", "history", "8")
+    yield* run("lease", "grant", "600")
+    yield* run("kv", "put", "a", "in plaintext")
+    yield* run("encryption", "enable", "--yes")
+    yield* run("kv", "put", "b", "encrypted")
+    yield* run("kv", "delete", "a")
+    expect(yield* results).toEqual(["clean", "clean", expect.stringContaining("earlier release")])
+    const refusal = yield* Process.sealog("check", "--json", ...ProcessCluster.socketOf(old))
+    expect([refusal.code, JSON.parse(refusal.stdout).error]).toEqual([1, "CheckUnavailable"])
+
+    nodes[2]!.kill("SIGTERM")
+    yield* nodes[2]!.ended
+    yield* ProcessCluster.serveAt(old, flags)
+    expect(yield* results).toEqual(["clean", "clean", "clean"])
+  })
+)
