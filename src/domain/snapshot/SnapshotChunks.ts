@@ -11,12 +11,15 @@ import type { StateReader } from "../state/StateTransaction.ts"
 import * as CopyCheck from "./CopyCheck.ts"
 import { SnapshotEncoder, type SnapshotOf, tablesInOrder } from "./SnapshotStream.ts"
 
-export const tablesOfFile = tablesInOrder.filter((table) => table !== "history")
+export const tablesOfFile = tablesInOrder.filter(
+  (table) => table !== "history" && table !== "sessions"
+)
 
 interface Options extends Pick<CopyCheck.View, "rowCountOf"> {
   /**
    * Set `isForFile` for a backup file. A backup omits the watch history, because after a restore watchers
-   * must reread the store anyway.
+   * must reread the store anyway. It also omits the sessions, which a restore drops, because their recorded
+   * results can hold deleted values.
    */
   readonly isForFile?: boolean
   /** If set, each row is verified before it is encoded. */

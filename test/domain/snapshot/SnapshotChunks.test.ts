@@ -48,6 +48,16 @@ const rowsOf = (state: MemoryState): ReadonlyArray<string> =>
   )
 
 describe("SnapshotChunks", () => {
+  it("a backup holds neither sessions nor the history", () => {
+    const state = new MemoryState()
+    for (const table of tablesInOrder) state.tables[table].set("k", Buffer.from(`row of ${table}`))
+    const chunks = new SnapshotChunks(readerOf(state), of, { isForFile: true })
+    let text = ""
+    for (let piece = chunks.next(); piece !== undefined; piece = chunks.next()) text += piece
+    const omitted = tablesInOrder.filter((table) => !text.includes(`row of ${table}`))
+    expect(omitted).toEqual(["sessions", "history"])
+  })
+
   it("every row of every table is in the stream, once and in order", () => {
     for (let seed = 1; seed <= 8; seed++) {
       const state = randomState(seed)
