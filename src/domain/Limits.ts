@@ -62,6 +62,12 @@ export const epochRotationMark = 0xff00
 /** The maximum revision. Every decoder rejects a greater value. */
 export const revisionMax = 2 ** 48 - 1
 
+/**
+ * A restore or an import raises the revision by this much. The old cluster may have issued more revisions
+ * after the data was saved, and the new cluster must not reuse them.
+ */
+export const revisionsAhead = 1_000_000_000
+
 // ── Client sessions (SPEC §7) ────────────────────────────────────────────────────────────────────
 
 /** The maximum number of open sessions. */

@@ -44,6 +44,7 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   KvPut: { key, value: key },
   KvDelete: { key },
   KvTxn: { compares: [], onSuccess: [{ _tag: "Delete", key }], onFailure: [] },
+  KvRaiseRevision: { atLeast: 1 },
   KvOpenSession: { sessionId: hex(32) },
   KvCloseSession: { sessionId: hex(32) },
   KvWriteAll: { writes: [] },

@@ -19,6 +19,7 @@ import {
   SessionUnknown,
   TooManySessions
 } from "../session/Errors.ts"
+import { UpgradeUnfinished } from "../watch/Errors.ts"
 import * as KvFrame from "./KvFrame.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
@@ -211,6 +212,12 @@ export class KvApi extends RpcGroup.make(
       results: Schema.Array(OperationResult)
     }),
     error: TxnFailure
+  }),
+  /** Earlier releases do not support this request. */
+  Rpc.make("KvRaiseRevision", {
+    payload: { atLeast: Schema.Number },
+    success: Schema.Struct({ revision: Revision }),
+    error: Schema.Union([...proposeFailures, KvErrors.RevisionOutOfRange, UpgradeUnfinished])
   }),
   Rpc.make("KvOpenSession", {
     payload: { sessionId: SessionId },

@@ -161,6 +161,7 @@ export const operations = {
       [...compares, ...onSuccess, ...onFailure].flatMap(keyOf),
     holds: (txn) => ({ requests: 1, bytes: bytesOfTxn(txn) + overheadBytes })
   },
+  KvRaiseRevision: { ...administration, waitsFor: "outcome", takes: "proposal" },
   KvOpenSession: write,
   KvCloseSession: write,
   KvWriteAll: {

@@ -388,6 +388,7 @@ export class Applier {
           }
           case "KeepHistory":
           case "GrantLease":
+          case "RaiseRevision":
           case "EndLeases":
           case "RecordLeaseTimes":
             return StoreChanges.apply(this.changing(state, transaction), payload, entry.index)

@@ -7,6 +7,7 @@
 import type { KeyLookup } from "../encryption/Envelope.ts"
 import type { AppliedOutcome } from "../engine/Outcome.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
+import type { RaiseRevision } from "../kv/RevisionCommand.ts"
 import type { EndLeases, LeaseCommand } from "../lease/LeaseCommand.ts"
 import * as LeaseTable from "../lease/LeaseTable.ts"
 import type { StateTransaction } from "../state/StateTransaction.ts"
@@ -77,10 +78,10 @@ export function trimHistory(changing: CommitContext): void {
   state.history &&= History.trimmed(transaction, state.history, readingOf(changing))
 }
 
-/** Applies a history command or a lease command. */
+/** Applies a history command, a lease command or `RaiseRevision`. */
 export function apply(
   changing: CommitContext,
-  command: KeepHistory | LeaseCommand,
+  command: KeepHistory | LeaseCommand | RaiseRevision,
   index: LogIndex
 ): AppliedOutcome {
   const { groupId, state, transaction } = changing
@@ -90,6 +91,12 @@ export function apply(
       state.history = History.kept(state.history, command, { index, revision })
       return { _tag: "HistoryKept" }
     }
+    case "RaiseRevision":
+      // The skipped revisions have no changes, so the history and the feed stay complete.
+      if (command.atLeast > state.applied.revision) {
+        state.applied = { ...state.applied, revision: command.atLeast }
+      }
+      return { _tag: "RevisionRaised" }
     case "GrantLease":
       return { _tag: "LeaseGranted", outcome: LeaseTable.grant(transaction, groupId, command) }
     case "EndLeases":

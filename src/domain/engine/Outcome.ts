@@ -30,6 +30,7 @@ export type AppliedOutcome =
   | { readonly _tag: "Access"; readonly outcome: AccessOutcome }
   | { readonly _tag: "Resealing"; readonly outcome: ResealOutcome }
   | { readonly _tag: "HistoryKept" }
+  | { readonly _tag: "RevisionRaised" }
   | { readonly _tag: "LeaseGranted"; readonly outcome: LeaseTable.GrantOutcome }
   | { readonly _tag: "LeasesEnded"; readonly count: number }
   | { readonly _tag: "LeaseTimesRecorded" }

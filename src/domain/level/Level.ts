@@ -89,6 +89,9 @@ export const sealedNames = 11
 /** At this level or higher, any leader promotes a learner that was added to become a voter. */
 export const joiningLearners = 12
 
+/** At this level or higher, an import can raise the store's revision. */
+export const raisedRevision = 12
+
 /** At this level or higher, the rows of new state files have checksums. */
 export const rowChecksums = 12
 

@@ -15,6 +15,7 @@
  * - `0x0a` the history kept for watchers: `watch/HistoryCommand`
  * - `0x0b` leases: `lease/LeaseCommand`
  * - `0x0c` the creation dates of data keys: `encryption/KeyDates`
+ * - `0x0e` the store's revision: `kv/RevisionCommand`
  *
  * An unknown opcode or sub-tag means that a newer release wrote the payload, so decoding fails with
  * `UnknownOpcode` instead of `Malformed`. Both errors stop the node from applying entries (SPEC §11).
@@ -35,6 +36,7 @@ import type { AccessCommand } from "../grants/Access.ts"
 import * as AccessCommands from "../grants/AccessCommand.ts"
 import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
+import * as RevisionCommand from "../kv/RevisionCommand.ts"
 import * as LeaseCommand from "../lease/LeaseCommand.ts"
 import * as Level from "../level/Level.ts"
 import * as HistoryCommand from "../watch/HistoryCommand.ts"
@@ -77,6 +79,7 @@ export type Payload =
   | OpenSession
   | ExpireSessions
   | Level.RaiseLevel
+  | RevisionCommand.RaiseRevision
   | AccessCommand
   | RewriteCommand.RewriteCommand
   | HistoryCommand.KeepHistory
@@ -88,6 +91,7 @@ const opcodes = {
   batch: 0x01,
   session: 0x06,
   level: Level.opcode,
+  revision: RevisionCommand.opcode,
   access: AccessCommands.opcode,
   reseal: RewriteCommand.opcode,
   history: HistoryCommand.opcode,
@@ -126,6 +130,8 @@ export function encode(payload: Payload): Buffer {
     }
     case "RaiseLevel":
       return Level.encode(payload)
+    case "RaiseRevision":
+      return RevisionCommand.encode(payload)
     case "GrantAccess":
     case "RevokeAccess":
     case "OpenAccess":
@@ -181,6 +187,8 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
       return body[2] !== undefined && body[2] > Level.open
         ? Result.fail(new UnknownOpcode({ opcode: opcodes.level, subTag: body[2] }))
         : Level.decode(body)
+    case opcodes.revision:
+      return RevisionCommand.decode(body)
     case opcodes.access:
       return body[1] === undefined || AccessCommands.isKnown(body[1])
         ? AccessCommands.decode(body)

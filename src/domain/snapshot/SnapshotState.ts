@@ -12,17 +12,12 @@ import * as ReplicatedState from "../apply/ReplicatedState.ts"
 import type { WrappedKey } from "../encryption/SidecarState.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { ClusterId, GroupId, KeyId, MemberId, Revision } from "../Ids.ts"
+import { revisionsAhead } from "../Limits.ts"
 import type { Member } from "../members/Member.ts"
 import * as Members from "../members/Members.ts"
 import * as Membership from "../raft/Membership.ts"
 import type { StateReader, Table } from "../state/StateTransaction.ts"
 import { type TableRow, tablesInOrder } from "./SnapshotStream.ts"
-
-/**
- * A restore raises the revision by this much. The old cluster may have issued more revisions after the
- * snapshot was saved, and the restored cluster must not reuse them.
- */
-const revisionsAhead = 1_000_000_000
 
 /**
  * Returns true for the tables that grow with use. In a snapshot, these tables come after the small tables.

@@ -13,8 +13,10 @@ import { ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
+import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { KvStore, type Room } from "../../services/requests/KvStore.ts"
 import { getWithLease } from "../decorators/GetWithLease.ts"
+import * as Connection from "../wire/Connection.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientTransport } from "./ClientTransport.ts"
@@ -82,12 +84,25 @@ const make = Effect.gen(function* () {
           )
         : Effect.mapError(writes.txn(options), ClientFailure.ofWrite)
     },
+    raiseRevision: raiseRevisionBy(call, { deadlineMillis }),
     openSession: (sessionId) =>
       Effect.mapError(call("KvOpenSession", { sessionId }), ClientFailure.ofWrite),
     closeSession: (sessionId) =>
       Effect.mapError(call("KvCloseSession", { sessionId }), ClientFailure.ofWrite)
   })
 })
+
+/** Builds `raiseRevision`. A node of an earlier release counts as an unfinished upgrade. */
+export const raiseRevisionBy =
+  (call: Calls.Call, options: Idempotent.Options): Required<KvStore["Service"]>["raiseRevision"] =>
+  (atLeast) =>
+    Idempotent.ask(call("KvRaiseRevision", { atLeast }), options).pipe(
+      Effect.mapError((failure) =>
+        failure._tag === "RequestDied" && Connection.isUnknownRequest(failure)
+          ? new UpgradeUnfinished({})
+          : ClientFailure.ofWrite(failure)
+      )
+    )
 
 /**
  * Copies the value out of the response's buffer. Otherwise a caller that keeps the value would keep the whole

@@ -18,6 +18,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
+import * as Calls from "../client/Calls.ts"
 import { ClientTransport } from "../client/ClientTransport.ts"
 import * as Endpoints from "../client/Endpoints.ts"
 import * as KeyWrites from "../client/KeyWrites.ts"
@@ -168,7 +169,9 @@ const deadlineMillis = 30_000
  */
 export const connectToWrite = Effect.fnUntraced(function* (options: ConnectionFlags) {
   const { targets, way } = yield* openConnection(options)
-  return yield* KeyWrites.make(way, { deadlineMillis, isPatient: targets.length > 1 })
+  const writes = yield* KeyWrites.make(way, { deadlineMillis, isPatient: targets.length > 1 })
+  const raiseRevision = KvStoreClient.raiseRevisionBy(Calls.make(way), { deadlineMillis })
+  return { ...writes, raiseRevision }
 })
 
 /** The client services, connected to the nodes that the flags select. */

@@ -36,7 +36,7 @@ const make = Effect.gen(function* () {
   const { here, leader, orAtLeader } = yield* Routes.make
   const { eachDuringCutover } = yield* RetryPolicies.make
   const askOthers = yield* OtherCopies.make
-  const { together } = store
+  const { raiseRevision, together } = store
   const attemptWrites = together && makeWriteAll(together.writeAll, orAtLeader.proposal)
   const range = (options: RangeOptions) =>
     OtherCopies.onDamage(here("KvRange", store.range(options)), (damage) =>
@@ -78,6 +78,9 @@ const make = Effect.gen(function* () {
       leader("KvOpenSession", { sessionId }, store.openSession(sessionId)),
     closeSession: (sessionId) =>
       leader("KvCloseSession", { sessionId }, store.closeSession(sessionId)),
+    ...(raiseRevision && {
+      raiseRevision: (atLeast) => leader("KvRaiseRevision", { atLeast }, raiseRevision(atLeast))
+    }),
     together: together && {
       getAll: (keys, options) =>
         Effect.flatMap(here("KvGetAll", together.getAll(keys, options)), (answers) =>

@@ -18,7 +18,8 @@ import * as ForeignFormats from "../../domain/kv/ForeignFormats.ts"
 import * as KeyValueCsv from "../../domain/kv/KeyValueCsv.ts"
 import { KeyValueReader } from "../../domain/kv/KeyValueLines.ts"
 import * as Limits from "../../domain/Limits.ts"
-import type { TxnOptions } from "../../services/requests/KvStore.ts"
+import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
+import type { KvStore, TxnOptions } from "../../services/requests/KvStore.ts"
 import * as InputFile from "./InputFile.ts"
 import * as Procedure from "./Procedure.ts"
 import * as SystemReason from "./SystemReason.ts"
@@ -44,7 +45,7 @@ export class ImportStopped extends Data.TaggedError("ImportStopped")<{
 }
 
 /** The part of a store that an import uses. */
-export interface Target {
+export interface Target extends Pick<KvStore["Service"], "raiseRevision"> {
   readonly txn: (options: TxnOptions) => Effect.Effect<{ readonly revision: Revision }, Error>
 }
 
@@ -54,7 +55,9 @@ export type Imported = {
   readonly count: number
   /** The revision of the last transaction, or 0 if there was none. */
   readonly revision: Revision
-  /** Describes what the input held but the import did not keep, such as the leases of etcd. */
+  /** The store's revision after it was raised above the revisions of the exporting cluster. */
+  readonly raisedRevision?: Revision
+  /** Describes what the import did not keep, such as the leases of etcd or the revision of an export. */
   readonly warning?: string
 }
 
@@ -71,6 +74,8 @@ export interface Format {
     /** Signals the end of the input. */
     readonly end: () => Entries
     readonly warning?: () => string | undefined
+    /** Returns the revision of the exporting cluster, once the input has ended. */
+    readonly lastRevision?: () => Revision | undefined
   }
 }
 
@@ -84,9 +89,25 @@ export const exported: Format = {
   isAscending: true,
   reader: () => {
     const reader = new ExportReader()
+    let lastRevision: Revision | undefined
+    let waiterCount = 0
     return {
-      push: (piece) => reader.push(piece),
-      end: () => Result.map(reader.end(), () => [])
+      push: (piece) =>
+        Result.map(reader.push(piece), (entries) => {
+          for (const { key } of entries) if (WaiterKey.hasForm(key)) waiterCount += 1
+          return entries
+        }),
+      end: () =>
+        Result.map(reader.end(), (summary) => {
+          lastRevision = summary.lastRevision
+          return []
+        }),
+      lastRevision: () => lastRevision,
+      // These keys are kept, because a token can have the same form.
+      warning: () =>
+        waiterCount === 0
+          ? undefined
+          : `${waiterCount} imported keys end in a slash and 32 hex digits, as the keys of locks do; if the export included leased keys, delete the keys of the locks, or those locks stay held forever`
     }
   }
 }
@@ -203,15 +224,36 @@ const importAll = (
       Stream.flattenIterable,
       Stream.mapEffect(write, { concurrency, unordered: format.isAscending }),
       Stream.runDrain,
-      Effect.mapBoth({
-        onFailure: (cause) => new ImportStopped({ count, cause }),
-        onSuccess: (): Imported => {
-          const warning = reader.warning?.()
-          return warning === undefined ? { count, revision } : { count, revision, warning }
-        }
+      Effect.mapError((cause) => new ImportStopped({ count, cause })),
+      Effect.flatMap(() => raiseAbove(target, reader.lastRevision?.())),
+      Effect.map((outcome): Imported => {
+        const warning = [reader.warning?.(), outcome.warning].filter(Boolean).join(". Also, ")
+        return { count, revision, ...outcome, ...(warning !== "" && { warning }) }
       })
     )
   })
+
+type RaiseOutcome = Pick<Imported, "raisedRevision" | "warning">
+
+/** Keeps fencing numbers from falling. A failure is only a warning, because all keys are written by now. */
+function raiseAbove(
+  target: Target,
+  lastRevision: Revision | undefined
+): Effect.Effect<RaiseOutcome> {
+  if (lastRevision === undefined) return Effect.succeed({})
+  const warn = (reason: string): RaiseOutcome => ({
+    warning: `the revision was not raised (${reason}). New fencing numbers can be lower than those of the exporting cluster, which was at revision ${lastRevision}; reset the systems that compare them`
+  })
+  if (target.raiseRevision === undefined) return Effect.succeed(warn("this store cannot raise it"))
+  return Effect.match(target.raiseRevision(lastRevision + Limits.revisionsAhead), {
+    onSuccess: ({ revision }) => ({ raisedRevision: revision }),
+    onFailure: (failure) => {
+      if (failure._tag === "UpgradeUnfinished") return warn("this cluster's level cannot raise it")
+      if (failure._tag === "RevisionOutOfRange") return warn("the export's revision is too high")
+      return warn(failure.message)
+    }
+  })
+}
 
 /**
  * Groups key-value pairs into transactions. Each transaction stays within the size limits and never repeats a

@@ -131,6 +131,8 @@ const make = Effect.gen(function* () {
       Effect.map(proposeAlone({ _tag: "ExpireSessions", sessions }, "SessionsExpired"), countOf),
     keepHistory: (bytesMax) =>
       Effect.asVoid(proposeAlone({ _tag: "KeepHistory", bytesMax }, "HistoryKept")),
+    raiseRevision: (atLeast) =>
+      Effect.asVoid(proposeAlone({ _tag: "RaiseRevision", atLeast }, "RevisionRaised")),
     grantLease: (lease) =>
       Effect.flatMap(
         proposeAlone({ _tag: "GrantLease", ...lease }, "LeaseGranted"),

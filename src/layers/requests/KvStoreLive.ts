@@ -10,10 +10,12 @@ import * as Result from "effect/Result"
 import { RequestDied } from "../../domain/api/Errors.ts"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as Owner from "../../domain/grants/Owner.ts"
+import type { Revision } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import { TxnReadTooLarge } from "../../domain/kv/Errors.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
+import * as RevisionCommand from "../../domain/kv/RevisionCommand.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
@@ -22,6 +24,7 @@ import * as Level from "../../domain/level/Level.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import { TooManySessions } from "../../domain/session/Errors.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
+import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
@@ -38,6 +41,7 @@ import * as KvReads from "./KvReads.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
 
 const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   const replica = yield* ReplicaLive.make
   const reads = yield* KvReads.make(replica)
@@ -99,6 +103,17 @@ const make = Effect.gen(function* () {
     },
     openSession: (sessionId) => inRoomForSession(sessionId, coordinator.openSession(sessionId)),
     closeSession: replica.closeSession,
+    raiseRevision: Effect.fnUntraced(function* (atLeast) {
+      const refusal = RevisionCommand.refusalOf(atLeast)
+      if (refusal !== undefined) return yield* refusal
+      // A lagging member might not know the cluster's level yet.
+      yield* replica.caughtUp
+      if (applied.revision < atLeast) {
+        if (applied.members.level < Level.raisedRevision) return yield* new UpgradeUnfinished({})
+        yield* coordinator.raiseRevision(atLeast as Revision)
+      }
+      return { revision: applied.revision }
+    }),
     together: {
       getAll: reads.getAll,
       writeAll

@@ -12,6 +12,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import { TooManySessions } from "../../domain/session/Errors.ts"
+import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
@@ -57,6 +58,8 @@ export const layer = KvApi.toLayer(
               Effect.andThen(written.take(bytesMax), result)
             )
       },
+      KvRaiseRevision: ({ atLeast }, request) =>
+        serve(request, store.raiseRevision?.(atLeast) ?? Effect.fail(new UpgradeUnfinished({}))),
       KvOpenSession: ({ sessionId }, request) =>
         Effect.flatMap(ownSessionId(sessionId), (id) => serve(request, store.openSession(id))),
       KvCloseSession: ({ sessionId }, request) =>

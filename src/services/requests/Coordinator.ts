@@ -13,7 +13,7 @@ import type { SidecarOutcome } from "../../domain/encryption/SidecarState.ts"
 import type { ProposalSuperseded, ProposalTimedOut, SpaceLow } from "../../domain/engine/Errors.ts"
 import type { RequestOutcome, SessionRefusal } from "../../domain/engine/Outcome.ts"
 import type { AccessCommand, AccessOutcome } from "../../domain/grants/Access.ts"
-import type { LeaseId, Term } from "../../domain/Ids.ts"
+import type { LeaseId, Revision, Term } from "../../domain/Ids.ts"
 import type { TooManyLeases } from "../../domain/lease/Errors.ts"
 import type { GrantLease, LeaseTime } from "../../domain/lease/LeaseCommand.ts"
 import type { LevelOutcome, RaiseLevel } from "../../domain/level/Level.ts"
@@ -87,6 +87,8 @@ export class Coordinator extends Context.Service<
     ) => Effect.Effect<number, ProposeFailure>
     /** Sets the size in bytes of the history of changes that watchers read. 0 turns the history off. */
     readonly keepHistory: (bytesMax: number) => Effect.Effect<void, ProposeFailure>
+    /** Raises the revision, unless it is already higher. Needs level 12. */
+    readonly raiseRevision: (atLeast: Revision) => Effect.Effect<void, ProposeFailure>
     /** Grants a lease under a random id. Safe to repeat. */
     readonly grantLease: (
       lease: Omit<GrantLease, "_tag">

@@ -15,6 +15,7 @@ import type { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { SequenceOutOfRange, TooManySessions } from "../../domain/session/Errors.ts"
+import type { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type { ProposeFailure } from "./Coordinator.ts"
 
 /** The errors of a read, other than invalid arguments. Only a client gets `AccessDenied`. */
@@ -207,6 +208,16 @@ export class KvStore extends Context.Service<
     readonly closeSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | AccessDenied>
+    /**
+     * Raises the store's revision to `atLeast` (at most 2^47), unless it is already higher. No key changes.
+     * `importKeys` calls this method. It needs the role `admin` and level 12, which is not yet available.
+     */
+    readonly raiseRevision?: (
+      atLeast: number
+    ) => Effect.Effect<
+      { readonly revision: Revision },
+      ProposeFailure | LeaderLost | AccessDenied | UpgradeUnfinished | KvErrors.RevisionOutOfRange
+    >
     /** Serves batches of client calls. Present only in a node's `KvStore`, not in a client's. */
     readonly together?: Together | undefined
   }

@@ -47,6 +47,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
       "AccessSeen",
       "AccessUsers",
       "CutoverDryRun",
+      "KvRaiseRevision",
       "EnableRaftEnvelope"
     ],
     ...["EnableStorageEnvelope", "LeaderTransfer", "MemberAdd", "MemberInvite", "MemberPromote"],

@@ -134,7 +134,8 @@ describe("an import (SPEC §2)", () => {
       writeFileSync(path, exportOf(entries))
       const { done, inFlightMax, target } = writing(1_000)
       const imported = yield* importFile(target, path)
-      assert.deepStrictEqual(imported, { count: 1_005, revision: revision(done.length) })
+      assert.deepInclude(imported, { count: 1_005, revision: revision(done.length) })
+      assert.match(imported.warning!, /^the revision was not raised/)
       const keys = done.flatMap(({ onSuccess }) =>
         onSuccess.map(({ key }) => Buffer.from(key).toString())
       )

@@ -113,6 +113,7 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
       members.level === result.level && result.level === world.program.founding?.levelLimit,
     touches: ({ members }) => members.level
   },
+  KvRaiseRevision: { holds: ({ applied }, { payload }) => applied.revision >= payload.atLeast },
   MemberInvite: {
     // `Ending` checks that the invited node becomes a voter.
     holds: (state, { result }) =>

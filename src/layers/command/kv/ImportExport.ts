@@ -150,7 +150,7 @@ export const importation = Command.make(
     if (result.warning !== undefined) yield* Output.complain(result.warning)
     yield* Output.answer({
       json: result,
-      text: `imported ${result.count} keys, revision ${result.revision}`
+      text: `imported ${result.count} keys, revision ${result.raisedRevision ?? result.revision}`
     })
   }, Effect.scoped)
 ).pipe(
