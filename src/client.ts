@@ -85,11 +85,17 @@ export {
 export {
   changeKek,
   checkCluster,
+  compact,
   encryptEverything,
   type ImportOptions,
   importKeys,
   replaceMember
 } from "./layers/operations/ClientProcedures.ts"
+export type {
+  Event as CompactEvent,
+  Failure as CompactFailure,
+  Result as CompactResult
+} from "./layers/operations/Compact.ts"
 export type {
   Event as EncryptEvent,
   Failure as EncryptFailure,

@@ -156,6 +156,7 @@ export {
   type Result as ChangeKekResult,
   SlotNameInvalid
 } from "./layers/operations/ChangeKek.ts"
+export type { Event as CompactEvent, Result as CompactResult } from "./layers/operations/Compact.ts"
 export type {
   Event as EncryptEvent,
   Result as EncryptResult

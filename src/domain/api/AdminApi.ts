@@ -75,6 +75,12 @@ export const NodeStatus = Schema.Struct({
   keyCount: Schema.optionalKey(Schema.Int),
   /** The size of the state on disk, without the watch history. A snapshot file is no larger. */
   stateBytes: Schema.optionalKey(Schema.Int),
+  /** The size of the log file and the state files, with their free pages. */
+  fileBytes: Schema.optionalKey(Schema.Int),
+  /** The pages of the state that are in use, without `retainedBytes`. The store's quota limits this size. */
+  dataBytes: Schema.optionalKey(Schema.Int),
+  /** The pages that hold the watch history and the results of sessions. */
+  retainedBytes: Schema.optionalKey(Schema.Int),
   /** The bytes of the snapshots that the node has received from leaders since it started, if any. */
   snapshotReceivedBytes: Schema.optionalKey(Schema.Int),
   /** The progress of an audit that is running on this node. */

@@ -8,6 +8,8 @@ import { ScrubHeldUp, ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../scru
 import { plaintextKinds } from "../scrub/ScrubPlan.ts"
 
 const again = Schema.Boolean
+/** Replaces the files in any phase, and drops the log through this index. Earlier releases ignore it. */
+const through = Schema.optionalKey(Ids.LogIndex)
 /** True if a scrub of this member will also encrypt the names of its stored keys. */
 const sealsNames = Schema.optionalKey(Schema.Boolean)
 
@@ -21,15 +23,19 @@ export class ScrubApi extends RpcGroup.make(
       freeBytes: Schema.Int,
       savedAtMillis: Schema.optionalKey(Schema.Finite),
       /** True while the node scrubs its files, or is about to. */
-      isScrubbing: Schema.optionalKey(Schema.Boolean)
+      isScrubbing: Schema.optionalKey(Schema.Boolean),
+      /** When the files were last replaced, or 0. A release that ignores `through` omits this field. */
+      writtenAnew: Schema.optionalKey(Schema.Struct({ log: Ids.LogIndex, state: Ids.LogIndex }))
     }),
     error: Schema.Union([NodeStopped, NotLeader])
   }),
   /** Lists all members, in the order in which to scrub them. */
   Rpc.make("ScrubPlan", {
-    payload: { again },
+    payload: { again, through },
     success: Schema.Struct({
       cutoverIndex: Ids.LogIndex,
+      /** Repeats the request's index, unless a node has ignored it. */
+      through,
       /** When the latest snapshot file was saved, as far as any member knows. */
       savedAtMillis: Schema.optionalKey(Schema.Finite),
       members: Schema.Array(
@@ -56,7 +62,7 @@ export class ScrubApi extends RpcGroup.make(
    * retry after a success does nothing.
    */
   Rpc.make("ScrubMember", {
-    payload: { memberId: Ids.MemberId, again },
+    payload: { memberId: Ids.MemberId, again, through },
     success: Schema.Struct({
       wasClean: Schema.Boolean,
       /** The index of the first entry that was written to the member's current log file. */
@@ -64,7 +70,9 @@ export class ScrubApi extends RpcGroup.make(
       /** The member's applied index when its current state file was created. */
       stateIndex: Ids.LogIndex,
       /** The plaintext that can still be in the member's files. Earlier releases omit this field. */
-      stays: Schema.optionalKey(Schema.Array(Schema.Literals(plaintextKinds)))
+      stays: Schema.optionalKey(Schema.Array(Schema.Literals(plaintextKinds))),
+      /** True if the member deleted the state file that a repair had set aside. */
+      removedDamaged: Schema.optionalKey(Schema.Boolean)
     }),
     error: Schema.Union([
       NodeStopped,

@@ -3,6 +3,7 @@
  *
  * LMDB cannot be opened on a full disk, so the disk must never fill. There are three lines of defence:
  * 1. A user request is refused if all requests in flight together would leave less than `freeBytesMin`.
+ *    A request that frees space, such as a delete, may go down to {@link freeingMarkOf}.
  * 2. An administrative command is refused if it would leave less than `freeBytesHalt`.
  * 3. If a commit to disk would leave less than `freeBytesHalt`, the node stops instead of committing.
  *
@@ -48,6 +49,10 @@ export const isAmple = (freeBytes: number, { freeBytesMin }: Pick<SpaceMarks, "f
  */
 const behindBytes = 2 * (Limits.stateWaitingBytesMax + Limits.stateRunBytesMax)
 
+/** The free space that must remain after a request that frees space. It is at most `freeBytesMin`. */
+export const freeingMarkOf = ({ freeBytesHalt }: Pick<SpaceMarks, "freeBytesHalt">): number =>
+  freeBytesHalt + behindBytes + costBytes(Limits.entryDataBytesMax)
+
 /** A mutable count of reserved disk space. A node creates a budget each time it opens its data directory. */
 export class SpaceBudget {
   private readonly marks: SpaceMarks
@@ -71,9 +76,10 @@ export class SpaceBudget {
    * Reserves disk space for a user's request until {@link release} is called. If there is too little space,
    * returns `SpaceLow` and reserves nothing.
    */
-  reserve(requestBytes: number, recordedBytes = 0): SpaceLow | undefined {
+  reserve(requestBytes: number, recordedBytes = 0, isFreeing = false): SpaceLow | undefined {
     const cost = costBytes(requestBytes, recordedBytes)
-    const refusal = this.refusalOf(this.reservedBytes + cost, this.marks.freeBytesMin)
+    const mark = isFreeing ? freeingMarkOf(this.marks) : this.marks.freeBytesMin
+    const refusal = this.refusalOf(this.reservedBytes + cost, mark)
     if (refusal === undefined) this.reservedBytes += cost
     return refusal
   }
@@ -109,7 +115,7 @@ export class SpaceBudget {
 function assertRelated({ freeBytesHalt, freeBytesMin }: SpaceMarks): void {
   invariant(freeBytesHalt >= Limits.freeBytesHaltMin, "freeBytesHalt leaves room to copy pages")
   invariant(
-    freeBytesMin >= freeBytesHalt + behindBytes + costBytes(Limits.entryDataBytesMax),
+    freeBytesMin >= freeingMarkOf({ freeBytesHalt }),
     "at freeBytesMin, unsaved writes and one administrative command still fit"
   )
 }

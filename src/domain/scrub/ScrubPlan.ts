@@ -26,6 +26,18 @@ export interface Readiness {
   readonly savedAtMillis?: number
   /** True while the member scrubs its files, or is about to. Earlier releases omit this field. */
   readonly isScrubbing?: boolean
+  /** When the files were last replaced, or 0. A release that ignores `Request.through` omits this field. */
+  readonly writtenAnew?: { readonly log: LogIndex; readonly state: LogIndex }
+}
+
+export interface Request {
+  /** Scrubs a member even if it is already clean. */
+  readonly again: boolean
+  /**
+   * A committed index. With it, the scrub runs in every phase, and drops the log through this index. A member
+   * then counts as clean if {@link isRenewed} holds, which says nothing about plaintext.
+   */
+  readonly through?: LogIndex
 }
 
 /** The kinds of plaintext that a member's files can still hold after a scrub. */
@@ -70,7 +82,16 @@ export interface WrittenAnew {
 export const isClean = (
   { log, state }: WrittenAnew,
   { cutoverIndex, sealedSince }: { readonly cutoverIndex: LogIndex; readonly sealedSince: LogIndex }
-): boolean => log !== undefined && log > cutoverIndex && state !== undefined && state >= sealedSince
+): boolean =>
+  cutoverIndex !== 0 &&
+  log !== undefined &&
+  log > cutoverIndex &&
+  state !== undefined &&
+  state >= sealedSince
+
+/** Returns whether neither file has a trace of anything that the entries up to `through` have removed. */
+export const isRenewed = ({ log, state }: WrittenAnew, through: LogIndex): boolean =>
+  (log ?? 0) > through && (state ?? 0) >= through
 
 const isAnswered = (answer: Seen["answer"]): answer is Readiness => "isClean" in answer
 
@@ -114,20 +135,30 @@ export function planOf(
   {
     again,
     cutoverIndex,
+    renewedThrough,
     through
-  }: { readonly again: boolean; readonly cutoverIndex: LogIndex; readonly through: LogIndex }
+  }: {
+    readonly again: boolean
+    readonly cutoverIndex: LogIndex
+    readonly through: LogIndex
+    /** `Request.through`. Each member then checks its own space, because it can free some first. */
+    readonly renewedThrough?: LogIndex | undefined
+  }
 ): Result.Result<ReadonlyArray<Planned>, Refusal> {
-  if (cutoverIndex === 0) return Result.fail(new ScrubTooEarly({}))
+  const isRenewal = renewedThrough !== undefined
+  if (cutoverIndex === 0 && !isRenewal) return Result.fail(new ScrubTooEarly({}))
   const nodes = members.flatMap(({ answer, match, nodeName }): ScrubHeldUp["nodes"] => {
     if (!isAnswered(answer)) return [{ nodeName, ...answer }]
+    if (isRenewal && answer.writtenAnew === undefined) return [{ nodeName, reason: "outdated" }]
     return match < through ? [{ nodeName, reason: "lagging" }] : []
   })
   if (nodes.length > 0) return Result.fail(new ScrubHeldUp({ cutoverIndex, nodes }))
   const plan: Array<Planned> = []
   for (const { answer, id, nodeName } of members.toSorted(leaderLast)) {
     if (!isAnswered(answer)) continue
-    const { freeBytes, isClean, neededBytes, sealsNames } = answer
-    if ((again || !isClean) && freeBytes < neededBytes) {
+    const { freeBytes, neededBytes, sealsNames, writtenAnew } = answer
+    const isClean = isRenewal ? isRenewed(writtenAnew!, renewedThrough) : answer.isClean
+    if (!isRenewal && (again || !isClean) && freeBytes < neededBytes) {
       return Result.fail(new ScrubSpaceLow({ nodeName, neededBytes, freeBytes }))
     }
     plan.push({ id, nodeName, isClean, neededBytes, ...(sealsNames && { sealsNames }) })

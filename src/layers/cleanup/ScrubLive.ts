@@ -23,6 +23,7 @@ import * as Semaphore from "effect/Semaphore"
 import { keyIdOf } from "../../domain/audit/EntrySealing.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
+import { freeingMarkOf } from "../../domain/engine/SpaceBudget.ts"
 import type { LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -45,6 +46,7 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import type { StateSize } from "../../services/storage/StateStore.ts"
@@ -55,6 +57,9 @@ import * as StateScrub from "./StateScrub.ts"
 
 /** Extra space for the compacted log, and for the writes that arrive during the scrub. */
 const spareBytes = 64 * Limits.mebibyte
+
+/** Like `spareBytes`, above the mark for deletes. The copy of the log fits below that mark. */
+const freeingSpareBytes = 16 * Limits.mebibyte
 
 /** The maximum size of a log that a scrub copies. Writes to the log are blocked during the copy. */
 const logBytesMax = 48 * Limits.mebibyte
@@ -90,13 +95,18 @@ const make = Effect.gen(function* () {
   const space = yield* FreeSpace
   const store = yield* StateStore
   const { readIndex } = yield* RaftEngine
-  const { scrubFiles, scrubState } = yield* makeScrubFiles
+  const leftovers = yield* LeftoverFiles
+  const steps = yield* makeSteps
+  const requireRoom = yield* makeRequireRoom(steps)
   const { counters, report } = yield* Telemetry
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const scrubLock = yield* Semaphore.make(1)
 
   const cutoverIndex = () => sidecar.state().raftEnvelopeCutoverIndex
-  const scrubIndices = () => ({ log: log.writtenAnew(), state: store.writtenAnew() })
+  const scrubIndices = () => ({
+    log: log.writtenAnew() ?? Position.noIndex,
+    state: store.writtenAnew() ?? Position.noIndex
+  })
   const mayKeepNames = () => NameSealing.mayKeepNames(applied.members.level, store.names())
   const readiness = (): ScrubPlan.Readiness => ({
     isClean:
@@ -109,6 +119,7 @@ const make = Effect.gen(function* () {
           sealedSince: applied.resealing?.clearUntil || cutoverIndex()
         })),
     ...(mayKeepNames() ? { sealsNames: true } : {}),
+    writtenAnew: scrubIndices(),
     neededBytes: neededBytesFor(store.sizeOf(), mayKeepNames()),
     freeBytes: Math.max(0, space.freeBytes() - freeBytesMin),
     ...(counters.snapshotSavedAtMillis === 0
@@ -148,37 +159,55 @@ const make = Effect.gen(function* () {
     })
   })
   const answer = (wasClean: boolean) => {
-    const { log: logIndex = 0 as LogIndex, state: stateIndex = 0 as LogIndex } = scrubIndices()
+    const { log: logIndex, state: stateIndex } = scrubIndices()
     return { wasClean, logIndex, stateIndex, stays: staysAfter(stateIndex) }
   }
-  const run = Effect.fnUntraced(function* (again: boolean) {
-    yield* showWait("catchUp", catchUpWhileAdvancing)
-    const state = sidecar.state()
-    const raftKey = SidecarState.keyOf(state, state.active.raft)
-    const through = ScrubPlan.forgottenThrough(
-      cutoverIndex(),
-      raftKey?.createdIndex ?? cutoverIndex()
-    )
-    if (through === 0) return yield* new ScrubTooEarly({})
-    const { freeBytes, isClean, neededBytes } = readiness()
-    const removeOld = showWait("readers", removeOldStates(store, nodeName))
-    if (isClean && !again) return yield* Effect.as(removeOld, answer(true))
+  const removeOld = Effect.gen(function* () {
+    const hasDamaged = (yield* leftovers.read).some(({ path }) => /^state.damaged$/.test(path))
+    yield* showWait("readers", removeOldStates(store, nodeName))
+    return hasDamaged ? { removedDamaged: true } : {}
+  })
+  const scrub = Effect.fnUntraced(function* (through: LogIndex) {
+    const { freeBytes, neededBytes } = readiness()
     if (freeBytes < neededBytes) {
       return yield* new ScrubSpaceLow({ nodeName, neededBytes, freeBytes })
     }
-    yield* scrubFiles(
-      lastUnderOldKey(log.reader, { from: through, until: applied.position.index, raftKey })
-    )
-    yield* removeOld
+    yield* steps.trimLog(through)
+    yield* steps.copyState(false)
+    yield* steps.copyLog(through)
+    return yield* removeOld
+  })
+  /** The log comes last, so that the files do not count as renewed while an old state file remains. */
+  const renew = Effect.fnUntraced(function* (through: LogIndex) {
+    yield* steps.trimLog(through)
+    yield* requireRoom(through, readiness().neededBytes - spareBytes + freeingSpareBytes)
+    yield* steps.copyState(true)
+    return yield* Effect.tap(removeOld, steps.copyLog(through))
+  })
+  const run = Effect.fnUntraced(function* ({ again, through }: ScrubPlan.Request) {
+    yield* showWait("catchUp", catchUpWhileAdvancing)
+    const state = sidecar.state()
+    const raftKey = SidecarState.keyOf(state, state.active.raft)
+    const from = ScrubPlan.forgottenThrough(cutoverIndex(), raftKey?.createdIndex ?? cutoverIndex())
+    const until = applied.position.index
+    if (through === undefined && from === 0) return yield* new ScrubTooEarly({})
+    if ((through ?? 0) > until) return yield* new ScrubNotDone({ nodeName, reason: "behind" })
+    const isClean =
+      through === undefined ? readiness().isClean : ScrubPlan.isRenewed(scrubIndices(), through)
+    if (isClean && !again) return { ...answer(true), ...(yield* removeOld) }
+    const last = from === 0 ? from : lastUnderOldKey(log.reader, { from, until, raftKey })
+    const removal = yield* through === undefined
+      ? scrub(last)
+      : renew(Position.larger(last, through))
     const result = answer(false)
     report({ _tag: "Scrubbed", logIndex: result.logIndex, stateIndex: result.stateIndex })
-    return result
+    return { ...result, ...removal }
   })
 
   const addChecksums = Effect.suspend(() => {
     if (applied.members.level < Level.rowChecksums || store.hasChecksums()) return Effect.void
     const { freeBytes, neededBytes } = readiness()
-    return freeBytes < neededBytes ? Effect.void : scrubState
+    return freeBytes < neededBytes ? Effect.void : steps.copyState(false)
   }).pipe(
     scrubLock.withPermitsIfAvailable(1),
     Effect.catch(({ message }) => Effect.logWarning(`no checksums were added: ${message}`)),
@@ -188,8 +217,8 @@ const make = Effect.gen(function* () {
   return Scrub.of({
     readiness,
     addChecksums,
-    run: ({ again }) =>
-      Effect.flatMap(scrubLock.withPermitsIfAvailable(1)(run(again)), Effect.fromOption).pipe(
+    run: (request) =>
+      Effect.flatMap(scrubLock.withPermitsIfAvailable(1)(run(request)), Effect.fromOption).pipe(
         Effect.catchTag("NoSuchElementError", () =>
           Effect.fail(new ScrubNotDone({ nodeName, reason: "inProgress" }))
         )
@@ -274,8 +303,8 @@ const makeVerify = Effect.gen(function* () {
   return verify
 })
 
-/** Runs the steps of a scrub. It is safe to stop after any step, because the next attempt starts over. */
-const makeScrubFiles = Effect.gen(function* () {
+/** Builds the steps of a scrub. It is safe to stop after any step, because the next attempt starts over. */
+const makeSteps = Effect.gen(function* () {
   const compaction = yield* LogCompaction
   const engine = yield* RaftEngine
   const log = yield* RaftLogStore
@@ -304,37 +333,42 @@ const makeScrubFiles = Effect.gen(function* () {
   const notDone = (reason: ScrubNotDone["reason"], detail?: string) =>
     new ScrubNotDone({ nodeName, reason, ...(detail === undefined ? {} : { detail }) })
   /** Copies the state, and publishes the progress in the telemetry counters. */
-  const copyState = Effect.suspend(() => {
-    const { rowCount } = store.sizeOf()
-    passes.scrub = { seenCount: 0, rowCount }
-    const addProgress = (count: number) => {
-      passes.scrub = { seenCount: (passes.scrub?.seenCount ?? 0) + count, rowCount }
-    }
-    return Effect.ensuring(
-      StateScrub.renew(groupId, addProgress, verify),
-      Effect.sync(() => delete passes.scrub)
-    )
-  })
-  const scrubState: Effect.Effect<void, ScrubFailure> = copyState.pipe(
-    Effect.provideContext(context),
-    Effect.catchTags({
-      DataDirectoryFailure: ({ message }) => Effect.fail(notDone("disk", message)),
-      Outpaced: () => Effect.fail(notDone("outpaced")),
-      Replaced: () => Effect.fail(notDone("behind")),
-      RecordCorrupted: (failure) => orStopped(Effect.fail(failure)),
-      SpaceLow: ({ message }) => Effect.fail(notDone("disk", message)),
-      StateDamaged: ({ detail }) => {
-        mark.set("read")
-        return Effect.fail(new ScrubNotDone({ nodeName, reason: "disk", detail, isDamaged: true }))
-      },
-      StateWriteFailure: (failure) => orStopped(Effect.fail(failure))
+  const copyRows = (isFreeing: boolean) =>
+    Effect.suspend(() => {
+      const { rowCount } = store.sizeOf()
+      passes.scrub = { seenCount: 0, rowCount }
+      const addProgress = (count: number) => {
+        passes.scrub = { seenCount: (passes.scrub?.seenCount ?? 0) + count, rowCount }
+      }
+      return Effect.ensuring(
+        StateScrub.renew(groupId, addProgress, verify, isFreeing),
+        Effect.sync(() => delete passes.scrub)
+      )
     })
-  )
-  const scrubFiles = Effect.fnUntraced(function* (through: LogIndex) {
+  const copyState = (isFreeing: boolean): Effect.Effect<void, ScrubFailure> =>
+    copyRows(isFreeing).pipe(
+      Effect.provideContext(context),
+      Effect.catchTags({
+        DataDirectoryFailure: ({ message }) => Effect.fail(notDone("disk", message)),
+        Outpaced: () => Effect.fail(notDone("outpaced")),
+        Replaced: () => Effect.fail(notDone("behind")),
+        RecordCorrupted: (failure) => orStopped(Effect.fail(failure)),
+        SpaceLow: ({ message }) => Effect.fail(notDone("disk", message)),
+        StateDamaged: ({ detail }) => {
+          mark.set("read")
+          return Effect.fail(
+            new ScrubNotDone({ nodeName, reason: "disk", detail, isDamaged: true })
+          )
+        },
+        StateWriteFailure: (failure) => orStopped(Effect.fail(failure))
+      })
+    )
+  const trimLog = Effect.fnUntraced(function* (through: LogIndex) {
     yield* handOver
     yield* orStopped(store.flush)
     yield* orStopped(compaction.forget(through))
-    yield* scrubState
+  })
+  const copyLog = Effect.fnUntraced(function* (through: LogIndex) {
     yield* handOver
     yield* orStopped(compaction.forget(through))
     // Even after compaction, the log is large if this node has many entries left to apply. Give up in that
@@ -342,7 +376,24 @@ const makeScrubFiles = Effect.gen(function* () {
     if (log.bytes() > logBytesMax) return yield* notDone("outpaced")
     yield* orStopped(log.writeAnew)
   })
-  return { scrubFiles, scrubState }
+  return { copyLog, copyState, trimLog }
+})
+
+/** Requires room for a copy of the state. On a full disk, replacing the log file first may make that room. */
+const makeRequireRoom = Effect.fnUntraced(function* ({
+  copyLog
+}: Effect.Success<typeof makeSteps>) {
+  const log = yield* RaftLogStore
+  const space = yield* FreeSpace
+  const { nodeName } = yield* Boot
+  const markBytes = freeingMarkOf(yield* NodeConfig)
+  const freeBytes = () => Math.max(0, space.freeBytes() - markBytes)
+  return Effect.fnUntraced(function* (through: LogIndex, neededBytes: number) {
+    if (freeBytes() >= neededBytes) return
+    if (space.shortage(2 * log.bytes() + freeingSpareBytes) === undefined) yield* copyLog(through)
+    if (freeBytes() >= neededBytes) return
+    return yield* new ScrubSpaceLow({ nodeName, neededBytes, freeBytes: freeBytes() })
+  })
 })
 
 export const layer = Layer.effect(Scrub, make)

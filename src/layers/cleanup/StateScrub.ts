@@ -121,7 +121,8 @@ const asResult = (failure: Refusal): Effect.Effect<Result.Result<void, Refusal>>
 const scrubState = Effect.fnUntraced(function* (
   groupId: GroupId,
   onProgress: (rowCount: number) => void,
-  verify: Verify | undefined
+  verify: Verify | undefined,
+  isFreeing: boolean
 ) {
   const { betweenRounds } = yield* RaftEngine
   const log = yield* RaftLogStore
@@ -129,6 +130,7 @@ const scrubState = Effect.fnUntraced(function* (
   const { generation: sourceGeneration } = log.snapshotPointer()
   if (verify !== undefined) yield* requireWhole
   const staging = yield* store.stage
+  if (isFreeing) staging.markFreeing?.()
   const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(store.reader, groupId))
   if (applied !== undefined) staging.begunAt(applied.index)
   const copy = new StateCopy(store.reader, verify)
@@ -166,6 +168,7 @@ const scrubState = Effect.fnUntraced(function* (
 export const renew = (
   groupId: GroupId,
   onProgress: (rowCount: number) => void = () => {},
-  verify?: Verify
+  verify?: Verify,
+  isFreeing = false
 ): Effect.Effect<void, Failure, RaftEngine | RaftLogStore | StateStore> =>
-  Effect.scoped(scrubState(groupId, onProgress, verify))
+  Effect.scoped(scrubState(groupId, onProgress, verify, isFreeing))

@@ -6,13 +6,14 @@
  * caller knows whether a retry is safe. Use `SealogClient` to retry writes safely. Proof:
  * `test/layers/rpc/RpcSocket.test.ts`, `test/layers/client/Endpoints.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type * as Target from "../../domain/api/Target.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import type { Grant } from "../../domain/grants/Access.ts"
-import type { KeyId, MemberId, NodeName } from "../../domain/Ids.ts"
+import type { KeyId, LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import type { SessionId } from "../../domain/log/Request.ts"
@@ -146,9 +147,11 @@ const membersBy = (call: Calls.Call) => ({
    * re-encrypted for new KEKs. `begin` holds the first bytes of the re-encrypted file.
    */
   proveSnapshot: (begin: Uint8Array) => call("SnapshotProve", { begin }),
-  scrubPlan: (again: boolean) => call("ScrubPlan", { again }),
+  scrubPlan: (again: boolean, through?: LogIndex) =>
+    call("ScrubPlan", { again, ...(through === undefined ? {} : { through }) }),
   /** Makes one member scrub its files, and returns when that scrub has finished. */
-  scrubMember: (memberId: MemberId, again: boolean) => call("ScrubMember", { memberId, again }),
+  scrubMember: (memberId: MemberId, again: boolean, through?: LogIndex) =>
+    call("ScrubMember", { memberId, again, ...(through === undefined ? {} : { through }) }),
   members: call("MemberList"),
   addMember: ({ address, learner, nodeName }: AddRequest) =>
     call("MemberAdd", { nodeName, learner, address: Endpoint.format(address) }),

@@ -15,6 +15,7 @@ import { OutageReport } from "../runtime/OutageRetry.ts"
 import * as Access from "./Access.ts"
 import * as Arguments from "./Arguments.ts"
 import * as Check from "./Check.ts"
+import * as Compact from "./Compact.ts"
 import * as Dump from "./Dump.ts"
 import * as Encryption from "./encryption/Encryption.ts"
 import * as Failure from "./Failure.ts"
@@ -50,6 +51,7 @@ const sealog = Command.make("sealog").pipe(
     Ui.command,
     Status.command,
     Check.command,
+    Compact.command,
     Member.command,
     Access.command,
     Upgrade.command,

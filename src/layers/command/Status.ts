@@ -50,6 +50,18 @@ const keysOf = ({ keyCount, stateBytes }: NodeStatus): ReadonlyArray<readonly [s
     ? []
     : [["keys", `${keyCount}, ${(stateBytes / 2 ** 20).toFixed(1)} MiB on its disk`]]
 
+const filesOf = ({
+  dataBytes = 0,
+  fileBytes,
+  retainedBytes = 0
+}: NodeStatus): ReadonlyArray<readonly [string, string]> => {
+  if (fileBytes === undefined) return []
+  const [files, data, retained] = [fileBytes, dataBytes, retainedBytes].map(
+    (bytes) => `${(bytes / 2 ** 20).toFixed(1)} MiB`
+  )
+  return [["files", `${files}, for ${data} of data and ${retained} of history and sessions`]]
+}
+
 const invitationOf = ({ address, nodeName }: MemberSurvey.WaitingNode) =>
   `${nodeName} is waiting to join: ${ShellCommand.of("sealog", "member", "add", `${nodeName}=${address}`)}`
 
@@ -126,6 +138,7 @@ export const command = Command.make(
       ["applied", status.appliedIndex],
       ["revision", status.revision],
       ...keysOf(status),
+      ...filesOf(status),
       ["encryption phase", status.phase],
       ["level", status.level ?? 1],
       ...candidacyOf(status),

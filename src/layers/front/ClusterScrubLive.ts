@@ -5,6 +5,7 @@
  * not support the request, the member is reported as `outdated`.
  * Proof: `test/layers/front/ClusterScrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
@@ -12,6 +13,7 @@ import * as Schedule from "effect/Schedule"
 import { ConnectionLost, EndpointUnknown, EndpointUnreachable } from "../../domain/api/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
+import * as Position from "../../domain/raft/Position.ts"
 import { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
 import * as ScrubPlan from "../../domain/scrub/ScrubPlan.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
@@ -99,21 +101,28 @@ const make = Effect.gen(function* () {
     const { leader, role } = node.read()
     return role === "Leader" ? Effect.void : Effect.fail(new NotLeader({ leader }))
   })
-  const planHere = Effect.fnUntraced(function* (again: boolean) {
+  const planHere = Effect.fnUntraced(function* ({
+    again,
+    through: renewedThrough
+  }: ScrubPlan.Request) {
     yield* requireLeader
     const { cutoverIndex, keys } = admin.status()
     const active = keys.find(({ isActive, purpose }) => isActive && purpose === "raft")
-    const through = ScrubPlan.forgottenThrough(cutoverIndex, active?.createdIndex ?? cutoverIndex)
+    const through = Position.larger(
+      ScrubPlan.forgottenThrough(cutoverIndex, active?.createdIndex ?? cutoverIndex),
+      renewedThrough ?? Position.noIndex
+    )
     yield* awaitMatch(through)
     // Only a leader knows the progress of the members.
     yield* requireLeader
     const members = yield* surveyOf(cluster.members)
-    const options = { again, cutoverIndex, through }
+    const options = { again, cutoverIndex, renewedThrough, through }
     const plan = yield* Effect.fromResult(ScrubPlan.planOf(members, options))
     const savedAtMillis = ScrubPlan.lastSavedOf(members)
     return {
       cutoverIndex,
       members: plan,
+      ...(renewedThrough === undefined ? {} : { through: renewedThrough }),
       ...(savedAtMillis === undefined ? {} : { savedAtMillis })
     }
   })
@@ -129,7 +138,7 @@ const make = Effect.gen(function* () {
 
   return ClusterScrub.of({
     readiness: () => ({ ...scrub.readiness(), ...(turn.isClaimed() && { isScrubbing: true }) }),
-    plan: ({ again }) => atLeader("ScrubPlan", { again }, planHere(again)),
+    plan: (request) => atLeader("ScrubPlan", request, planHere(request)),
     member: (id, options) =>
       id === self
         ? turn.run(scrub.run(options))

@@ -3,6 +3,7 @@
  *
  * Proof: `test/layers/node/NodeStatus.test.ts`, `test/e2e/Readiness.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -13,6 +14,7 @@ import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import * as SnapshotChunks from "../../domain/snapshot/SnapshotChunks.ts"
+import * as StoreSize from "../../domain/state/StoreSize.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Introductions } from "../../services/admission/Introductions.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -23,6 +25,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { type Newcomer, Newcomers } from "../../services/peer/Newcomers.ts"
 import { Transport } from "../../services/peer/Transport.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
@@ -98,6 +101,7 @@ const makeStored = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const store = yield* StateStore
   const { nodeName } = yield* Boot
+  const { fileBytes = () => log.bytes() + store.sizeOf().usedBytes } = yield* FreeSpace
   let isOpen = true
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
@@ -117,6 +121,8 @@ const makeStored = Effect.gen(function* () {
       ? {
           keyCount: store.sizeOf("kv").rowCount,
           stateBytes: store.sizeOf(...SnapshotChunks.tablesOfFile).usedBytes,
+          fileBytes: fileBytes(),
+          ...StoreSize.of(store),
           unfinished: unfinished()
         }
       : {}

@@ -4,6 +4,7 @@
  *
  * Proof: `test/package/Client.test.ts`, and the tests of each procedure in `test/layers/operations`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
@@ -14,6 +15,7 @@ import type { ClientTransport } from "../client/ClientTransport.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ChangeKek from "./ChangeKek.ts"
 import * as CheckCluster from "./CheckCluster.ts"
+import * as Compact from "./Compact.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
 import * as InputFile from "./InputFile.ts"
 import * as KvImport from "./KvImport.ts"
@@ -49,6 +51,13 @@ export const changeKek = (
   inProgram((client) =>
     ChangeKek.make(client, OptionArguments.ofProcedure("changeKek", options, "name", "kek", "keep"))
   )
+
+/**
+ * Replaces the files of every member to return unused disk space, like `sealog compact`. You can interrupt the
+ * procedure and run it again.
+ */
+export const compact: Procedure<Compact.Result, Compact.Event, Compact.Failure, ClientTransport> =
+  inProgram(Compact.make)
 
 /**
  * Removes a dead member, and returns an invitation for its replacement, like `sealog member replace`. Fails

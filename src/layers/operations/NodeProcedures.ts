@@ -4,6 +4,7 @@
  *
  * Proof: `test/layers/operations/NodeProcedures.test.ts`, `test/package/Package.test.ts`.
  */
+
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -20,6 +21,7 @@ import { OwnNode } from "../node/OwnNode.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as ChangeKek from "./ChangeKek.ts"
 import * as CheckCluster from "./CheckCluster.ts"
+import * as Compact from "./Compact.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
 import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
@@ -99,6 +101,17 @@ export const changeKek = (
       throw OptionArguments.refusal("`kek` must be a KeyEncryptionKey")
     return onOwnNode((client) => ChangeKek.make(client, options), Level.kekSlots, options)
   })
+
+/**
+ * Replaces the files of every member to return unused disk space, like `sealog compact`. You can interrupt the
+ * procedure and run it again.
+ */
+export const compact = (): Procedure.Procedure<
+  Compact.Result,
+  Compact.Event,
+  Compact.Failure | StartFailure,
+  OwnNode
+> => onOwnNode(Compact.make)
 
 /** The errors of `rotateDek`. */
 export type RotateFailure = Effect.Error<ReturnType<Client["rotateDek"]>> | StartFailure

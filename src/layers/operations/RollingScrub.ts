@@ -8,8 +8,8 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
-import { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
-import type { PlaintextKind, Planned } from "../../domain/scrub/ScrubPlan.ts"
+import { ScrubHeldUp, type ScrubSpaceLow } from "../../domain/scrub/Errors.ts"
+import { isRenewed, type PlaintextKind, type Planned } from "../../domain/scrub/ScrubPlan.ts"
 import * as Connection from "../wire/Connection.ts"
 import type { Report } from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
@@ -20,6 +20,11 @@ export interface Options {
   readonly again: boolean
   /** Scrubs only these members. Default: all. */
   readonly only?: ReadonlySet<MemberId>
+  /**
+   * A committed index. With it, the scrub runs in every phase, drops the log through this index, and skips only
+   * members whose files are newer. A member that lacks space fails the scrub after the others are done.
+   */
+  readonly through?: LogIndex
 }
 
 export type MemberResult = {
@@ -37,6 +42,8 @@ export type MemberResult = {
    * - `nodeKey`: the private key in `NODE-KEY`.
    */
   readonly stays?: ReadonlyArray<PlaintextKind>
+  /** True if the member deleted the state file that a repair had set aside. */
+  readonly removedDamaged?: boolean
 }
 
 export type Result = {
@@ -75,10 +82,11 @@ const roundsMax = 8
 
 export const run = Effect.fnUntraced(function* (
   client: Client,
-  { again, only }: Options,
+  options: Options,
   report: Report<Event>
 ) {
-  const plan = yield* fetchPlan(client, again, report)
+  const { only, through } = options
+  const plan = yield* fetchPlan(client, options, report)
   const sealsNames = plan.members.some((member) => member.sealsNames === true)
   yield* report({
     _tag: "ScrubPlanned",
@@ -96,9 +104,18 @@ export const run = Effect.fnUntraced(function* (
       const nodes = open.map(({ nodeName }) => ({ nodeName, reason: "lagging" as const, detail }))
       return yield* new ScrubHeldUp({ cutoverIndex, nodes })
     }
-    for (const member of open) members.push(yield* scrubMember(client, member, again, report))
+    const refusals: Array<ScrubSpaceLow> = []
+    for (const member of open) {
+      yield* scrubMember(client, member, options, report).pipe(
+        Effect.map((result) => members.push(result)),
+        Effect.catchTag("ScrubSpaceLow", (refusal) =>
+          through === undefined ? Effect.fail(refusal) : Effect.sync(() => refusals.push(refusal))
+        )
+      )
+    }
+    if (refusals[0] !== undefined) return yield* refusals[0]
     // With `again`, this plan would demand free space on the members that are done.
-    open = (yield* fetchPlan(client, false, report)).members.filter(isOpen)
+    open = (yield* fetchPlan(client, { ...options, again: false }, report)).members.filter(isOpen)
   }
   const result: Result = { cutoverIndex, members }
   return result
@@ -107,17 +124,19 @@ export const run = Effect.fnUntraced(function* (
 const scrubMember = Effect.fnUntraced(function* (
   client: Client,
   { id: memberId, isClean, neededBytes, nodeName }: Planned,
-  again: boolean,
+  { again, through }: Options,
   report: Report<Event>
 ) {
   yield* report({ _tag: "MemberScrubStarted", nodeName, isNeeded: again || !isClean, neededBytes })
   const startedAt = yield* Clock.currentTimeMillis
   const outcome = yield* ScrubWait.run(
     client,
-    client.scrubMember(memberId, again),
+    client.scrubMember(memberId, again, through),
     report,
     nodeName
   )
+  const files = { log: outcome.logIndex, state: outcome.stateIndex }
+  if (through !== undefined && !isRenewed(files, through)) return yield* outdated([nodeName])
   const millis = (yield* Clock.currentTimeMillis) - startedAt
   const member: MemberResult = { memberId, nodeName, ...outcome, millis }
   yield* report({ _tag: "MemberScrubbed", member })
@@ -128,19 +147,29 @@ const scrubMember = Effect.fnUntraced(function* (
  * Fetches the scrub plan. If the node's release is too old for this request, fails with the reason
  * `outdated`.
  */
-const fetchPlan = (client: Client, again: boolean, report: Report<Event>) =>
-  Effect.catchTag(
-    ScrubWait.run(client, client.scrubPlan(again), report),
-    "RequestDied",
-    (failure) =>
+const fetchPlan = (client: Client, { again, through }: Options, report: Report<Event>) =>
+  ScrubWait.run(client, client.scrubPlan(again, through), report).pipe(
+    Effect.catchTag("RequestDied", (failure) =>
       Connection.isUnknownRequest(failure)
-        ? Effect.flatMap(client.status, ({ nodeName }) =>
-            Effect.fail(
-              new ScrubHeldUp({
-                cutoverIndex: 0 as LogIndex,
-                nodes: [{ nodeName, reason: "outdated" }]
-              })
-            )
-          )
+        ? Effect.flatMap(client.status, ({ nodeName }) => Effect.fail(outdated([nodeName])))
         : Effect.fail(failure)
+    ),
+    Effect.tapError(({ _tag }) =>
+      _tag === "ScrubTooEarly" && through !== undefined ? failAsIgnored(client) : Effect.void
+    ),
+    Effect.tap((plan) => (plan.through === through ? Effect.void : failAsIgnored(client)))
   )
+
+/** Names the members whose release ignores `through`. The same releases omit `fileBytes`. */
+const failAsIgnored = Effect.fnUntraced(function* (client: Client) {
+  const own = yield* client.status
+  const others = yield* Effect.orElseSucceed(client.statusSurvey, () => [])
+  const earlier = [own, ...others].filter(({ fileBytes }) => fileBytes === undefined)
+  return yield* outdated((earlier.length > 0 ? earlier : [own]).map(({ nodeName }) => nodeName))
+})
+
+const outdated = (nodeNames: ReadonlyArray<NodeName>): ScrubHeldUp =>
+  new ScrubHeldUp({
+    cutoverIndex: 0 as LogIndex,
+    nodes: nodeNames.map((nodeName) => ({ nodeName, reason: "outdated" }))
+  })

@@ -12,7 +12,8 @@
  */
 
 import { spawnSync } from "node:child_process"
-import { statfsSync } from "node:fs"
+import { readdirSync, statfsSync, statSync } from "node:fs"
+import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
@@ -34,9 +35,21 @@ export const layer: Layer.Layer<FreeSpace, DiskFullFailure, DataDirectory | Node
       const { freeBytesMin } = yield* NodeConfig
       const disks = DataDisks.pathsOf(path).map((disk) => reader(disk))
       const read = () => Math.min(...disks.map((freeBytes) => freeBytes()))
-      return yield* make(readingOfTurn(read, { freeBytesMin }))
+      const space = yield* make(readingOfTurn(read, { freeBytesMin }))
+      return { ...space, fileBytes: () => fileBytesOf(path) }
     })
   )
+
+/** A file that cannot be measured counts as empty, because a scrub may just have removed it. */
+function fileBytesOf(directory: string): number {
+  const states = Result.getOrElse(
+    Result.try(() => readdirSync(join(directory, "state"))),
+    () => []
+  )
+  return ["log", ...states.map((name) => join("state", name))]
+    .map((folder) => Result.try(() => statSync(join(directory, folder, "data.mdb")).size))
+    .reduce((sum, size) => sum + Result.getOrElse(size, () => 0), 0)
+}
 
 /** A cached reading of the free space. */
 export interface Reading {
@@ -95,7 +108,8 @@ export const make = Effect.fnUntraced(function* ({ forget, freeBytes, outdate }:
       forget()
       return freeBytes()
     },
-    reserve: (requestBytes, recordedBytes) => budget.reserve(requestBytes, recordedBytes),
+    reserve: (requestBytes, recordedBytes, isFreeing) =>
+      budget.reserve(requestBytes, recordedBytes, isFreeing),
     release: (requestBytes, recordedBytes) =>
       withFreshReading(() => budget.release(requestBytes, recordedBytes)),
     refusal: () => withFreshReading(() => budget.refusal()),

@@ -40,6 +40,7 @@ export class StagedRows {
   private readonly options: Options
   /** The applied index at which the copy of the state began, or `undefined` if it has not been set. */
   begunAt: LogIndex | undefined = undefined
+  isFreeing = false
   private hasWrittenBegunAt = false
   private batch = new Changes()
   /** Keeps the rows alive while LMDB writes them, because LMDB reads their buffers directly. */
@@ -98,7 +99,7 @@ export class StagedRows {
         const { batch } = this
         const { bytes } = batch
         const { release, reserve } = this.options.space
-        const spaceLow = reserve(bytes)
+        const spaceLow = reserve(bytes, 0, this.isFreeing)
         if (spaceLow !== undefined) return Effect.fail(spaceLow)
         this.batch = new Changes()
         this.writing = this.put(batch).finally(() => release(bytes))

@@ -235,6 +235,9 @@ const stagingOf = (
   begunAt: (index) => {
     rows.begunAt = index
   },
+  markFreeing: () => {
+    rows.isFreeing = true
+  },
   unlock: (keys) => file.unlock(keys),
   write: (more) => rows.write(more),
   complete: Effect.as(rows.complete, file.reader)

@@ -10,13 +10,8 @@ import type * as Effect from "effect/Effect"
 import type { LeaderLost, NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import type { LogIndex, MemberId } from "../../domain/Ids.ts"
 import type { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
-import type { Planned, Readiness, Refusal } from "../../domain/scrub/ScrubPlan.ts"
+import type { Planned, Readiness, Refusal, Request } from "../../domain/scrub/ScrubPlan.ts"
 import type { Scrubbed, ScrubFailure } from "./Scrub.ts"
-
-interface Options {
-  /** Scrubs a member even if it is already clean. */
-  readonly again: boolean
-}
 
 export class ClusterScrub extends Context.Service<
   ClusterScrub,
@@ -24,9 +19,10 @@ export class ClusterScrub extends Context.Service<
     /** Reports whether this node's files are clean, how much space a scrub needs, and how much is free. */
     readonly readiness: () => Readiness
     /** Plans the scrub. This runs on the leader, which knows which entries each member still needs. */
-    readonly plan: (options: Options) => Effect.Effect<
+    readonly plan: (options: Request) => Effect.Effect<
       {
         readonly cutoverIndex: LogIndex
+        readonly through?: LogIndex
         readonly members: ReadonlyArray<Planned>
         /** The time of the most recent backup (snapshot file) that any member knows of. */
         readonly savedAtMillis?: number
@@ -39,7 +35,7 @@ export class ClusterScrub extends Context.Service<
      */
     readonly member: (
       member: MemberId,
-      options: Options
+      options: Request
     ) => Effect.Effect<Scrubbed, NotLeader | ScrubFailure | ScrubHeldUp>
   }
 >()("sealog/ClusterScrub") {}

@@ -10,7 +10,7 @@ import type * as Effect from "effect/Effect"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import type { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
-import type { PlaintextKind, Readiness } from "../../domain/scrub/ScrubPlan.ts"
+import type { PlaintextKind, Readiness, Request } from "../../domain/scrub/ScrubPlan.ts"
 
 /**
  * The result of a scrub. The two indexes are also kept on disk: `logIndex` in the Raft log's file, and
@@ -25,6 +25,8 @@ export interface Scrubbed {
   readonly stateIndex: LogIndex
   /** The plaintext that can still be in the node's files. Earlier releases omit this field. */
   readonly stays?: ReadonlyArray<PlaintextKind>
+  /** True if the node deleted the state file that a repair had set aside. */
+  readonly removedDamaged?: boolean
 }
 
 export type ScrubFailure = NodeStopped | ScrubNotDone | ScrubSpaceLow | ScrubTooEarly
@@ -44,7 +46,7 @@ export class Scrub extends Context.Service<
      * key. Call this method only when every member has received those entries. If this node is the leader, it
      * first tries to transfer the leadership.
      */
-    readonly run: (options: { readonly again: boolean }) => Effect.Effect<Scrubbed, ScrubFailure>
+    readonly run: (options: Request) => Effect.Effect<Scrubbed, ScrubFailure>
     /**
      * Copies the state into a file with checksums, if the level allows that and the file has none. Does
      * nothing during a scrub or without disk space, because the next comparison calls it again.

@@ -63,6 +63,8 @@ export interface Staging {
    * has no such record.
    */
   readonly begunAt: (index: LogIndex) => void
+  /** Lets `write` use the space that is kept for deletes, because this copy will free space. */
+  readonly markFreeing?: () => void
   /**
    * Supplies the data keys for this staged state. If `StateStore.unlock` has not run yet, call this before
    * `write`.

@@ -56,12 +56,38 @@ export const show = Effect.fnUntraced(function* (
       return yield* showCopy(client, event.nodeName)
     case "MemberScrubbed": {
       const { millis, nodeName, wasClean } = event.member
+      yield* showRemoval(event.member)
       return yield* Output.log(
         wasClean
           ? `${nodeName}: already scrubbed since the cutover`
           : `${nodeName}: done in ${millis} ms`
       )
     }
+  }
+})
+
+const showRemoval = ({ nodeName, removedDamaged }: RollingScrub.MemberResult) =>
+  removedDamaged === true
+    ? Output.log(`${nodeName}: deleted state/damaged, the state file that a repair had set aside`)
+    : Effect.void
+
+/** Like {@link show}, for a scrub with `through`, which is not about plaintext. */
+export const showRenewal = Effect.fnUntraced(function* (
+  client: RpcClientSocket.Client,
+  event: RollingScrub.Event
+) {
+  switch (event._tag) {
+    case "ScrubPlanned":
+      return
+    case "ScrubWaiting":
+      return yield* show(client, event)
+    case "MemberScrubbed":
+      return yield* showRemoval(event.member)
+    default:
+      return yield* Progress.wait(
+        `${event.nodeName} is replacing its files`,
+        MemberProgress.look(client, (all) => MemberProgress.passOf(all, "scrub"))
+      )
   }
 })
 
