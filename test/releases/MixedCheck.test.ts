@@ -52,7 +52,7 @@ it.live(`a cluster with a member of ${commit} raises no alarm`, (context) =>
     expect([refusal.code, JSON.parse(refusal.stdout).error]).toEqual([1, "CheckUnavailable"])
 
     nodes[2]!.kill("SIGTERM")
-    yield* nodes[2]!.ended
+    yield* nodes[2]!.end
     yield* ProcessCluster.serveAt(old, flags)
     expect(yield* results).toEqual(["clean", "clean", "clean"])
   })

@@ -106,13 +106,16 @@ for (const release of releases) {
         const stored = yield* unpacked(release)
         const open = (name: string) =>
           Member.layerKv({
+            listen: "127.0.0.1:0",
             directory: join(stored, "cluster", name),
             nodeName: NodeName.make(name)
           }).pipe(Layer.provide(KekProviderFile.layer({ path: join(stored, "kek") })), Layer.build)
         const [first] = yield* Effect.forEach(["n1", "n2", "n3"], open, { concurrency: 3 })
         const { members } = Context.get(first!, ClusterAdmin)
         yield* until(() =>
-          members().every(({ isConnected, nodeName }) => isConnected || nodeName === "n1")
+          members().every(
+            ({ endpoint, isConnected, nodeName }) => (isConnected && endpoint) || nodeName === "n1"
+          )
         )
         const check = yield* Effect.provideContext(
           runProcedure(NodeProcedures.checkCluster()),

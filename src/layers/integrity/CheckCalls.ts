@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import type { Health } from "../../domain/api/CheckApi.ts"
-import { RequestDied } from "../../domain/api/Errors.ts"
+import { ConnectionLost, EndpointUnknown, EndpointUnreachable } from "../../domain/api/Errors.ts"
 import type { FailureOf } from "../../domain/api/Operations.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
@@ -32,7 +32,14 @@ export interface CheckCalls {
   readonly healths: Effect.Effect<ReadonlyMap<MemberId, Health>, never, MemberConnection>
 }
 
-const earlierRelease: Unanswered = { message: "it runs an earlier release, which has no check" }
+/** The messages of connection errors advise a client, so only their cause is passed on. */
+function reasonOf(failure: Unanswered): string {
+  if (Connection.saysUnknownRequest(failure.message))
+    return "it runs an earlier release, which has no check"
+  if (failure instanceof EndpointUnknown) return "there is no connection to it"
+  const isSilent = failure instanceof EndpointUnreachable || failure instanceof ConnectionLost
+  return isSilent ? `it does not answer (${failure.cause})` : failure.message
+}
 
 export const make = Effect.fnUntraced(function* (own: MemberCheck) {
   const applied = yield* AppliedState
@@ -45,11 +52,7 @@ export const make = Effect.fnUntraced(function* (own: MemberCheck) {
           member === self ? request(own) : connection.ask(member, request)
       )
     ).pipe(
-      Effect.mapError((failure) =>
-        failure instanceof RequestDied && Connection.isUnknownRequest(failure)
-          ? earlierRelease
-          : failure
-      ),
+      Effect.mapError((failure) => ({ message: reasonOf(failure) })),
       Effect.catchDefect((defect) => Effect.fail({ message: String(defect) }))
     )
   const healths = Effect.gen(function* () {
