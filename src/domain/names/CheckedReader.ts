@@ -69,15 +69,20 @@ export class CheckedReader implements StateReader {
 
   /** Throws at a damaged head, because that row's key cannot show whether the row is in the range. */
   private *strictRows(table: Table, from: Uint8Array): Generator<Row> {
-    if (from.length > 0) this.verifyNeighbour(table, from, "down")
+    const verifyStart = (first?: Row) => {
+      if (from.length === 0 || (first !== undefined && isEqual(first.key, from))) return
+      this.verifyNeighbour(table, from, "down")
+    }
     let previous: Uint8Array | undefined
     for (const stored of this.walk(table, from, "up")) {
       const row = RowChecksum.verified(table, stored)
       const isInOrder = previous ? isBelow(previous, row.key) : !isBelow(row.key, from)
       if (!isInOrder || row.damage === "head") this.refuse(table)
+      if (previous === undefined) verifyStart(row)
       previous = row.key
       yield row
     }
+    if (previous === undefined) verifyStart()
   }
 
   /**
@@ -116,8 +121,13 @@ export class CheckedReader implements StateReader {
       if (earlier.push(row) > strayRowsMax) this.refuse(table)
       if (isBelow(row.key, from) && RowChecksum.hasSoundHead(table, row)) break
     }
+    let [shared] = earlier
     yield* earlier.reverse()
-    yield* this.walk(table, from, "up")
+    for (const row of this.walk(table, from, "up")) {
+      // Both walks start with the same row if the search finds `from`.
+      if (!shared || !isEqual(row.key, shared.key) || !isEqual(row.value, shared.value)) yield row
+      shared = undefined
+    }
   }
 
   private refuse(table: Table): never {
@@ -125,4 +135,5 @@ export class CheckedReader implements StateReader {
   }
 }
 
+const isEqual = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0
 const isBelow = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) < 0

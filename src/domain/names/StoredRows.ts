@@ -24,7 +24,8 @@ export interface StoredReader {
 
 /**
  * Searches for `key`, and lazily yields rows in their stored order. `up` starts at the row where the search
- * ends, and `down` at the row before it. Only `up` accepts an empty key. Consume the rows at once.
+ * ends. `down` starts there too if that row has the key, and otherwise one row earlier. Only `up` accepts an
+ * empty key. Consume the rows at once.
  */
 export type Walk = (table: Table, key: Uint8Array, direction: "up" | "down") => Iterable<Row>
 

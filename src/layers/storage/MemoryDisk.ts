@@ -79,11 +79,11 @@ export class SortedTable {
     )
   }
 
-  /** Yields the rows from `key` upwards, or the rows below `key` downwards. */
+  /** Yields the rows from `key` on, upwards or downwards. */
   walk(key: Uint8Array, direction: "up" | "down"): Iterable<Row> {
     const text = keyText(key)
     return this.rows(
-      direction === "up" ? this.keys.between(text, undefined) : this.keys.below(text)
+      direction === "up" ? this.keys.between(text, undefined) : this.keys.below(`${text}\0`)
     )
   }
 

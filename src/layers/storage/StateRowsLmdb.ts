@@ -75,7 +75,7 @@ export const readerOfTables = (
     range: (table, range) =>
       isEmptyRange(range) ? [] : taken(rowsOf(table, boundsOf(range)), range),
     walk: (table, start, direction) => {
-      if (direction === "down") return rowsOf(table, { start, reverse: true, exclusiveStart: true })
+      if (direction === "down") return rowsOf(table, { start, reverse: true })
       return rowsOf(table, start.length === 0 ? {} : { start })
     }
   }
