@@ -6,11 +6,10 @@
  * Proof: `History.test.ts` compares the history with a plain list of the changes.
  */
 import * as Result from "effect/Result"
-import type { Reading } from "../apply/SealedValueStore.ts"
 import { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Envelope from "../encryption/Envelope.ts"
 import * as SidecarState from "../encryption/SidecarState.ts"
-import type { LogIndex, Revision } from "../Ids.ts"
+import type { GroupId, LogIndex, Revision } from "../Ids.ts"
 import * as Value from "../kv/Value.ts"
 import * as Limits from "../Limits.ts"
 import type { KeyRange, Row, StateReader, StateTransaction } from "../state/StateTransaction.ts"
@@ -20,6 +19,15 @@ import * as HistoryRecord from "./HistoryRecord.ts"
 import type { NotedRow } from "./NotedChanges.ts"
 
 type History = HistoryRecord.History
+
+/** The fields of `SealedValueStore.Reading` that trimming needs. */
+interface Reading {
+  readonly groupId: GroupId
+  readonly sidecar: SidecarState.SidecarState
+  readonly revision: Revision
+  readonly hasChecksums?: boolean | undefined
+  readonly isSole?: boolean | undefined
+}
 
 /** Whether the history is enabled. */
 export const isKept = (history: History | undefined): history is History =>
@@ -79,7 +87,7 @@ const rowsMax = 2_048
  * until the history fits its size limit. While the history is enabled, the newest revision is never dropped.
  *
  * A damaged body changes nothing. If a row's revision or size is in doubt, this function throws
- * `RecordCorrupted`, because the members would trim differently. A sole member drops its whole history instead.
+ * `RecordCorrupted`, because the members would trim differently. A sole member drops its history instead.
  */
 export function trimmed(
   transaction: StateTransaction,

@@ -186,6 +186,7 @@ it.live.each([0, 1, 2])("a copy of an older file gains checksums in phase %i", (
       yield* StateScrub.renew(groupId)
     }).pipe(Effect.provide(nodeAt(Level.rowChecksums - 1)))
     yield* Effect.gen(function* () {
+      yield* ready
       if (phase >= 2) yield* (yield* RaftEngine).sealingReady
       yield* raise
       const before = yield* valueCount
