@@ -2,7 +2,7 @@
  * A copy of the member records beside the log, so that a member without a state can dial its peers (SPEC
  * §26). It never counts for a quorum.
  *
- * Shape: `version 0x01 ‖ index(8) ‖ rewrappedIndex(8) ‖ count(2)`, then `version(1) ‖ member` for each member.
+ * Shape: `version 0x01 ‖ index(8) ‖ rewrappedIndex(8) ‖ count(2)`, then `version(1) ‖ member` for each.
  * Proof: `test/layers/engine/StateRebuild.test.ts`.
  */
 import type { ReplicatedState } from "../apply/ReplicatedState.ts"

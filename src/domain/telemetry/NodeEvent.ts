@@ -21,7 +21,6 @@ import type {
   NodeName,
   Term
 } from "../Ids.ts"
-import type * as Mark from "../integrity/Mark.ts"
 import * as PrintableText from "../PrintableText.ts"
 import type { Message } from "../raft/Message.ts"
 import type { Implausible } from "../raft/Plausibility.ts"
@@ -112,8 +111,8 @@ export type NodeEvent =
    */
   | { readonly _tag: "Scrubbed"; readonly logIndex: LogIndex; readonly stateIndex: LogIndex }
   | { readonly _tag: "SnapshotNotInstalled"; readonly peer: MemberId; readonly reason: string }
-  | { readonly _tag: "DamageMarked" | "DamageCleared"; readonly reason: Mark.Reason }
-  | { readonly _tag: "RebuildStarted"; readonly reason: Mark.Reason | "requested" }
+  /** `reason` is the reason of the mark, or `requested` for a rebuild that the operator asked for. */
+  | { readonly _tag: "DamageMarked" | "DamageCleared" | "RebuildStarted"; readonly reason: string }
   /** The member `name` has sent no usable state. Logged whenever `detail` changes. */
   | { readonly _tag: "RebuildWaiting"; readonly name: NodeName; readonly detail: string }
   /** This node has installed the state that the member `name` had at `index`. */

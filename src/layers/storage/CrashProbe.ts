@@ -13,6 +13,7 @@ import { basename } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Note from "../../domain/log/Note.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import * as LmdbFile from "./LmdbFile.ts"
@@ -53,7 +54,7 @@ for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
 root.transactionSync(() => { root.put(Buffer.from("probe"), Buffer.alloc(1 << 24)); return ABORT })
 `
 
-/** Walks an environment in a child process. Returns the signal of a crash, or `incomplete` if rows are lost. */
+/** Walks a file in a child process. Returns the signal of a crash, or `incomplete` if rows are lost. */
 export const walk = (path: string): Effect.Effect<string | undefined> =>
   Effect.callback((resume, signal) => {
     // In a packaged application, the executable would start the application instead of the walk.
@@ -84,10 +85,9 @@ interface Options {
 export const guard = Effect.fnUntraced(function* ({
   isForced,
   path
-}: Options): Effect.fn.Return<string | undefined, never, LocalStore | Scope.Scope> {
+}: Options): Effect.fn.Return<string | undefined, LogWriteFailure, LocalStore | Scope.Scope> {
   const local = yield* LocalStore
-  // After a failed write the log refuses all writes, so the next write reports the failure.
-  const store = (count: number) => Effect.ignore(local.writeNote("note/starts", Buffer.of(count)))
+  const store = (count: number) => local.writeNote("note/starts", Buffer.of(count))
   const read = (name: Note.Name) => Result.getOrUndefined(Result.try(() => local.readNote(name)))
   const count = read("note/starts")?.[0] ?? 0
   const isDue = isForced || count >= uncleanCountMax
@@ -95,10 +95,10 @@ export const guard = Effect.fnUntraced(function* ({
   const signal = finding === "incomplete" ? undefined : finding
   // Such a file can crash the replay before any scan runs. With this mark it still opens as the last copy.
   if (finding === "incomplete" && String(read(Note.damage)) !== "outvoted") {
-    yield* Effect.ignore(local.writeNote(Note.damage, Buffer.from("scan")))
+    yield* local.writeNote(Note.damage, Buffer.from("scan"))
   }
   // After a crash of the child, every start walks the file until a walk succeeds.
   if (signal !== undefined) yield* store(uncleanCountMax)
-  else yield* Effect.acquireRelease(store(isDue ? 1 : count + 1), () => store(0))
+  else yield* Effect.acquireRelease(store(isDue ? 1 : count + 1), () => Effect.ignore(store(0)))
   return signal
 })

@@ -33,7 +33,7 @@ export const asideName = "damaged"
 const pathOf = (directory: string, generation: StateGeneration): string =>
   LmdbEnvironment.pathOf({ directory, environment: "state", generation })
 
-/** Returns a function that opens the file unless it would crash the process, and returns damage as a value. */
+/** Returns a function that opens the file unless it would crash LMDB, and returns damage as a value. */
 export const guard = Effect.fnUntraced(function* (directory: string, generation: StateGeneration) {
   const { isForced } = yield* RebuildPolicy
   const local = Option.getOrThrow(yield* Effect.serviceOption(LocalStore))

@@ -18,6 +18,7 @@ import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import type {
   DataDirectoryFailure,
   FormatVersionUnknown,
@@ -68,7 +69,11 @@ export const layer = (
   options: Options
 ): Layer.Layer<
   StateStore,
-  DataDirectoryFailure | FormatVersionUnknown | RecordCorrupted | StateWriteFailure,
+  | DataDirectoryFailure
+  | FormatVersionUnknown
+  | LogWriteFailure
+  | RecordCorrupted
+  | StateWriteFailure,
   DataDirectory | RaftLogStore
 > => Layer.effectContext(make(options))
 
