@@ -89,6 +89,7 @@ export {
   encryptEverything,
   type ImportOptions,
   importKeys,
+  purge,
   replaceMember
 } from "./layers/operations/ClientProcedures.ts"
 export type {
@@ -114,6 +115,14 @@ export {
   type Procedure,
   run as runProcedure
 } from "./layers/operations/Procedure.ts"
+export {
+  type Event as PurgeEvent,
+  type Failure as PurgeFailure,
+  type Options as PurgeOptions,
+  PurgeIncomplete,
+  PurgeRefused,
+  type Result as PurgeResult
+} from "./layers/operations/Purge.ts"
 export {
   type Event as ReplaceMemberEvent,
   type Failure as ReplaceMemberFailure,

@@ -172,6 +172,14 @@ export {
   type Procedure,
   run as runProcedure
 } from "./layers/operations/Procedure.ts"
+export {
+  type Event as PurgeEvent,
+  type Failure as PurgeFailure,
+  type Options as PurgeOptions,
+  PurgeIncomplete,
+  PurgeRefused,
+  type Result as PurgeResult
+} from "./layers/operations/Purge.ts"
 export { LevelTooLow, type Options as LevelOptions } from "./layers/operations/RequiredLevel.ts"
 export type {
   Event as RetireDekEvent,

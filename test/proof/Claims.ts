@@ -140,6 +140,27 @@ export const all: ReadonlyArray<Claim> = [
     ...tests("test/e2e/SealedNames.test.ts")
   },
   {
+    name: "purge",
+    claim: "After a purge, even the KEK finds no deleted name or value",
+    method:
+      "An independent reader decrypts every raw page of four real members at level 12, and a new backup. Before the purge, the same search must find the deleted data.",
+    ...tests("test/e2e/Purge.test.ts"),
+    control: {
+      bug: "a purge that leaves small results behind, in the simulator",
+      line: [
+        "simulate",
+        "--operators",
+        "--seeds",
+        "2",
+        "--seed",
+        "1000000",
+        "--bug",
+        "purgeKeepsSmallResults"
+      ],
+      finding: /^seed \d+: erasure: .* holds /m
+    }
+  },
+  {
     name: "releases",
     claim: "Data of earlier formats opens with every key and value",
     method:

@@ -38,6 +38,7 @@ import { Audit } from "../../src/services/cleanup/Audit.ts"
 import { AuditSurvey } from "../../src/services/cleanup/AuditSurvey.ts"
 import { ClusterScrub } from "../../src/services/cleanup/ClusterScrub.ts"
 import { KeyRetirement } from "../../src/services/cleanup/KeyRetirement.ts"
+import { Purger } from "../../src/services/cleanup/Purger.ts"
 import { Scrub } from "../../src/services/cleanup/Scrub.ts"
 import {
   Cutover,
@@ -180,6 +181,7 @@ const administration = (script: Script) =>
     Layer.mock(Watch, {}),
     Layer.mock(Leases, {}),
     Layer.mock(KeyRetirement, {}),
+    Layer.mock(Purger, {}),
     Layer.succeed(Audit, {
       read: script.audit ?? Effect.die("audits are tested against a node"),
       confirmed: script.confirmed ?? Effect.succeed(true)

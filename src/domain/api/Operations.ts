@@ -229,6 +229,11 @@ export const operations = {
   ScrubPlan: { ...adminQuestion, runs: "leader", takes: "survey" },
   ScrubMember: { ...ofOneNode, runs: "member", repeat: "untilKnown" },
 
+  // The purge. A repeated `PurgeBegin` begins another purge, which covers the first.
+  PurgeBegin: { ...administration, takes: "proposal" },
+  PurgeStatus: { ...adminQuestion, runs: "leader", waitsFor: "leader", takes: "proposal" },
+  PurgeFinish: { ...administration, takes: "proposal" },
+
   // Backups.
   SnapshotSave: {
     ...question,

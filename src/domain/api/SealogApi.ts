@@ -15,6 +15,7 @@ import { CheckApi } from "./CheckApi.ts"
 import { KvApi } from "./KvApi.ts"
 import { LeaseApi } from "./LeaseApi.ts"
 import { MemberApi } from "./MemberApi.ts"
+import { PurgeApi } from "./PurgeApi.ts"
 import { ReplicaApi } from "./ReplicaApi.ts"
 import { ScrubApi } from "./ScrubApi.ts"
 import { SnapshotApi } from "./SnapshotApi.ts"
@@ -29,6 +30,7 @@ export const SealogApi = KvApi.merge(
   CheckApi,
   ReplicaApi,
   ScrubApi,
+  PurgeApi,
   WatchApi,
   LeaseApi
 ).middleware(AuthMiddleware)

@@ -32,6 +32,7 @@ import type { Position } from "../raft/Position.ts"
 import type * as SessionRecord from "../session/SessionRecord.ts"
 import * as SessionTable from "../session/SessionTable.ts"
 import { SessionWrites } from "../session/SessionWrites.ts"
+import type { Purge } from "../state/PurgeRecord.ts"
 import type { StateReader, StateTransaction } from "../state/StateTransaction.ts"
 import type { Counters } from "../telemetry/Counters.ts"
 import { ChangeFeed } from "../watch/ChangeFeed.ts"
@@ -46,6 +47,7 @@ import {
 import { changeAccess, changeEncryption, changeMembership, register } from "./ControlEntries.ts"
 import type { ApplyFailure } from "./Errors.ts"
 import { isApplyFailure } from "./Errors.ts"
+import * as PurgeSteps from "./PurgeSteps.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
 import * as RewriteSteps from "./RewriteSteps.ts"
 import * as SealedValueStore from "./SealedValueStore.ts"
@@ -160,6 +162,11 @@ export class Applier {
     return this.state.resealing
   }
 
+  /** The progress of the latest purge. */
+  get purge(): Purge | undefined {
+    return this.state.purge
+  }
+
   /**
    * Replaces the applied state with a snapshot's state. Call this after the snapshot is installed and its
    * data keys are unwrapped. If the snapshot was taken after the cutover, this method first makes the node
@@ -216,6 +223,23 @@ export class Applier {
   /** Returns a client's session, with the index of the last applied entry that used it. */
   session(sessionId: SessionId): Payload.IdleSession | undefined {
     return SessionTable.seen(this.parts.store.reader, this.parts.groupId, sessionId)
+  }
+
+  /** Returns the newest write whose result a session holds. Throws `RecordCorrupted` and `ValueCorrupted`. */
+  newestWrite(sessionId: SessionId): SessionSequence | undefined {
+    return new SessionWrites().newest(this.parts.store.reader, this.context(this.state), sessionId)
+  }
+
+  /** Throws `RecordCorrupted` if a purge's next step through the history would. Changes nothing. */
+  rehearsePurge(): void {
+    try {
+      this.parts.store.transact((transaction): never => {
+        StoreChanges.purgeHistory(this.changing(this.state.copy(), transaction))
+        throw rollback
+      })
+    } catch (error) {
+      if (error !== rollback) throw error
+    }
   }
 
   /** Returns true if the state machine can read this request, or if the machine has no `canApply` method. */
@@ -304,8 +328,13 @@ export class Applier {
     }
     if (next.sidecar.raftEnvelopeCutoverIndex !== 0) this.parts.onCutOver("markerApplied")
     const retiredKeys = SidecarState.retiredSince(this.state.sidecar, next.sidecar)
+    const { purge } = this.state
     this.state = next
     this.feed.tell(next.history?.bytesMax ?? 0)
+    // An idle watcher must pass the revision of a purge before the history drops that revision.
+    if (next.purge?.begunIndex !== purge?.begunIndex)
+      this.feed.mark((this.revision + 1) as Revision)
+    if (next.purge !== purge && next.history !== undefined) this.feed.dropBefore(next.history.since)
     // The feed's in-memory changes may be sealed under a data key that was just retired, so drop them.
     // Watchers then read those changes from the stored history, which is sealed under a newer key.
     if (retiredKeys.length > 0) this.feed.restart((this.revision + 1) as Revision)
@@ -346,56 +375,71 @@ export class Applier {
       case "normal": {
         const payload = this.payloadOf(entry, state.sidecar)
         if (SidecarState.isEntrySealed(state.sidecar, entry.index)) state.sealed("raft")
-        switch (payload._tag) {
-          case "Requests":
-            return this.applyRequests(entry, payload.requests, state, transaction)
-          case "OpenSession": {
-            const opening = { sessionId: payload.sessionId, index: entry.index }
-            const outcome = SessionTable.open(transaction, this.parts.groupId, opening)
-            return { _tag: "SessionOpened", outcome }
-          }
-          case "ExpireSessions": {
-            this.writes.forget()
-            const count = SessionTable.expire(transaction, this.parts.groupId, payload.sessions)
-            return { _tag: "SessionsExpired", count }
-          }
-          case "RaiseLevel": {
-            if (payload.level > this.parts.logFormat()) throw new NeedsFormat(payload.level)
-            const { members, outcome } = Members.raised(state.members, payload)
-            state.members = members
-            if (members.level === Level.rewrite) state.beginCounting()
-            return { _tag: "Level", outcome }
-          }
-          case "GrantAccess":
-          case "RevokeAccess":
-          case "RenewClusterKey":
-          case "ClusterKeySeen":
-          case "OpenAccess":
-            return changeAccess(payload, state, transaction)
-          case "DateKeys":
-            state.keyDates = KeyDates.dated(state.keyDates, payload, state.sidecar.keys)
-            return { _tag: "KeysDated" }
-          case "BeginReseal":
-          case "Reseal": {
-            const reading = { ...this.reading(), sidecar: state.sidecar }
-            this.writes.forget()
-            const outcome = RewriteSteps.apply(payload, entry.index, state, {
-              transaction,
-              reading,
-              checkRow: this.parts.checkRow
-            })
-            return { _tag: "Resealing", outcome }
-          }
-          case "KeepHistory":
-          case "GrantLease":
-          case "RaiseRevision":
-          case "EndLeases":
-          case "RecordLeaseTimes":
-            return StoreChanges.apply(this.changing(state, transaction), payload, entry.index)
-          default:
-            return this.applyCommand(entry, payload, state)
-        }
+        return this.applyPayload(entry, payload, state, transaction)
       }
+    }
+  }
+
+  private applyPayload(
+    entry: Entry,
+    payload: Payload.Payload,
+    state: ReplicatedState,
+    transaction: StateTransaction
+  ): AppliedOutcome {
+    switch (payload._tag) {
+      case "Requests":
+        return this.applyRequests(entry, payload.requests, state, transaction)
+      case "OpenSession": {
+        const opening = { sessionId: payload.sessionId, index: entry.index }
+        const outcome = SessionTable.open(transaction, this.parts.groupId, opening)
+        return { _tag: "SessionOpened", outcome }
+      }
+      case "ExpireSessions": {
+        this.writes.forget()
+        const count = SessionTable.expire(transaction, this.parts.groupId, payload.sessions)
+        return { _tag: "SessionsExpired", count }
+      }
+      case "RaiseLevel": {
+        if (payload.level > this.parts.logFormat()) throw new NeedsFormat(payload.level)
+        const { members, outcome } = Members.raised(state.members, payload)
+        state.members = members
+        if (members.level === Level.rewrite) state.beginCounting()
+        return { _tag: "Level", outcome }
+      }
+      case "GrantAccess":
+      case "RevokeAccess":
+      case "RenewClusterKey":
+      case "ClusterKeySeen":
+      case "OpenAccess":
+        return changeAccess(payload, state, transaction)
+      case "DateKeys":
+        state.keyDates = KeyDates.dated(state.keyDates, payload, state.sidecar.keys)
+        return { _tag: "KeysDated" }
+      case "BeginReseal":
+      case "Reseal": {
+        const reading = { ...this.reading(), sidecar: state.sidecar }
+        this.writes.forget()
+        const outcome = RewriteSteps.apply(payload, entry.index, state, {
+          transaction,
+          reading,
+          checkRow: this.parts.checkRow
+        })
+        return { _tag: "Resealing", outcome }
+      }
+      case "BeginPurge":
+      case "PurgeResults":
+      case "PurgeHistory":
+      case "FinishPurge":
+        PurgeSteps.apply(this.changing(state, transaction), this.writes, payload, entry.index)
+        return { _tag: "Purged" }
+      case "KeepHistory":
+      case "GrantLease":
+      case "RaiseRevision":
+      case "EndLeases":
+      case "RecordLeaseTimes":
+        return StoreChanges.apply(this.changing(state, transaction), payload, entry.index)
+      default:
+        return this.applyCommand(entry, payload, state)
     }
   }
 

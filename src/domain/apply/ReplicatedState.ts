@@ -18,6 +18,7 @@ import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { ClusterId, GroupId, LogIndex, Revision, Term } from "../Ids.ts"
 import * as Members from "../members/Members.ts"
 import * as MembersRecord from "../members/MembersRecord.ts"
+import * as PurgeRecord from "../state/PurgeRecord.ts"
 import type { StateReader, StateTransaction } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import * as AppliedRecord from "./AppliedRecord.ts"
@@ -43,6 +44,8 @@ export class ReplicatedState {
   history: HistoryRecord.History | undefined
   /** When the data keys were created, or `undefined` if the cluster's level is too low for key dates. */
   keyDates: KeyDates.KeyDates | undefined
+  /** The progress of the latest purge, or `undefined` if no purge was ever begun. */
+  purge: PurgeRecord.Purge | undefined
   /** The checksum of the sidecar record that was last saved or loaded. The initial value is 0. */
   sidecarChecksum: number
 
@@ -57,6 +60,7 @@ export class ReplicatedState {
       | "history"
       | "keyDates"
       | "sidecarChecksum"
+      | "purge"
       | "resealing"
       | "seals"
     >
@@ -70,6 +74,7 @@ export class ReplicatedState {
     this.history = fields.history
     this.seals = fields.seals
     this.keyDates = fields.keyDates
+    this.purge = fields.purge
     this.sidecarChecksum = fields.sidecarChecksum
   }
 
@@ -133,6 +138,9 @@ export class ReplicatedState {
     if (keyDates !== undefined && keyDates !== before?.keyDates) {
       transaction.put("sidecar", KeyDates.key, KeyDates.encode(groupId, keyDates))
     }
+    if (this.purge !== undefined && this.purge !== before?.purge) {
+      transaction.put("sidecar", PurgeRecord.key, PurgeRecord.encode(groupId, this.purge))
+    }
     const previousWriters = before?.registry ?? WriterRegistry.empty
     if (registry !== previousWriters) {
       for (const { key, value } of WriterRecord.changed(groupId, previousWriters, registry)) {
@@ -163,6 +171,7 @@ export const initial = (options: {
     history: undefined,
     seals: undefined,
     keyDates: undefined,
+    purge: undefined,
     sidecarChecksum: 0
   })
 
@@ -245,7 +254,18 @@ function loadOrThrow(
     const history = historyBytes && (yield* HistoryRecord.decode(groupId, historyBytes))
     const datesBytes = state.get("sidecar", KeyDates.key)
     const keyDates = datesBytes && (yield* KeyDates.decode(groupId, datesBytes))
-    return new ReplicatedState({ ...head, groupId, members, resealing, history, seals, keyDates })
+    const purgeBytes = state.get("sidecar", PurgeRecord.key)
+    const purge = purgeBytes && (yield* PurgeRecord.decode(groupId, purgeBytes))
+    return new ReplicatedState({
+      ...head,
+      groupId,
+      members,
+      resealing,
+      history,
+      seals,
+      keyDates,
+      purge
+    })
   })
 }
 

@@ -72,6 +72,18 @@ const readingOf = ({ counters, groupId, hasChecksums, keys, state }: CommitConte
   isSole: state.members.byId.size === 1
 })
 
+/** Drops the next part of the watch history that the latest purge covers. Throws `RecordCorrupted`. */
+export function purgeHistory(changing: CommitContext): void {
+  const { state, transaction } = changing
+  if (state.purge === undefined) return
+  state.history &&= History.purged(
+    transaction,
+    state.history,
+    state.purge.revision,
+    readingOf(changing)
+  )
+}
+
 /** Trims the watch history, as the last step of an entry. Throws `RecordCorrupted`. */
 export function trimHistory(changing: CommitContext): void {
   const { state, transaction } = changing

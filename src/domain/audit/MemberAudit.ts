@@ -66,6 +66,17 @@ export const MemberAudit = Schema.Struct({
   /** Why the file's free pages might hold plaintext. The field is absent if the file is clean. */
   logMayKeep: MayKeep,
   stateMayKeep: MayKeep,
+  /** How far back the member's files reach. Present once the member has applied the start of a purge. */
+  oldest: Schema.optionalKey(
+    Schema.Struct({
+      /** The first entry that the log file ever held, or 0 for the member's first file. */
+      logIndex: Schema.Int,
+      /** The applied index when the state file was created, or 0 for the member's first file. */
+      stateIndex: Schema.Int,
+      /** The revision of the first row of the watch history, if there is one. */
+      historyRevision: Schema.optionalKey(Schema.Int)
+    })
+  ),
   /** The first 256 leftover files. */
   remains: Schema.Array(Remain)
 })

@@ -31,6 +31,7 @@ export type AppliedOutcome =
   | { readonly _tag: "Resealing"; readonly outcome: ResealOutcome }
   | { readonly _tag: "HistoryKept" }
   | { readonly _tag: "RevisionRaised" }
+  | { readonly _tag: "Purged" }
   | { readonly _tag: "LeaseGranted"; readonly outcome: LeaseTable.GrantOutcome }
   | { readonly _tag: "LeasesEnded"; readonly count: number }
   | { readonly _tag: "LeaseTimesRecorded" }

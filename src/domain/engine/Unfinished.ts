@@ -14,6 +14,7 @@ import * as ClusterKeyId from "../members/ClusterKeyId.ts"
 import type { Members } from "../members/Members.ts"
 import * as ShellCommand from "../ShellCommand.ts"
 import * as ScrubPlan from "../scrub/ScrubPlan.ts"
+import type { Purge } from "../state/PurgeRecord.ts"
 
 /** A procedure that has not ended. */
 export const Unfinished = Schema.Struct({
@@ -29,6 +30,7 @@ export type Unfinished = typeof Unfinished.Type
 export interface Facts {
   readonly nodeName: NodeName
   readonly members: Members
+  readonly purge?: Purge | undefined
   readonly sidecar: SidecarState.SidecarState
   /** The index at which the first rewrite ended, or 0. */
   readonly clearUntil: LogIndex | 0
@@ -40,7 +42,8 @@ export interface Facts {
 export const of = (facts: Facts): ReadonlyArray<Unfinished> => [
   ...encryptionOf(facts),
   ...keyReplacementOf(facts),
-  ...promotionsOf(facts)
+  ...promotionsOf(facts),
+  ...purgeOf(facts)
 ]
 
 /**
@@ -113,3 +116,9 @@ const promotionsOf = ({ members }: Facts): ReadonlyArray<Unfinished> =>
       detail: `${nodeName} is still a learner, and becomes a voter once it runs and has caught up; if it is lost, remove it instead`,
       command: ShellCommand.of("sealog", "member", "promote", nodeName)
     }))
+
+function purgeOf({ purge }: Facts): ReadonlyArray<Unfinished> {
+  if (purge === undefined || purge.stage === "finished") return []
+  const detail = `a purge is unfinished: data that was deleted up to revision ${purge.revision} may still be in the files`
+  return [{ step: "purge", detail, command: "sealog purge --resume" }]
+}

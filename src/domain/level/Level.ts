@@ -21,6 +21,7 @@
  *     encrypted in new state files.
  * 12. A learner's record says whether the learner is to become a voter. The rows of new state files have
  *     checksums.
+ *     Deleted data can be purged.
  *
  * Shape of the command: `0x07 ‖ 0x01 ‖ level(1) ‖ count(2)`, then `memberId(8) ‖ pin(32)` for each member, in
  * ascending order. Numbers in parentheses are sizes in bytes. The command lists every member's pin, because
@@ -91,6 +92,9 @@ export const joiningLearners = 12
 
 /** At this level or higher, an import can raise the store's revision. */
 export const raisedRevision = 12
+
+/** At this level or higher, a purge can erase deleted data. */
+export const purge = 12
 
 /** At this level or higher, the rows of new state files have checksums. */
 export const rowChecksums = 12

@@ -15,6 +15,7 @@
  * - `0x0a` the history kept for watchers: `watch/HistoryCommand`
  * - `0x0b` leases: `lease/LeaseCommand`
  * - `0x0c` the creation dates of data keys: `encryption/KeyDates`
+ * - `0x0d` the purge: `log/PurgeCommand`
  * - `0x0e` the store's revision: `kv/RevisionCommand`
  *
  * An unknown opcode or sub-tag means that a newer release wrote the payload, so decoding fails with
@@ -40,6 +41,7 @@ import * as RevisionCommand from "../kv/RevisionCommand.ts"
 import * as LeaseCommand from "../lease/LeaseCommand.ts"
 import * as Level from "../level/Level.ts"
 import * as HistoryCommand from "../watch/HistoryCommand.ts"
+import * as PurgeCommand from "./PurgeCommand.ts"
 import * as Request from "./Request.ts"
 
 /** A list of requests from clients to the state machine. The list may hold just one request. */
@@ -82,6 +84,7 @@ export type Payload =
   | RevisionCommand.RaiseRevision
   | AccessCommand
   | RewriteCommand.RewriteCommand
+  | PurgeCommand.PurgeCommand
   | HistoryCommand.KeepHistory
   | LeaseCommand.LeaseCommand
   | KeyDates.DateKeys
@@ -94,6 +97,7 @@ const opcodes = {
   revision: RevisionCommand.opcode,
   access: AccessCommands.opcode,
   reseal: RewriteCommand.opcode,
+  purge: PurgeCommand.opcode,
   history: HistoryCommand.opcode,
   lease: LeaseCommand.opcode,
   keyDates: KeyDates.opcode,
@@ -141,6 +145,11 @@ export function encode(payload: Payload): Buffer {
     case "BeginReseal":
     case "Reseal":
       return RewriteCommand.encode(payload)
+    case "BeginPurge":
+    case "PurgeResults":
+    case "PurgeHistory":
+    case "FinishPurge":
+      return PurgeCommand.encode(payload)
     case "KeepHistory":
       return HistoryCommand.encode(payload)
     case "GrantLease":
@@ -195,6 +204,8 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
         : Result.fail(new UnknownOpcode({ opcode: opcodes.access, subTag: body[1] }))
     case opcodes.reseal:
       return RewriteCommand.decode(body)
+    case opcodes.purge:
+      return PurgeCommand.decode(body)
     case opcodes.history:
       return HistoryCommand.decode(body)
     case opcodes.lease:

@@ -132,6 +132,33 @@ export class SessionWrites {
     forgetOldest(transaction, cached)
   }
 
+  /** Returns the newest write whose result the session holds. Throws like {@link find}. */
+  newest(
+    reader: StateReader,
+    context: StoredResults.Context,
+    sessionId: SessionId
+  ): SessionSequence | undefined {
+    const result = this.load(reader, context, sessionId)?.results.at(-1)
+    return result && { sessionId, sequence: result.sequence }
+  }
+
+  /**
+   * Drops a session's results up to and including `sequence`. The session stays open. `place` must be in the
+   * current entry, because its index decides whether the remaining small results are sealed.
+   */
+  dropThrough(
+    transaction: StateTransaction,
+    context: StoredResults.Context,
+    { place, sequence, sessionId }: Omit<Write, "result">
+  ): void {
+    const cached = this.load(transaction, context, sessionId)
+    while (cached?.results[0] !== undefined && cached.results[0].sequence <= sequence) {
+      dropOldest(transaction, cached)
+      cached.place = place
+      this.unsaved.add(cached)
+    }
+  }
+
   /** Saves the sessions that the current log entry has changed. Call this before applying the next entry. */
   save(transaction: StateTransaction, context: StoredResults.Context): void {
     for (const cached of this.unsaved) {
@@ -228,22 +255,29 @@ function gatheredOf(
 /** Drops the oldest results until the session is within its limits. The newest result always stays. */
 function forgetOldest(transaction: StateTransaction, cached: CachedSession): void {
   const { sessionResultBytesMax, sessionResultsMax } = Limits
-  const { results, sessionId } = cached
-  let { floor, resultBytes, resultCount } = cached.session
-  invariant(results.length === resultCount, "a session counts the results it has")
+  const { results } = cached
+  invariant(results.length === cached.session.resultCount, "a session counts the results it has")
   while (
-    resultCount > 1 &&
-    (resultCount > sessionResultsMax || resultBytes > sessionResultBytesMax)
+    results.length > 1 &&
+    (results.length > sessionResultsMax || cached.session.resultBytes > sessionResultBytesMax)
   ) {
-    const { latin1, sequence, size } = results.shift()!
-    if (latin1 === undefined) {
-      transaction.remove("sessions", SessionRecord.resultKey({ sessionId, sequence }))
-    } else cached.gatheredBytes -= size
-    floor = sequence
-    resultCount -= 1
-    resultBytes -= size
+    dropOldest(transaction, cached)
   }
-  cached.session = { ...cached.session, floor, resultBytes, resultCount }
+}
+
+/** Drops one result, and raises the floor so that a retry of its write is refused. */
+function dropOldest(transaction: StateTransaction, cached: CachedSession): void {
+  const { results, session, sessionId } = cached
+  const { latin1, sequence, size } = results.shift()!
+  if (latin1 === undefined) {
+    transaction.remove("sessions", SessionRecord.resultKey({ sessionId, sequence }))
+  } else cached.gatheredBytes -= size
+  cached.session = {
+    lastIndex: session.lastIndex,
+    floor: sequence,
+    resultCount: results.length,
+    resultBytes: session.resultBytes - size
+  }
 }
 
 /**

@@ -96,6 +96,20 @@ export class ChangeFeed {
     this.wakeAll()
   }
 
+  /** Advances all waiting watchers to `next`, which must be the revision after the newest. */
+  mark(next: Revision): void {
+    this.interests.wakeAll(next)
+    this.wakePending()
+  }
+
+  /** Drops the changes before `since`. No watcher is woken. */
+  dropBefore(since: Revision): void {
+    if (since <= this.since) return
+    this.since = since
+    for (const changes of this.changes.splice(0, this.placeOf(since)))
+      this.bytes -= memoryBytesOf(changes)
+  }
+
   /** Wakes all watchers. Each watcher checks for changes, and checks that this node can still serve it. */
   wakeAll(): void {
     this.interests.wakeAll(undefined)

@@ -140,6 +140,49 @@ function soundRevisionOf(row: Row, reading: Reading): Revision | undefined {
   return hasSoundFlags ? revision : undefined
 }
 
+/** One step of a purge deletes about this much, but always whole revisions. */
+const purgeStep = { rowsMax: 1_024, bytesMax: 4 * Limits.mebibyte }
+
+/**
+ * Deletes some of the oldest revisions up to and including `through`, even the newest revision. None of them
+ * is left once `oldest` is above `through`.
+ * Damage is treated as in {@link trimmed}.
+ */
+export function purged(
+  transaction: StateTransaction,
+  history: History,
+  through: Revision,
+  reading: Reading
+): History {
+  const { groupId, isSole } = reading
+  let { bytes, oldest, since } = history
+  let rowCount = 0
+  const from = (first: number): History => ({
+    ...history,
+    bytes,
+    oldest: first as Revision,
+    since: Math.max(since, first) as Revision
+  })
+  for (const row of rowsFrom(transaction, oldest, { toleratesBody: true, isTolerant: isSole })) {
+    const revision = soundRevisionOf(row, reading)
+    if (revision === undefined) {
+      if (!isSole || row.lost !== undefined) {
+        throw new RecordCorrupted({ record: "history", groupId, reason: "inconsistent" })
+      }
+      since = (reading.revision + 1) as Revision
+    } else if (revision >= oldest) {
+      if (revision > through) break
+      if (rowCount >= purgeStep.rowsMax || history.bytes - bytes >= purgeStep.bytesMax)
+        return from(oldest)
+      oldest = (revision + 1) as Revision
+    }
+    transaction.remove("history", row.key)
+    bytes = Math.max(0, bytes - HistoryRecord.costOf(HistoryRecord.keyOf(row), row.value))
+    rowCount += 1
+  }
+  return from(Math.max(oldest, through + 1))
+}
+
 /** Lazily yields the rows starting at `revision`, reading one page at a time. */
 export function* rowsFrom(
   reader: StateReader,

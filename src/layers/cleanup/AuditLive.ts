@@ -24,7 +24,9 @@ import type { LogIndex } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as NameSealing from "../../domain/names/NameSealing.ts"
 import type * as NamesRecord from "../../domain/names/NamesRecord.ts"
+import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { version } from "../../domain/Version.ts"
+import * as HistoryRecord from "../../domain/watch/HistoryRecord.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
@@ -89,6 +91,7 @@ const make = Effect.gen(function* () {
       (yield* Effect.orDie(Effect.fromResult(ReplicatedState.load(reader, groupId)))) ??
       ReplicatedState.initial({ groupId, clusterId })
     const { raftEnvelopeCutoverIndex: cutoverIndex, storageEnvelopeIndex } = state.sidecar
+    const oldest = state.purge && oldestOf(reader, { logWrittenAnew: log.writtenAnew(), stateFile })
     const logAudit = new LogAudit(log.reader, state)
     const entryCount = logAudit.last - logAudit.first + 1
     yield* Effect.acquireRelease(
@@ -122,6 +125,7 @@ const make = Effect.gen(function* () {
       sealsNames: state.members.level >= Level.sealedNames,
       ...filesMayKeep(state, counts, { logWrittenAnew: log.writtenAnew(), stateFile }),
       ...(isPlaintext && { nodeKey: yield* auditNodeKey(isPlaintext, state) }),
+      ...(oldest && { oldest }),
       remains: yield* remains.read
     } satisfies MemberAudit
   })
@@ -174,6 +178,19 @@ function filesMayKeep(
   return {
     ...(logMayKeep === undefined ? {} : { logMayKeep }),
     ...(stateMayKeep === undefined ? {} : { stateMayKeep })
+  }
+}
+
+function oldestOf(
+  reader: StateReader,
+  { logWrittenAnew, stateFile }: Files
+): MemberAudit["oldest"] {
+  const [row] = reader.range("history", { limit: 1, isTolerant: true })
+  return {
+    logIndex: logWrittenAnew ?? 0,
+    stateIndex: stateFile.writtenAnew ?? 0,
+    // A row with a damaged key could be of any age.
+    ...(row && { historyRevision: row.damage === "head" ? 0 : HistoryRecord.revisionOf(row) })
   }
 }
 

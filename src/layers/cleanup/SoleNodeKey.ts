@@ -26,7 +26,8 @@ export const layer: Layer.Layer<
     const { sealing } = yield* NodeIdentity
     const seal = Effect.suspend(() => {
       if (sealing === undefined || applied.members.level < Level.sealedNodeKeys) return Effect.void
-      const { clusterId, keys } = sidecar.state()
+      const { clusterId, keys, storageEnvelopeIndex } = sidecar.state()
+      if (storageEnvelopeIndex === 0) return Effect.void
       return Effect.mapError(
         sealing.seal(clusterId, keys[0]!.wrapped),
         ({ message: detail }) => new ScrubNotDone({ nodeName, reason: "disk", detail })

@@ -28,6 +28,7 @@ import * as Lock from "./Lock.ts"
 import * as Member from "./Member.ts"
 import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
+import * as Purge from "./Purge.ts"
 import * as QuorumDiagnosis from "./QuorumDiagnosis.ts"
 import * as Recover from "./Recover.ts"
 import * as Report from "./Report.ts"
@@ -57,6 +58,7 @@ const sealog = Command.make("sealog").pipe(
     Upgrade.command,
     Leader.command,
     Encryption.command,
+    Purge.command,
     Kek.command,
     Secret.command,
     Snapshot.command,

@@ -22,6 +22,7 @@ import type { Audit } from "../../services/cleanup/Audit.ts"
 import type { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import type { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
 import type { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
+import { Purger } from "../../services/cleanup/Purger.ts"
 import type { Scrub } from "../../services/cleanup/Scrub.ts"
 import { Cutover } from "../../services/cutover/Cutover.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
@@ -57,6 +58,7 @@ type Administration =
   | EncryptionAdmin
   | Cutover
   | KeyRetirement
+  | Purger
   | SnapshotSaver
 type Front = Administration | AuditSurvey | ClusterScrub | EncryptionSurvey | IntegritySurvey
 type Needs = Audit | Integrity | NodeConfig | NodeStatus | QuiescenceBarrier | Scrub
@@ -263,6 +265,17 @@ const makeIntegritySurvey = Effect.gen(function* () {
   return IntegritySurvey.of({ check: Effect.provideService(check, MemberConnection, connection) })
 })
 
+/** Provides `Purger` on any member. Every call is forwarded to the leader (SPEC §27). */
+const makePurger = Effect.gen(function* () {
+  const { begin, finish, status } = yield* Purger
+  const { leader } = yield* Routes.make
+  return Purger.of({
+    begin: (graceMillis) => leader("PurgeBegin", { graceMillis }, begin(graceMillis)),
+    status: leader("PurgeStatus", undefined, status),
+    finish: (begunIndex) => leader("PurgeFinish", { begunIndex }, finish(begunIndex))
+  })
+})
+
 const administrationOver = Layer.mergeAll(
   Layer.effect(IntegritySurvey, makeIntegritySurvey),
   EncryptionAdminFront.layer,
@@ -270,6 +283,7 @@ const administrationOver = Layer.mergeAll(
   Layer.effect(ClusterAdmin, makeClusterAdmin),
   Layer.effect(AccessAdmin, makeAccessAdmin),
   Layer.effect(SnapshotSaver, makeSnapshotSaver),
+  Layer.effect(Purger, makePurger),
   ClusterScrubLive.layer,
   KeyRetirementFront.layer
 ).pipe(Layer.provideMerge(AuditSurveyLive.layer), Layer.merge(EncryptionSurveyLive.layer))

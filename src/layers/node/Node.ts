@@ -40,6 +40,7 @@ import * as PeerAddressLive from "../admission/PeerAddressLive.ts"
 import * as PeerAddressUpdate from "../admission/PeerAddressUpdate.ts"
 import * as AuditLive from "../cleanup/AuditLive.ts"
 import * as KeyRetirementLive from "../cleanup/KeyRetirementLive.ts"
+import * as PurgerLive from "../cleanup/PurgerLive.ts"
 import * as RewriterLive from "../cleanup/RewriterLive.ts"
 import * as ScrubLive from "../cleanup/ScrubLive.ts"
 import * as CutoverLive from "../cutover/CutoverLive.ts"
@@ -179,6 +180,7 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
     EncryptionAdminLive.layer,
     ClusterAdminLive.layer,
     KeyRetirementLive.layer,
+    PurgerLive.layer,
     AccessAdminLive.layer,
     SnapshotSaverLive.layer,
     Layer.provideMerge(IntegrityLive.layer, Layer.merge(AuditLive.layer, ScrubLive.layer)),

@@ -112,6 +112,7 @@ const makeStored = Effect.gen(function* () {
     Unfinished.of({
       nodeName,
       members: applied.members,
+      purge: applied.purge,
       sidecar: sidecar.state(),
       clearUntil: applied.resealing?.clearUntil ?? 0,
       writtenAnew: () => ({ log: log.writtenAnew(), state: store.writtenAnew() })

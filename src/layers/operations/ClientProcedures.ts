@@ -21,6 +21,7 @@ import * as InputFile from "./InputFile.ts"
 import * as KvImport from "./KvImport.ts"
 import type { Procedure } from "./Procedure.ts"
 import { inProgram } from "./ProcedureClient.ts"
+import * as Purge from "./Purge.ts"
 import * as ReplaceMember from "./ReplaceMember.ts"
 
 /**
@@ -71,6 +72,15 @@ export const replaceMember = (
 /** Scans the state of every member and compares the members, like `sealog check`. Check `isClean`. */
 export const checkCluster: Procedure<ClusterCheck, never, CheckCluster.Failure, ClientTransport> =
   inProgram(CheckCluster.make)
+
+/**
+ * Erases what was deleted or overwritten so far from the files of every member, like `sealog purge`. It needs
+ * level 12, which is not yet available. After an interruption, pass `resume: true`.
+ */
+export const purge = (
+  options: Purge.Options = {}
+): Procedure<Purge.Result, Purge.Event, Purge.Failure, ClientTransport> =>
+  inProgram((client) => Purge.make(client, options))
 
 /** The input of {@link importKeys}, and its format. */
 export interface ImportOptions {

@@ -13,6 +13,7 @@ import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
 import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KeyId } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
+import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import type { DekRotated, RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as AdminArguments from "../decorators/AdminArguments.ts"
@@ -25,6 +26,7 @@ import * as Compact from "./Compact.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
 import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as Purge from "./Purge.ts"
 import * as RequiredLevel from "./RequiredLevel.ts"
 import * as RetireDek from "./RetireDek.ts"
 import * as SnapshotSave from "./SnapshotSave.ts"
@@ -112,6 +114,25 @@ export const compact = (): Procedure.Procedure<
   Compact.Failure | StartFailure,
   OwnNode
 > => onOwnNode(Compact.make)
+
+/**
+ * Erases what was deleted or overwritten so far from the files of every member, like `sealog purge`. It needs
+ * level 12, which is not yet available. Below that level, it fails with `PurgeRefused`.
+ */
+export const purge = (
+  options: Purge.Options & RequiredLevel.Options = {}
+): Procedure.Procedure<Purge.Result, Purge.Event, Purge.Failure | StartFailure, OwnNode> =>
+  onOwnNode((client) => {
+    const { graceMillis, raiseLevel, resume } = checked("purge", options, "graceMillis", "resume")
+    const procedure = Purge.make(client, { graceMillis, resume })
+    // Do not end rollback for a purge that is refused anyway. Unlike `RequiredLevel`, this needs no KEK.
+    const raise = Effect.gen(function* () {
+      if (raiseLevel !== true || resume === true || (yield* LevelLimit) < Level.purge) return
+      const { refusal } = yield* untilKnown(client, client.call("PurgeStatus"))
+      if (refusal === "level") yield* untilKnown(client, client.finishUpgrade)
+    })
+    return Stream.unwrap(Effect.as(raise, procedure))
+  })
 
 /** The errors of `rotateDek`. */
 export type RotateFailure = Effect.Error<ReturnType<Client["rotateDek"]>> | StartFailure

@@ -146,6 +146,8 @@ const make = Effect.gen(function* () {
       Effect.map(administerAs([Level.encode(command), administering], "Level"), outcomeIn),
     reseal: (command, administering) =>
       Effect.map(administerAs([Payload.encode(command), administering], "Resealing"), outcomeIn),
+    purge: (command, administering) =>
+      Effect.asVoid(administerAs([Payload.encode(command), administering], "Purged")),
     recordLeaseTimes: (leases, administering) => {
       const body = Payload.encode({ _tag: "RecordLeaseTimes", leases })
       return Effect.asVoid(administerAs([body, administering], "LeaseTimesRecorded"))

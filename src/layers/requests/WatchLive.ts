@@ -148,7 +148,9 @@ const make = Effect.gen(function* () {
         }
         if (isMarkDue) return [mark(result.next), Option.some(onwards)] as const
         const resumeAt = yield* nextChange(options, result.next, yield* WatchSink)
-        return [[], Option.some({ next: resumeAt, isMarkDue: resumeAt > result.next })] as const
+        // The client may not know `result.next`, and after a purge it cannot resume from an earlier revision.
+        const hasMoved = resumeAt > result.next || applied.purge?.revision === resumeAt - 1
+        return [[], Option.some({ next: resumeAt, isMarkDue: hasMoved })] as const
       }).pipe(Effect.catchTag("Malformed", Effect.die))
     )
     return Stream.concat(opening, all)

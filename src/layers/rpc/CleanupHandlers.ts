@@ -7,12 +7,14 @@
 import * as Effect from "effect/Effect"
 import { AuditApi } from "../../domain/api/AuditApi.ts"
 import { CheckApi } from "../../domain/api/CheckApi.ts"
+import { PurgeApi } from "../../domain/api/PurgeApi.ts"
 import { ScrubApi } from "../../domain/api/ScrubApi.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
 import { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
+import { Purger } from "../../services/cleanup/Purger.ts"
 import { Integrity } from "../../services/integrity/Integrity.ts"
 import { IntegritySurvey } from "../../services/integrity/IntegritySurvey.ts"
 import { RpcDrain } from "./Drain.ts"
@@ -41,6 +43,18 @@ export const audit = AuditApi.toLayer(
       RetireDek: ({ keyId, ...options }, request) =>
         serve(request, retirement.retire(keyId, options)),
       ClusterAudit: (_, request) => serve(request, untilStopped(survey.read))
+    })
+  })
+)
+
+export const purge = PurgeApi.toLayer(
+  Effect.gen(function* () {
+    const { begin, finish, status } = yield* Purger
+    const { serve } = yield* Requests.make
+    return PurgeApi.of({
+      PurgeBegin: ({ graceMillis }, request) => serve(request, begin(graceMillis)),
+      PurgeStatus: (_, request) => serve(request, status),
+      PurgeFinish: ({ begunIndex }, request) => serve(request, finish(begunIndex))
     })
   })
 )

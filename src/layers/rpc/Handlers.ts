@@ -14,6 +14,7 @@ import type { Audit } from "../../services/cleanup/Audit.ts"
 import type { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import type { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
 import type { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
+import type { Purger } from "../../services/cleanup/Purger.ts"
 import type { Cutover } from "../../services/cutover/Cutover.ts"
 import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import type { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
@@ -54,6 +55,7 @@ export type Services =
   | Integrity
   | IntegritySurvey
   | KeyRetirement
+  | Purger
   | KvStore
   | Leases
   | Watch
@@ -78,6 +80,7 @@ export const layer = Layer.mergeAll(
   CleanupHandlers.check,
   ReplicaHandlers.layer,
   CleanupHandlers.scrub,
+  CleanupHandlers.purge,
   WatchHandlers.layer,
   LeaseHandlers.layer
 )

@@ -1,5 +1,5 @@
 /**
- * Scrubs this node: copies its log and its state into new files that hold no deleted data (SPEC §8, §18).
+ * Scrubs this node: copies its log and its state into new files without the old free pages (SPEC §8, §18).
  *
  * LMDB keeps old bytes in the pages that it has freed. Those bytes include log entries from before the
  * cutover, and the plaintext of values that were sealed later. The node keeps serving during a scrub.

@@ -18,6 +18,7 @@ import type { TooManyLeases } from "../../domain/lease/Errors.ts"
 import type { GrantLease, LeaseTime } from "../../domain/lease/LeaseCommand.ts"
 import type { LevelOutcome, RaiseLevel } from "../../domain/level/Level.ts"
 import type { IdleSession } from "../../domain/log/Payload.ts"
+import type { PurgeCommand } from "../../domain/log/PurgeCommand.ts"
 import type { Request, SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import type { SequenceOutOfRange, TooManySessions } from "../../domain/session/Errors.ts"
 import type { Turn } from "../administration/AdminLock.ts"
@@ -125,6 +126,11 @@ export class Coordinator extends Context.Service<
      */
     readonly recordLeaseTimes: (
       leases: ReadonlyArray<LeaseTime>,
+      administering: AdminContext
+    ) => Effect.Effect<void, ProposeFailure>
+    /** Like `administer`, for a step of a purge. Needs level 12. */
+    readonly purge: (
+      command: PurgeCommand,
       administering: AdminContext
     ) => Effect.Effect<void, ProposeFailure>
     /** Like `administer`, for a command that records when the data keys were created. Needs level 11. */

@@ -52,6 +52,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
     ],
     ...["EnableStorageEnvelope", "LeaderTransfer", "MemberAdd", "MemberInvite", "MemberPromote"],
     ...["MemberRemove", "MemberRoom", "MemberStanding", "NodeReport", "RetireDek"],
+    ...["PurgeBegin", "PurgeFinish", "PurgeStatus"],
     ...["CheckHealth", "CheckPage", "CheckScan", "CheckVerdict", "ClusterCheck"],
     ...["Rewrite", "RotateDek"],
     ...["SlotAdd", "SlotsRemove", "SnapshotProve", "UpgradeFinish", "WatchLimit"],

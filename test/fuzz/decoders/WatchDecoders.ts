@@ -6,6 +6,8 @@ import * as Limits from "../../../src/domain/Limits.ts"
 import type { LeaseCommand } from "../../../src/domain/lease/LeaseCommand.ts"
 import * as LeaseCommands from "../../../src/domain/lease/LeaseCommand.ts"
 import * as LeaseRecord from "../../../src/domain/lease/LeaseRecord.ts"
+import * as PurgeCommand from "../../../src/domain/log/PurgeCommand.ts"
+import * as PurgeRecord from "../../../src/domain/state/PurgeRecord.ts"
 import * as HistoryCommand from "../../../src/domain/watch/HistoryCommand.ts"
 import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
 import type { Decoder } from "../Decoder.ts"
@@ -25,6 +27,7 @@ const leaseCommands: ReadonlyArray<LeaseCommand> = [
   { _tag: "EndLeases", leaseIds: [leaseId, leaseId] },
   { _tag: "RecordLeaseTimes", leases: [{ leaseId, remainingMillis: 700 }] }
 ]
+const begunIndex = 7 as LogIndex
 const leaseKey = LeaseRecord.leaseKey(leaseId)
 const labelOf = (rowKey: Uint8Array) => `leases/${Buffer.from(rowKey).toString("hex")}`
 
@@ -81,6 +84,42 @@ export const decoders: ReadonlyArray<Decoder> = [
     refusals: ["RecordCorrupted"],
     decode: (bytes) => KeyDates.decode(groupId, bytes),
     encode: (dates) => KeyDates.encode(groupId, dates)
+  }),
+  codec({
+    name: "purge-command",
+    modules: ["domain/log/PurgeCommand.ts"],
+    seeds: [
+      PurgeCommand.encode({ _tag: "BeginPurge", graceMillis: 60_000 }),
+      PurgeCommand.encode({
+        _tag: "PurgeResults",
+        begunIndex,
+        writes: [{ sessionId: leaseId as never, sequence: 3 }]
+      }),
+      PurgeCommand.encode({ _tag: "PurgeHistory", begunIndex }),
+      PurgeCommand.encode({ _tag: "FinishPurge", begunIndex })
+    ],
+    refusals,
+    decode: PurgeCommand.decode,
+    encode: PurgeCommand.encode
+  }),
+  codec({
+    name: "purge-record",
+    modules: ["domain/state/PurgeRecord.ts"],
+    seeds: [
+      bodyOf(
+        PurgeRecord.encode(groupId, {
+          stage: "files",
+          revision: revision(3),
+          begunIndex,
+          endedIndex: 9 as LogIndex,
+          graceMillis: 5
+        })
+      )
+    ],
+    seal: sealedAs("sidecar/purge"),
+    refusals: ["RecordCorrupted"],
+    decode: (bytes) => PurgeRecord.decode(groupId, bytes),
+    encode: (purge) => PurgeRecord.encode(groupId, purge)
   }),
   codec({
     name: "lease-command",

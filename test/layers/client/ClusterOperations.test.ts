@@ -24,7 +24,7 @@ describe("the operations of a cluster", () => {
       const left = Object.keys(operations).filter(
         (tag) => !methods.some((method) => method.toLowerCase() === tag.toLowerCase())
       )
-      expect(left.filter((tag) => !/^(Kv|Lease|Watch)/.test(tag)).toSorted()).toEqual([
+      expect(left.filter((tag) => !/^(Kv|Lease|Purge|Watch)/.test(tag)).toSorted()).toEqual([
         ...["AccessSeen", "AccessUsers", "CheckHealth", "CheckPage", "CheckScan", "CheckVerdict"],
         ...["MemberRoom", "MemberStanding", "ReplicaCloseSession"],
         ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"]

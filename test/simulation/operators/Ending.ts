@@ -3,6 +3,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Unfinished from "../../../src/domain/engine/Unfinished.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
+import * as Compact from "../../../src/layers/operations/Compact.ts"
 import * as EncryptEverything from "../../../src/layers/operations/EncryptEverything.ts"
 import * as Procedure from "../../../src/layers/operations/Procedure.ts"
 import { untilKnown } from "../../../src/layers/operations/ProcedureClient.ts"
@@ -62,7 +63,7 @@ const settle = Effect.fnUntraced(function* (stage: Stage, invariant: string) {
 
 /**
  * `status --check` fails if a cluster has begun to encrypt and a disk still holds plaintext. The command that
- * it names ends that. It reports nothing else, because everything else has ended by itself.
+ * it names ends that. After the removal of a KEK it may name `compact`. Everything else has ended by itself.
  */
 const checkStatus = Effect.fnUntraced(function* ({ history, world }: Stage) {
   const { findings } = world
@@ -75,6 +76,14 @@ const checkStatus = Effect.fnUntraced(function* ({ history, world }: Stage) {
       const { entries, heldPlaintext, state } = world.disk(name)
       return heldPlaintext.has(state) || [...entries.values()].some(hasPlaintext)
     })
+  if ((yield* unfinished).some(({ command }) => command === "sealog compact")) {
+    findings.expect(
+      history.now.sidecar.rewrappedIndex !== 0,
+      "status",
+      () => "it names compact, but no KEK was removed"
+    )
+    yield* Procedure.run(Compact.make(client))
+  }
   const reported = yield* unfinished
   const text = JSON.stringify(reported)
   if (reported.length === 0) {

@@ -105,8 +105,27 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
     rivals: ["SlotAdd"]
   },
   ScrubMember: {
-    holds: (_, { initial, payload, world }) =>
-      isScrubbed(world.disk(world.nameOf.get(payload.memberId)!), initial)
+    holds: (_, { initial, payload: { memberId, through }, result, world }) => {
+      const disk = world.disk(world.nameOf.get(memberId)!)
+      if (through === undefined) return isScrubbed(disk, initial)
+      // `Erasure` checks that the old state file is gone.
+      return (
+        [...disk.entries.keys()].every((index) => index > through) &&
+        result.logIndex > through &&
+        result.stateIndex >= through
+      )
+    }
+  },
+  PurgeBegin: {
+    holds: ({ members, purge }, { initial, result }) =>
+      result.purge === undefined
+        ? members.level < Level.purge
+        : purge?.begunIndex === result.purge.begunIndex &&
+          purge.revision >= initial.applied.revision
+  },
+  PurgeFinish: {
+    holds: ({ purge }, { payload }) =>
+      purge !== undefined && (purge.stage === "finished" || purge.begunIndex > payload.begunIndex)
   },
   UpgradeFinish: {
     holds: ({ members }, { result, world }) =>

@@ -63,6 +63,7 @@ export async function run({ bug, seed, seeds, workers }: Options): Promise<boole
     ...Object.keys(tasks),
     "clean audit",
     "nothing was done",
+    ...["purge", "compact"],
     "status names a command"
   ].map((name) => `${name} ${reached.get(name) ?? 0}`)
   console.log(`seeds that reached: ${counts.join(", ")}`)

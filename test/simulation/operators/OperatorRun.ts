@@ -20,6 +20,7 @@ import { World } from "../World.ts"
 import { ClaimsHold } from "./ClaimsHold.ts"
 import { ClusterHistory, keysInUse, namesOf, slotsOf, votersOf } from "./ClusterHistory.ts"
 import * as Ending from "./Ending.ts"
+import * as Erasure from "./Erasure.ts"
 import { claims as operationClaims } from "./OperationClaims.ts"
 import { StepFaults } from "./StepFaults.ts"
 import { type Stage, type Task, tasks, themes } from "./Tasks.ts"
@@ -32,6 +33,9 @@ export interface Report {
   readonly log: ReadonlyArray<string>
 }
 
+const themeOf = (seed: number): (typeof themes)[number] =>
+  Erasure.isSeed(seed) ? Erasure.theme : themes[seed % themes.length]!
+
 const taskCount = 5
 const stepsMax = 3_000_000
 /** An operator gives up on a command after this time. */
@@ -40,10 +44,10 @@ const taskMillisMax = 20_000
 function programOf(seed: number): Program.Program {
   const { below } = seededNumbers(seed ^ 0x09e7)
   const { pace } = Program.drawn(seed, 3)
-  const theme = themes[seed % themes.length]!
-  const levelLimit = below(2) === 0 ? Level.newest : Level.open
+  const theme = themeOf(seed)
+  const levelLimit = below(2) === 0 && !Erasure.isSeed(seed) ? Level.newest : Level.open
   const level = theme.includes("upgrade") && below(3) === 0 ? Level.commonToPinned : levelLimit
-  const isSealed = !theme.includes("encrypt") || below(4) === 0
+  const isSealed = !theme.includes("encrypt") || below(Erasure.isSeed(seed) ? 2 : 4) === 0
   return {
     seed,
     founders: 3,
@@ -103,9 +107,10 @@ const run = Effect.fnUntraced(function* (world: World) {
     compromised: new Map(),
     removedPlainly: new Set()
   }
+  const first = Erasure.isSeed(world.program.seed) ? yield* Erasure.prepare(stage) : operator(stage)
   const writing = yield* Effect.forkChild(writer(world))
   yield* Effect.sleep(200)
-  yield* Effect.all([operator(stage), operator(stage)], { concurrency: 2 })
+  yield* Effect.all([first, operator(stage)], { concurrency: 2 })
   stage.faults.isOver = true
   while (world.calmAtMillis > world.sim.currentTimeMillisUnsafe())
     yield* world.sleepUntil(world.calmAtMillis)
@@ -117,7 +122,7 @@ const run = Effect.fnUntraced(function* (world: World) {
 const operator = Effect.fnUntraced(function* (stage: Stage) {
   const { claims, faults, history, world } = stage
   const { below } = world.sim.numbers
-  const theme = themes[world.program.seed % themes.length]!
+  const theme = themeOf(world.program.seed)
   const observer: Observer = (request, handling) =>
     Effect.suspend(() => {
       const millis = request.tag in operationClaims ? faults.aimAt(request.tag) : 0

@@ -2,6 +2,7 @@
 import { expect, it } from "vitest"
 import * as Operations from "../../../src/domain/api/Operations.ts"
 import { findingsOf } from "../campaign/SimulateThread.ts"
+import * as Erasure from "./Erasure.ts"
 import { claims } from "./OperationClaims.ts"
 import { failureOf, threadOf } from "./OperatorCampaign.ts"
 
@@ -30,5 +31,20 @@ it("two operators get true answers under faults", async ({ onTestFinished }) => 
       "MemberRemove",
       "MemberInvite"
     ])
+  )
+})
+
+it("purge and compact keep their claims if the leader dies at any step", async ({
+  onTestFinished
+}) => {
+  const thread = threadOf()
+  onTestFinished(() => thread.end())
+  const findings = await findingsOf(
+    Erasure.steps.map((_, at) => Erasure.firstSeed + at),
+    [thread]
+  )
+  expect(findings.flatMap((finding) => failureOf(finding) ?? [])).toEqual([])
+  expect(findings.flatMap(({ reached }) => reached)).toEqual(
+    expect.arrayContaining(Erasure.steps.map((step) => `leader killed at ${step}`))
   )
 })

@@ -91,6 +91,65 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     violation: /^unfinished: .*removed as compromised/,
     seed: 18
   },
+  purgeKeepsSmallResults: {
+    edits: [
+      {
+        file: "domain/session/SessionWrites.ts",
+        from: "else if (cached.hasGathered)",
+        to: "else if (false)"
+      }
+    ],
+    violation: /^erasure: .* holds .*small/,
+    seed: 1_000_000
+  },
+  purgeKeepsFloor: {
+    edits: [
+      {
+        file: "domain/session/SessionWrites.ts",
+        from: "floor: sequence,",
+        to: "floor: session.floor,"
+      }
+    ],
+    violation: /^erasure: a retry/,
+    seed: 1_000_000
+  },
+  purgeKeepsNewestRevision: {
+    edits: [
+      {
+        file: "domain/watch/History.ts",
+        from: "if (revision > through)",
+        to: "if (revision >= through)"
+      }
+    ],
+    violation: /^erasure: .*in its watch history/,
+    seed: 1_000_000
+  },
+  purgeKeepsCursor: {
+    edits: [{ file: "domain/apply/PurgeSteps.ts", from: "from: new Uint8Array(0)", to: "" }],
+    violation: /^erasure: .* holds .*name/,
+    seed: 1_000_000
+  },
+  purgeKeepsLogTail: {
+    edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],
+    violation: /^erasure: .* holds /,
+    seed: 1_000_000
+  },
+  purgeSkipsLearner: {
+    edits: [
+      {
+        file: "layers/front/ClusterScrubLive.ts",
+        from: "surveyOf(cluster.members)",
+        to: 'surveyOf(() => cluster.members().filter(({ role }) => role === "voter"))'
+      }
+    ],
+    violation: /^erasure: .*n4 still has its old/,
+    seed: 1_000_000
+  },
+  statusHidesPurge: {
+    edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
+    violation: /^status: it hides/,
+    seed: 1_000_000
+  },
   statusHidesEncryption: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
     violation: /^status: it passes/,

@@ -121,7 +121,7 @@ const summaryOf = ({ cutoverIndex, members }: RollingScrub.Result): string => {
   const newCount = members.filter(({ wasClean }) => !wasClean).length
   return newCount === 0
     ? `none of the ${members.length} members needs a scrub; to scrub them anyway, pass --again`
-    : `${newCount} of ${members.length} members have new files; the free pages and the log entries up to index ${cutoverIndex} are gone; deleted values can stay in the watch history and in later entries`
+    : `${newCount} of ${members.length} members have new files; the free pages and the log entries up to index ${cutoverIndex} are gone; deleted names and values can stay in the new files until a purge`
 }
 
 export const command = Command.make(

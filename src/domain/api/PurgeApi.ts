@@ -1,0 +1,49 @@
+/** The RPC contract of a purge (SPEC §27). Earlier releases do not support it. */
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
+import * as Schema from "effect/Schema"
+import * as Ids from "../Ids.ts"
+import { graceMillisMax } from "../log/PurgeCommand.ts"
+import { stages } from "../state/PurgeRecord.ts"
+import { proposeFailures } from "./ProposeFailures.ts"
+
+export const GraceMillis = Schema.Int.check(
+  Schema.isBetween({ minimum: 0, maximum: graceMillisMax })
+)
+
+export const PurgeWork = Schema.Struct({
+  /** What the leader waits for or removes. */
+  activity: Schema.Literals(["grace", "results", "rewrite", "history"]),
+  /** What is left of the activity: seconds, sessions, about that many rows, or revisions. */
+  leftCount: Schema.Int
+})
+export type PurgeWork = typeof PurgeWork.Type
+
+/** The leader's view of the latest purge. A refusal is a field, so that the API gains no error tag. */
+export const PurgeStatus = Schema.Struct({
+  refusal: Schema.optionalKey(Schema.Literals(["level", "database"])),
+  purge: Schema.optionalKey(
+    Schema.Struct({
+      stage: Schema.Literals(stages),
+      revision: Ids.Revision,
+      begunIndex: Ids.LogIndex,
+      endedIndex: Ids.LogIndex,
+      graceMillis: Schema.Int
+    })
+  ),
+  /** Present until the stage `files`. */
+  work: Schema.optionalKey(PurgeWork),
+  /** Why the leader's last step failed. The leader keeps trying. */
+  obstacle: Schema.optionalKey(Schema.String)
+})
+export type PurgeStatus = typeof PurgeStatus.Type
+
+const answer = { success: PurgeStatus, error: Schema.Union(proposeFailures) }
+
+export class PurgeApi extends RpcGroup.make(
+  /** Begins a purge at the current revision. It replaces any earlier purge, and covers that purge's data. */
+  Rpc.make("PurgeBegin", { payload: { graceMillis: GraceMillis }, ...answer }),
+  Rpc.make("PurgeStatus", answer),
+  /** Records that every member has passed the closing check of this purge. */
+  Rpc.make("PurgeFinish", { payload: { begunIndex: Ids.LogIndex }, ...answer })
+) {}

@@ -1,0 +1,166 @@
+/**
+ * Makes the leader propose the steps of a purge, one small entry at a time (SPEC §27).
+ *
+ * The leader notes each session's newest write, waits for the grace period, and drops the results up to those
+ * writes. The notes are only in memory, so a new leader notes and waits again.
+ * Proof: `test/layers/operations/Purge.test.ts`, `test/simulation/operators/`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import type { PurgeStatus, PurgeWork } from "../../domain/api/PurgeApi.ts"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import type { LogIndex, Term } from "../../domain/Ids.ts"
+import { ValueCorrupted } from "../../domain/kv/Errors.ts"
+import * as Level from "../../domain/level/Level.ts"
+import { type PurgeCommand, writesMax } from "../../domain/log/PurgeCommand.ts"
+import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
+import * as SessionTable from "../../domain/session/SessionTable.ts"
+import type { Purge } from "../../domain/state/PurgeRecord.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { Purger } from "../../services/cleanup/Purger.ts"
+import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { Coordinator } from "../../services/requests/Coordinator.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import * as LeadingTerm from "../administration/LeadingTerm.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+
+/** The pause between two steps, which leaves time for the requests of users. */
+const pauseMillis = 10
+const checkIntervalMillis = 1_000
+
+interface Notes {
+  readonly begunIndex: LogIndex
+  readonly term: Term
+  /** When the grace period ends, by the monotonic clock. */
+  readonly dueMillis: number
+  /** The newest write of each session whose results are not dropped yet. */
+  readonly writes: Array<SessionSequence>
+}
+
+const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const coordinator = yield* Coordinator
+  const engine = yield* RaftEngine
+  const { sizeOf } = yield* StateStore
+  const leading = yield* LeadingTerm.make
+  const nowMillis = yield* MonotonicClock.now
+  const { newestWrites, requireSoundHistory } = yield* makeReads
+  const usesDatabase = Option.isSome(yield* Effect.serviceOption(SharedLead))
+  let latestNotes: Notes | undefined
+  let obstacle: string | undefined
+
+  const notesOf = ({ begunIndex }: Purge, term: Term): Notes | undefined =>
+    latestNotes?.begunIndex === begunIndex && latestNotes.term === term ? latestNotes : undefined
+  const workOf = (purge: Purge, term: Term): PurgeWork => {
+    if (purge.stage === "results") {
+      const notes = notesOf(purge, term)
+      const leftMillis = notes === undefined ? purge.graceMillis : notes.dueMillis - nowMillis()
+      if (notes === undefined || leftMillis > 0) {
+        return { activity: "grace", leftCount: Math.ceil(leftMillis / 1_000) }
+      }
+      if (notes.writes.length > 0) return { activity: "results", leftCount: notes.writes.length }
+    }
+    const { history, resealing } = applied
+    const leftCount = history === undefined ? 0 : Math.max(0, purge.revision + 1 - history.oldest)
+    if (purge.stage === "results" || leftCount > 0 || resealing?.endedIndex !== 0) {
+      return { activity: "history", leftCount }
+    }
+    const { rowCount } = sizeOf("kv", "sessions", "history")
+    return { activity: "rewrite", leftCount: Math.max(0, rowCount - resealing.seenCount) }
+  }
+
+  /** Takes the next step. Returns false if there is none to take now. */
+  const step = Effect.gen(function* () {
+    const { purge } = applied
+    const intake = engine.intake()
+    if (purge?.endedIndex !== 0 || intake._tag === "Shut") return false
+    const { term } = intake
+    const { begunIndex, graceMillis, stage } = purge
+    const notes = notesOf(purge, term)
+    const { activity } = workOf(purge, term)
+    if (stage === "results" && notes === undefined) {
+      const writes = yield* newestWrites
+      latestNotes = { begunIndex, term, writes, dueMillis: nowMillis() + graceMillis }
+    } else if (activity === "results") {
+      const writes = notes!.writes.slice(0, writesMax)
+      yield* coordinator.purge({ _tag: "PurgeResults", begunIndex, writes }, { term })
+      notes!.writes.splice(0, writesMax)
+    } else if (activity === "history") {
+      yield* requireSoundHistory
+      yield* coordinator.purge({ _tag: "PurgeHistory", begunIndex }, { term })
+    } else return false
+    return true
+  })
+  const round = Effect.gen(function* () {
+    const outcome = yield* Effect.result(step)
+    obstacle = outcome._tag === "Failure" ? outcome.failure.message : undefined
+    if (outcome._tag === "Success" && outcome.success) return yield* Effect.sleep(pauseMillis)
+    // Only an entry can begin a purge.
+    if (applied.purge?.endedIndex !== 0) yield* engine.appliedBeyond(applied.position.index)
+    yield* Effect.sleep(checkIntervalMillis)
+  })
+  yield* Effect.forkScoped(Effect.forever(round))
+
+  const statusIn = (term: Term): PurgeStatus => {
+    const { members, purge } = applied
+    if (usesDatabase) return { refusal: "database" }
+    if (members.level < Level.purge) return { refusal: "level" }
+    if (purge === undefined) return {}
+    if (purge.endedIndex !== 0) return { purge }
+    return { purge, work: workOf(purge, term), ...(obstacle !== undefined && { obstacle }) }
+  }
+  /** A deposed leader could answer with an older purge, or with an older level. */
+  const confirmedTerm = Effect.tap(leading, engine.readIndex)
+  const propose = Effect.fnUntraced(function* (command: PurgeCommand) {
+    const term = yield* confirmedTerm
+    const before = statusIn(term)
+    if (before.refusal !== undefined) return before
+    yield* coordinator.purge(command, { term })
+    return statusIn(term)
+  })
+  return Purger.of({
+    begin: (graceMillis) => propose({ _tag: "BeginPurge", graceMillis }),
+    status: Effect.map(confirmedTerm, statusIn),
+    finish: (begunIndex) => propose({ _tag: "FinishPurge", begunIndex })
+  })
+})
+
+/** Reads the rows that a step will read. Damage then stops the purge, and not the leader that applies it. */
+const makeReads = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const mark = yield* DamageMark
+  const { groupId } = yield* Boot
+  const store = yield* StateStore
+  const read = <A>(rows: () => A): Effect.Effect<A, Error> =>
+    Effect.catchDefect(Effect.sync(rows), (error) => {
+      if (error instanceof RecordCorrupted || error instanceof ValueCorrupted) mark.set("read")
+      return Effect.fail(
+        new Error(`the leader cannot read its state (${error}); run \`sealog check\``)
+      )
+    })
+  const newestWrites = Effect.gen(function* () {
+    const writes: Array<SessionSequence> = []
+    let after: SessionId | undefined
+    do {
+      after = yield* read(() => {
+        const page = SessionTable.list(store.reader, groupId, { after, limit: writesMax })
+        writes.push(...page.flatMap(({ sessionId }) => applied.newestWrite(sessionId) ?? []))
+        return page.at(-1)?.sessionId
+      })
+      yield* Effect.sleep(pauseMillis)
+    } while (after !== undefined)
+    return writes
+  })
+  const requireSoundHistory = read(() => applied.rehearsePurge())
+  return { newestWrites, requireSoundHistory }
+})
+
+export const layer: Layer.Layer<
+  Purger,
+  never,
+  AppliedState | Boot | Coordinator | DamageMark | RaftEngine | StateStore
+> = Layer.effect(Purger, make)

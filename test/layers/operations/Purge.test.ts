@@ -1,0 +1,144 @@
+/** SPEC §27: a program purges the node that it embeds. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
+import * as Span from "../../../src/domain/kv/Span.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
+import {
+  KekProviderNone,
+  Kv,
+  KvStore,
+  MemoryDisk,
+  NodeName,
+  NodeProcedures,
+  NodeStatus,
+  runProcedure,
+  Sealog,
+  Watch
+} from "../../../src/index.ts"
+import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
+import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
+import { sessionId } from "../../support/DeletedSecrets.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+import { KekHolder } from "../../support/KekHolder.ts"
+import { kek, kekValue } from "../../support/MemoryNode.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+
+const nodeName = NodeName.make("n1")
+const limit = (level: number) => Layer.merge(Layer.succeed(LevelLimit, level), Logger.layer([]))
+const inMemory = (level = Level.purge) =>
+  Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName }).pipe(
+    Layer.provide(KekProviderNone.layer),
+    Layer.provideMerge(limit(level))
+  )
+const purge = runProcedure(NodeProcedures.purge({ graceMillis: 0, raiseLevel: true }))
+const resume = runProcedure(NodeProcedures.purge({ resume: true }))
+
+for (const beginSealed of [false, true]) {
+  it.live(
+    `erases real files, also the names in branches of the tree (sealed: ${beginSealed})`,
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        const secrets = ["gone-name", "gone-content", "kept-name", "kept-content"]
+        const holder = new KekHolder(Buffer.alloc(32, kekValue), secrets)
+        const node = Sealog.layerKv({ directory, nodeName, beginSealed }).pipe(
+          Layer.provideMerge([kek(), limit(Level.purge)])
+        )
+        const forAll = <E>(write: (at: number) => Effect.Effect<unknown, E, KvStore>) =>
+          Effect.all(
+            Array.from({ length: 200 }, (_, at) => write(at)),
+            { concurrency: 50 }
+          )
+        yield* Effect.gen(function* () {
+          for (const kind of ["gone", "kept"])
+            yield* forAll((at) => Kv.put(`${at}/${kind}-name`, `${kind}-content`))
+        }).pipe(Effect.provide(node))
+        yield* Effect.provide(
+          forAll((at) => KvStore.use((store) => store.delete(Buffer.from(`${at}/gone-name`)))),
+          node
+        )
+        expect(holder.searchDirectory(directory)).toEqual(secrets)
+        expect(yield* Effect.provide(purge, node)).toMatchObject({
+          revision: 600,
+          wasFinished: false
+        })
+        expect(holder.searchDirectory(directory)).toEqual(secrets.slice(2))
+      })
+  )
+}
+
+it.effect("answers retries during the grace period, is named while unfinished, and resumes", () =>
+  Effect.gen(function* () {
+    const store = yield* KvStore
+    const put = (sequence: number) =>
+      store.put(Buffer.of(1), Buffer.of(sequence), { session: { sessionId, sequence } })
+    yield* store.openSession(sessionId)
+    const first = yield* put(1)
+    yield* NodeProcedures.purge({ graceMillis: 5_000, raiseLevel: true }).pipe(
+      Stream.takeUntil((event) => event._tag === "PurgeProgress" && event.leftCount <= 3),
+      Stream.runDrain
+    )
+    expect(yield* put(1)).toEqual(first)
+    const second = yield* put(2)
+    expect((yield* NodeStatus.status).unfinished).toMatchObject([{ step: "purge" }])
+    expect(yield* resume).toMatchObject({ revision: first.revision, wasFinished: false })
+    expect((yield* NodeStatus.status).unfinished).toEqual([])
+    expect((yield* Effect.flip(put(1)))._tag).toBe("SequenceForgotten")
+    expect(yield* put(2)).toEqual(second)
+    expect(yield* purge).toMatchObject({
+      revision: second.revision,
+      members: [{ wasClean: false }]
+    })
+  }).pipe(Effect.provide(inMemory()), inTime)
+)
+
+it.effect("tells an idle watcher a revision from which it can resume, and keeps serving it", () =>
+  Effect.gen(function* () {
+    yield* purge
+    const changes = (yield* Watch).changes({ span: Span.only(Buffer.from("idle")), marks: true })
+    const sets = yield* Stream.toQueue(changes, { capacity: 8 })
+    yield* Queue.take(sets)
+    yield* Kv.put("other", "1")
+    const { revision } = yield* purge
+    yield* Kv.put("idle", "1")
+    expect(yield* Queue.take(sets)).toEqual({ revision, changes: [] })
+    expect(yield* Queue.take(sets)).toMatchObject({ changes: [{ _tag: "Put" }] })
+  }).pipe(Effect.scoped, Effect.provide(inMemory()), inTime)
+)
+
+it.effect("is refused below its level and with a log in a database, and then raises no level", () =>
+  Effect.gen(function* () {
+    const refusal = Effect.all([Effect.flip(purge), NodeStatus.status])
+    const nodes = {
+      level: inMemory(Level.purge - 1),
+      database: Layer.provide(inMemory(), Layer.mock(SharedLead, {}))
+    }
+    for (const [reason, node] of Object.entries(nodes)) {
+      expect(yield* Effect.provide(refusal, node)).toMatchObject([
+        { _tag: "PurgeRefused", reason },
+        { level: Level.first }
+      ])
+    }
+  }).pipe(inTime)
+)
+
+it.effect("refuses bad options before it changes anything", () =>
+  Effect.gen(function* () {
+    for (const options of [
+      { graceMillis: -1 },
+      { graceMillis: 0.5 },
+      { resume: "no" },
+      { dryRun: true }
+    ]) {
+      const exit = yield* Effect.exit(
+        runProcedure(NodeProcedures.purge({ ...options, raiseLevel: true } as never))
+      )
+      expect(String(exit)).toContain(Object.keys(options)[0])
+    }
+    expect((yield* NodeStatus.status).level).toBe(Level.first)
+  }).pipe(Effect.provide(inMemory()), inTime)
+)
