@@ -64,7 +64,7 @@ describe("sealog kv export and import", () => {
       const { revision } = yield* source.range({ span: Span.all, limit: 1 })
       const exported = json(yield* sealog("kv", "export", ...from, "--out", out, "--json"))
       const revisions = { firstRevision: revision, lastRevision: revision }
-      assert.deepStrictEqual(exported, { out, count, ...revisions })
+      assert.deepStrictEqual(exported, { out, count, skippedLeased: 0, ...revisions })
       assert.strictEqual((yield* Effect.promise(() => stat(out))).mode & 0o777, 0o600)
       assertRefused(yield* sealog("kv", "export", ...from, "--out", out), /exists already/)
 

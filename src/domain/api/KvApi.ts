@@ -188,7 +188,9 @@ export class KvApi extends RpcGroup.make(
       /** Earlier releases ignore this field. */
       withLease: Schema.optionalKey(Schema.Boolean),
       /** Earlier releases ignore this field. */
-      skipsDamaged: Schema.optionalKey(Schema.Boolean)
+      skipsDamaged: Schema.optionalKey(Schema.Boolean),
+      /** Earlier releases ignore this field. */
+      viewId: Schema.optionalKey(Schema.String.check(Schema.isMaxLength(64)))
     },
     /** `continuation` is absent on the last page. */
     success: Schema.Struct({

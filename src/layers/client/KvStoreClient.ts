@@ -40,6 +40,7 @@ const make = Effect.gen(function* () {
     skipsDamaged,
     span,
     stale = false,
+    viewId,
     withLease
   }) =>
     KeyWrites.unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () => {
@@ -48,6 +49,7 @@ const make = Effect.gen(function* () {
         limit,
         stale,
         ...(skipsDamaged === true && { skipsDamaged }),
+        ...(viewId !== undefined && { viewId }),
         ...(continuation && { continuation })
       }
       const page = retryRead(call("KvRange", withLease === true ? { ...query, withLease } : query))

@@ -97,8 +97,23 @@ const keysBy = (call: Calls.Call) => ({
    * Reads one page. Pass its continuation to read the next page. The read is linearizable unless `stale` is
    * set.
    */
-  range: ({ continuation, limit, skipsDamaged, span, stale = false }: RangeOptions) => {
-    const query = { span, limit, stale, ...(skipsDamaged === true && { skipsDamaged }) }
+  range: ({
+    continuation,
+    limit,
+    skipsDamaged,
+    span,
+    stale = false,
+    viewId,
+    withLease
+  }: RangeOptions) => {
+    const query = {
+      span,
+      limit,
+      stale,
+      ...(skipsDamaged === true && { skipsDamaged }),
+      ...(viewId !== undefined && { viewId }),
+      ...(withLease === true && { withLease })
+    }
     return unlessRefused(
       Command.rangeRefusalOf({ span, limit, continuation }),
       call("KvRange", continuation === undefined ? query : { ...query, continuation })

@@ -1,14 +1,15 @@
 /**
  * Exports all keys and values, one page at a time (SPEC §2).
  *
- * The store can change between two pages. The export's last line therefore holds the lowest and the highest
- * revision at which a page was read. If the two revisions are equal, the export is consistent. Success is
- * reported only after the whole export is written.
+ * The pages show one revision, unless the node cannot keep a view open. The export's last line therefore
+ * holds the lowest and the highest revision at which a page was read. If the two revisions are equal, the
+ * export is consistent. Success is reported only after the whole export is written.
  * Proof: `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { PlatformError } from "effect/PlatformError"
+import * as Stream from "effect/Stream"
 import type { Revision } from "../../domain/Ids.ts"
 import { KeyTooLarge, ValueCorrupted } from "../../domain/kv/Errors.ts"
 import { type ExportSummary, ExportWriter } from "../../domain/kv/ExportFormat.ts"
@@ -16,6 +17,7 @@ import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
 import * as NewFile from "./NewFile.ts"
+import * as OneRevision from "./OneRevision.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
 import * as SystemReason from "./SystemReason.ts"
 
@@ -47,12 +49,18 @@ export interface Source {
   readonly keyCount?: Effect.Effect<number | undefined, Error>
   /** Leaves out the keys that no member can read, instead of failing. */
   readonly skipsDamaged?: boolean
+  /** The keys to export. Default: all keys. */
+  readonly span?: Span.Span
+  /** Exports leased keys too. An import makes them permanent. */
+  readonly includesLeased?: boolean
 }
 
-export type Summary = ExportSummary & Pick<RangePage, "lost">
-
-/** The maximum number of key-value pairs per page. A page has fewer pairs if they are large. */
-const pageEntries = 1_000
+export interface Summary extends ExportSummary, Pick<RangePage, "lost"> {
+  /** The number of leased keys that were left out. */
+  readonly skippedLeased: number
+  /** Set if leased keys were exported, or might have been. */
+  readonly warning?: string
+}
 
 /** Writes every key to a new file, which is durable on success and removed on failure. */
 export const toFile = Effect.fnUntraced(function* (source: Source, path: string) {
@@ -92,30 +100,56 @@ const exportAll = Effect.fnUntraced(function* <E>(
       }
       return page
     })
-  const { skipsDamaged = false } = source
+  const { includesLeased = false, skipsDamaged = false, span = Span.all } = source
   const lost: Array<LostKeys> = []
-  let count = 0
-  let continuation: Uint8Array | undefined
-  do {
-    const page = yield* range({ span: Span.all, limit: pageEntries, continuation, skipsDamaged })
+  let [count, leasedCount] = [0, 0]
+  let [hasHeader, knowsLeases] = [false, true]
+  const writePage = Effect.fnUntraced(function* (page: RangePage) {
     // Write the header only after the first read, so that a refused export writes nothing.
-    if (continuation === undefined) yield* write(writer.header())
+    if (!hasHeader) yield* write(writer.header())
+    hasHeader = true
     const entries = [...page.entries]
     for (const keys of page.lost ?? []) {
-      const copies = yield* readAlone(range, keys)
+      const copies = yield* readAlone(range, span, keys)
       if (copies === undefined) lost.push(keys)
       else entries.push(...copies)
     }
     if (page.lost !== undefined) entries.sort((a, b) => Buffer.compare(a.key, b.key))
-    count += entries.length
+    const permanentEntries = entries.filter(({ lease }) => typeof lease !== "string")
+    const keptEntries = includesLeased ? entries : permanentEntries
+    knowsLeases &&= entries.every(({ lease }) => lease !== undefined)
+    leasedCount += entries.length - permanentEntries.length
+    count += keptEntries.length
     progress.add(entries.length)
-    yield* write(writer.entries(entries))
-    continuation = page.continuation
-  } while (continuation !== undefined)
+    if (keptEntries.length > 0) yield* write(writer.entries(keptEntries))
+  })
+  yield* Stream.runForEach(
+    OneRevision.pages(range, { span, skipsDamaged, withLease: true }),
+    writePage
+  )
   yield* write(writer.end(revisions!))
-  const summary: Summary = { count, ...revisions!, ...(skipsDamaged && { lost }) }
+  const skippedLeased = includesLeased ? 0 : leasedCount
+  const summary: Summary = {
+    count,
+    ...revisions!,
+    skippedLeased,
+    ...leaseWarning(knowsLeases ? leasedCount - skippedLeased : undefined),
+    ...(skipsDamaged && { lost })
+  }
   return summary
 }, Effect.scoped)
+
+/** `count` is the number of leased keys in the export, if it is known. */
+function leaseWarning(count: number | undefined): Pick<Summary, "warning"> {
+  if (count === 0) return {}
+  const fact =
+    count === undefined
+      ? "the node runs an earlier release that does not report leases, so the export may hold leased keys"
+      : `the export holds ${count} leased keys`
+  return {
+    warning: `${fact}; after an import, such keys never expire, and their locks stay held until you delete the keys`
+  }
+}
 
 /**
  * Reads lost keys by themselves, because another member may be damaged elsewhere in the same page. Returns
@@ -123,11 +157,13 @@ const exportAll = Effect.fnUntraced(function* <E>(
  */
 function readAlone(
   range: Source["range"],
+  within: Span.Span,
   { after, before, key }: LostKeys
 ): Effect.Effect<RangePage["entries"] | undefined, Error> {
+  const { from, until } = Span.boundsOf(within, undefined)
   const span: Span.Span =
-    key === undefined ? { _tag: "Between", from: new Uint8Array(), until: before } : Span.only(key)
-  return range({ span, limit: pageEntries, continuation: after }).pipe(
+    key === undefined ? { _tag: "Between", from, until: before ?? until } : Span.only(key)
+  return range({ span, limit: OneRevision.pageEntries, continuation: after, withLease: true }).pipe(
     Effect.map(({ continuation, entries }) =>
       continuation === undefined && entries.length > 0 ? entries : undefined
     ),

@@ -27,6 +27,7 @@ import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { RangeOptions, RangePage, ReadOptions, Room } from "../../services/requests/KvStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
+import * as RangeView from "./RangeView.ts"
 import type * as ReplicaLive from "./ReplicaLive.ts"
 
 /** How many rows to decode between checks of the clock. Decoding a row takes a few microseconds. */
@@ -39,6 +40,7 @@ type Freshness = Pick<ReadOptions, "atLeast" | "stale">
 export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   const mark = yield* DamageMark
   const salvage = yield* makeSalvage
+  const views = yield* RangeView.make
   const thread = yield* SharedTimeSlice.make
   /**
    * Lets only one range read build its page at a time. Interleaving them would use more memory and save no
@@ -82,14 +84,14 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
    * are then decoded and decrypted in short time slices, so that other work can run.
    */
   const page = Effect.fnUntraced(
-    function* ({ continuation, limit, skipsDamaged, span, withLease }: RangeOptions) {
+    function* ({ continuation, limit, skipsDamaged, span, viewId, withLease }: RangeOptions) {
       const bytesMax = Limits.answerBytesMax
       const query = { ...Span.boundsOf(span, continuation), limit, bytesMax }
       const stored: SalvagedPage = yield* thread.run(() =>
         view((applied) =>
           skipsDamaged === true
             ? salvage(applied, { ...query, after: continuation })
-            : applied.readRows(query)
+            : (views.readRows(viewId, query) ?? applied.readRows(query))
         )
       )
       const entries: Array<KeyedValue> = []
@@ -101,11 +103,25 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
     },
     Effect.catchTag("Malformed", Effect.die)
   )
+  const pageInTurn = (options: RangeOptions) => pageTurn.withPermit(page(options))
+  /** Opens a view for the first page, and closes it after the last. A range of one page needs no view. */
+  const pageOfView = Effect.fnUntraced(function* (options: RangeOptions, viewId: string) {
+    const withoutView = Effect.andThen(views.close(viewId), pageInTurn(options))
+    if (options.skipsDamaged === true) return yield* withoutView
+    if (options.continuation === undefined) {
+      const first = yield* withoutView
+      if (first.continuation === undefined || !(yield* views.open(viewId))) return first
+    }
+    // A damaged row may have been overwritten since the view was opened.
+    const result = yield* Effect.catchTag(pageInTurn(options), "ValueCorrupted", () => withoutView)
+    if (result.continuation === undefined) yield* views.close(viewId)
+    return result
+  })
   const range = Effect.fnUntraced(function* (options: RangeOptions) {
-    const { room } = options
+    const { room, viewId } = options
     if (options.stale !== true) yield* ready(options)
     if (room !== undefined) yield* room.take(Limits.answerBytesMax)
-    const read = yield* pageTurn.withPermit(page(options))
+    const read = yield* viewId === undefined ? pageInTurn(options) : pageOfView(options, viewId)
     room?.settle(
       read.entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
     )

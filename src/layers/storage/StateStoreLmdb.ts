@@ -162,6 +162,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       cacheBytes = bytes
       unlockCurrent()
     },
+    generation: () => current().environment.generation,
     names: () => current().environment.file.head,
     hasChecksums: () => current().environment.file.hasChecksums,
     sizeOf: (...tables) => current().environment.sizeOf(tables),

@@ -138,6 +138,7 @@ function make(disk: MemoryDisk, files: Files): StateStore["Service"] {
       writing.unlessRefused("flush", () => disk.flush())
     ),
     watch: watchers.watch,
+    generation: () => disk.generation,
     writtenAnew: () => disk.writtenAnew,
     snapshot: snapshotOf(disk, files),
     ...makeGenerations(disk, writing, files),

@@ -57,6 +57,11 @@ export interface RangeOptions extends ReadOptions {
    * of failing with `ValueCorrupted`. Default: false.
    */
   readonly skipsDamaged?: boolean | undefined
+  /**
+   * Asks the node to read all pages at the revision of the first page. Pass the same random string, of at
+   * most 64 characters, for each page. The node may decline, so compare the revisions of the pages.
+   */
+  readonly viewId?: string | undefined
 }
 
 /** One page of a range. If it has a `continuation`, pass that to read the next page. */

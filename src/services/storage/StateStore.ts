@@ -99,6 +99,8 @@ export class StateStore extends Context.Service<
      * decrypt the current file.
      */
     readonly unlock: (keys: KeyLookup, cacheBytes?: number) => void
+    /** Returns the generation that readers and new views see. */
+    readonly generation: () => StateGeneration
     /** Describes how the current file encrypts key names. Returns `undefined` if the names are plaintext. */
     readonly names: () => NamesRecord.Head | undefined
     /** Returns whether the rows of the current file have checksums. At level 12, a copy gains them. */

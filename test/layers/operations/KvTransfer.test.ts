@@ -21,6 +21,7 @@ const revision = (value: number) => value as Revision
 const entry = (name: string, value: Uint8Array = new Uint8Array(0)) => ({
   key: Buffer.from(name),
   value,
+  lease: null,
   revision: revision(1),
   createRevision: revision(1)
 })
@@ -55,7 +56,7 @@ describe("an export (SPEC §2)", () => {
       const summary = yield* KvExport.toFile(source, path)
       assert.deepStrictEqual(continuations, [undefined, "b", "c"])
       const revisions = { firstRevision: revision(11), lastRevision: revision(13) }
-      assert.deepStrictEqual(summary, { count: 3, ...revisions })
+      assert.deepStrictEqual(summary, { count: 3, skippedLeased: 0, ...revisions })
       assert.match(readFileSync(path, "utf8"), /"firstRevision":11,"lastRevision":13\}\n$/)
     }).pipe(Effect.provide(NodeServices.layer))
   )
@@ -66,7 +67,7 @@ describe("an export (SPEC §2)", () => {
       const { source } = reading([["a"], ["b"], []], [12, 9, 12])
       const summary = yield* KvExport.toFile(source, path)
       const revisions = { firstRevision: revision(9), lastRevision: revision(12) }
-      assert.deepStrictEqual(summary, { count: 2, ...revisions })
+      assert.deepStrictEqual(summary, { count: 2, skippedLeased: 0, ...revisions })
     }).pipe(Effect.provide(NodeServices.layer))
   )
 

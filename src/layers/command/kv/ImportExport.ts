@@ -22,17 +22,33 @@ import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as SkipDamaged from "../SkipDamaged.ts"
+import * as Key from "./Key.ts"
+import { spanFlags } from "./Range.ts"
 
 const textOf = ({ count, firstRevision, lastRevision }: ExportSummary) =>
   firstRevision === lastRevision
     ? `exported ${count} keys, as they were at revision ${lastRevision}`
     : `exported ${count} keys (the store changed during the export, so the changes of revisions ${firstRevision + 1} to ${lastRevision} might be missing; for a consistent export, stop the writers first)`
 
+const reportLeases = Effect.fnUntraced(function* ({ skippedLeased, warning }: KvExport.Summary) {
+  if (warning !== undefined) yield* Output.complain(warning)
+  if (skippedLeased === 0) return
+  yield* Output.complain(
+    `skipped ${skippedLeased} leased keys, such as locks, because an import would make them permanent; pass --include-leased to export them`
+  )
+})
+
 export const exportation = Command.make(
   "export",
   {
     ...Client.flags,
     stale: Flags.stale,
+    prefix: spanFlags.prefix,
+    isBase64: Key.isBase64,
+    includesLeased: Flag.Boolean("include-leased").pipe(
+      Flag.withDescription("Export leased keys and locks too; an import makes them permanent"),
+      Flag.withDefault(false)
+    ),
     skipsDamaged: SkipDamaged.flag,
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
@@ -41,29 +57,42 @@ export const exportation = Command.make(
     )
   },
   Effect.fnUntraced(function* (flags) {
+    const prefix = yield* Key.bytesOf(
+      Option.getOrElse(flags.prefix, () => ""),
+      flags.isBase64
+    )
     const client = yield* Client.connect(flags)
     const { stale } = flags
     const describe = (summary: ExportSummary) =>
       stale ? `${textOf(summary)} (read from one node, which may lag behind)` : textOf(summary)
     const source: KvExport.Source = {
-      range: (page) => client.range({ ...page, stale }),
+      range: (page) => client.range({ stale, ...page }),
+      span: { _tag: "Prefix", prefix },
+      includesLeased: flags.includesLeased,
       skipsDamaged: flags.skipsDamaged,
-      keyCount: Effect.map(client.status, ({ keyCount }) => keyCount)
+      keyCount:
+        prefix.length > 0 ? Effect.undefined : Effect.map(client.status, ({ keyCount }) => keyCount)
     }
     const out = Option.getOrUndefined(flags.out)
     if (out === undefined || out === "-") {
       const summary = yield* Progress.metered(KvExport.toWriter(source, "stdout", Output.part))
       yield* SkipDamaged.report(summary)
+      yield* reportLeases(summary)
       // The summary goes to stderr, because stdout carries the export.
       return yield* Output.complain(describe(summary))
     }
     const summary = yield* Progress.metered(KvExport.toFile(source, out))
+    yield* reportLeases(summary)
     yield* Output.answer({
       json: { out, ...summary, ...(yield* SkipDamaged.report(summary)) },
       text: `${describe(summary)}, to ${out}`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Write all keys and values, in plaintext, as JSON lines"))
+).pipe(
+  Command.withDescription(
+    "Write the keys and values of one revision, in plaintext, as JSON lines; leased keys are skipped"
+  )
+)
 
 class TwoInputs extends Data.TaggedError("TwoInputs") {
   override get message() {

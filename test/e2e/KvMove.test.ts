@@ -1,0 +1,136 @@
+/** An export and an import keep the promises of revisions, prefixes and leases (SPEC §2). */
+import { join } from "node:path"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
+import { importKeys, runProcedure } from "../../src/client.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as KvExport from "../../src/layers/operations/KvExport.ts"
+import { clientAt } from "../layers/operations/Program.ts"
+import * as Process from "../support/ProcessSealog.ts"
+
+const { assertRefused, json, sealog, succeed } = Process
+
+const program = await ReleasedPrograms.commandOf("0986e36b")
+const missing = "no history here, reason: 0986e36b is not in it"
+
+/** Starts a node with two pages of keys under `a/`, a lock, and one other key. */
+const filled = Effect.fnUntraced(function* (launch: NodeProcess.Launch = {}) {
+  const place = yield* Process.fresh
+  const node = yield* NodeProcess.serve({ ...place, launch })
+  const at = ["--endpoint", node.address]
+  const lines = Array.from({ length: 1_500 }, (_, number) => `a/${number},x\n`).join("")
+  yield* Process.sealogReading(`key,value\nb,x\n${lines}`, "kv", "import", "--format=csv", ...at)
+  const lease = (yield* succeed("lease", "grant", "3600", ...at)).trim()
+  yield* succeed("kv", "put", `a/lock/${"0".repeat(32)}`, "x", "--lease", lease, ...at)
+  return { ...place, ...node, at, out: join(place.directory, "../out") }
+})
+
+it.live(
+  "a client exports its prefix without leased keys, and only an administrator raises the revision",
+  () =>
+    Effect.gen(function* () {
+      const { address, at, out } = yield* filled({ wrapper: ["env", "SEALOG_TEST_LEVEL=12"] })
+      const { lastRevision, ...summary } = json(
+        yield* sealog("kv", "export", "--include-leased", "--out", out, "--json", ...at)
+      ) as KvExport.Summary
+      expect(summary).toMatchObject({ count: 1_502, skippedLeased: 0 })
+      expect(summary.warning).toMatch(/holds 1 leased keys/)
+      const raisedRevision = lastRevision + 1e9
+      const imported = yield* (yield* clientAt(address))(runProcedure(importKeys({ from: out })))
+      expect(imported.raisedRevision).toBe(raisedRevision)
+      expect(imported.warning).toMatch(/^1 imported keys end in a slash/)
+      const lease = (yield* succeed("lease", "grant", "3600", ...at)).trim()
+      expect(yield* succeed("kv", "put", "a/token", "x", "--lease", lease, ...at)).toBe(
+        `revision ${raisedRevision + 1}\n`
+      )
+      expect(json(yield* sealog("kv", "import", out, "--json", ...at))).toHaveProperty(
+        "raisedRevision"
+      )
+
+      yield* succeed("encryption", "enable-storage-envelope", ...at)
+      yield* succeed(
+        "access",
+        "add",
+        "app",
+        "--role=write",
+        "--prefix=a/",
+        `--out=${out}.app`,
+        ...at
+      )
+      const asApp = ["--access", `${out}.app`, "--json"]
+      const line = ["kv", "export", "--out", `${out}.own`, ...asApp]
+      assertRefused(yield* sealog(...line), /only keys that begin with "a\/"/)
+      const own = yield* sealog(...line, "--prefix=a/")
+      expect(json(own)).toMatchObject({ count: 1_501, skippedLeased: 1 })
+      expect(own.stderr).toMatch(/skipped 1 leased keys/)
+      const again = yield* sealog("kv", "import", `${out}.own`, ...asApp)
+      expect(json(again)).not.toHaveProperty("raisedRevision")
+      expect(again.stderr).toMatch(/the revision was not raised .*role admin/)
+    })
+)
+
+it.live("an export shows one revision, and gives way to a scrub", () =>
+  Effect.gen(function* () {
+    const { at, endpoint } = yield* filled()
+    const client = yield* RpcClientSocket.connect(endpoint)
+    yield* succeed("encryption", "enable", "--yes", ...at)
+    const changesDuring = (pause: Effect.Effect<unknown, Error>) =>
+      KvExport.toWriter(client, "", (text) =>
+        text.includes('"format"')
+          ? Effect.asVoid(Effect.andThen(client.put("b", "y"), pause))
+          : Effect.void
+      ).pipe(
+        Effect.map(({ count, firstRevision, lastRevision }) => [
+          count,
+          lastRevision - firstRevision
+        ])
+      )
+    expect(yield* changesDuring(Effect.void)).toEqual([1_501, 0])
+    const { memberId } = yield* client.status
+    expect(yield* changesDuring(client.scrubMember(memberId as never, true))).toEqual([1_501, 1])
+  })
+)
+
+it.live(
+  "a node of the last release gets warnings, and that release reads new exports and backups",
+  (context) =>
+    Effect.gen(function* () {
+      if (program === undefined) return context.skip(missing)
+      const released = (...line: ReadonlyArray<string>) =>
+        Effect.map(NodeProcess.runReleased(program, ...line, "--json"), json)
+      const old = yield* filled({ program })
+      const exported = yield* sealog("kv", "export", "--out", old.out, "--json", ...old.at)
+      expect(json(exported)).toMatchObject({ count: 1_502 })
+      expect(exported.stderr).toMatch(/does not report leases/)
+      expect(yield* released("kv", "import", old.out, ...old.at)).toMatchObject({ count: 1_502 })
+
+      const { at, endpoint, kekFile, out } = yield* filled()
+      for (const target of [old.at, at]) {
+        const { code, stderr } = yield* sealog("kv", "import", old.out, ...target)
+        expect([code, stderr]).toEqual([0, expect.stringMatching(/level cannot raise it/)])
+      }
+      yield* (yield* RpcClientSocket.connect(endpoint)).openSession("ab".repeat(16) as never)
+      yield* succeed("snapshot", "save", "--out", out, ...at)
+      const directory = `${out}.restored`
+      yield* released(
+        "snapshot",
+        "restore",
+        out,
+        "--data-dir",
+        directory,
+        "--name",
+        "r",
+        "--kek-file",
+        kekFile
+      )
+      const { address } = yield* NodeProcess.serve({
+        directory,
+        kekFile,
+        nodeName: "r",
+        launch: { program }
+      })
+      expect(yield* succeed("kv", "range", "--count", "--endpoint", address)).toBe("1502\n")
+    })
+)

@@ -1,0 +1,96 @@
+/** The pages of a range show one revision, and fall back to the current state if the view ends (SPEC §2). */
+import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import * as Span from "../../../src/domain/kv/Span.ts"
+import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
+import { groupId } from "../../../src/layers/node/Node.ts"
+import * as OneRevision from "../../../src/layers/operations/OneRevision.ts"
+import { KvStore, type RangeOptions } from "../../../src/services/requests/KvStore.ts"
+import { FreeSpace } from "../../../src/services/storage/FreeSpace.ts"
+import { encrypted, flip } from "../../support/FlippedRows.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+import { put, text } from "../../support/NodeCalls.ts"
+
+const all = { span: Span.all }
+
+/** Three keys at revision 3, which a follower serves in pages of one key. */
+const setUp = Effect.gen(function* () {
+  const fronted = yield* encrypted(11)
+  const { at, followers, leader } = fronted
+  const [name] = followers
+  const range = (options: RangeOptions) =>
+    inTime(
+      at(
+        name,
+        KvStore.use((store) => store.range({ ...options, limit: 1 }))
+      )
+    )
+  const write = inTime(at(leader, put("c", "new")))
+  /** Runs `between` and a write after the first page. Returns the revisions of all pages. */
+  const revisions = (between: Effect.Effect<unknown, unknown> = Effect.void) =>
+    OneRevision.pages(range, all).pipe(
+      Stream.mapEffect(({ revision }, index) =>
+        Effect.as(index === 0 ? Effect.andThen(between, write) : Effect.void, revision)
+      ),
+      Stream.runCollect
+    )
+  return { ...fronted, name, range, revisions, write }
+})
+
+it.effect("a read beside a writer shows one revision, or nothing", () =>
+  Effect.gen(function* () {
+    const { range, write } = yield* setUp
+    const busy = (options: RangeOptions) => Effect.tap(range(options), () => write)
+    const { entries, revision } = (yield* OneRevision.read(busy, all))!
+    expect([revision, entries.map(({ value }) => Buffer.from(value)).join()]).toEqual([3, "A,B,C"])
+    expect((yield* OneRevision.read(busy, all))?.revision).toBe(6)
+    const earlierRelease = (options: RangeOptions) => busy({ ...options, viewId: undefined })
+    expect(yield* OneRevision.read(earlierRelease, all)).toBeUndefined()
+  })
+)
+
+it.effect("a second reader falls back, and a reader that leaves frees the view", () =>
+  Effect.gen(function* () {
+    const { range, revisions } = yield* setUp
+    const second = Effect.map(revisions(), (pages) => expect(pages).toEqual([3, 4, 4]))
+    expect(yield* revisions(second)).toEqual([3, 3, 3])
+    yield* Stream.runHead(OneRevision.pages(range, all))
+    expect(yield* revisions()).toEqual([5, 5, 5])
+  })
+)
+
+it.effect.each(["a stall", "a scrub", "low space"] as const)("%s closes the view", (cause) =>
+  Effect.gen(function* () {
+    const { cluster, name, revisions } = yield* setUp
+    const space = Context.get(cluster.services(name), FreeSpace)
+    const remainingBytes = Math.floor(space.freeBytes() / 3)
+    const event: Effect.Effect<unknown, unknown> = {
+      "a stall": inTime(Effect.sleep(30_000)),
+      "a scrub": inTime(cluster.on(name, StateScrub.renew(groupId))),
+      "low space": Effect.sync(() => Object.assign(space, { freeBytes: () => remainingBytes }))
+    }[cause]
+    expect(yield* revisions(Effect.andThen(event, TestClock.adjust(200)))).toEqual([3, 4, 4])
+    expect(yield* revisions()).toEqual([4, 4, 4])
+  })
+)
+
+it.effect("a stale read needs no majority", () =>
+  Effect.gen(function* () {
+    const { crash, followers, leader, range } = yield* setUp
+    yield* Effect.forEach([leader, followers[1]], crash)
+    expect((yield* OneRevision.read(range, { ...all, stale: true }))?.entries).toHaveLength(3)
+  })
+)
+
+it.effect("another member answers for a damaged page", () =>
+  Effect.gen(function* () {
+    const { cluster, marks, name, range } = yield* setUp
+    yield* cluster.on(name, flip("kv", "b"))
+    const { entries } = (yield* OneRevision.read(range, all))!
+    expect(Buffer.from(entries[1]!.value)).toEqual(text("B"))
+    expect([...marks]).toEqual([name])
+  })
+)
