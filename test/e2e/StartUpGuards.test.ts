@@ -245,7 +245,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
         directory,
         ({ meta }) => void meta.put(formatKey, FormatVersion.encode("state", groupId, 7))
       ),
-    says: /the state on disk has format version 7, but this release supports only versions up to 2/
+    says: /the state on disk has format version 7, but this release supports only versions up to 4/
   },
   {
     what: "a snapshot of before the cutover beside a state that knows it",

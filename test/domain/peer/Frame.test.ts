@@ -64,6 +64,6 @@ describe("frames", () => {
 
   it("are refused with a type that nobody knows", () => {
     expect(read([hex("00000001 00")])).toBe("unknownTag")
-    expect(read([hex("00000001 11")])).toBe("unknownTag")
+    expect(read([hex("00000001 12")])).toBe("unknownTag")
   })
 })

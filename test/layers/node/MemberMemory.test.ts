@@ -35,9 +35,9 @@ interface Opened {
 const makeCluster = Effect.gen(function* () {
   const cluster = new MemoryCluster(founders)
   const open = new Map<string, Opened>()
-  const opening = (name: string) =>
+  const opening = (name: string, rebuildState = false) =>
     Effect.gen(function* () {
-      const member = Member.layerMemory({ cluster, nodeName: name as NodeName }).pipe(
+      const member = Member.layerMemory({ cluster, nodeName: name as NodeName, rebuildState }).pipe(
         Layer.provide([CounterMachine.layer, kek])
       )
       const scope = yield* Scope.make()
@@ -55,7 +55,7 @@ const makeCluster = Effect.gen(function* () {
   const leaderSeenBy = (name: string): Leader =>
     Context.get(open.get(name)!.services, Leadership).current()
   const leader = () => [...open.keys()].find((name) => leaderSeenBy(name).isHere)
-  yield* inTime(Effect.forEach(founders, opening, { concurrency: "unbounded" }))
+  yield* inTime(Effect.forEach(founders, (name) => opening(name), { concurrency: "unbounded" }))
   yield* until(() => leader() !== undefined)
   return { at, close, cluster, leader, leaderSeenBy, opening }
 })
@@ -72,6 +72,21 @@ describe("a program on three members in memory", () => {
           assert.strictEqual(yield* inTime(at(reader, CounterMachine.sum)), expected)
         }
       }
+    })
+  )
+
+  it.effect("rebuilds a lost state when it is reopened, and a sound state on request", () =>
+    Effect.gen(function* () {
+      const { at, close, cluster, opening } = yield* makeCluster
+      const { disk } = cluster.placeOf("n1" as NodeName)
+      yield* inTime(at("n1", CounterMachine.add(5)))
+      for (const rebuildState of [false, true]) {
+        yield* close("n1")
+        if (!rebuildState) disk.loseState()
+        yield* inTime(opening("n1", rebuildState))
+        assert.strictEqual(yield* inTime(at("n1", CounterMachine.sum)), 5)
+      }
+      assert.strictEqual(disk.generation, 2)
     })
   )
 
