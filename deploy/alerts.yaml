@@ -25,6 +25,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.node }} is nearly full"
           do: Free some disk space. Below 256 MiB the node refuses writes, below 32 MiB it stops.
+      - alert: SealogQuotaNearlyReached
+        expr: sealog_store_bytes > 0.8 * (sealog_store_quota_bytes > 0)
+        labels: { severity: warning }
+        annotations:
+          summary: "The data of {{ $labels.node }} have reached 80 % of the quota"
+          do: Delete keys, or raise --store-bytes-max on every member.
       - alert: SealogWritesHeldOff
         expr: sealog_barrier_closed_for_seconds > 30
         labels: { severity: critical }

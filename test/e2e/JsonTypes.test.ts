@@ -144,6 +144,7 @@ const sampleMembers = Effect.fnUntraced(function* (
   yield* joining.firstLine
   yield* ask("MemberList", "member list")
   yield* ask("Status", "status --check")
+  yield* ask("Compact", "compact")
   yield* ask("MemberId", "leader transfer a")
   yield* ask("MemberRemoveCompromised", "member remove b --compromised")
   yield* ask("UpgradeFinish", "upgrade finish")

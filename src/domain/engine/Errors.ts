@@ -59,9 +59,14 @@ export class SpaceLow extends Schema.TaggedError<SpaceLow>()("SpaceLow", {
   freeBytes: Schema.Int,
   freeBytesMin: Schema.Int,
   /** The node whose disk is low. */
-  nodeName: Schema.optionalKey(NodeName)
+  nodeName: Schema.optionalKey(NodeName),
+  /** Present if the store's quota is the cause. `freeBytes` and `freeBytesMin` are then 0. */
+  quota: Schema.optionalKey(Schema.Struct({ bytes: Schema.Int, bytesMax: Schema.Int }))
 }) {
   override get message() {
+    if (this.quota !== undefined) {
+      return `the store has reached its quota: it holds ${this.quota.bytes} bytes, the limit is ${this.quota.bytesMax}; delete keys, or raise --store-bytes-max`
+    }
     const node = this.nodeName === undefined ? "this node" : `node ${this.nodeName}`
     return `not enough disk space on ${node}: ${this.freeBytes} bytes would remain, the minimum is ${this.freeBytesMin}; free some disk space, then try again`
   }

@@ -84,6 +84,10 @@ export class SpaceBudget {
     return refusal
   }
 
+  isLow(): boolean {
+    return this.freeBytes() - this.reservedBytes - costBytes(0) < this.marks.freeBytesMin
+  }
+
   /** Frees the space reserved for a request, once the request has been written or abandoned. */
   release(requestBytes: number, recordedBytes = 0): void {
     this.reservedBytes -= costBytes(requestBytes, recordedBytes)

@@ -18,7 +18,10 @@ import type { Purge } from "../state/PurgeRecord.ts"
 
 /** A procedure that has not ended. */
 export const Unfinished = Schema.Struct({
-  /** The missing step: `cutover`, `rewrite`, `scrub`, `keyReplacement` or `promotion`. More may follow. */
+  /**
+   * The missing step: `cutover`, `rewrite`, `scrub`, `keyReplacement`, `compact` or `promotion`. More may
+   * follow.
+   */
   step: Schema.String,
   /** What is missing, as a sentence. */
   detail: Schema.String,
@@ -34,6 +37,8 @@ export interface Facts {
   readonly sidecar: SidecarState.SidecarState
   /** The index at which the first rewrite ended, or 0. */
   readonly clearUntil: LogIndex | 0
+  /** The index at which this node last saw a KEK removed, or 0. */
+  readonly kekRemovedIndex: LogIndex
   /** Reads the disk, so it is called only when the answer matters. */
   readonly writtenAnew: () => ScrubPlan.WrittenAnew
 }
@@ -42,13 +47,15 @@ export interface Facts {
 export const of = (facts: Facts): ReadonlyArray<Unfinished> => [
   ...encryptionOf(facts),
   ...keyReplacementOf(facts),
+  ...compactionOf(facts),
   ...promotionsOf(facts),
   ...purgeOf(facts)
 ]
 
 /**
- * Combines the lists of several members. Only a scrub concerns one member's files. The other steps come from
- * the member that has applied the most entries, because a lagging member would list steps that have ended.
+ * Combines the lists of several members. Only `scrub` and `compact` concern one member's files. The other
+ * steps come from the member that has applied the most entries, because a lagging member would list steps
+ * that have ended.
  */
 export function among(
   statuses: ReadonlyArray<{
@@ -61,7 +68,7 @@ export function among(
     .toSorted((a, b) => b.appliedIndex - a.appliedIndex)
     .flatMap(({ unfinished }) => (unfinished === undefined ? [] : [unfinished]))
   const [newest = [], ...others] = lists
-  return [...newest, ...others.flat().filter(({ step }) => step === "scrub")]
+  return [...newest, ...others.flat().filter(({ step }) => step === "scrub" || step === "compact")]
 }
 
 function encryptionOf(facts: Facts): ReadonlyArray<Unfinished> {
@@ -107,6 +114,21 @@ export function keyReplacementOf({
       : [])
   ]
 }
+
+const compactionOf = ({
+  kekRemovedIndex,
+  nodeName,
+  writtenAnew
+}: Facts): ReadonlyArray<Unfinished> =>
+  kekRemovedIndex > 0 && !ScrubPlan.isRenewed(writtenAnew(), kekRemovedIndex)
+    ? [
+        {
+          step: "compact",
+          detail: `a removed KEK may still decrypt the files of ${nodeName}`,
+          command: "sealog compact"
+        }
+      ]
+    : []
 
 const promotionsOf = ({ members }: Facts): ReadonlyArray<Unfinished> =>
   [...members.byId.values()]

@@ -294,6 +294,17 @@ export const compactionTailEntries = count(
   )
 )
 
+export const storeBytesMax: Flag.Flag<number> = Flag.Int("store-bytes-max").pipe(
+  Flag.withFallbackConfig(Config.Int(variableOf("store-bytes-max"))),
+  Flag.withMetavar("BYTES"),
+  Flag.filter(
+    (bytes) => bytes >= 0,
+    () => "Expected a number of bytes, or 0 for no quota"
+  ),
+  Flag.withDefault(0),
+  Flag.withDescription("Refuse puts once the data have this size; 0 for no quota")
+)
+
 export const keyDays: Flag.Flag<number> = Flag.Int("rotate-keys-after").pipe(
   Flag.withFallbackConfig(Config.Int(variableOf("rotate-keys-after"))),
   Flag.withMetavar("DAYS"),

@@ -41,6 +41,7 @@ export const defaults: Required<NodeSettings> = {
   batchBytesMax: Limits.mebibyte,
   freeBytesMin: 256 * Limits.mebibyte,
   freeBytesHalt: 32 * Limits.mebibyte,
+  storeBytesMax: 0,
   uncommittedBytesMax: 64 * Limits.mebibyte,
   nameCacheBytesMax: 64 * Limits.mebibyte,
   sessionIdleMillis: 3_600_000,

@@ -29,6 +29,7 @@ import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as KekRemovals from "../cleanup/KekRemovals.ts"
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -102,6 +103,7 @@ const makeStored = Effect.gen(function* () {
   const store = yield* StateStore
   const { nodeName } = yield* Boot
   const { fileBytes = () => log.bytes() + store.sizeOf().usedBytes } = yield* FreeSpace
+  const kekRemovedIndex = yield* KekRemovals.make
   let isOpen = true
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
@@ -115,6 +117,7 @@ const makeStored = Effect.gen(function* () {
       purge: applied.purge,
       sidecar: sidecar.state(),
       clearUntil: applied.resealing?.clearUntil ?? 0,
+      kekRemovedIndex: kekRemovedIndex(),
       writtenAnew: () => ({ log: log.writtenAnew(), state: store.writtenAnew() })
     })
   return () =>

@@ -19,6 +19,7 @@ const minima: Readonly<Record<string, number>> = {
   freeBytesHalt: Limits.freeBytesHaltMin,
   keyAgeMaxMillis: 0,
   learnerLagMax: 0,
+  storeBytesMax: 0,
   "writtenAnswerBytesMax.connection": Limits.answerBytesMax
 }
 

@@ -1,11 +1,12 @@
 /**
  * Replaces the KEK that nodes start with (SPEC §18). The cluster records each KEK in a slot. This procedure
- * adds a slot for the new KEK, and then removes the old slots.
+ * adds a slot for the new KEK, removes the old slots, and replaces the files of every member.
  *
  * The cluster never receives the new KEK, only a public key that is derived from it. No slot is removed until
  * every member has applied the new slot. The procedure can be interrupted and run again.
  * Proof: `test/layers/operations/ChangeKek.test.ts`, `test/e2e/RotateKek.test.ts`.
  */
+
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -13,10 +14,11 @@ import type { EncryptionStatus, SurveyedNode } from "../../domain/api/AdminApi.t
 import type { SuccessOf } from "../../domain/api/Operations.ts"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { type KeySlot, SlotName } from "../../domain/encryption/KeySlot.ts"
-import type { KeyId, NodeName } from "../../domain/Ids.ts"
+import type { KeyId, LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as RollingScrub from "./RollingScrub.ts"
 
 /** The new KEK for `changeKek`, and the slots to keep. */
 export interface Options {
@@ -56,6 +58,18 @@ export type Removal = SuccessOf<"SlotsRemove"> & {
    * decrypt these keys.
    */
   readonly exposedKeys: ReadonlyArray<KeyId>
+  /**
+   * Present if some members may still have their old files, which a removed KEK can decrypt. Fix the cause,
+   * and then run `compact`.
+   */
+  readonly uncompacted?: {
+    /** The members whose files are not known to be new. */
+    readonly nodeNames: ReadonlyArray<NodeName>
+    /** The cause, as a sentence. */
+    readonly reason: string
+  }
+  /** The members that deleted a state file that a repair had set aside, if any did. */
+  readonly removedDamaged?: ReadonlyArray<NodeName>
 }
 
 /** The result of `changeKek`, with the members, clients and data keys that still need attention. */
@@ -98,10 +112,12 @@ export const make = (
 
 type Report = Procedure.Report<Event>
 
-const change = Effect.fnUntraced(function* (
+/** `reportScrub` receives the events of replacing the files, which are not part of `Event`. */
+export const change = Effect.fnUntraced(function* (
   client: Client,
   { keep = [], kek, name }: Options,
-  report: Report
+  report: Report,
+  reportScrub?: Procedure.Report<RollingScrub.Event>
 ) {
   if (!Schema.is(SlotName)(name)) return yield* new SlotNameInvalid({ slotName: name })
   const slot: KeySlot = { name, kind: "node", publicKey: kek.slotKey }
@@ -118,7 +134,7 @@ const change = Effect.fnUntraced(function* (
   const oldNames = slots
     .filter((slot) => slot.kind === "node" && slot.name !== name && !keep.includes(slot.name))
     .map((slot) => slot.name)
-  const result: Result = { name, ...(yield* removeSlots(client, oldNames, report)) }
+  const result: Result = { name, ...(yield* removeSlots(client, oldNames, report, reportScrub)) }
   return result
 })
 
@@ -129,7 +145,8 @@ const change = Effect.fnUntraced(function* (
 export const removeSlots = Effect.fnUntraced(function* (
   client: Client,
   names: ReadonlyArray<string>,
-  report: Report
+  report: Report,
+  reportScrub: Procedure.Report<RollingScrub.Event> = () => Effect.void
 ) {
   yield* report({ _tag: "Step", step: "removeSlots" })
   const outcome = yield* untilKnown(client, client.removeSlots(names))
@@ -141,8 +158,39 @@ export const removeSlots = Effect.fnUntraced(function* (
     ? { clients: (yield* client.accesses).map(({ name }) => name) }
     : {}
   const exposedKeys = keys.filter(({ isExposed }) => isExposed).map(({ id }) => id)
-  const removal: Removal = { ...outcome, ...renewal, waitsFor, exposedKeys }
+  // A retry removes no slot, but it finds the keys that the first attempt has exposed.
+  const hasRemoved = outcome.removed.length > 0 || exposedKeys.length > 0
+  const files = hasRemoved ? yield* renewFiles(client, outcome.index, reportScrub) : {}
+  const removal: Removal = { ...outcome, ...renewal, ...files, waitsFor, exposedKeys }
   return removal
+})
+
+/** Replaces the files, whose free pages hold the old wrapped keys. The removal stands even if that fails. */
+const renewFiles = Effect.fnUntraced(function* (
+  client: Client,
+  through: LogIndex,
+  report: Procedure.Report<RollingScrub.Event>
+) {
+  const members = yield* client.encryptionSurvey
+  const remainingNames = new Set(members.map(({ nodeName }) => nodeName))
+  const removedDamaged: Array<NodeName> = []
+  const scrub = RollingScrub.run(client, { again: false, through }, (event) => {
+    if (event._tag === "MemberScrubStarted") remainingNames.add(event.nodeName)
+    if (event._tag === "MemberScrubbed") {
+      remainingNames.delete(event.member.nodeName)
+      if (event.member.removedDamaged === true) removedDamaged.push(event.member.nodeName)
+    }
+    return report(event)
+  })
+  const reason = yield* Effect.match(scrub, {
+    onSuccess: () => undefined,
+    onFailure: ({ message }) => message
+  })
+  return {
+    ...(reason !== undefined &&
+      remainingNames.size > 0 && { uncompacted: { nodeNames: [...remainingNames], reason } }),
+    ...(removedDamaged.length > 0 && { removedDamaged })
+  }
 })
 
 const pollMillis = 200

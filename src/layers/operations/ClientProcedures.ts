@@ -54,8 +54,8 @@ export const changeKek = (
   )
 
 /**
- * Replaces the files of every member to return unused disk space, like `sealog compact`. You can interrupt the
- * procedure and run it again.
+ * Replaces the files of every member to return unused disk space, like `sealog compact`. You can interrupt
+ * the procedure and run it again.
  */
 export const compact: Procedure<Compact.Result, Compact.Event, Compact.Failure, ClientTransport> =
   inProgram(Compact.make)

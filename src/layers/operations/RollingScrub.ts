@@ -21,8 +21,8 @@ export interface Options {
   /** Scrubs only these members. Default: all. */
   readonly only?: ReadonlySet<MemberId>
   /**
-   * A committed index. With it, the scrub runs in every phase, drops the log through this index, and skips only
-   * members whose files are newer. A member that lacks space fails the scrub after the others are done.
+   * A committed index. With it, the scrub runs in every phase, drops the log through this index, and skips
+   * only members whose files are newer. A member that lacks space fails the scrub after the others are done.
    */
   readonly through?: LogIndex
 }

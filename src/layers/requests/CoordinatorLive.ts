@@ -74,17 +74,25 @@ const make = Effect.gen(function* () {
   const proposeRequest = (
     request: Uint8Array,
     session: SessionSequence | undefined,
-    answerBytesMax = 0
-  ) => withTimeout(propose({ request, session, answerBytesMax, isAlone: false }))
+    answerBytesMax = 0,
+    isFreeing = false
+  ) => withTimeout(propose({ request, session, answerBytesMax, isAlone: false, isFreeing }))
   const alone = { session: undefined, answerBytesMax: 0, isAlone: true } as const
-  /** Proposes a request that needs a log entry of its own. */
+  /** Proposes a request that needs a log entry of its own. A client needs a session even to delete. */
   const proposeAlone = <Tag extends OutcomeOfOne["_tag"]>(
     payload: Payload.Payload,
     tag: Tag,
     inTerm?: Term
   ) =>
     Effect.map(
-      withTimeout(propose({ request: Payload.encode(payload), ...alone, inTerm })),
+      withTimeout(
+        propose({
+          request: Payload.encode(payload),
+          ...alone,
+          inTerm,
+          isFreeing: payload._tag !== "GrantLease"
+        })
+      ),
       (answer) => expectOutcome(answer, tag)
     )
   const administerAs = <Tag extends AppliedOutcome["_tag"]>(
@@ -95,14 +103,15 @@ const make = Effect.gen(function* () {
       expectOutcome(outcome, tag)
     )
   return Coordinator.of({
-    propose: (request, answerBytesMax) =>
-      Effect.map(proposeRequest(request, undefined, answerBytesMax), resultOf),
-    proposeAll: (writes) =>
+    propose: (request, answerBytesMax, isFreeing) =>
+      Effect.map(proposeRequest(request, undefined, answerBytesMax, isFreeing), resultOf),
+    proposeAll: (writes, isFreeing) =>
       Effect.suspend(() => {
         const answers: Array<Answered | undefined> = writes.map(() => undefined)
-        const submissions = writes.map(({ content, session }) => ({
-          request: content,
-          session,
+        const submissions = writes.map((write) => ({
+          request: write.content,
+          session: write.session,
+          isFreeing: isFreeing?.(write) === true,
           answerBytesMax: 0,
           isAlone: false
         }))
@@ -116,9 +125,9 @@ const make = Effect.gen(function* () {
           }
         })
       }),
-    proposeOnce: (request, write, answerBytesMax) =>
+    proposeOnce: (request, write, answerBytesMax, isFreeing) =>
       isSequence(write.sequence)
-        ? Effect.flatMap(proposeRequest(request, write, answerBytesMax), (answer) =>
+        ? Effect.flatMap(proposeRequest(request, write, answerBytesMax, isFreeing), (answer) =>
             isRefusal(answer) ? Effect.fail(answer) : Effect.succeed(resultOf(answer))
           )
         : Effect.fail(new SequenceOutOfRange({ sequence: write.sequence })),

@@ -4,6 +4,7 @@
  * A request that exceeds the limits is refused before it is proposed, because applying such a request would
  * halt the node. Proof: `test/layers/requests/KvStore.test.ts`, `test/layers/node/Node.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
@@ -37,8 +38,10 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { getWithLease } from "../decorators/GetWithLease.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
+import * as DeletePace from "./DeletePace.ts"
 import * as KvReads from "./KvReads.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
+import * as StoreQuota from "./StoreQuota.ts"
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -125,6 +128,10 @@ const make = Effect.gen(function* () {
 const makeWrites = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
+  const pace = yield* DeletePace.make
+  const inQuota = yield* StoreQuota.make
+  const proposeAll = (writes: ReadonlyArray<KvFrame.Write>) =>
+    coordinator.proposeAll(writes, ({ command }) => DeletePace.keyCountOf(command) > 0)
   /**
    * Returns `LeaseUnknown` if a command uses a lease before the cluster's level supports leases. Such a
    * command must not be proposed, because it would halt a member that runs an earlier release.
@@ -143,28 +150,34 @@ const makeWrites = Effect.gen(function* () {
       if (missingLease !== undefined) return failOnLeaseRefusal(missingLease)
       const bytes = Command.encode(command)
       const answerBytesMax = command._tag === "Txn" ? Txn.answerBytesMax(command) : 0
-      const result: Effect.Effect<Uint8Array, KvWriteFailure> =
+      const keyCount = DeletePace.keyCountOf(command)
+      const proposal: Effect.Effect<Uint8Array, KvWriteFailure> =
         session === undefined
-          ? coordinator.propose(bytes, answerBytesMax)
-          : coordinator.proposeOnce(bytes, session, answerBytesMax)
+          ? coordinator.propose(bytes, answerBytesMax, keyCount > 0)
+          : coordinator.proposeOnce(bytes, session, answerBytesMax, keyCount > 0)
+      const result = inQuota([{ command, content: bytes, session }], ([refusal]) =>
+        refusal === undefined ? pace.run(keyCount, proposal) : Effect.fail(refusal)
+      )
       return Effect.flatMap(result, (answer) => failOnLeaseRefusal(decodeResult(answer)))
     },
     writeAll: (
       writes: ReadonlyArray<KvFrame.Write>
     ): Effect.Effect<ReadonlyArray<KvFrame.Answer>> =>
-      Effect.suspend(() => {
-        const missing = writes.map(({ command }) => missingLeaseIn(command))
-        const proposals = writes.filter((_, at) => missing[at] === undefined)
-        return Effect.map(coordinator.proposeAll(proposals), (outcomes) => {
-          let next = 0
-          return writes.map((write, at) => {
-            const missingLease = missing[at]
-            return missingLease === undefined
-              ? answerTo(write, outcomes[next++]!)
-              : KvResult.encode(missingLease)
+      Effect.suspend(() =>
+        inQuota(writes, (refusals) => {
+          const missing = writes.map(({ command }) => missingLeaseIn(command))
+          const proposals = writes.filter((_, at) => (missing[at] ?? refusals[at]) === undefined)
+          return Effect.map(pace.runAll(proposals, proposeAll), (outcomes) => {
+            let next = 0
+            return writes.map((write, at) => {
+              const missingLease = missing[at]
+              return missingLease === undefined
+                ? (refusals[at] ?? answerTo(write, outcomes[next++]!))
+                : KvResult.encode(missingLease)
+            })
           })
         })
-      })
+      )
   }
 })
 

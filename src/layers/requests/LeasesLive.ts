@@ -29,6 +29,7 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
+import * as DeletePace from "./DeletePace.ts"
 import * as LeaseTimesRecorded from "./LeaseTimesRecorded.ts"
 import * as WatchLevelGuard from "./WatchLevelGuard.ts"
 
@@ -101,8 +102,7 @@ const make = Effect.gen(function* () {
     }),
     revoke: Effect.fnUntraced(function* (leaseId) {
       yield* leading
-      const count = yield* coordinator.endLeases([leaseId])
-      times.drop([leaseId])
+      const count = yield* end([leaseId])
       return { wasThere: count > 0 }
     }),
     list: Effect.gen(function* () {
@@ -165,8 +165,12 @@ const makeTimes = Effect.gen(function* () {
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
     }
   })
-  const end = (leaseIds: ReadonlyArray<LeaseId>, term: Term) =>
-    Effect.map(coordinator.endLeases(leaseIds, term), () => times.drop(leaseIds))
+  const pace = yield* DeletePace.make
+  const end = (leaseIds: ReadonlyArray<LeaseId>, term?: Term) =>
+    Effect.map(pace.run(DeletePace.keysMax, coordinator.endLeases(leaseIds, term)), (count) => {
+      times.drop(leaseIds)
+      return count
+    })
   const scan = Effect.gen(function* () {
     times.look(nowMillis())
     const { applied } = engine.status()

@@ -50,6 +50,8 @@ export interface AdmittedRequest extends Waiting, Timed {
   readonly session: SessionSequence | undefined
   /** If set, the request is valid only in this term, and is refused in any other term. */
   readonly inTerm?: Term | undefined
+  /** True if the request is needed to free space, so it may go below `freeBytesMin`. */
+  readonly isFreeing: boolean
   readonly resume: (answer: Answered) => void
 }
 
@@ -90,7 +92,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<AdmittedRequ
       if (!group.hasRoomFor(request.length)) {
         return new TooManyProposals({ pendingCount: group.count, pendingBytes: group.pendingBytes })
       }
-      const refusal = space.reserve(request.length, recordedBytes)
+      const refusal = space.reserve(request.length, recordedBytes, submission.isFreeing)
       if (refusal !== undefined) {
         report.refused(refusal)
         return refusal

@@ -112,6 +112,7 @@ export const make = Effect.fnUntraced(function* ({ forget, freeBytes, outdate }:
       budget.reserve(requestBytes, recordedBytes, isFreeing),
     release: (requestBytes, recordedBytes) =>
       withFreshReading(() => budget.release(requestBytes, recordedBytes)),
+    isLow: () => budget.isLow(),
     refusal: () => withFreshReading(() => budget.refusal()),
     shortage: (commitBytes) => withFreshReading(() => budget.shortage(commitBytes))
   })

@@ -6,6 +6,7 @@
  * holds a user's key or value, or any key material. Reading a metric changes nothing.
  * Proof: `test/layers/telemetry/Metrics.test.ts`, `test/e2e/Metrics.test.ts`.
  */
+
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -15,6 +16,7 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { RenouncedReason } from "../../domain/engine/Candidacy.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
+import * as StoreSize from "../../domain/state/StoreSize.ts"
 import { version } from "../../domain/Version.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
@@ -287,8 +289,19 @@ const identity = Effect.gen(function* () {
 
 const space = Effect.gen(function* () {
   const { freeBytes } = yield* FreeSpace
-  const { freeBytesHalt, freeBytesMin } = yield* NodeConfig
+  const { freeBytesHalt, freeBytesMin, storeBytesMax = 0 } = yield* NodeConfig
+  const store = yield* StateStore
   return [
+    gauge(
+      "sealog_store_bytes",
+      "Size of the data, without the watch history and the sessions",
+      () => StoreSize.of(store).dataBytes
+    ),
+    gauge(
+      "sealog_store_quota_bytes",
+      "Size of the data at which puts are refused, or 0 for no quota",
+      () => storeBytesMax
+    ),
     gauge("sealog_free_bytes", "Free bytes on the disk that holds the data directory", freeBytes),
     {
       name: "sealog_free_bytes_mark",

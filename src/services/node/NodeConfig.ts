@@ -72,11 +72,16 @@ export interface NodeSettings {
   readonly nameCacheBytesMax: number
   /**
    * A user request fails with `SpaceLow` if it would leave fewer than this many bytes free on the disk.
-   * Default: 256 MiB.
+   * Deletes have a lower limit. Default: 256 MiB.
    */
   readonly freeBytesMin: number
   /** The node halts if a commit would leave fewer than this many bytes free on the disk. Default: 32 MiB. */
   readonly freeBytesHalt: number
+  /**
+   * While this node leads, a put fails with `SpaceLow` once the data have this size. 0 means never.
+   * Default: 0.
+   */
+  readonly storeBytesMax?: number
   /** A client session expires after this long without use. Default: 3,600,000. */
   readonly sessionIdleMillis: number
   /** How often the leader looks for idle sessions. Default: 60,000. */

@@ -52,11 +52,13 @@ export class Coordinator extends Context.Service<
      * Proposes one user request to the state machine, and returns its result once it is applied. Requests
      * that arrive while a batch is being appended form the next batch. If the result can exceed a few bytes,
      * pass its maximum size in `answerBytesMax`. The coordinator uses this size to keep the results of one
-     * batch within `Limits.batchAnswerBytesMax`.
+     * batch within `Limits.batchAnswerBytesMax`. Set `isFreeing` for a delete, which may go below
+     * `freeBytesMin`.
      */
     readonly propose: (
       request: Uint8Array,
-      answerBytesMax?: number
+      answerBytesMax?: number,
+      isFreeing?: boolean
     ) => Effect.Effect<Uint8Array, ProposeFailure>
     /**
      * Like `propose`, but within a session. The request is applied only once. A repeated call with the same
@@ -65,15 +67,17 @@ export class Coordinator extends Context.Service<
     readonly proposeOnce: (
       request: Uint8Array,
       write: SessionSequence,
-      answerBytesMax?: number
+      answerBytesMax?: number,
+      isFreeing?: boolean
     ) => Effect.Effect<Uint8Array, ProposeFailure | SessionRefusal | SequenceOutOfRange>
     /**
      * Proposes many requests at once. Use this for requests with small answers. Returns the outcomes in
      * order, once all are known or the time-out expires. The caller must first validate the sequence number
      * of each request that has a session.
      */
-    readonly proposeAll: (
-      requests: ReadonlyArray<Request>
+    readonly proposeAll: <Write extends Request>(
+      requests: ReadonlyArray<Write>,
+      isFreeing?: (request: Write) => boolean
     ) => Effect.Effect<ReadonlyArray<RequestOutcome | ProposeFailure>>
     /** Opens a session under a random id that the client chose. Safe to repeat. */
     readonly openSession: (

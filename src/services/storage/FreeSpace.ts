@@ -17,13 +17,15 @@ export class FreeSpace extends Context.Service<
   {
     /** Returns how many bytes this process may still write, or 0 if the free space cannot be measured. */
     readonly freeBytes: () => number
+    /** Returns whether `reserve` would refuse even the smallest request that does not free space. */
+    readonly isLow: () => boolean
     /** Returns the size of the log file and of all state files. A node in memory has no files. */
     readonly fileBytes?: () => number
     /**
      * Reserves space for a user request. `recordedBytes` is the maximum size of the result that is kept in
      * the request's session, for answering a retry. Call `release` exactly once afterwards, with the same
-     * sizes. If space is low, returns `SpaceLow` and reserves nothing. A lower limit applies with `isFreeing`,
-     * which marks a request that an operator needs in order to free space.
+     * sizes. If space is low, returns `SpaceLow` and reserves nothing. A lower limit applies with
+     * `isFreeing`, which marks a request that an operator needs in order to free space.
      */
     readonly reserve: (
       requestBytes: number,

@@ -1,8 +1,10 @@
 /** The formats of the log environment and of entries (SPEC §7, §8). */
+
 import { crc32 } from "node:zlib"
 import * as Result from "effect/Result"
 import * as AppliedRecord from "../../../src/domain/apply/AppliedRecord.ts"
 import * as Registration from "../../../src/domain/encryption/Registration.ts"
+import * as SlotsNote from "../../../src/domain/encryption/SlotsNote.ts"
 import type {
   ClusterId,
   Incarnation,
@@ -193,6 +195,13 @@ export const decoders: ReadonlyArray<Decoder> = [
     refusals: corrupted,
     decode: (bytes) => FileCreationRecord.decode("log", groupId, bytes),
     encode: (index) => FileCreationRecord.encode("log", groupId, index)
+  }),
+  codec({
+    name: "slots-note",
+    modules: ["domain/encryption/SlotsNote.ts"],
+    seeds: [SlotsNote.encode({ index, removedIndex: index, labels: ["kek", "ab".repeat(32)] })],
+    decode: SlotsNote.decode,
+    encode: SlotsNote.encode
   }),
   codec({
     name: "registration",

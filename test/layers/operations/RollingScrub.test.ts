@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex, NodeName } from "../../../src/domain/Ids.ts"
-import { ScrubHeldUp, ScrubNotDone } from "../../../src/domain/scrub/Errors.ts"
+import { ScrubHeldUp, ScrubNotDone, ScrubTooEarly } from "../../../src/domain/scrub/Errors.ts"
 import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
 import * as RollingScrub from "../../../src/layers/operations/RollingScrub.ts"
 
@@ -22,6 +22,7 @@ const heldUp = (reason: ScrubHeldUp["nodes"][number]["reason"]) =>
 
 /** The cluster's answers, by the number of seconds since the scrub began. */
 interface Script {
+  readonly options?: RollingScrub.Options
   readonly plan?: (seconds: number) => Effect.Effect<unknown, unknown>
   readonly member?: (seconds: number) => Effect.Effect<unknown, unknown>
   readonly status?: (seconds: number) => object
@@ -38,7 +39,7 @@ const scrubWith = Effect.fnUntraced(function* (script: Script) {
     statusSurvey: Effect.sync(() => [statusOf(n2)])
   } as unknown as Client
   const waits: Array<string> = []
-  const scrub = RollingScrub.run(client, { again: false }, (event) =>
+  const scrub = RollingScrub.run(client, script.options ?? { again: false }, (event) =>
     Effect.sync(() => {
       if (event._tag === "ScrubWaiting") waits.push([event.waitsFor, ...event.nodeNames].join(" "))
       if (event._tag === "ScrubResumed") waits.push("resumed")
@@ -86,6 +87,22 @@ describe("a rolling scrub", () => {
         result,
         waits: []
       })
+    })
+  )
+
+  it.effect("never counts a release that ignores `through` as done", () =>
+    Effect.gen(function* () {
+      const options = { again: false, through: 9 as LogIndex }
+      const member = () => Effect.succeed({ wasClean: true, logIndex: 9, stateIndex: 9 })
+      const plans = [
+        planOf(1),
+        Effect.fail(new ScrubTooEarly({})),
+        Effect.map(planOf(1), (plan) => ({ ...plan, ...options }))
+      ]
+      for (const plan of plans) {
+        const { result } = yield* scrubWith({ member, options, plan: () => plan })
+        expect(result).toHaveProperty("failure.nodes.0", { nodeName: n1, reason: "outdated" })
+      }
     })
   )
 

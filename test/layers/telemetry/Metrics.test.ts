@@ -323,6 +323,8 @@ describe("each number moves when what it counts happens", () => {
         const { freeBytesHalt, freeBytesMin } = yield* NodeConfig
         expect(yield* valueOf("sealog_free_bytes_mark", { mark: "refuse" })).toBe(freeBytesMin)
         expect(yield* valueOf("sealog_free_bytes_mark", { mark: "halt" })).toBe(freeBytesHalt)
+        expect(yield* valueOf("sealog_store_bytes")).toBeGreaterThan(0)
+        expect(yield* valueOf("sealog_store_quota_bytes")).toBe(0)
         disk.freeBytes = freeBytesMin - 1
         expect(yield* valueOf("sealog_free_bytes")).toBe(freeBytesMin - 1)
         const refused = [["sealog_proposal_refusals_total", { reason: "SpaceLow" }]] as const

@@ -10,6 +10,7 @@
  * that key.
  * Proof: `test/e2e/RotateKek.test.ts`, `test/layers/command/encryption/Slot.test.ts`.
  */
+
 import { randomFillSync } from "node:crypto"
 import * as Cause from "effect/Cause"
 import * as Argument from "effect/cli/Argument"
@@ -26,12 +27,14 @@ import * as RecoveryKey from "../../../domain/encryption/RecoveryKey.ts"
 import * as Idempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as ChangeKek from "../../operations/ChangeKek.ts"
+import type * as RollingScrub from "../../operations/RollingScrub.ts"
 import * as CommandClient from "../Client.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Listing from "../Listing.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as RenewKey from "../RenewKey.ts"
+import * as Scrub from "./Scrub.ts"
 import * as SlotTables from "./SlotTables.ts"
 
 type Client = RpcClientSocket.Client
@@ -63,6 +66,11 @@ const show = (event: ChangeKek.Event) => {
     Progress.wait("waiting for the members to apply the change")
   )
 }
+
+const showRemoval = (client: Client) => (event: ChangeKek.Event | RollingScrub.Event) =>
+  event._tag === "Step" || event._tag === "WaitingForMembers"
+    ? show(event)
+    : Scrub.showRenewal(client, event)
 
 const awaitMembers = (client: Client, index: number) =>
   Progress.rendering(show, (report) => ChangeKek.awaitMembers(client, index, report))
@@ -178,7 +186,17 @@ const add = Command.make(
 )
 
 /** Returns instructions for the operator to follow after removing slots. */
-const adviceOf = ({ clients = [], exposedKeys, fingerprint, waitsFor }: ChangeKek.Removal) => {
+const adviceOf = ({
+  clients = [],
+  exposedKeys,
+  fingerprint,
+  uncompacted,
+  waitsFor
+}: ChangeKek.Removal) => {
+  const oldFiles =
+    uncompacted === undefined
+      ? ""
+      : `\na removed KEK may still decrypt the files of ${uncompacted.nodeNames.join(", ")}, until \`sealog compact\` has replaced them: ${uncompacted.reason}`
   const files =
     fingerprint && clients.length > 0
       ? `\n${RenewKey.textOf({ clients, fingerprint })}. Until then, anyone with an old KEK and an old copy of the data can impersonate the cluster to those clients`
@@ -187,7 +205,7 @@ const adviceOf = ({ clients = [], exposedKeys, fingerprint, waitsFor }: ChangeKe
     exposedKeys.length === 0
       ? ""
       : `\nanyone who has an old KEK and an old copy of the data still knows the data keys ${exposedKeys.join(", ")}. To stop using these keys, run \`encryption rewrite\`, then \`encryption scrub --again\`, then \`encryption retire-dek\` for each key`
-  return `${waitsText(waitsFor)}${files}${rest}`
+  return `${waitsText(waitsFor)}${oldFiles}${files}${rest}`
 }
 
 const remove = Command.make(
@@ -195,8 +213,8 @@ const remove = Command.make(
   { names: Argument.variadic(name, { min: 1 }), ...CommandClient.flags },
   Effect.fnUntraced(function* ({ names, ...flags }) {
     const client = yield* CommandClient.connect(flags)
-    const json = yield* Progress.rendering(show, (report) =>
-      ChangeKek.removeSlots(client, names, report)
+    const json = yield* Progress.rendering(showRemoval(client), (report) =>
+      ChangeKek.removeSlots(client, names, report, report)
     )
     const what = SlotTables.removalText(names, json.removed)
     yield* Output.answer({ json, text: `${what}${adviceOf(json)}` })
@@ -224,7 +242,9 @@ export const rotateKek = Command.make(
   Effect.fnUntraced(function* ({ keep, name, ...flags }) {
     const kek = yield* KekSource.load(flags)
     const client = yield* CommandClient.connect(flags)
-    const json = yield* Progress.follow(ChangeKek.make(client, { name, kek, keep }), show)
+    const json = yield* Progress.rendering(showRemoval(client), (report) =>
+      ChangeKek.change(client, { name, kek, keep }, report, report)
+    )
     yield* Output.answer({
       json,
       text: `${SlotTables.replacementText(json)}${adviceOf(json)}`

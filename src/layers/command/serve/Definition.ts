@@ -30,6 +30,7 @@ export const command = Command.make(
     rebuildState: Flags.rebuildState,
     forgetRollback: Flags.forgetRollback,
     ballastBytes: Flags.ballastBytes,
+    storeBytesMax: Flags.storeBytesMax,
     compactionEntries: Flags.compactionEntries,
     compactionTailEntries: Flags.compactionTailEntries,
     keyDays: Flags.keyDays,

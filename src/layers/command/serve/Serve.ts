@@ -75,6 +75,7 @@ export interface ServeOptions extends KekSource.KekFlags, Metrics.Options {
   readonly rebuildState?: boolean | undefined
   readonly forgetRollback?: boolean | undefined
   readonly ballastBytes: number
+  readonly storeBytesMax: number
   readonly compactionEntries: number
   readonly compactionTailEntries: number
   /** The age in days at which a data key is rotated. 0 means never. */
@@ -175,9 +176,9 @@ const runNode = Effect.fnUntraced(function* (options: ServeOptions, state: Proce
   const listen = yield* Serving.listenOf({ ...options, hasKek })
   const kek = Layer.provide(KekWait.layer, yield* KekSource.layerOf(options))
   const peers = yield* PeerOptions.peersOf({ ...options, hasKek })
-  const { compactionEntries, compactionTailEntries, keyDays } = options
+  const { compactionEntries, compactionTailEntries, keyDays, storeBytesMax } = options
   const keyAgeMaxMillis = Duration.toMillis(Duration.days(keyDays))
-  const settings = { compactionEntries, compactionTailEntries, keyAgeMaxMillis }
+  const settings = { compactionEntries, compactionTailEntries, keyAgeMaxMillis, storeBytesMax }
   const clientAddress = yield* Deferred.make<string | undefined>()
   const clientEndpoint = Deferred.await(clientAddress)
   const { health, metrics, opened } = yield* Metrics.make(options)

@@ -1,0 +1,103 @@
+/**
+ * Makes the leader refuse puts once the data have reached `storeBytesMax` (SPEC §8).
+ *
+ * Applying an entry never checks the quota, so members whose files differ in size still agree.
+ * Proof: `test/layers/requests/FullStore.test.ts`.
+ */
+
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import { SpaceLow } from "../../domain/engine/Errors.ts"
+import type { Command } from "../../domain/kv/Command.ts"
+import type { Request, SessionSequence } from "../../domain/log/Request.ts"
+import { SessionWrites } from "../../domain/session/SessionWrites.ts"
+import * as StoreSize from "../../domain/state/StoreSize.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+
+interface Write extends Request {
+  readonly command: Command
+}
+
+/** Runs `propose`, which must leave out each write that has a refusal at its position. */
+export type InQuota = <A, E>(
+  writes: ReadonlyArray<Write>,
+  propose: (refusals: ReadonlyArray<SpaceLow | undefined>) => Effect.Effect<A, E>
+) => Effect.Effect<A, E>
+
+const isPut = ({ _tag }: { readonly _tag: string }): boolean => _tag === "Put"
+
+const canPut = ({ command }: Write): boolean =>
+  command._tag === "Txn"
+    ? command.onSuccess.some(isPut) || command.onFailure.some(isPut)
+    : isPut(command)
+
+export const make: Effect.Effect<
+  InQuota,
+  never,
+  AppliedState | Boot | Keystore | NodeConfig | RaftEngine | Sidecar | StateStore | Telemetry
+> = Effect.gen(function* () {
+  const { storeBytesMax: bytesMax = 0 } = yield* NodeConfig
+  const { groupId, nodeName } = yield* Boot
+  const applied = yield* AppliedState
+  const engine = yield* RaftEngine
+  const { get: keys } = yield* Keystore
+  const sidecar = yield* Sidecar
+  const store = yield* StateStore
+  const { counters } = yield* Telemetry
+  let inFlightBytes = 0
+  let measurement = { index: -1, bytes: 0 }
+  const measure = () => {
+    measurement = { index: applied.position.index, bytes: StoreSize.of(store).dataBytes }
+  }
+  const usedBytes = () => measurement.bytes + inFlightBytes
+  const refusalsOf = (writes: ReadonlyArray<Write>) => {
+    const quota = { bytes: usedBytes(), bytesMax }
+    const refusal = new SpaceLow({ freeBytes: 0, freeBytesMin: 0, nodeName, quota })
+    const sessions = new SessionWrites()
+    const context = { groupId, keys, sidecar: sidecar.state() }
+    // A write that its session answers changes nothing, and a refusal would deny that it was applied.
+    const isAnswered = (write: SessionSequence) =>
+      Result.getOrElse(
+        Result.try(() => sessions.find(store.reader, context, write)._tag !== "New"),
+        () => true
+      )
+    return writes.map((write) => {
+      if (!canPut(write) || (write.session !== undefined && isAnswered(write.session)))
+        return undefined
+      counters.refused("SpaceLow")
+      return refusal
+    })
+  }
+  const inQuota: InQuota = (writes, propose) =>
+    Effect.gen(function* () {
+      if (measurement.index !== applied.position.index) measure()
+      if (usedBytes() >= bytesMax) {
+        // The size does not show a delete until it is on disk. The engine reports a failed flush.
+        yield* Effect.ignore(store.flush)
+        if (engine.intake()._tag === "Shut") return yield* propose([])
+        measure()
+        if (usedBytes() >= bytesMax) return yield* propose(refusalsOf(writes))
+      }
+      const bytes = writes.reduce((sum, { content }) => sum + content.length, 0)
+      const reserve = (change: number) =>
+        Effect.sync(() => {
+          inFlightBytes += change
+        })
+      return yield* Effect.acquireUseRelease(
+        reserve(bytes),
+        () => propose([]),
+        () => reserve(-bytes)
+      )
+    })
+  return (writes, propose) =>
+    bytesMax > 0 && engine.intake()._tag === "Open" && writes.some(canPut)
+      ? inQuota(writes, propose)
+      : propose([])
+})
