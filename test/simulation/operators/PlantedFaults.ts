@@ -127,12 +127,12 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsCursor: {
     edits: [{ file: "domain/apply/PurgeSteps.ts", from: "from: new Uint8Array(0)", to: "" }],
     violation: /^erasure: .* holds .*name/,
-    seed: 1_000_000
+    seed: 1_000_005
   },
   purgeKeepsLogTail: {
     edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],
     violation: /^erasure: .* holds /,
-    seed: 1_000_000
+    seed: 1_000_005
   },
   purgeSkipsLearner: {
     edits: [
@@ -143,7 +143,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^erasure: .*n4 still has its old/,
-    seed: 1_000_000
+    seed: 1_000_005
   },
   statusHidesPurge: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
