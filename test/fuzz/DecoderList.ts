@@ -10,6 +10,7 @@ import * as KekDecoders from "./decoders/KekDecoders.ts"
 import * as KvDecoders from "./decoders/KvDecoders.ts"
 import * as LogDecoders from "./decoders/LogDecoders.ts"
 import * as NameDecoders from "./decoders/NameDecoders.ts"
+import * as NoteDecoders from "./decoders/NoteDecoders.ts"
 import * as PeerDecoders from "./decoders/PeerDecoders.ts"
 import * as ResealDecoders from "./decoders/ResealDecoders.ts"
 import * as StateDecoders from "./decoders/StateDecoders.ts"
@@ -23,6 +24,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   ...StateDecoders.decoders,
   ...ResealDecoders.decoders,
   ...NameDecoders.decoders,
+  ...NoteDecoders.decoders,
   ...KekDecoders.decoders,
   ...KvDecoders.decoders,
   ...DirectDecoders.decoders,

@@ -69,7 +69,7 @@ export const verdicts = ["equal", "differs", "outvoted"] as const
 export type Verdict = (typeof verdicts)[number]
 
 /**
- * Returns the verdict on a member, or `undefined` if too few members answered. `agreeing` are the members that
+ * Returns the verdict on a member, or `undefined` if too few answered. `agreeing` are the members that
  * answered to the end without any difference. A member stops when it is outvoted, so that verdict needs a
  * majority that was right about every row.
  */

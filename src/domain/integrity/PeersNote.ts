@@ -48,7 +48,7 @@ export function decode(body: Uint8Array): Decoded<PeersNote> {
   reader.version(1)
   const index = reader.u64() as LogIndex
   const rewrappedIndex = reader.u64() as LogIndex
-  const members = Array.from({ length: reader.u16() }, () =>
+  const members = Array.from({ length: reader.count("u16", 1) }, () =>
     Member.readVersion(reader, reader.versionUpTo(3))
   )
   return reader.end({ index, rewrappedIndex, members })

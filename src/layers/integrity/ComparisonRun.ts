@@ -1,5 +1,5 @@
 /**
- * Leads one comparison of the members' rows, and sends each member its verdict (SPEC §26). Any member can lead
+ * Leads one comparison of the rows, and sends each member its verdict (SPEC §26). Any member can lead
  * a comparison, and nothing is written to the log. Proof: `test/layers/integrity/Check.test.ts`.
  */
 import * as Effect from "effect/Effect"
