@@ -49,7 +49,7 @@ function conclusionOf(check: ClusterCheck): string {
   }
   if (has("damaged")) {
     return members.every(({ result }) => result === "damaged")
-      ? "No member has an undamaged state. Overwrite or delete the named keys, or save the rest with `sealog kv export --skip-damaged`. See docs/operate/damage.md."
+      ? "No member has an undamaged state. Delete the named keys and write them again, or save the rest with `sealog kv export --skip-damaged`. See docs/operate/damage.md."
       : "A damaged member rebuilds its state once a healthy member can provide it. Check again; if the finding stays, see docs/operate/damage.md."
   }
   if (!isConfirmed) return "The check is incomplete: no leader has confirmed this list of members."
