@@ -130,8 +130,8 @@ const auditedOver = (wrong: (reader: StoredReader) => StoredReader) => {
     StateStore,
     Effect.map(StateStore, (store) => ({
       ...store,
-      snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
-        reader,
+      snapshot: Effect.map(store.snapshot, ({ stored, ...view }) => ({
+        ...view,
         stored: wrong(stored)
       }))
     }))

@@ -1,7 +1,6 @@
 /** SPEC §26: a member of the last release is not checked, and the state that it writes raises no alarm. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import type { ClusterCheck } from "../../src/client.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -31,11 +30,8 @@ it.live(`a cluster with a member of ${commit} raises no alarm`, (context) =>
     const jsonOf = (command: string) =>
       Effect.map(Process.sealog(command, "--json", ...atFirst), ({ stdout }) => JSON.parse(stdout))
     const results = Effect.gen(function* () {
-      yield* Effect.repeat(jsonOf("status"), {
-        until: ({ members }) =>
-          members.every((member: { isReachable: boolean }) => member.isReachable),
-        schedule: Schedule.spaced(200)
-      })
+      const isAway = ({ isReachable }: { isReachable: boolean }) => !isReachable
+      while ((yield* jsonOf("status")).members.some(isAway)) yield* Effect.sleep(200)
       const { members }: ClusterCheck = yield* jsonOf("check")
       return members.map(({ reason, result }) => reason ?? result)
     })

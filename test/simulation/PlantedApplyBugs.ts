@@ -285,8 +285,8 @@ const applyBugs = {
   },
   /** A node that installs a snapshot does not learn that the log is sealed. */
   snapshotWithoutCutover: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
-      stored,
+    snapshot: Effect.map(store.snapshot, ({ reader, ...view }) => ({
+      ...view,
       reader: withoutCutover(reader)
     }))
   })),

@@ -206,6 +206,7 @@ export const driverParts = (
 ): DriverParts => ({ ...parts, ...fixedParts.get(id)! })
 
 const fixedPartsOf = (id: number): Omit<DriverParts, "raft" | "applier" | "barrier"> => ({
+  rollback: { isTripped: () => false, trip: () => {} },
   opening: {
     ...identityOf(id),
     memberId: id as MemberId,

@@ -44,6 +44,7 @@ export class HeldEngine {
   get layer() {
     return Layer.mock(RaftEngine, {
       intake: () => this.intake,
+      isRolledBack: () => false,
       propose: (proposal) =>
         Effect.callback<Position, ProposeRejection>((resume) => {
           const position = { index: (this.held.length + 1) as LogIndex, term: proposal.term }

@@ -201,6 +201,7 @@ export const decoders: ReadonlyArray<Decoder> = [
     modules: ["domain/encryption/SlotsNote.ts"],
     seeds: [SlotsNote.encode({ index, removedIndex: index, labels: ["kek", "ab".repeat(32)] })],
     decode: SlotsNote.decode,
+    refusals: ["Malformed"],
     encode: SlotsNote.encode
   }),
   codec({

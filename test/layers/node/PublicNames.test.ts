@@ -21,8 +21,8 @@ type Given<Shape> = { readonly [Member in keyof Shape]: GivenTo<Shape[Member]> }
 /** Compares argument types, because `toEqualTypeOf` does not compare their byte arrays. */
 type Same<One, Other> = [One] extends [Other] ? ([Other] extends [One] ? true : false) : false
 
-/** `together` is internal to nodes and clients, and not meant for programs. */
-type Store = Omit<Public.KvStore["Service"], "together">
+/** `together` is internal to nodes and clients, and `raiseRevision` is meant for an import. */
+type Store = Omit<Public.KvStore["Service"], "together" | "raiseRevision">
 
 describe("every answer has a name", () => {
   it("of the key-value store", () => {
