@@ -27,13 +27,19 @@ export interface Options {
   readonly through?: LogIndex
 }
 
+/** What happened to the files of one member. */
 export type MemberResult = {
+  /** The member's id. */
   readonly memberId: MemberId
+  /** The member's name. */
   readonly nodeName: NodeName
   /** True if the member was skipped because it had already been scrubbed. */
   readonly wasClean: boolean
+  /** The first entry that the member's log file ever held. */
   readonly logIndex: LogIndex
+  /** The applied index when the member's state file was created. */
   readonly stateIndex: LogIndex
+  /** How long the member took. */
   readonly millis: number
   /**
    * The plaintext that can still be in the member's files. A member of an earlier release omits this field.
