@@ -15,7 +15,7 @@ it.live("compact runs at the quota, and says that it deletes a state file that w
     const aside = join(place.directory, "state", "damaged")
     mkdirSync(aside)
     writeFileSync(join(aside, "data.mdb"), Buffer.alloc(2 ** 22))
-    expect((yield* run("status")).stdout).toMatch(/files +4\.\d MiB, for 0\.\d MiB of data/)
+    expect((yield* run("status")).stdout).toMatch(/files: +4\.\d MiB, for 0\.\d MiB of data/)
     expect(yield* run("compact")).toMatchObject({
       code: 0,
       stdout: expect.stringMatching(/from 4\.\d MiB to 0\.\d MiB/),
