@@ -79,7 +79,7 @@ export interface NodeSettings {
   readonly freeBytesHalt: number
   /**
    * While this node leads, a put fails with `SpaceLow` once the data have this size. 0 means never.
-   * Default: 0.
+   * Default: 0 KiB.
    */
   readonly storeBytesMax?: number
   /** A client session expires after this long without use. Default: 3,600,000. */
@@ -172,7 +172,7 @@ export interface NodeSettings {
   readonly applyBytesMax: number
   /** How long after its start a node first scans its state for damage. Default: 60,000. */
   readonly scanDelayMillis?: number
-  /** The pause between two scans for damage. The leader also compares the members. Default: a day. */
+  /** The pause between two scans for damage. The leader also compares the members. Default: 86,400,000. */
   readonly checkIntervalMillis?: number
 }
 

@@ -242,7 +242,16 @@ describe("what a peer sends (SPEC §9)", () => {
       const to = cluster.memberId(one)
       const { term } = cluster.engine(one).status()
       const commit = 1_000_000 as LogIndex
-      cluster.network.deliver({ _tag: "Heartbeat", from, to, term, commit, readPosition: 0 })
+      // A heartbeat of the current term would look like a rollback (`RollbackGuard.test.ts`).
+      const tooLarge = Number.MAX_SAFE_INTEGER as Term
+      cluster.network.deliver({
+        _tag: "Heartbeat",
+        from,
+        to,
+        term: tooLarge,
+        commit,
+        readPosition: 0
+      })
       const previous = { term: 0 as Term, index: 0 as LogIndex }
       const entries = [2, 1].map((of, at) => ({
         term: of as Term,
