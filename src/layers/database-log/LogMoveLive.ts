@@ -139,6 +139,8 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
 
   /** Copies a snapshot and most of the entries. A failure here leaves the directory's log intact. */
   const copyBulk = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
+    // A snapshot shows the durable state, which on a new node can still be empty.
+    yield* (yield* StateStore).flush
     const snapshot = yield* Snapshot.take(groupId)
     yield* copy(movable.own, log, snapshot.at.index)
     yield* log.keep(snapshot)
