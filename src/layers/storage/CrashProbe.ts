@@ -30,7 +30,8 @@ const crashSignals: ReadonlySet<unknown> = new Set([
 
 /**
  * The child's program. It is text, so that it needs no file of its own in a bundle. It reads every row, and
- * changes nothing: its write, which reads the list of free pages, is aborted.
+ * changes nothing: its write, which reads the list of free pages, is aborted. It copies each value, because a
+ * damaged length crashes only a reader that touches the bytes.
  */
 const program = `
 const [, lmdb, path] = process.argv
@@ -45,7 +46,7 @@ for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
   const { entryCount } = table.getStats()
   let count = 0
   attempt(() => {
-    for (const key of table.getKeys({ limit: entryCount + 1 })) if (table.getBinaryFast(key)) count++
+    for (const key of table.getKeys({ limit: entryCount + 1 })) if (table.getBinary(key)) count++
   })
   if (count === entryCount) return
   say(" incomplete")

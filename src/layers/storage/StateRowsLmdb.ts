@@ -11,7 +11,7 @@ import {
   type Row,
   taken
 } from "../../domain/state/StateTransaction.ts"
-import type { TableDatabase } from "./LmdbEnvironment.ts"
+import { rowCountOf, type TableDatabase } from "./LmdbEnvironment.ts"
 
 export type Databases = Readonly<Record<StoredTable, TableDatabase>>
 
@@ -58,6 +58,32 @@ export const readerOfTables = (
       cursor?.return?.()
     }
   }
+  const edgeOf = (table: StoredTable, reverse: boolean): Uint8Array | undefined => {
+    const [row] = rowsOf(table, { ...atEdge, reverse, limit: 1 })
+    return row?.key
+  }
+  /** The count is that of the latest commit, so it says nothing about a view. */
+  const isEmpty = (table: StoredTable, reverse: boolean): boolean =>
+    transaction === undefined
+      ? rowCountOf(databases[table]) === 0
+      : edgeOf(table, reverse) === undefined
+  /** lmdb-js takes a key of length 0 for the end of the table, so a walk verifies that it has reached the end. */
+  function* walk(table: StoredTable, start: Uint8Array, direction: "up" | "down"): Generator<Row> {
+    const reverse = direction === "down"
+    let last = start
+    for (const row of rowsOf(
+      table,
+      start.length === 0 && !reverse ? { ...atEdge } : { start, reverse }
+    )) {
+      last = row.key
+      yield row
+    }
+    const edge = edgeOf(table, !reverse)
+    const isAtEnd = edge
+      ? Buffer.compare(edge, last) !== (reverse ? -1 : 1)
+      : isEmpty(table, reverse)
+    if (!isAtEnd) throw new RecordCorrupted({ record: table, groupId, reason: "inconsistent" })
+  }
   return {
     get: (table, key, bytesMax) => {
       assertKey(key)
@@ -74,10 +100,7 @@ export const readerOfTables = (
     },
     range: (table, range) =>
       isEmptyRange(range) ? [] : taken(rowsOf(table, boundsOf(range)), range),
-    walk: (table, start, direction) => {
-      if (direction === "down") return rowsOf(table, { start, reverse: true })
-      return rowsOf(table, start.length === 0 ? {} : { start })
-    }
+    walk
   }
 }
 
@@ -86,6 +109,9 @@ export const readerOfTables = (
  * transaction fails with `MDB_BAD_TXN`.
  */
 const corruptionCodes: ReadonlySet<unknown> = new Set([-30797, -30796, -30787, -30782])
+
+/** Without the field `start`, lmdb-js searches for the first key, and that search can skip a damaged page. */
+const atEdge: object = { start: undefined }
 
 const boundsOf = ({ from, until }: KeyRange): RangeOptions => ({
   ...(from === undefined || from.length === 0 ? {} : { start: from }),

@@ -12,6 +12,7 @@ import * as CrashProbe from "../../../src/layers/storage/CrashProbe.ts"
 import * as LmdbEnvironment from "../../../src/layers/storage/LmdbEnvironment.ts"
 import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { type Databases, readerOfTables } from "../../../src/layers/storage/StateRowsLmdb.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const setUp = Effect.gen(function* () {
@@ -54,6 +55,17 @@ describe("the crash probe", () => {
     })
   )
 
+  it.live("finds a value whose length reaches past the end of the file", () =>
+    Effect.gen(function* () {
+      const { file, path } = yield* setUp
+      const bytes = readFileSync(file)
+      // A row begins with its length, in a header of 8 bytes that the key follows.
+      bytes[bytes.indexOf(Buffer.of(150, 0, 0, 0, 0, 0, 1, 0, 150)) + 2] = 0x40
+      writeFileSync(file, bytes)
+      expect(yield* CrashProbe.walk(path)).toBe("SIGBUS")
+    })
+  )
+
   it.live(
     "runs after two unclean exits in a row, and then at every start until the file is sound",
     () =>
@@ -71,6 +83,24 @@ describe("the crash probe", () => {
       }).pipe(Effect.provide(LogEnvironmentMemory.layer({ groupId, disk: new MemoryDisk() })))
   )
 })
+
+it.live.each([9, 150, 255])(
+  "a walk does not take the damaged page of row %i for the table's end",
+  (at) =>
+    Effect.gen(function* () {
+      const { file, open } = yield* setUp
+      const bytes = readFileSync(file)
+      // With this flag in the header of a page, LMDB returns empty keys.
+      bytes[Math.floor(bytes.indexOf(`<${at}>`) / lmdbPageBytes) * lmdbPageBytes + 18]! |= 0x20
+      writeFileSync(file, bytes)
+      const { empty, values } = (yield* open).tables
+      expect([...values.getKeys()].length).toBeLessThan(256)
+      const { walk } = readerOfTables({ kv: values, leases: empty } as Databases, groupId)
+      expect(() => [...walk!("kv", Buffer.of(), "up")]).toThrow("is damaged")
+      expect(() => [...walk!("kv", Buffer.of(at), "down")]).toThrow("is damaged")
+      expect([...walk!("leases", Buffer.of(at), "up")]).toEqual([])
+    })
+)
 
 it.live("a table whose name is damaged does not open as an empty table", () =>
   Effect.gen(function* () {
