@@ -117,6 +117,8 @@ const spawnProcess = (commandArguments: ReadonlyArray<string>, launch: Launch) =
     end,
     /** Returns the exit status and output, or `undefined` while the process runs. */
     ended: () => ended,
+    /** Returns all of stderr so far. */
+    stderr: () => output.stderr,
     kill: (signal: NodeJS.Signals) => child.kill(signal),
     pid: child.pid ?? 0,
     /** Waits until stderr matches the pattern, and returns all of stderr so far. */

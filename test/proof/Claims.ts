@@ -133,6 +133,22 @@ export const all: ReadonlyArray<Claim> = [
     }
   },
   {
+    name: "damage",
+    claim: "At level 12, one damaged state file causes no wrong answer",
+    method:
+      "A bit is flipped, a block is overwritten or the file is cut, in one of three real nodes under load. Clients check every answer, until all members are healthy again.",
+    lineOf: (seed) => ["damage-rounds", "--rounds", "6", "--seed", `${seed}`],
+    isSeeded: true,
+    work: ["rounds", "writes", "reads", "repaired"],
+    faults: ["wrong"],
+    coverage: /harmless \d+, repaired \d+, left to the operator \d+/,
+    control: {
+      bug: "changed values in a file without checksums",
+      line: ["damage-rounds", "--rounds", "1", "--planted"],
+      finding: /: wrong: .* returned \S+ valuE/
+    }
+  },
+  {
     name: "disks",
     claim: "An encrypted cluster's files show no key name and no value",
     method:

@@ -1,0 +1,72 @@
+/**
+ * `npm run -s damage-rounds -- --rounds 6 --seed 1`: damages the state files of real nodes under load
+ * (`test/damage-rounds/DamageRounds.ts`).
+ *
+ * The last line is `rounds …, writes …, reads …, harmless …, repaired …, left to the operator …, wrong …`.
+ * The exit code is 0 only if no round is wrong.
+ */
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import * as DamageRounds from "../test/damage-rounds/DamageRounds.ts"
+import * as ScriptCommand from "./ScriptCommand.ts"
+
+const flags = {
+  count: Flag.Int("rounds").pipe(
+    Flag.withDefault(6),
+    Flag.withDescription("How many files to damage")
+  ),
+  firstSeed: Flag.Int("seed").pipe(
+    Flag.withDefault(1),
+    Flag.withDescription("Decides the writes and the damage. Each new cluster takes the next seed")
+  ),
+  workers: Flag.Int("workers").pipe(
+    Flag.withDefault(1),
+    Flag.withDescription("How many clusters run at once")
+  ),
+  isPlanted: Flag.Boolean("planted").pipe(
+    Flag.withDefault(false),
+    Flag.withDescription("Change values in a cluster without checksums, which must be judged wrong")
+  )
+}
+
+const command = Command.make("damage-rounds", flags, ({ count, firstSeed, isPlanted, workers }) =>
+  Effect.gen(function* () {
+    if (count < 1 || workers < 1)
+      return yield* Effect.fail(new Error("--rounds and --workers must be at least 1"))
+    const all: Array<DamageRounds.Round> = []
+    let [nextSeed, remaining] = [firstSeed, count]
+    const runCluster = Effect.gen(function* () {
+      // Even a short run has a plaintext cluster and an encrypted one.
+      const roundCount = Math.min(remaining, Math.ceil(count / 2), DamageRounds.roundsPerCluster)
+      if (roundCount === 0) return
+      const seed = nextSeed++
+      remaining -= roundCount
+      const again = (rounds: number) =>
+        `again: npm run -s damage-rounds -- --rounds ${2 * rounds - 1} --seed ${seed}${isPlanted ? " --planted" : ""}`
+      const onRound = ({ log, outcome, text }: DamageRounds.Round, number: number) => {
+        const details =
+          outcome === "harmless" || outcome === "repaired" ? "" : `\n${log}${again(number)}`
+        return ScriptCommand.say(`seed ${seed}, round ${number}: ${outcome}: ${text}${details}`)
+      }
+      const rounds = yield* Effect.onError(
+        DamageRounds.run({ seed, isPlanted, roundCount, onRound }),
+        () => ScriptCommand.say(again(roundCount))
+      )
+      all.push(...rounds)
+      remaining += roundCount - rounds.length
+    })
+    const work = Effect.repeat(runCluster, { while: () => remaining > 0 })
+    yield* Effect.replicateEffect(work, workers, { concurrency: workers })
+    const sumOf = (name: "writeCount" | "readCount") =>
+      all.reduce((sum, round) => sum + round[name], 0)
+    const countOf = (name: string) => all.filter(({ outcome }) => outcome === name).length
+    const counts = DamageRounds.outcomes.map((name) => `${name} ${countOf(name)}`).join(", ")
+    console.log(
+      `rounds ${all.length}, writes ${sumOf("writeCount")}, reads ${sumOf("readCount")}, ${counts}`
+    )
+    if (countOf("wrong") > 0) return yield* Effect.fail(new Error("a round was wrong"))
+  })
+)
+
+ScriptCommand.runMain(command)
