@@ -32,6 +32,7 @@ const turns: ReadonlyArray<() => Turn> = [
   () => ["simulate", "--seeds", "40", "--nodes", "5", ...workers],
   () => ["nemesis", "--episodes", "1", "--cutover"],
   () => ["simulate", "--operators", "--seeds", "60", ...workers],
+  () => ["simulate", "--damage", "--seeds", "60", ...workers],
   () => ["fuzz", "--inputs", "500000"],
   () => [
     "simulate",

@@ -16,7 +16,7 @@ const root = join(import.meta.dirname, "..")
 const usual: ReadonlyArray<string> = [
   "test/*.test.ts",
   "test/{domain,known-bugs,layers,scripts}/**/*.test.ts",
-  "test/simulation/{Deadlines,SomeSeeds,invariants/*,operators/Operators}.test.ts",
+  "test/simulation/{Deadlines,SomeSeeds,damage/Damage,invariants/*,operators/Operators}.test.ts",
   "test/nemesis/{OneEpisode,export/Export}.test.ts",
   "test/security/StolenDirectory.test.ts",
   "test/examples/Cutover.test.ts",

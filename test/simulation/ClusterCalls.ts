@@ -2,6 +2,7 @@
 import * as Cause from "effect/Cause"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import { CapabilityCheckFailed } from "../../src/domain/capability/Errors.ts"
+import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 
 export const settings = {
   tickMillis: 10,
@@ -24,6 +25,10 @@ export const operatedSettings = {
   // One entry for each commit, so that the disks show every state of the cluster.
   applyBytesMax: 1
 }
+
+/** In one run out of four, the members scan and compare their states all the time. */
+export const checksOf = (seed: number): Partial<NodeSettings> =>
+  seed % 4 === 3 ? { scanDelayMillis: 100, checkIntervalMillis: 300 } : {}
 
 export const tagOf = (cause: Cause.Cause<unknown>): string => {
   const error = Cause.squash(cause)

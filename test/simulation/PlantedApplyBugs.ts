@@ -285,8 +285,9 @@ const applyBugs = {
   },
   /** A node that installs a snapshot does not learn that the log is sealed. */
   snapshotWithoutCutover: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
+    snapshot: Effect.map(store.snapshot, ({ reader, rowCountOf, stored }) => ({
       stored,
+      rowCountOf,
       reader: withoutCutover(reader)
     }))
   })),

@@ -252,8 +252,9 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   ),
   /** A node that installs a snapshot does not learn which writes of sessions were applied. */
   snapshotWithoutSessions: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
+    snapshot: Effect.map(store.snapshot, ({ reader, rowCountOf, stored }) => ({
       stored,
+      rowCountOf: (table) => (table === "sessions" ? 0 : rowCountOf(table)),
       reader: {
         ...reader,
         range: (table, range) => (table === "sessions" ? [] : reader.range(table, range))

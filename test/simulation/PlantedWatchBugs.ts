@@ -29,8 +29,9 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   ),
   /** A node that installs a snapshot has no history from before it. */
   snapshotWithoutHistory: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader, stored }) => ({
+    snapshot: Effect.map(store.snapshot, ({ reader, rowCountOf, stored }) => ({
       stored,
+      rowCountOf: (table) => (table === "history" ? 0 : rowCountOf(table)),
       reader: {
         ...reader,
         range: (table, range) => (table === "history" ? [] : reader.range(table, range))

@@ -2,6 +2,7 @@
  * The faults of a simulated run, as data. The program is drawn from the seed before the run, so that it can
  * be printed, and shrunk while it still fails.
  */
+import type { RebuildPolicy } from "../../src/services/integrity/RebuildPolicy.ts"
 import type { KeyPurpose } from "../../src/domain/encryption/DataKey.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 import { type Step, steps } from "./CutoverSteps.ts"
@@ -120,6 +121,8 @@ export interface Program {
   readonly faults: ReadonlyArray<TimedFault>
   /** Whether all disks are copied, and the copies run as clusters too. */
   readonly isCopied: boolean
+  /** If set, the nodes rebuild a damaged state. */
+  readonly rebuild?: Partial<RebuildPolicy>
   /** Whether all nodes lose power at the moment when a new KEK is first installed. */
   readonly losesPowerAtNewKek?: boolean
   /** Present in a run with operators. Its nodes have the shipped time limits, and change their node keys. */

@@ -111,6 +111,13 @@ export class SimulatedDisk extends MemoryDisk {
   onCommit: (changes: Changes) => void = () => {}
   /** The states that a plaintext value was ever written to. A real file keeps it in a freed page. */
   readonly heldPlaintext = new WeakSet<MemoryState>()
+  /** The states whose stored rows a fault has damaged. The checks of files leave them out. */
+  readonly damagedStates = new WeakSet<MemoryState>()
+  /** The last damaged state that its node has marked. A rewrite skips its damaged rows, so I6 leaves it out. */
+  markedState: MemoryState | undefined = undefined
+  isRolledBack = false
+  /** Called after each write that has reached the log. */
+  onLogWrite: (changes: LogChanges) => void = () => {}
   private readonly watch: DiskWatch
   private readonly isUnsynced: boolean
   private readonly staged = new Map<StateGeneration, MemoryState>()
@@ -122,6 +129,10 @@ export class SimulatedDisk extends MemoryDisk {
     this.isUnsynced = isUnsynced
     this.name = name
     this.watch = watch
+  }
+
+  get isStateDamaged(): boolean {
+    return this.damagedStates.has(this.staged.get(this.generation)!)
   }
 
   override writeLog(opening: number, changes: LogChanges): Error | undefined {
@@ -171,13 +182,14 @@ export class SimulatedDisk extends MemoryDisk {
     const show = state.show.bind(state)
     state.show = (changes) => {
       const write = { name: this.name, state, isStaged: generation !== this.generation, changes }
-      this.watch.files?.willWrite(write)
+      const files = this.damagedStates.has(state) ? undefined : this.watch.files
+      files?.willWrite(write)
       show(changes)
       changes.forEach((table, _, { value }) => {
         if (table === "kv" && value !== undefined && hasPlaintext(value))
           this.heldPlaintext.add(state)
       })
-      this.watch.files?.written(write)
+      files?.written(write)
     }
     return state
   }
@@ -185,14 +197,28 @@ export class SimulatedDisk extends MemoryDisk {
   /** Has the durable rows of the current state checked. */
   inspect(occasion: Occasion): void {
     const state = this.staged.get(this.generation)
-    if (state !== undefined) this.watch.files?.inspect(this.name, state, occasion)
+    if (state !== undefined && !this.isStateDamaged)
+      this.watch.files?.inspect(this.name, state, occasion)
   }
 
   /** Copies the disk now, even if it is in use: the whole log, and the flushed part of the state. */
   copy(watch: DiskWatch, name = this.name): SimulatedDisk {
     const copy = new SimulatedDisk(name, watch)
+    this.copyTo(copy)
+    return copy
+  }
+
+  /** Puts an earlier copy in the place of the whole volume. The node must be down. */
+  rollBack(copy: SimulatedDisk): void {
+    this.isRolledBack = true
+    copy.copyTo(this)
+    this.watch.stateReplaced(this)
+  }
+
+  private copyTo(copy: SimulatedDisk): void {
     for (const part of ["entries", "meta", "written"] as const) {
       const target: Map<unknown, unknown> = copy[part]
+      target.clear()
       for (const [key, value] of this[part]) target.set(key, value)
     }
     copy.local = this.local
@@ -207,7 +233,6 @@ export class SimulatedDisk extends MemoryDisk {
     }
     copy.generation = this.generation
     copy.inspect("a copy")
-    return copy
   }
 
   override openState(generation: StateGeneration): boolean {
@@ -260,6 +285,7 @@ export class SimulatedDisk extends MemoryDisk {
       this.beginsAfterTerm = term
     }
     this.watch.logChanged(this, changes, replaced)
+    this.onLogWrite(changes)
     return fault
   }
 

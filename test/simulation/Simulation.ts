@@ -127,6 +127,7 @@ export function simulate(program: Program, planted: Planted.Planted = Planted.no
       findings.violated("run", Cause.pretty(exit.cause))
     }
     if (program.isCopied && findings.violation === undefined) copies.live()
+    world.alarms.report(findings)
   }
   try {
     planted.during(runAll)

@@ -187,7 +187,7 @@ export class Watch implements DiskWatch {
       const { index, term } = Result.getOrThrow(AppliedRecord.decode(groupId, value))
       for (const watched of this.watched()) this.checkCommits(watched)
       this.applied.appliedThrough(disk.name, index, term)
-      this.states.compare(disk.name, index)
+      if (disk.markedState !== disk.state) this.states.compare(disk.name, index)
       for (const at of this.steps.indexes) {
         const entry = at <= index ? this.committed.at(at) : undefined
         if (entry !== undefined) this.markerApplied(disk.name, { index: at, term: entry.term })

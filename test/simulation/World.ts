@@ -7,6 +7,8 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
+import { StateNotRebuilt } from "../../src/domain/integrity/Rebuild.ts"
+import * as StateDamage from "../../src/domain/integrity/StateDamage.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as EntryRecord from "../../src/domain/log/EntryRecord.ts"
 import type { LogReader } from "../../src/domain/raft/LogReader.ts"
@@ -17,9 +19,10 @@ import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
 import { clusterId, type NodeServices, TestCluster } from "../support/TestCluster.ts"
-import { operatedSettings, settings, tagOf } from "./ClusterCalls.ts"
+import { checksOf, operatedSettings, settings, tagOf } from "./ClusterCalls.ts"
 import { Findings } from "./Findings.ts"
 import { GateKeepsOut } from "./invariants/GateKeepsOut.ts"
+import { NoFalseAlarm } from "./invariants/NoFalseAlarm.ts"
 import * as Keks from "./Keks.ts"
 import * as OldFiles from "./OldFiles.ts"
 import type { Planted } from "./Planted.ts"
@@ -49,6 +52,7 @@ export class World {
   readonly sim: Sim
   readonly findings: Findings
   readonly watch: Watch
+  readonly alarms: NoFalseAlarm = new NoFalseAlarm()
   private readonly gate: GateKeepsOut
   readonly cluster: TestCluster
   readonly rpc: SimulatedRpc = new SimulatedRpc(this)
@@ -95,7 +99,8 @@ export class World {
     this.cluster = new TestCluster({
       founders: names.slice(0, program.founders),
       seed: program.seed,
-      settings: { ...(program.founding ? operatedSettings : settings), ...planted.settings },
+      settings: { ...(program.founding ? operatedSettings : settings), ...checksOf(program.seed), ...planted.settings },
+      rebuild: program.rebuild,
       level: program.founding?.level,
       keyFileOf: program.founding && ((name) => this.disk(name).keyFile()),
       above: (name) => this.rpc.layerOf(name),
@@ -106,7 +111,8 @@ export class World {
         ...(program.founding ? OldFiles.swaps(this.disk(name), sim) : []),
         ...planted.swaps(name),
         ...this.watch.steps.swaps(name),
-        ...this.gate.swaps(name)
+        ...this.gate.swaps(name),
+ this.alarms.swapOf(this.disk(name))
       ]
     })
     for (const [at, name] of names.entries()) {
@@ -340,10 +346,13 @@ export class World {
     node.phase = "down"
     node.watched = undefined
     if (Cause.hasInterruptsOnly(exit.cause)) return
+    const error = Cause.squash(exit.cause)
+    const hasNoDonor = error instanceof Error && error.cause instanceof StateNotRebuilt
+    if (hasNoDonor && this.disk(node.name).isStateDamaged) return this.log(`${node.name}: ${error.message}`)
     if (this.program.founding !== undefined) {
       return this.findings.violated(
         "restart",
-        `${node.name} does not start: ${Cause.squash(exit.cause)}`
+        `${node.name} does not start: ${error}`
       )
     }
     this.mustHaveReason(node, exit.cause, "refusedToStart")
@@ -383,7 +392,8 @@ export class World {
 
   /** Reports a violation if the node stopped without a fault that explains it. */
   private mustHaveReason(node: SimulatedNode, cause: Cause.Cause<unknown>, state: string): void {
-    const mayHalt = node.mayHalt || node.name === this.planted.mayHalt
+    const isForDamage = this.disk(node.name).isStateDamaged && StateDamage.isDamage(Cause.squash(cause))
+    const mayHalt = node.mayHalt || isForDamage || node.name === this.planted.mayHalt
     if (mayHalt || node.watched === undefined) this.findings.reach(state)
     else this.findings.violated("halt", `${node.name} stopped: ${Cause.pretty(cause)}`)
   }

@@ -25,6 +25,7 @@ export const flags = {
   only: text("only"),
   planted: isSet("planted"),
   operators: isSet("operators"),
+  damage: isSet("damage"),
   trial: isSet("trial"),
   bug: text("bug")
 }
@@ -37,11 +38,13 @@ export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>):
   if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
   const seeds = values.seeds === undefined ? undefined : wholeNumber("seeds", values.seeds, 1)
   const workers = wholeNumber("workers", values.workers ?? "1", 1)
-  if (values.operators) {
-    if (nodes !== 3 || values.planted || values.trial || (stateFile ?? values.only) !== undefined) {
-      throw new Error("--operators goes only with --seed, --seeds, --workers and --bug")
+  if (values.operators || values.damage) {
+    const mode = values.operators ? "operators" : "damage"
+    const isBoth = values.operators && values.damage
+    if (isBoth || nodes !== 3 || values.planted || values.trial || (stateFile ?? values.only) !== undefined) {
+      throw new Error(`--${mode} goes only with --seed, --seeds, --workers and --bug`)
     }
-    return { _tag: "Operators", options: { seed, seeds, workers, bug } }
+    return { _tag: "Operators", options: { mode, seed, seeds, workers, bug } }
   }
   // Throws if there is no such bug.
   PlantedBugs.named(bug)

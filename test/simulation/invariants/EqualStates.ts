@@ -46,7 +46,8 @@ export class EqualStates {
     }
     this.sums.set(disk.name, sum)
     const applied = appliedIn(disk.tables)
-    if (applied !== undefined) this.compare(disk.name, applied.index)
+    if (applied !== undefined && disk.markedState !== disk.state)
+      this.compare(disk.name, applied.index)
   }
 
   /** Compares the node's state, now at this index, with the first state that reached the index. */

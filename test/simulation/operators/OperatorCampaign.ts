@@ -1,13 +1,17 @@
-/** Runs many seeds with operators, or tells the story of one. Proof: `Operators.test.ts`. */
+/** Runs many seeds with operators or with damage, or tells the story of one. Proof: `Operators.test.ts`. */
 import { join } from "node:path"
 import { pathToFileURL } from "node:url"
 import { LivingThread } from "../campaign/LivingThread.ts"
 import { findingsOf } from "../campaign/SimulateThread.ts"
+import * as PlantedDamageBugs from "../damage/PlantedDamageBugs.ts"
 import type { Finding } from "./OperatorWorker.ts"
 import * as PlantedFaults from "./PlantedFaults.ts"
 import { tasks } from "./Tasks.ts"
 
+export type Mode = "operators" | "damage"
+
 export interface Options {
+  readonly mode: Mode
   readonly seed: number
   /** Without a count, one seed runs, and prints everything that happened. */
   readonly seeds: number | undefined
@@ -17,26 +21,28 @@ export interface Options {
 
 const seedsPerBatch = 50
 
-export function threadOf(bug?: string): LivingThread<number, Finding> {
-  const edits = bug === undefined ? [] : PlantedFaults.all[bug]?.edits
+export function threadOf(bug?: string, mode: Mode = "operators"): LivingThread<number, Finding> {
+  const { all } = mode === "damage" ? PlantedDamageBugs : PlantedFaults
+  const edits = bug === undefined ? [] : all[bug]?.edits
   if (edits === undefined)
-    throw new Error(`--bug must be one of ${Object.keys(PlantedFaults.all).join(", ")}`)
-  return new LivingThread(pathToFileURL(join(import.meta.dirname, "OperatorWorker.ts")), edits)
+    throw new Error(`--bug must be one of ${Object.keys(all).join(", ")}`)
+  return new LivingThread(pathToFileURL(join(import.meta.dirname, "OperatorWorker.ts")), { mode, edits: mode === "damage" ? [...PlantedDamageBugs.smallPages, ...edits] : edits })
 }
 
 /** Returns `undefined` if the seed has found nothing. */
 export function failureOf(
   { isMismatch, seed, violation }: Finding,
-  bug?: string
+  bug?: string,
+  mode: Mode = "operators"
 ): string | undefined {
   if (violation === undefined && !isMismatch) return undefined
-  const command = `npm run -s simulate -- --operators --seed ${seed}${bug ? ` --bug ${bug}` : ""}`
+  const command = `npm run -s simulate -- --${mode} --seed ${seed}${bug ? ` --bug ${bug}` : ""}`
   return `seed ${seed}: ${violation ?? "not the same twice"}\n  again: ${command}`
 }
 
 /** Returns false if any seed failed. */
-export async function run({ bug, seed, seeds, workers }: Options): Promise<boolean> {
-  const threads = Array.from({ length: workers }, () => threadOf(bug))
+export async function run({ bug, mode, seed, seeds, workers }: Options): Promise<boolean> {
+  const threads = Array.from({ length: workers }, () => threadOf(bug, mode))
   const reached = new Map<string, number>()
   let [count, violations, mismatches] = [0, 0, 0]
   try {
@@ -47,7 +53,7 @@ export async function run({ bug, seed, seeds, workers }: Options): Promise<boole
         threads
       )) {
         if (seeds === undefined) console.log(finding.log.join("\n"))
-        const failure = failureOf(finding, bug)
+        const failure = failureOf(finding, bug, mode)
         if (failure !== undefined) console.log(failure)
         for (const what of finding.reached) reached.set(what, (reached.get(what) ?? 0) + 1)
         violations += Number(finding.violation !== undefined)
@@ -59,12 +65,14 @@ export async function run({ bug, seed, seeds, workers }: Options): Promise<boole
     for (const thread of threads) thread.end()
   }
   const aimedCount = [...reached.keys()].filter((what) => what.includes(" at ")).length
-  const counts = [
+  const names = mode === "damage" ? [...reached.keys()].filter((what) => !/ at \w*entry$/i.test(what)).sort() : [
     ...Object.keys(tasks),
     "clean audit",
+"clean check",
     "nothing was done",
     "status names a command"
-  ].map((name) => `${name} ${reached.get(name) ?? 0}`)
+  ]
+  const counts = names.map((name) => `${name} ${reached.get(name) ?? 0}`)
   console.log(`seeds that reached: ${counts.join(", ")}`)
   console.log(
     `seeds ${count}, violations ${violations}, replay mismatches ${mismatches}, pairs of step and fault ${aimedCount}`

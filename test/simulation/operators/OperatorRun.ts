@@ -37,7 +37,7 @@ const stepsMax = 3_000_000
 /** An operator gives up on a command after this time. */
 const taskMillisMax = 20_000
 
-function programOf(seed: number): Program.Program {
+export function programOf(seed: number): Program.Program {
   const { below } = seededNumbers(seed ^ 0x09e7)
   const { pace } = Program.drawn(seed, 3)
   const theme = themes[seed % themes.length]!
@@ -58,6 +58,10 @@ function programOf(seed: number): Program.Program {
 
 export function simulate(seed: number): Report {
   const world = new World(programOf(seed), Planted.none)
+  return reportOf(world, run(world))
+}
+
+export function reportOf(world: World, running: Effect.Effect<void, unknown>): Report {
   const { findings, sim } = world
   const log: Array<string> = []
   world.log = (text) =>
@@ -65,12 +69,13 @@ export function simulate(seed: number): Report {
   world.cluster.network.isConnected = (from, to) => world.network.isLinked(from, to)
   sim.stepsMax = stepsMax
   try {
-    const exit = sim.runUnlessHalted(run(world))
+    const exit = sim.runUnlessHalted(running)
     if (exit === undefined) findings.violated("steps", `still at work after ${stepsMax} turns`)
     else if (Exit.isFailure(exit)) findings.violated("run", Cause.pretty(exit.cause))
   } catch (error) {
     findings.violated("run", Cause.pretty(Cause.die(error)))
   }
+  world.alarms.report(findings)
   return {
     violation: findings.violation,
     traceHash: sim.traceHash,
@@ -79,7 +84,8 @@ export function simulate(seed: number): Report {
   }
 }
 
-const run = Effect.fnUntraced(function* (world: World) {
+/** Starts the founders, and waits for a leader. */
+export const found: (world: World) => Effect.Effect<Stage> = Effect.fnUntraced(function* (world: World) {
   const history = new ClusterHistory(world)
   history.listeners.push((_, state) => {
     const members = [...state.members.byId.values()].map(
@@ -103,6 +109,12 @@ const run = Effect.fnUntraced(function* (world: World) {
     compromised: new Map(),
     removedPlainly: new Set()
   }
+  return stage
+})
+
+const run = Effect.fnUntraced(function* (world: World) {
+  const stage = yield* found(world)
+  if (world.program.seed % 4 === 1) yield* Effect.forkChild(checker(stage))
   const writing = yield* Effect.forkChild(writer(world))
   yield* Effect.sleep(200)
   yield* Effect.all([operator(stage), operator(stage)], { concurrency: 2 })
@@ -151,10 +163,31 @@ const operator = Effect.fnUntraced(function* (stage: Stage) {
   }
 })
 
+/** Runs `sealog check` during the procedures. No disk is damaged, so it must find nothing. */
+const checker = Effect.fnUntraced(function* ({ history, world }: Stage) {
+  while (!world.isOver) {
+    yield* Effect.sleep(world.sim.numbers.below(1_000))
+    const members = yield* world.rpc.connect([world.pick(namesOf(history.now))!]).pipe(
+      Effect.flatMap((client) => client.call("ClusterCheck")),
+      Effect.scoped,
+      Effect.match({ onSuccess: (check) => check.members, onFailure: () => [] })
+    )
+    for (const { findingCount, nodeName, result } of members) {
+      if (result === "clean") world.findings.reach("clean check")
+      const isQuiet = findingCount === 0 && (result === "clean" || result === "notChecked")
+      world.findings.expect(isQuiet, "falseAlarm", () => `a check says ${result} of ${nodeName}`)
+    }
+  }
+})
+
+export function clientOf(world: World): Layer.Layer<KvStore, unknown> {
+  const way = Effect.map(world.rpc.wayTo(world.names), (way) => ({ way, deadlineMillis: 10_000 }))
+  return Layer.provide(KvStoreClient.layer, Layer.effect(ClientTransport, way))
+}
+
 /** Writes through the shipped client, with its sessions and retries. One key is never written again. */
 const writer = (world: World) => {
   const { reads } = world.watch
-  const way = Effect.map(world.rpc.wayTo(world.names), (way) => ({ way, deadlineMillis: 10_000 }))
   return Effect.gen(function* () {
     const store = yield* KvStore
     for (let key = "cold"; !world.isOver; key = "warm") {
@@ -167,5 +200,5 @@ const writer = (world: World) => {
       )
       yield* Effect.sleep(world.sim.numbers.below(800))
     }
-  }).pipe(Effect.provide(Layer.provide(KvStoreClient.layer, Layer.effect(ClientTransport, way))))
+  }).pipe(Effect.provide(clientOf(world)))
 }

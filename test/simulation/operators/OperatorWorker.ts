@@ -12,7 +12,7 @@ export interface Finding extends Report {
 /** One seed in this many runs twice, to show that runs repeat. */
 const replayedOnceIn = 11
 
-const edits = new Set(workerData as ReadonlyArray<Edit>)
+const edits = new Set(workerData.edits as ReadonlyArray<Edit>)
 registerHooks({
   load: (url, context, next) => {
     const module = next(url, context)
@@ -24,7 +24,7 @@ registerHooks({
     return module
   }
 })
-const { simulate } = await import("./OperatorRun.ts")
+const { simulate } = await (workerData.mode === "damage" ? import("../damage/DamageRun.ts") : import("./OperatorRun.ts"))
 for (const { file, from } of edits)
   throw new Error(`cannot plant the fault: ${file} lacks "${from}"`)
 

@@ -1,0 +1,98 @@
+/** Bugs in finding and repairing damage, planted as in `PlantedFaults`. Proof: `PlantedDamageBugs.test.ts`. */
+import type { Edit, PlantedFault } from "../operators/PlantedFaults.ts"
+
+const edit = (file: string, from: string, to: string): Edit => ({ file: `${file}.ts`, from, to })
+
+/** Every run has these edits, so that a few rows make several pages. */
+export const smallPages: ReadonlyArray<Edit> = [
+  edit("domain/integrity/StateScan", "limit: 256", "limit: 10"),
+  edit("layers/cleanup/RewriterLive", "bytesMax = 256 * Limits.kibibyte", "bytesMax = 500")
+]
+
+export const all: Readonly<Record<string, PlantedFault>> = {
+  checksumOmitsKey: {
+    edits: [edit("domain/names/RowChecksum", "input.set(key, 5)", "input.fill(0, 5)")],
+    violation: /^(I6|I10):/,
+    seed: 5
+  },
+  limitsCountChecksums: {
+    edits: [
+      edit(
+        "domain/names/SealedReader",
+        "bytes += row.key",
+        "bytes += 12 * this.hasChecksums + row.key"
+      )
+    ],
+    violation: /^I6:/,
+    seed: 6
+  },
+  hashCoversNonces: {
+    edits: [edit("domain/integrity/RowCheck", "stored.subarray(0, headerBytes)", "stored")],
+    violation: /^(falseAlarm|halt):/,
+    seed: 9
+  },
+  writtenRowsCompared: {
+    edits: [edit("domain/integrity/Comparison", "!written.has(key)", "true")],
+    violation: /^(falseAlarm|halt):/,
+    seed: 24
+  },
+  leaderAlwaysWins: {
+    edits: [
+      edit("layers/integrity/IntegrityLive", "new Set(trusted)", "new Set([memberId])"),
+      edit(
+        "domain/integrity/Comparison",
+        "count >= 2 && 2 * count > electorate.voterCount",
+        "count > 0"
+      )
+    ],
+    violation: /^(falseAlarm|halt):/,
+    seed: 62
+  },
+  silenceAgrees: {
+    edits: [edit("layers/integrity/IntegrityLive", ': "notChecked"', ': "clean"')],
+    violation: /^check:/,
+    seed: 2
+  },
+  senderSkipsChecks: {
+    edits: [
+      edit("domain/snapshot/CopyCheck", "...page }", "...page, isTolerant: true }"),
+      edit("domain/snapshot/SnapshotChunks", "reading !== undefined", "false")
+    ],
+    violation: /^I6:/,
+    seed: 5
+  },
+  rebuildLosesTail: {
+    edits: [edit("layers/storage/LogPrefix", "(hasConflict ?", "(hasConflict || hasMark() ?")],
+    violation: /^I3:/,
+    seed: 4
+  },
+  rebuildLosesVote: {
+    edits: [edit("domain/integrity/Rebuild", "donorTerm > own", "donorTerm >= own")],
+    violation: /^hardState:/,
+    seed: 4
+  },
+  rebuildLosesMembership: {
+    edits: [
+      edit("domain/integrity/Rebuild", "commit: commitOf(own)", "commit: own.hardState.commit")
+    ],
+    violation: /^membership:/,
+    seed: 4
+  },
+  machineSwallowsDamage: {
+    edits: [edit("domain/apply/SealedValueStore", "this.damage ??= error", "void error")],
+    violation: /^(I6|I10):/,
+    seed: 12
+  },
+  unwrapFailureRebuilds: {
+    edits: [
+      edit("domain/integrity/StateDamage", "damageTags = [", 'damageTags = ["RaftUnwrapFailed", ')
+    ],
+    violation: /^falseAlarm:/,
+    seed: 8
+  },
+  rollbackForgotten: {
+    edits: [edit("layers/engine/RollbackGuard", "isStored && !isForgotten", "false")],
+    violation: /^rollback:/,
+    seed: 7
+  }
+}
