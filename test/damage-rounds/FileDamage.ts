@@ -24,7 +24,11 @@ function pagesInUse(file: Buffer, pageBytes: number): ReadonlyArray<Page> {
   const pages: Array<Page> = [{ number: newest, what: "header", gap: [meta.end, pageBytes] }]
   const visitOverflow = (first: number, bytes: number, table: string) => {
     for (let number = first, rest = headerBytes + bytes; rest > 0; number++, rest -= pageBytes) {
-      pages.push({ number, what: `overflow of ${table}`, gap: [Math.min(rest, pageBytes), pageBytes] })
+      pages.push({
+        number,
+        what: `overflow of ${table}`,
+        gap: [Math.min(rest, pageBytes), pageBytes]
+      })
     }
   }
   const visit = (number: number, table: string): void => {
@@ -40,7 +44,8 @@ function pagesInUse(file: Buffer, pageBytes: number): ReadonlyArray<Page> {
       const data = node + 8 + file.readUInt16LE(node + 6)
       const kind = file.readUInt16LE(node + 4)
       if (isBranch) visit(file.readUIntLE(node, 6), table)
-      else if (kind & flags.overflowNode) visitOverflow(numberAt(data), file.readUInt32LE(node), table)
+      else if (kind & flags.overflowNode)
+        visitOverflow(numberAt(data), file.readUInt32LE(node), table)
       else if (kind & flags.tableNode)
         visit(numberAt(data + rootAt), file.toString("latin1", node + 8, data).replace("\0", ""))
     }
@@ -75,7 +80,10 @@ export function inflict(path: string, kind: Kind, { below }: SeededNumbers): str
         return `bit ${bit} of byte ${at} in ${place}`
       }
       default:
-        write(Buffer.alloc(pageBytes).map(() => (kind === "zeros" ? 0 : below(256))), start)
+        write(
+          Buffer.alloc(pageBytes).map(() => (kind === "zeros" ? 0 : below(256))),
+          start
+        )
         return `${kind} over ${place}`
     }
   } finally {

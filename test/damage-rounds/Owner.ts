@@ -44,7 +44,9 @@ export class Owner {
       const { below } = this.parts.numbers
       const [key, other] = [this.keys[below(keyCount)]!, this.keys[below(keyCount)]!]
       const write = [this.put, this.put, this.swap, this.remove][below(4)]!.call(this, key)
-      return Effect.andThen(write, () => Effect.ignore(Effect.timeout(this.get(member, other), 500)))
+      return Effect.andThen(write, () =>
+        Effect.ignore(Effect.timeout(this.get(member, other), 500))
+      )
     })
   }
 
@@ -57,7 +59,8 @@ export class Owner {
       if (revision < this.revision) return yield* Effect.fail(new Error("the member lags behind"))
       const found = new Map(entries.map((entry) => [Buffer.from(entry.key).toString(), entry]))
       if (found.size < entries.length) this.parts.onWrong("a range has a key twice")
-      for (const key of new Set([...this.keys, ...found.keys()])) this.judge("a range", key, found.get(key))
+      for (const key of new Set([...this.keys, ...found.keys()]))
+        this.judge("a range", key, found.get(key))
     })
   }
 
@@ -82,13 +85,16 @@ export class Owner {
       onFailure: []
     })
     return Effect.map(swapping, ({ revision, succeeded }) =>
-      succeeded ? this.wrote(name, value, revision) : this.parts.onWrong(`a true condition on ${name} failed`)
+      succeeded
+        ? this.wrote(name, value, revision)
+        : this.parts.onWrong(`a true condition on ${name} failed`)
     )
   }
 
   private remove(key: string): Effect.Effect<void, Error> {
     return Effect.map(this.parts.store.delete(Buffer.from(key)), ({ deleted, revision }) => {
-      if (deleted !== this.expected.has(key)) this.parts.onWrong(`a delete of ${key} returned ${deleted}`)
+      if (deleted !== this.expected.has(key))
+        this.parts.onWrong(`a delete of ${key} returned ${deleted}`)
       this.wrote(key, undefined, revision)
     })
   }
@@ -111,6 +117,8 @@ export class Owner {
     const [actual, expected] = [textOf(found), textOf(this.expected.get(key))]
     this.readCount += 1
     if (actual === expected) return
-    this.parts.onWrong(`${call} returned ${actual.slice(0, 30)} for ${key}, not ${expected.slice(0, 30)}`)
+    this.parts.onWrong(
+      `${call} returned ${actual.slice(0, 30)} for ${key}, not ${expected.slice(0, 30)}`
+    )
   }
 }

@@ -2,8 +2,9 @@
  * The faults of a simulated run, as data. The program is drawn from the seed before the run, so that it can
  * be printed, and shrunk while it still fails.
  */
-import type { RebuildPolicy } from "../../src/services/integrity/RebuildPolicy.ts"
+
 import type { KeyPurpose } from "../../src/domain/encryption/DataKey.ts"
+import type { RebuildPolicy } from "../../src/services/integrity/RebuildPolicy.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 import { type Step, steps } from "./CutoverSteps.ts"
 

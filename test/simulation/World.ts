@@ -99,7 +99,11 @@ export class World {
     this.cluster = new TestCluster({
       founders: names.slice(0, program.founders),
       seed: program.seed,
-      settings: { ...(program.founding ? operatedSettings : settings), ...checksOf(program.seed), ...planted.settings },
+      settings: {
+        ...(program.founding ? operatedSettings : settings),
+        ...checksOf(program.seed),
+        ...planted.settings
+      },
       rebuild: program.rebuild,
       level: program.founding?.level,
       keyFileOf: program.founding && ((name) => this.disk(name).keyFile()),
@@ -112,7 +116,7 @@ export class World {
         ...planted.swaps(name),
         ...this.watch.steps.swaps(name),
         ...this.gate.swaps(name),
- this.alarms.swapOf(this.disk(name))
+        this.alarms.swapOf(this.disk(name))
       ]
     })
     for (const [at, name] of names.entries()) {
@@ -348,12 +352,10 @@ export class World {
     if (Cause.hasInterruptsOnly(exit.cause)) return
     const error = Cause.squash(exit.cause)
     const hasNoDonor = error instanceof Error && error.cause instanceof StateNotRebuilt
-    if (hasNoDonor && this.disk(node.name).isStateDamaged) return this.log(`${node.name}: ${error.message}`)
+    if (hasNoDonor && this.disk(node.name).isStateDamaged)
+      return this.log(`${node.name}: ${error.message}`)
     if (this.program.founding !== undefined) {
-      return this.findings.violated(
-        "restart",
-        `${node.name} does not start: ${error}`
-      )
+      return this.findings.violated("restart", `${node.name} does not start: ${error}`)
     }
     this.mustHaveReason(node, exit.cause, "refusedToStart")
   }
@@ -392,7 +394,8 @@ export class World {
 
   /** Reports a violation if the node stopped without a fault that explains it. */
   private mustHaveReason(node: SimulatedNode, cause: Cause.Cause<unknown>, state: string): void {
-    const isForDamage = this.disk(node.name).isStateDamaged && StateDamage.isDamage(Cause.squash(cause))
+    const isForDamage =
+      this.disk(node.name).isStateDamaged && StateDamage.isDamage(Cause.squash(cause))
     const mayHalt = node.mayHalt || isForDamage || node.name === this.planted.mayHalt
     if (mayHalt || node.watched === undefined) this.findings.reach(state)
     else this.findings.violated("halt", `${node.name} stopped: ${Cause.pretty(cause)}`)

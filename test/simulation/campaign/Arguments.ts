@@ -41,7 +41,13 @@ export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>):
   if (values.operators || values.damage) {
     const mode = values.operators ? "operators" : "damage"
     const isBoth = values.operators && values.damage
-    if (isBoth || nodes !== 3 || values.planted || values.trial || (stateFile ?? values.only) !== undefined) {
+    if (
+      isBoth ||
+      nodes !== 3 ||
+      values.planted ||
+      values.trial ||
+      (stateFile ?? values.only) !== undefined
+    ) {
       throw new Error(`--${mode} goes only with --seed, --seeds, --workers and --bug`)
     }
     return { _tag: "Operators", options: { mode, seed, seeds, workers, bug } }

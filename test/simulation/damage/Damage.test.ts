@@ -10,5 +10,7 @@ it("every story of damage ends with healthy members", async ({ onTestFinished })
   const names = Object.keys(stories)
   const findings = await findingsOf([...names.keys()], [thread])
   expect(findings.flatMap((finding) => failureOf(finding, undefined, "damage") ?? [])).toEqual([])
-  expect(findings.flatMap(({ reached }) => reached)).toEqual(expect.arrayContaining([...names, "rebuilt"]))
+  expect(findings.flatMap(({ reached }) => reached)).toEqual(
+    expect.arrayContaining([...names, "rebuilt"])
+  )
 })

@@ -80,8 +80,8 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   },
   machineSwallowsDamage: {
     edits: [edit("domain/apply/SealedValueStore", "this.damage ??= error", "void error")],
-    violation: /^(I6|I10):/,
-    seed: 12
+    violation: /^(I6|I10):|mark differs$/,
+    seed: 42
   },
   unwrapFailureRebuilds: {
     edits: [

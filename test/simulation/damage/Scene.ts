@@ -67,8 +67,15 @@ export class Scene {
     })
   }
 
-  ask<A, E>(name: string, call: (client: Client) => Effect.Effect<A, E>): Effect.Effect<Exit.Exit<A, unknown>> {
-    return Effect.flatMap(this.world.rpc.connect([name]), call).pipe(Effect.scoped, Effect.timeout(15_000), Effect.exit)
+  ask<A, E>(
+    name: string,
+    call: (client: Client) => Effect.Effect<A, E>
+  ): Effect.Effect<Exit.Exit<A, unknown>> {
+    return Effect.flatMap(this.world.rpc.connect([name]), call).pipe(
+      Effect.scoped,
+      Effect.timeout(15_000),
+      Effect.exit
+    )
   }
 
   /** Some writes of a busy key have a condition, so that each member decides on a stored value. */
@@ -76,11 +83,22 @@ export class Scene {
     return Effect.gen({ self: this }, function* () {
       const { findings, sim, watch } = this.world
       const number = watch.reads.next(key)
-      const put = { _tag: "Put", key: Buffer.from(key), value: Buffer.from(`value ${number}`) } as const
-      const exists = { _tag: "Value", key: put.key, operator: "greater", value: Buffer.of(0) } as const
-      const compares = number > 1 && busyKeys.includes(key) && sim.numbers.below(2) === 0 ? [exists] : []
+      const put = {
+        _tag: "Put",
+        key: Buffer.from(key),
+        value: Buffer.from(`value ${number}`)
+      } as const
+      const exists = {
+        _tag: "Value",
+        key: put.key,
+        operator: "greater",
+        value: Buffer.of(0)
+      } as const
+      const compares =
+        number > 1 && busyKeys.includes(key) && sim.numbers.below(2) === 0 ? [exists] : []
       const exit = yield* Effect.exit(this.store.txn({ compares, onSuccess: [put], onFailure: [] }))
-      if (Exit.isFailure(exit)) return watch.reads.ended(key, number, isDefinite(exit.cause) ? "failed" : "open")
+      if (Exit.isFailure(exit))
+        return watch.reads.ended(key, number, isDefinite(exit.cause) ? "failed" : "open")
       findings.expect(exit.value.succeeded, "I10", () => `a true condition on ${key} has failed`)
       watch.reads.ended(key, number, "acknowledged")
     })
@@ -93,7 +111,11 @@ export class Scene {
       const reading = reads.begin(key)
       const exit = yield* this.ask(name, (client) => client.get(key))
       if (Exit.isFailure(exit)) return false
-      reads.end(reading, exit.value ? Number(Buffer.from(exit.value.value).toString().slice(6)) : 0, name)
+      reads.end(
+        reading,
+        exit.value ? Number(Buffer.from(exit.value.value).toString().slice(6)) : 0,
+        name
+      )
       return true
     })
   }
@@ -103,15 +125,25 @@ export class Scene {
     return Effect.gen({ self: this }, function* () {
       const { damage, members, world } = this
       const offLives = () =>
-        this.members.filter((name) => world.node(name).isOff).map((name) => `${name} ${world.node(name).unable}`)
+        this.members
+          .filter((name) => world.node(name).isOff)
+          .map((name) => `${name} ${world.node(name).unable}`)
       const [before, off] = [damage.standing, offLives()]
-      const exit = yield* this.ask(at ?? world.pick(members)!, (client) => client.call("ClusterCheck"))
+      const exit = yield* this.ask(at ?? world.pick(members)!, (client) =>
+        client.call("ClusterCheck")
+      )
       if (Exit.isFailure(exit)) return undefined
-      world.log(`check: ${exit.value.members.map(({ nodeName, result }) => `${nodeName} ${result}`).join(", ")}`)
+      world.log(
+        `check: ${exit.value.members.map(({ nodeName, result }) => `${nodeName} ${result}`).join(", ")}`
+      )
       if (!exit.value.isClean) return exit.value
-      const missed = damage.standing.filter((each) => before.includes(each) && this.members.includes(each.name))
-      for (const { name, table } of missed) world.findings.violated("check", `it misses damage in ${table} of ${name}`)
-      for (const life of offLives()) if (off.includes(life)) world.findings.violated("check", `it passes, but ${life}`)
+      const missed = damage.standing.filter(
+        (each) => before.includes(each) && this.members.includes(each.name)
+      )
+      for (const { name, table } of missed)
+        world.findings.violated("check", `it misses damage in ${table} of ${name}`)
+      for (const life of offLives())
+        if (off.includes(life)) world.findings.violated("check", `it passes, but ${life}`)
       return exit.value
     })
   }
@@ -124,16 +156,24 @@ export class Scene {
       Context.get(cluster.services(name), DamageMark).current() === undefined &&
       this.damage.standing.every((damage) => damage.name !== name)
     const patience = { invariant: "repair", millisMax: repairMillisMax }
-    return this.world.until(() => this.members.every(isHealthy), "all members are healthy", patience)
+    return this.world.until(
+      () => this.members.every(isHealthy),
+      "all members are healthy",
+      patience
+    )
   }
 
   /** Waits until every member has applied all that is committed now. */
   get caughtUp(): Effect.Effect<void> {
     return Effect.suspend(() => {
       const { world } = this
-      const appliedAt = (name: string) => (world.node(name).phase === "up" ? world.cluster.applier(name).position.index : -1)
+      const appliedAt = (name: string) =>
+        world.node(name).phase === "up" ? world.cluster.applier(name).position.index : -1
       const newest = Math.max(0, ...this.members.map(appliedAt))
-      return world.until(() => this.members.every((name) => appliedAt(name) >= newest), "all have caught up")
+      return world.until(
+        () => this.members.every((name) => appliedAt(name) >= newest),
+        "all have caught up"
+      )
     })
   }
 
@@ -149,7 +189,10 @@ export class Scene {
   }
 
   loseFile(name: string): Effect.Effect<void> {
-    return this.whileDown(name, Effect.sync(() => this.world.node(name).isOff && this.damage.loseFile(name)))
+    return this.whileDown(
+      name,
+      Effect.sync(() => this.world.node(name).isOff && this.damage.loseFile(name))
+    )
   }
 
   /** Checks that term, vote and commit index never go back, and aims power losses at a rebuild's writes. */
@@ -158,13 +201,19 @@ export class Scene {
     const disk = world.disk(name)
     let last: HardState | undefined
     disk.onLogWrite = ({ operation, records }) => {
-      if (world.node(name).phase === "starting" && disk.isStateDamaged) this.rebuildWrote(name, operation)
+      if (world.node(name).phase === "starting" && disk.isStateDamaged)
+        this.rebuildWrote(name, operation)
       const record = records.find((each) => each.name === "hardState")?.record
       if (record === undefined || disk.isRolledBack) return
       const next = Result.getOrThrow(HardStateRecord.decode(groupId, record))
       const { commit, term, vote = next.vote } = last ?? next
-      const isForward = next.commit >= commit && (next.term > term || (next.term === term && next.vote === vote))
-      world.findings.expect(isForward, "hardState", () => `${name} goes from ${JSON.stringify(last)} to ${JSON.stringify(next)}`)
+      const isForward =
+        next.commit >= commit && (next.term > term || (next.term === term && next.vote === vote))
+      world.findings.expect(
+        isForward,
+        "hardState",
+        () => `${name} goes from ${JSON.stringify(last)} to ${JSON.stringify(next)}`
+      )
       last = next
     }
   }

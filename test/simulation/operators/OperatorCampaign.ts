@@ -24,9 +24,11 @@ const seedsPerBatch = 50
 export function threadOf(bug?: string, mode: Mode = "operators"): LivingThread<number, Finding> {
   const { all } = mode === "damage" ? PlantedDamageBugs : PlantedFaults
   const edits = bug === undefined ? [] : all[bug]?.edits
-  if (edits === undefined)
-    throw new Error(`--bug must be one of ${Object.keys(all).join(", ")}`)
-  return new LivingThread(pathToFileURL(join(import.meta.dirname, "OperatorWorker.ts")), { mode, edits: mode === "damage" ? [...PlantedDamageBugs.smallPages, ...edits] : edits })
+  if (edits === undefined) throw new Error(`--bug must be one of ${Object.keys(all).join(", ")}`)
+  return new LivingThread(pathToFileURL(join(import.meta.dirname, "OperatorWorker.ts")), {
+    mode,
+    edits: mode === "damage" ? [...PlantedDamageBugs.smallPages, ...edits] : edits
+  })
 }
 
 /** Returns `undefined` if the seed has found nothing. */
@@ -65,13 +67,16 @@ export async function run({ bug, mode, seed, seeds, workers }: Options): Promise
     for (const thread of threads) thread.end()
   }
   const aimedCount = [...reached.keys()].filter((what) => what.includes(" at ")).length
-  const names = mode === "damage" ? [...reached.keys()].filter((what) => !/ at \w*entry$/i.test(what)).sort() : [
-    ...Object.keys(tasks),
-    "clean audit",
-"clean check",
-    "nothing was done",
-    "status names a command"
-  ]
+  const names =
+    mode === "damage"
+      ? [...reached.keys()].filter((what) => !/ at \w*entry$/i.test(what)).sort()
+      : [
+          ...Object.keys(tasks),
+          "clean audit",
+          "clean check",
+          "nothing was done",
+          "status names a command"
+        ]
   const counts = names.map((name) => `${name} ${reached.get(name) ?? 0}`)
   console.log(`seeds that reached: ${counts.join(", ")}`)
   console.log(

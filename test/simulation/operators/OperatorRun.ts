@@ -85,7 +85,9 @@ export function reportOf(world: World, running: Effect.Effect<void, unknown>): R
 }
 
 /** Starts the founders, and waits for a leader. */
-export const found: (world: World) => Effect.Effect<Stage> = Effect.fnUntraced(function* (world: World) {
+export const found: (world: World) => Effect.Effect<Stage> = Effect.fnUntraced(function* (
+  world: World
+) {
   const history = new ClusterHistory(world)
   history.listeners.push((_, state) => {
     const members = [...state.members.byId.values()].map(

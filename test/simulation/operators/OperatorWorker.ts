@@ -24,7 +24,9 @@ registerHooks({
     return module
   }
 })
-const { simulate } = await (workerData.mode === "damage" ? import("../damage/DamageRun.ts") : import("./OperatorRun.ts"))
+const { simulate } = await (workerData.mode === "damage"
+  ? import("../damage/DamageRun.ts")
+  : import("./OperatorRun.ts"))
 for (const { file, from } of edits)
   throw new Error(`cannot plant the fault: ${file} lacks "${from}"`)
 
