@@ -104,6 +104,8 @@ export class StateEnvironment {
 
   /** Returns the size of the named tables. An empty list means all tables. Free pages are not counted. */
   sizeOf(names: ReadonlyArray<Table>): StateSize {
+    // Statistics fail in a read transaction that has met a damaged page.
+    this.root.resetReadTxn()
     const databases = (names.length === 0 ? tables : names).map((table) => this.databases[table])
     const treeBytes = names.length === 0 ? LmdbEnvironment.treeBytesOf(this.databases.names) : 0
     return {
@@ -115,10 +117,12 @@ export class StateEnvironment {
   /** Opens a consistent view of the durable state. The view is valid until the scope closes. */
   get reading(): Effect.Effect<StateSnapshot, never, Scope.Scope> {
     const begin = Effect.sync(() => {
-      const transaction = this.root.useReadTransaction()
+      // An earlier read may have met a damaged page, which fails all later reads of its transaction.
+      this.root.resetReadTxn()
       // Statistics come from the current read transaction, which is this view's until the reset.
       const rowCounts = tables.map((table) => LmdbEnvironment.rowCountOf(this.databases[table]))
-      const reading = { transaction, rowCounts }
+      // Hold the transaction only now. If a failed one stayed open, lmdb-js would keep using it.
+      const reading = { transaction: this.root.useReadTransaction(), rowCounts }
       // Make later, unrelated reads start a new transaction. Without the reset, lmdb-js would reuse this
       // view's transaction and cursors for those reads.
       this.root.resetReadTxn()
