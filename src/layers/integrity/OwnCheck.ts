@@ -7,11 +7,14 @@ import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
 import type { Scanned } from "../../domain/api/CheckApi.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
 import * as PageDigests from "../../domain/integrity/PageDigests.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import * as StateScan from "../../domain/integrity/StateScan.ts"
 import * as KvMachine from "../../domain/kv/KvMachine.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
+import { tablesInOrder } from "../../domain/snapshot/SnapshotStream.ts"
 import { Counters } from "../../domain/telemetry/Counters.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Scrub } from "../../services/cleanup/Scrub.ts"
@@ -69,6 +72,20 @@ const makeScans = Effect.gen(function* () {
   /** While a caller waits, the running scan uses half of the thread. */
   let callerCount = 0
 
+  /** A copy also verifies the counts of rows. That needs one view throughout, so only a marked member does it. */
+  const canBeCopied = Effect.gen(function* () {
+    const view = yield* store.snapshot
+    for (const table of tablesInOrder) {
+      for (const pages = CopyCheck.pagesOf(view, table); ; ) {
+        const next = CopyCheck.attempt(() => pages.next())
+        if (next._tag === "Failure") return false
+        if (next.success.done) break
+        yield* Effect.sleep(sliceMillis)
+      }
+    }
+    return true
+  }).pipe(Effect.scoped)
+
   const run = Effect.gen(function* () {
     yield* Effect.mapError(store.flush, ({ message: reason }) => new NodeStopped({ reason }))
     const wasMarked = mark.current() !== undefined
@@ -87,6 +104,10 @@ const makeScans = Effect.gen(function* () {
       counters.passes.scan = { seenCount: scan.seenCount, rowCount }
       const restMillis = (nowMillis() - startedAt) * (callerCount > 0 ? 1 : restFactor)
       yield* Effect.sleep(Math.min(restMillis, restMillisMax))
+    }
+    if (scan.findings.count === 0 && Mark.isConvicted(mark.current()) && !(yield* canBeCopied)) {
+      scan.findings.add({ problem: "damaged", table: "metadata", key: StateScan.noKey })
+      mark.set("scan")
     }
     const { count: findingCount, listed: findings } = scan.findings
     if (findingCount === 0 && wasMarked) mark.clear("read", "scan")

@@ -31,7 +31,8 @@ function worldOf(seed: number, story: Name): World {
   const { below } = seededNumbers(seed ^ 0xda3a6e)
   const isMixed = story === "mixedFormats"
   const founding = {
-    isSealed: isMixed || ["otherNonce", "undecryptableEntry"].includes(story) || below(2) === 0,
+    isSealed:
+      isMixed || ["otherNonce", "strayRow", "undecryptableEntry"].includes(story) || below(2) === 0,
     level: isMixed ? Level.rowChecksums - 1 : Level.open,
     levelLimit: Level.open
   }

@@ -90,6 +90,11 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     violation: /^falseAlarm:/,
     seed: 8
   },
+  scanIgnoresCounts: {
+    edits: [edit("layers/integrity/OwnCheck", "!(yield* canBeCopied)", "false")],
+    violation: /^repair:/,
+    seed: 10
+  },
   rollbackForgotten: {
     edits: [edit("layers/engine/RollbackGuard", "isStored && !isForgotten", "false")],
     violation: /^rollback:/,

@@ -246,6 +246,13 @@ const otherNonce = Effect.fnUntraced(function* (scene: Scene) {
   scene.world.network.lateMillis.clear()
 })
 
+/** A sealed file has a row without a name. Only the count of rows shows it, and every copy fails on that. */
+const strayRow = Effect.fnUntraced(function* (scene: Scene) {
+  const name = scene.world.pick(scene.members)!
+  scene.damage.set("key", { name, table: "kv", key: "stray!", value: Buffer.alloc(40) })
+  yield* scene.ask(name, (client) => client.saveSnapshot(() => Effect.void))
+})
+
 export const stories = {
   oneMember: flipsOn("one"),
   mostMembers: flipsOn("most"),
@@ -256,7 +263,8 @@ export const stories = {
   mixedFormats,
   rolledBackVolume,
   undecryptableEntry,
-  otherNonce
+  otherNonce,
+  strayRow
 } satisfies Record<string, (scene: Scene) => Effect.Effect<void>>
 
 export type Name = keyof typeof stories
@@ -264,5 +272,5 @@ export type Name = keyof typeof stories
 /** Seeds take these in turn. The stories with the most choices come more often. */
 export const turns: ReadonlyArray<Name> = [
   ...(Object.keys(stories) as ReadonlyArray<Name>),
-  ...(["mostMembers", "oneMember", "mostMembers", "oneMember", "staleRows"] as const)
+  ...(["oneMember", "mostMembers", "oneMember", "staleRows"] as const)
 ]
