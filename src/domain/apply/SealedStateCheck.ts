@@ -38,8 +38,8 @@ export function problemOf(
 function hasSealedValue(reader: StateReader): boolean {
   let from: Uint8Array = new Uint8Array(0)
   for (let checkedCount = 0; checkedCount < valuesMax; checkedCount += pageRows) {
-    const rows = reader.range("kv", { from, limit: pageRows })
-    if (rows.some(({ value }) => isSealed(value))) return true
+    const rows = reader.range("kv", { from, limit: pageRows, isTolerant: true })
+    if (rows.some(({ damage, value }) => damage === undefined && isSealed(value))) return true
     if (rows.length < pageRows) return false
     from = Span.behind(rows.at(-1)!.key)
   }

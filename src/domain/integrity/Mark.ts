@@ -24,7 +24,7 @@ export const isConvicted = (reason: Reason | undefined): boolean =>
 export const allowsServing = (reason: Reason): boolean => !isGraver(reason, "scan")
 
 const rebuilds =
-  "it rebuilds its state once a healthy member can provide it. `sealog check` names the keys"
+  "`sealog check` names the keys. The member rebuilds its state if a healthy member can provide it, at most once a day; --rebuild-state lifts that limit"
 
 /** What `sealog status` and the web page say about a marked member. */
 export const details: Readonly<Record<Reason, string>> = {

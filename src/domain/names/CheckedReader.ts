@@ -61,7 +61,7 @@ export class CheckedReader implements StateReader {
   private *rowsIn(table: Table, range: KeyRange): Generator<Row> {
     const { from = noKey, isTolerant, until } = range
     for (const row of isTolerant ? this.tolerantRows(table, from) : this.strictRows(table, from)) {
-      if (until !== undefined && !isBelow(row.key, until)) return
+      if (until !== undefined && !isBelow(row.lost?.from ?? row.key, until)) return
       if (isTolerant && isBelow(row.key, from)) continue
       yield isTolerated(row, range) ? row : this.refuse(table)
     }
@@ -102,8 +102,8 @@ export class CheckedReader implements StateReader {
       }
     }
     for (const stored of this.rowsAround(table, from)) {
-      const row = RowChecksum.verified(table, stored)
-      if (row.damage === "head" || !isBelow(previous, row.key)) {
+      const row = stored.lost ? stored : RowChecksum.verified(table, stored)
+      if ((row.damage === "head" && !row.lost) || !isBelow(previous, row.key)) {
         if (strays.push(row) > strayRowsMax) this.refuse(table)
         continue
       }
@@ -117,13 +117,13 @@ export class CheckedReader implements StateReader {
   /** Starts at a sound row below `from`, because a misled search may have passed rows of the range. */
   private *rowsAround(table: Table, from: Uint8Array): Generator<Row> {
     const earlier: Array<Row> = []
-    for (const row of from.length === 0 ? [] : this.walk(table, from, "down")) {
+    for (const row of from.length === 0 ? [] : this.walk(table, from, "down", true)) {
       if (earlier.push(row) > strayRowsMax) this.refuse(table)
       if (isBelow(row.key, from) && RowChecksum.hasSoundHead(table, row)) break
     }
     let [shared] = earlier
     yield* earlier.reverse()
-    for (const row of this.walk(table, from, "up")) {
+    for (const row of this.walk(table, from, "up", true)) {
       // Both walks start with the same row if the search finds `from`.
       if (!shared || !isEqual(row.key, shared.key) || !isEqual(row.value, shared.value)) yield row
       shared = undefined

@@ -89,7 +89,7 @@ export class NameSealing {
 /** Returns whether a user's key has ever been written to this plaintext file. */
 export function hasHeldKey(stored: StoredReader, groupId: GroupId): boolean {
   const applied = Result.getOrUndefined(ReplicatedState.appliedOf(stored, groupId))
-  const hasRows = (table: Table) => stored.range(table, { limit: 1 }).length > 0
+  const hasRows = (table: Table) => stored.range(table, { limit: 1, isTolerant: true }).length > 0
   return (applied?.revision ?? 0) > 0 || hasRows("kv") || hasRows("history")
 }
 

@@ -167,7 +167,12 @@ export class StateFile {
   private beginChecksums(): void {
     const { groupId, stored } = this.options
     if (this.hasChecksums || this.sealing.level < Level.rowChecksums) return
-    if (StoredRows.namedTables.some((table) => stored.range(table, { limit: 1 }).length > 0)) return
+    if (
+      StoredRows.namedTables.some(
+        (table) => stored.range(table, { limit: 1, isTolerant: true }).length > 0
+      )
+    )
+      return
     this.hasChecksums = true
     if (this.writer !== undefined) this.writer.reader.hasChecksums = true
     else if (this.head === undefined) this.current = new CheckedReader(stored, groupId)

@@ -25,9 +25,14 @@ export interface StoredReader {
 /**
  * Searches for `key`, and lazily yields rows in their stored order. `up` starts at the row where the search
  * ends. `down` starts there too if that row has the key, and otherwise one row earlier. Only `up` accepts an
- * empty key. Consume the rows at once.
+ * empty key. Consume the rows at once. A tolerant walk up yields a row with `lost` for a damaged page.
  */
-export type Walk = (table: Table, key: Uint8Array, direction: "up" | "down") => Iterable<Row>
+export type Walk = (
+  table: Table,
+  key: Uint8Array,
+  direction: "up" | "down",
+  isTolerant?: boolean
+) => Iterable<Row>
 
 /** A row to write. An `undefined` value removes the row. */
 export interface StoredChange {

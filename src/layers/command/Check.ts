@@ -50,7 +50,7 @@ function conclusionOf(check: ClusterCheck): string {
   if (has("damaged")) {
     return members.every(({ result }) => result === "damaged")
       ? "No member has an undamaged state. Delete the named keys and write them again, or save the rest with `sealog kv export --skip-damaged`. See docs/operate/damage.md."
-      : "A damaged member rebuilds its state once a healthy member can provide it. Check again; if the finding stays, see docs/operate/damage.md."
+      : "A damaged member rebuilds its state if a healthy member can provide it, at most once a day. Check again; if the finding stays, see docs/operate/damage.md."
   }
   if (!isConfirmed) return "The check is incomplete: no leader has confirmed this list of members."
   if (!isClean) return "The check is incomplete, because not every member was checked."

@@ -88,7 +88,9 @@ const make = Effect.gen(function* () {
 
   const checkSlowly = Effect.gen(function* () {
     yield* scanSlowly
-    if (engine.status().role !== "Leader" || !(yield* confirmed)) return
+    if (engine.status().role !== "Leader") return
+    // A sole member has no list to confirm, and an idle node must not query the database of its log.
+    if (applied.members.byId.size > 1 && !(yield* confirmed)) return
     yield* compare(applied.members, true, () => Effect.sleep(restMillis))
   }).pipe(
     Effect.catchTag("NodeStopped", () => Effect.void),

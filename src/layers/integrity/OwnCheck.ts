@@ -72,7 +72,7 @@ const makeScans = Effect.gen(function* () {
   /** While a caller waits, the running scan uses half of the thread. */
   let callerCount = 0
 
-  /** A copy also verifies the counts of rows. That needs one view throughout, so only a marked member does it. */
+  /** A copy also verifies the counts of rows. That needs one view throughout, so a slow scan omits it. */
   const canBeCopied = Effect.gen(function* () {
     const view = yield* store.snapshot
     for (const table of tablesInOrder) {
@@ -80,7 +80,7 @@ const makeScans = Effect.gen(function* () {
         const next = CopyCheck.attempt(() => pages.next())
         if (next._tag === "Failure") return false
         if (next.success.done) break
-        yield* Effect.sleep(sliceMillis)
+        yield* Effect.yieldNow
       }
     }
     return true
@@ -105,7 +105,8 @@ const makeScans = Effect.gen(function* () {
       const restMillis = (nowMillis() - startedAt) * (callerCount > 0 ? 1 : restFactor)
       yield* Effect.sleep(Math.min(restMillis, restMillisMax))
     }
-    if (scan.findings.count === 0 && Mark.isConvicted(mark.current()) && !(yield* canBeCopied)) {
+    const isThorough = callerCount > 0 || Mark.isConvicted(mark.current())
+    if (scan.findings.count === 0 && isThorough && !(yield* canBeCopied)) {
       scan.findings.add({ problem: "damaged", table: "metadata", key: StateScan.noKey })
       mark.set("scan")
     }
@@ -160,6 +161,8 @@ const makeComparisons = Effect.gen(function* () {
   }
   return {
     CheckPage: Effect.fnUntraced(function* (request) {
+      if (engine.isRolledBack())
+        return yield* new NodeStopped({ reason: "its log went back in time" })
       const reached = yield* engine
         .appliedBeyond(Position.before(request.index))
         .pipe(RunningClock.timeout(readTimeoutMillis), Effect.option)

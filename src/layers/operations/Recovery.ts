@@ -197,7 +197,7 @@ const requireWalkable = Effect.fnUntraced(function* (directory: string, copy: st
   const signal = yield* CrashProbe.walk(resolve(copy, "state", String(generation))).pipe(
     ProgressMeter.during(`reading the state of ${directory}`)
   )
-  if (signal === undefined) return
+  if (signal === undefined || signal === "incomplete") return
   return yield* new SurvivorDamaged({
     directory,
     detail: `reading its file ends in ${signal}`,

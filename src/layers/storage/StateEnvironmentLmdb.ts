@@ -230,8 +230,8 @@ const checkFormat = (
     (): Effect.Effect<void, FormatVersionUnknown | RecordCorrupted | StateWriteFailure> => {
       const stored = readerOfTables(databases, groupId)
       const record = stored.get("meta", FormatVersion.key)
-      const isEmpty = tables.every((table) => stored.range(table, { limit: 1 }).length === 0)
-      if (record !== undefined || !isEmpty) {
+      const isEmpty = () => tables.every((table) => stored.range(table, { limit: 1 }).length === 0)
+      if (record !== undefined || !isEmpty()) {
         const isSealed = stored.get("meta", NamesRecord.key) !== undefined
         return Effect.flatMap(
           Effect.fromResult(FormatVersion.check("state", groupId, record)),

@@ -6,8 +6,10 @@ import type { GroupId } from "../../domain/Ids.ts"
 import type { StoredChange, StoredReader, StoredTable } from "../../domain/names/StoredRows.ts"
 import {
   assertKey,
+  behind,
   isEmptyRange,
   type KeyRange,
+  keyBytesMax,
   type Row,
   taken
 } from "../../domain/state/StateTransaction.ts"
@@ -67,10 +69,25 @@ export const readerOfTables = (
     transaction === undefined
       ? rowCountOf(databases[table]) === 0
       : edgeOf(table, reverse) === undefined
-  /** lmdb-js takes a key of length 0 for the end of the table, so a walk verifies that it has reached the end. */
-  function* walk(table: StoredTable, start: Uint8Array, direction: "up" | "down"): Generator<Row> {
+  /** Returns the lowest key, from `from` on, above which a walk and a search both find every row. */
+  const lowestReachable = (table: StoredTable, from: Uint8Array): Uint8Array | undefined => {
+    let lowest: Uint8Array | undefined
+    for (const { key } of rowsOf(table, { ...atEdge, reverse: true })) {
+      if (isBelow(key, from) || (lowest !== undefined && !isBelow(key, lowest))) break
+      if (databases[table].get(key, options) === undefined) break
+      lowest = key
+    }
+    return lowest
+  }
+  /** lmdb-js takes a key of length 0 for the table's end, so a walk verifies that it has reached the end. */
+  function* walk(
+    table: StoredTable,
+    start: Uint8Array,
+    direction: "up" | "down",
+    isTolerant = false
+  ): Generator<Row> {
     const reverse = direction === "down"
-    let last = start
+    let last: Uint8Array | undefined
     for (const row of rowsOf(
       table,
       start.length === 0 && !reverse ? { ...atEdge } : { start, reverse }
@@ -78,11 +95,25 @@ export const readerOfTables = (
       last = row.key
       yield row
     }
+    if (isTolerant && (reverse || isBelow(highestKey, start))) return
     const edge = edgeOf(table, !reverse)
-    const isAtEnd = edge
-      ? Buffer.compare(edge, last) !== (reverse ? -1 : 1)
-      : isEmpty(table, reverse)
-    if (!isAtEnd) throw new RecordCorrupted({ record: table, groupId, reason: "inconsistent" })
+    const order = edge && Buffer.compare(edge, last ?? start)
+    if (order === undefined ? isEmpty(table, reverse) : order !== (reverse ? -1 : 1)) return
+    if (!isTolerant) throw new RecordCorrupted({ record: table, groupId, reason: "inconsistent" })
+    const from = last === undefined ? start : behind(last)
+    const until = lowestReachable(table, behind(behind(from)))
+    const key = until === undefined ? highestKey : behind(from)
+    yield { key, value: noKey, damage: "head", lost: { from, until } }
+    if (until !== undefined) yield* rowsOf(table, { start: until })
+  }
+  function* rowsIn(
+    table: StoredTable,
+    { from = noKey, isTolerant, until }: KeyRange
+  ): Generator<Row> {
+    for (const row of walk(table, from, "up", isTolerant)) {
+      if (until !== undefined && !isBelow(row.lost?.from ?? row.key, until)) return
+      yield row
+    }
   }
   return {
     get: (table, key, bytesMax) => {
@@ -98,8 +129,7 @@ export const readerOfTables = (
         throw failureOf(error, table)
       }
     },
-    range: (table, range) =>
-      isEmptyRange(range) ? [] : taken(rowsOf(table, boundsOf(range)), range),
+    range: (table, range) => (isEmptyRange(range) ? [] : taken(rowsIn(table, range), range)),
     walk
   }
 }
@@ -113,7 +143,8 @@ const corruptionCodes: ReadonlySet<unknown> = new Set([-30797, -30796, -30787, -
 /** Without the field `start`, lmdb-js searches for the first key, and that search can skip a damaged page. */
 const atEdge: object = { start: undefined }
 
-const boundsOf = ({ from, until }: KeyRange): RangeOptions => ({
-  ...(from === undefined || from.length === 0 ? {} : { start: from }),
-  ...(until === undefined ? {} : { end: until })
-})
+const noKey: Uint8Array = new Uint8Array(0)
+/** The position of a lost range that reaches to the end of its table. */
+const highestKey: Uint8Array = new Uint8Array(keyBytesMax - 1).fill(0xff)
+
+const isBelow = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) < 0
