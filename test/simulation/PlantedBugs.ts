@@ -16,6 +16,7 @@ import type { Message } from "../../src/domain/raft/Message.ts"
 import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
 import type { Ready } from "../../src/domain/raft/Ready.ts"
 import type { Changes } from "../../src/domain/state/Changes.ts"
+import { RaftEngineReceived } from "../../src/layers/engine/PeerMessageFilter.ts"
 import { type Caller, MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import { clusterId } from "../support/TestCluster.ts"
@@ -26,7 +27,7 @@ import * as PlantedGateBugs from "./PlantedGateBugs.ts"
 import * as PlantedNameBugs from "./PlantedNameBugs.ts"
 import * as PlantedNonceBugs from "./PlantedNonceBugs.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"
-import { type Method, patched } from "./PlantedServices.ts"
+import { both, type Method, patched } from "./PlantedServices.ts"
 import { inLog, inState } from "./PlantedStores.ts"
 import * as PlantedWatchBugs from "./PlantedWatchBugs.ts"
 import * as PlantedWriterBugs from "./PlantedWriterBugs.ts"
@@ -169,7 +170,11 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
       } as Deliver & Method
   ),
   /** A member forgets how often the directories of others were opened, so it accepts an old copy. */
-  acceptsOldCopy: patched<Method>(MemoryNetwork, "seenOf", () => (() => undefined) as Method),
+  acceptsOldCopy: both(
+    patched<Method>(MemoryNetwork, "seenOf", () => (() => undefined) as Method),
+    // The copy's own guard is a second defence.
+    patched<Method>(RaftEngineReceived, "isRolledBack", () => (() => false) as Method)
+  ),
   /** A member accepts a caller that claims to have joined recently, although no member has signed for it. */
   hearsAnyNewcomer: patched<Method>(
     MemoryNetwork,

@@ -31,7 +31,8 @@ const crashSignals: ReadonlySet<unknown> = new Set([
 /**
  * The child's program. It is text, so that it needs no file of its own in a bundle. It reads every row, and
  * changes nothing: its write, which reads the list of free pages, is aborted. It copies each value, because a
- * damaged length crashes only a reader that touches the bytes.
+ * damaged length crashes only a reader that touches the bytes. The map reaches beyond any such length, so
+ * that the copy cannot succeed by reading other memory.
  */
 const program = `
 const [, lmdb, path] = process.argv
@@ -39,8 +40,9 @@ const { ABORT, open } = require(lmdb)
 const options = { keyEncoding: "binary", encoding: "binary" }
 const say = (word) => require("node:fs").writeSync(1, word)
 const attempt = (work) => { try { work() } catch { root.resetReadTxn() } }
+const mapSize = require("node:fs").statSync(path + "/data.mdb").size + 2 ** 33
 say("walking")
-const root = open({ path, noSubdir: false, maxDbs: 64, overlappingSync: false, ...options })
+const root = open({ path, mapSize, noSubdir: false, maxDbs: 64, overlappingSync: false, ...options })
 for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
   const table = root.openDB({ name: String(key).replace("\\0", ""), create: false, ...options })
   const { entryCount } = table.getStats()

@@ -90,7 +90,7 @@ export const readerOfTables = (
     let last: Uint8Array | undefined
     for (const row of rowsOf(
       table,
-      start.length === 0 && !reverse ? { ...atEdge } : { start, reverse }
+      start.length === 0 && !reverse ? { ...atEdge } : { ...atEdge, start, reverse }
     )) {
       last = row.key
       yield row
@@ -140,8 +140,11 @@ export const readerOfTables = (
  */
 const corruptionCodes: ReadonlySet<unknown> = new Set([-30797, -30796, -30787, -30782])
 
-/** Without the field `start`, lmdb-js searches for the first key, and that search can skip a damaged page. */
-const atEdge: object = { start: undefined }
+/**
+ * Without the field `start`, lmdb-js searches for the first key, and that search can skip a damaged page.
+ * Without the field `end`, a walk down leaves out the key 0x00.
+ */
+const atEdge: object = { start: undefined, end: undefined }
 
 const noKey: Uint8Array = new Uint8Array(0)
 /** The position of a lost range that reaches to the end of its table. */

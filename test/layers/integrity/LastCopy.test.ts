@@ -71,6 +71,7 @@ describe.each([
         yield* Effect.forEach(keys, (key) => put(key, "v".repeat(200)), {
           concurrency: "unbounded"
         })
+        expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
       }).pipe(on(directory))
       const file = join(directory, "state/0/data.mdb")
       const bytes = readFileSync(file)

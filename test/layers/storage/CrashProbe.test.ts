@@ -102,6 +102,26 @@ it.live.each([9, 150, 255])(
     })
 )
 
+it.live("a walk finds no damage in any small sound table", () =>
+  Effect.gen(function* () {
+    const { empty: kv } = (yield* (yield* setUp).open).tables
+    const { walk } = readerOfTables({ kv } as Databases, groupId)
+    const keys = [[0], [0, 0], [1], [255]].map((bytes) => Buffer.from(bytes))
+    for (let subset = 0; subset < 2 ** keys.length; subset++) {
+      const stored = keys.filter((_, at) => (subset >> at) & 1)
+      yield* Effect.promise(() =>
+        Promise.all(keys.map((key) => (stored.includes(key) ? kv.put(key, key) : kv.remove(key))))
+      )
+      for (const start of keys) {
+        const seen = (direction: "up" | "down") =>
+          [...walk!("kv", start, direction)].map(({ key }) => Buffer.from(key))
+        expect(seen("up")).toEqual(stored.filter((key) => key.compare(start) >= 0))
+        expect(seen("down").reverse()).toEqual(stored.filter((key) => key.compare(start) <= 0))
+      }
+    }
+  })
+)
+
 it.live("a table whose name is damaged does not open as an empty table", () =>
   Effect.gen(function* () {
     const { file, open } = yield* setUp
