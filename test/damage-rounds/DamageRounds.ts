@@ -60,7 +60,8 @@ const makeStage = Effect.fnUntraced(function* ({ isPlanted, seed }: Options) {
     NODE_COMPILE_CACHE: join(directory, "cache"),
     SEALOG_BEGIN_IN_PLAINTEXT: `${!isEncrypted}`
   }
-  // A crash must leave no core file. The optimizing compiler would cost more than it saves in such short lives.
+  // A crash must leave no core file. The optimizing compiler would cost more than it saves in such short
+  // lives.
   const launch = { environment, wrapper: ["sh", "-c", 'ulimit -c 0; exec "$0" --max-opt=1 "$@"'] }
   const cluster = yield* Cluster.start({ directory, names, kekFile, launch })
   yield* cluster.leader
@@ -175,7 +176,9 @@ const readAllAt = ({ owners }: Stage, { client, name }: Member) =>
     Cluster.until(`read at ${name}`, Effect.as(owner.readAll(client), true))
   )
 
-/** Returns the victim's last end if it does not become healthy. Clients meet the damage before a check does. */
+/**
+ * Returns the victim's last end if it does not become healthy. Clients meet the damage before a check does.
+ */
 const recover = (stage: Stage, victim: Member, other: Member) =>
   Effect.gen(function* () {
     const supervisor = yield* Effect.forkChild(supervise(stage, victim))

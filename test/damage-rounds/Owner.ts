@@ -1,6 +1,6 @@
 /**
- * The only client of the keys under one prefix. It makes one call at a time, and its session applies each write
- * once. So it knows the exact answer to every call, including the revisions.
+ * The only client of the keys under one prefix. It makes one call at a time, and its session applies each
+ * write once. So it knows the exact answer to every call, including the revisions.
  */
 import * as Effect from "effect/Effect"
 import type { Revision } from "../../src/domain/Ids.ts"

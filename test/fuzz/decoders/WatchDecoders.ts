@@ -2,6 +2,7 @@
 import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
 import * as KeyDates from "../../../src/domain/encryption/KeyDates.ts"
 import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
+import * as RevisionCommand from "../../../src/domain/kv/RevisionCommand.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import type { LeaseCommand } from "../../../src/domain/lease/LeaseCommand.ts"
 import * as LeaseCommands from "../../../src/domain/lease/LeaseCommand.ts"
@@ -58,6 +59,14 @@ export const decoders: ReadonlyArray<Decoder> = [
     refusals,
     decode: HistoryCommand.decode,
     encode: HistoryCommand.encode
+  }),
+  codec({
+    name: "revision-command",
+    modules: ["domain/kv/RevisionCommand.ts"],
+    seeds: [RevisionCommand.encode({ _tag: "RaiseRevision", atLeast: revision(10 ** 9) })],
+    refusals,
+    decode: RevisionCommand.decode,
+    encode: RevisionCommand.encode
   }),
   codec({
     name: "history-record",

@@ -1,4 +1,6 @@
-/** Bugs in finding and repairing damage, planted as in `PlantedFaults`. Proof: `PlantedDamageBugs.test.ts`. */
+/**
+ * Bugs in finding and repairing damage, planted as in `PlantedFaults`. Proof: `PlantedDamageBugs.test.ts`.
+ */
 import type { Edit, PlantedFault } from "../operators/PlantedFaults.ts"
 
 const edit = (file: string, from: string, to: string): Edit => ({ file: `${file}.ts`, from, to })

@@ -1,4 +1,6 @@
-/** What every run with damage has: a supervisor, clients, checks, and the invariants of a repair (SPEC §26). */
+/**
+ * What every run with damage has: a supervisor, clients, checks, and the invariants of a repair (SPEC §26).
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,6 +1,7 @@
 /**
- * The invariant `falseAlarm` (SPEC §26): no member with a healthy disk is marked, or stops voting because of a
- * rollback. An alarm is reported at the end of a run, so that it never hides the violation that caused it.
+ * The invariant `falseAlarm` (SPEC §26): no member with a healthy disk is marked, or stops voting because
+ * of a rollback. An alarm is reported at the end of a run, so that it never hides the violation that caused
+ * it.
  */
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
 import { type Swap, seen } from "../../support/SwappedLayers.ts"
