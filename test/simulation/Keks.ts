@@ -23,9 +23,9 @@ export const sourceOf = (value: () => number): Layer.Layer<KekProvider> =>
   })
 
 /** Provides each KEK in turn, for a node that runs from a copy whose KEK is unknown. */
-export const anyOf = (): Layer.Layer<KekProvider> => {
+export const anyOf = (order = values): Layer.Layer<KekProvider> => {
   let loadCount = 0
-  return sourceOf(() => values[loadCount++ % values.length]!)
+  return sourceOf(() => order[loadCount++ % order.length]!)
 }
 
 export const kekOf = (value: number): KeyEncryptionKey => keks[values.indexOf(value)]!

@@ -58,7 +58,8 @@ export const restores = Effect.fnUntraced(function* ({ disk, left: survivor, see
   const cutOff = Node.replicaKv({ nodeName }).pipe(
     Layer.provideMerge(Layer.mergeAll(TransportNone.cutOff, AdmissionAlone.layer())),
     Layer.provideMerge(NodeMemory.stores({ disk: survivor })),
-    Layer.provide(anyOf()),
+    // Without slots, the first KEK that a node loads wraps its backup, so it must be the original KEK.
+    Layer.provide(anyOf(values.toReversed())),
     Layer.provideMerge(parts)
   )
   const saved = yield* Effect.gen(function* () {

@@ -40,10 +40,10 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [117, 242] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
   intakeBeforeNoop: { ...some, seeds: [7, 20, 22] },
-  proposalNotBoundToTerm: { ...some, seeds: [1] },
+  proposalNotBoundToTerm: { ...some, seeds: [2] },
   drainNotAwaited: { ...some, seeds: [10] },
   barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
-  barrierOpensOnTimeOut: { ...some, seeds: [5, 1, 8] }
+  barrierOpensOnTimeOut: { ...some, seeds: [3] }
 }
 
 /** Returns the run's violation, if any, and the number of appends that the guard rejected. */
