@@ -40,6 +40,8 @@ class Crashed extends Context.Service<
       const before = yield* RpcClientSocket.connect(first.endpoint)
       yield* before.enableStorageEnvelope
       yield* before.enableRaftEnvelope
+      // The change of the node's key ends with an entry, which must not come after the two puts.
+      while ((yield* before.encryptionStatus).isKeyChangePending) yield* Effect.sleep(50)
       yield* stop(first, "SIGTERM")
       yield* replace(`${state}-old`, state)
 

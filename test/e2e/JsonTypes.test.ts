@@ -81,6 +81,7 @@ const sampleKeys = Effect.fnUntraced(function* ({ ask, directory, follow }: Samp
   yield* ask("KvRange", "kv range --all --limit 1")
   yield* ask("KvRange", "kv range --keys-only")
   yield* ask("KvCount", "kv range --count")
+  yield* ask("Check", "check")
   yield* ask("KvExport", "kv export --out $/export")
   const deletion = yield* ask("KvDelete", "kv delete a")
   yield* follow("KvWatch", `kv watch --revision ${deletion.revision}`)
