@@ -41,7 +41,7 @@ class Crashed extends Context.Service<
       yield* before.enableStorageEnvelope
       yield* before.enableRaftEnvelope
       // The change of the node's key ends with an entry, which must not come after the two puts.
-      while ((yield* before.encryptionStatus).isKeyChangePending) yield* Effect.sleep(50)
+      yield* first.said(/event=PhaseEntered.*event=MembershipChanged/s)
       yield* stop(first, "SIGTERM")
       yield* replace(`${state}-old`, state)
 
