@@ -31,7 +31,7 @@ function partsOf(chunks: ReadonlyArray<Uint8Array>): Array<string> {
   for (const { bytes, isDirect } of chunks.flatMap((chunk) =>
     splitter.split(collector.add(chunk))
   )) {
-    const text = Buffer.from(bytes).toString("hex")
+    const text = bytes.length === 0 ? "" : Buffer.from(bytes).toString("hex")
     if (isDirect) texts.push(text, "")
     else texts[texts.length - 1] += text
   }
