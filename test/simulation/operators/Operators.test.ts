@@ -18,7 +18,8 @@ it("two operators get true answers under faults", async ({ onTestFinished }) => 
   const thread = threadOf()
   onTestFinished(() => thread.end())
   const findings = await findingsOf(
-    Array.from({ length: 25 }, (_, at) => at + 1),
+    // Most changes of the KEK are interrupted. With the last seed, one reaches its end.
+    [...Array.from({ length: 25 }, (_, at) => at + 1), 47],
     [thread]
   )
   expect(findings.flatMap((finding) => failureOf(finding) ?? [])).toEqual([])
