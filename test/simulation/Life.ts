@@ -29,7 +29,7 @@ export class Life {
       founders: this.names,
       seed,
       settings,
-      kekOf: anyOf,
+      kekOf: () => anyOf(),
       makeDisk: (name) => disks.find((disk) => disk.name === name)!
     })
     // Delays make time pass even if two nodes that cannot agree answer each other forever.
