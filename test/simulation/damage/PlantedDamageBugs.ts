@@ -15,7 +15,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   checksumOmitsKey: {
     edits: [edit("domain/names/RowChecksum", "input.set(key, 5)", "input.fill(0, 5)")],
     violation: /^(I6|I10):/,
-    seed: 5
+    seed: 200
   },
   limitsCountChecksums: {
     edits: [
@@ -48,7 +48,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       )
     ],
     violation: /^(falseAlarm|halt):/,
-    seed: 62
+    seed: 242
   },
   silenceAgrees: {
     edits: [edit("layers/integrity/IntegrityLive", ': "notChecked"', ': "clean"')],
@@ -61,7 +61,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       edit("domain/snapshot/SnapshotChunks", "reading !== undefined", "false")
     ],
     violation: /^I6:/,
-    seed: 5
+    seed: 35
   },
   rebuildLosesTail: {
     edits: [edit("layers/storage/LogPrefix", "(hasConflict ?", "(hasConflict || hasMark() ?")],

@@ -21,7 +21,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   kekCheckedInMemory: {
     edits: [{ file: "layers/encryption/KeystoreLive.ts", from: "proveFromSource:", to: "unused:" }],
     violation: /^restart: .* removes the KEK/,
-    seed: 32
+    seed: 47
   },
   levelRisesUnreported: {
     edits: [
@@ -32,7 +32,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^refusal: UpgradeFinish/,
-    seed: 142
+    seed: 177
   },
   removalNotResumed: {
     edits: [{ file: "layers/encryption/SlotChange.ts", from: "exposure.isPresent()", to: "false" }],
@@ -44,12 +44,12 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
     ],
     violation: /^fingerprint/,
-    seed: 104
+    seed: 194
   },
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
     violation: /was replaced, although/,
-    seed: 108
+    seed: 123
   },
   learnerNotResumed: {
     edits: [
@@ -67,7 +67,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "domain/members/Administration.ts", from: "newcomer.learner !== true &&", to: "" }
     ],
     violation: /was to stay a learner/,
-    seed: 23
+    seed: 173
   },
   removalWithoutProbe: {
     edits: [
@@ -78,7 +78,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: MemberRemove/,
-    seed: 33
+    seed: 58
   },
   compromisedKeysNotMarked: {
     edits: [
@@ -132,7 +132,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsLogTail: {
     edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],
     violation: /^erasure: .* holds /,
-    seed: 1_000_005
+    seed: 1_000_010
   },
   purgeSkipsLearner: {
     edits: [
@@ -143,7 +143,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^erasure: .*n4 still has its old/,
-    seed: 1_000_005
+    seed: 1_000_010
   },
   statusHidesPurge: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
@@ -153,7 +153,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   statusHidesEncryption: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
     violation: /^status: it passes/,
-    seed: 31
+    seed: 81
   },
   scrubWithoutCatchUp: {
     edits: [
@@ -164,6 +164,6 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: ScrubMember/,
-    seed: 271
+    seed: 676
   }
 }
