@@ -6,7 +6,7 @@ import * as Result from "effect/Result"
 import * as ReplicatedState from "../apply/ReplicatedState.ts"
 import type { Reading } from "../apply/SealedValueStore.ts"
 import { RecordCorrupted } from "../bytes/Errors.ts"
-import type { LogIndex, Revision } from "../Ids.ts"
+import type { GroupId, LogIndex, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import { behind, keyBytesMax, type Row, type StateReader } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
@@ -72,7 +72,7 @@ export class StateScan {
     const isFirst = this.firstRevision === undefined
     if (
       reading === undefined ||
-      (isFirst && !unlessDamaged(() => hasSoundMetadata(reader, reading)))
+      (isFirst && !unlessDamaged(() => hasSoundMetadata(reader, reading.groupId)))
     ) {
       this.findings.add({ problem: "damaged", table: "metadata", key: noKey })
     }
@@ -117,7 +117,7 @@ const isInPlace = (reader: StateReader, table: RowCheck.CheckedTable, { key }: R
   unlessDamaged(() => reader.get(table, key, 1)) !== undefined
 
 /** An optional record with a damaged key looks absent, so every stored row must have been loaded. */
-function hasSoundMetadata(reader: StateReader, { groupId }: Opening): boolean {
+export function hasSoundMetadata(reader: StateReader, groupId: GroupId): boolean {
   const state = Result.getOrUndefined(ReplicatedState.load(reader, groupId))
   if (state === undefined) return false
   let loadedCount = 0

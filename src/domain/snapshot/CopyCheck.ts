@@ -8,7 +8,9 @@ import type { ReplicatedState } from "../apply/ReplicatedState.ts"
 import type { Reading } from "../apply/SealedValueStore.ts"
 import { RecordCorrupted } from "../bytes/Errors.ts"
 import type { KeyLookup } from "../encryption/Envelope.ts"
+import type { GroupId } from "../Ids.ts"
 import * as RowCheck from "../integrity/RowCheck.ts"
+import { hasSoundMetadata } from "../integrity/StateScan.ts"
 import { behind, type Row, type StateReader, type Table } from "../state/StateTransaction.ts"
 import { Counters } from "../telemetry/Counters.ts"
 import { StateDamaged } from "./Errors.ts"
@@ -30,6 +32,12 @@ export function readingOf(
 export function requireSound(table: Table, row: Row, reading: Reading): void {
   if (RowCheck.isSound(table, row, reading)) return
   throw new StateDamaged({ detail: `a row of the table ${table} fails its check` })
+}
+
+/** Throws `StateDamaged` if one of the records is damaged that {@link requireSound} cannot judge alone. */
+export function requireSoundMetadata(reader: StateReader, groupId: GroupId): void {
+  if (hasSoundMetadata(reader, groupId)) return
+  throw new StateDamaged({ detail: "a record of the metadata fails its check" })
 }
 
 /** A state that does not change while it is read. */

@@ -20,6 +20,7 @@ import type { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import { tablesInOrder } from "../../domain/snapshot/SnapshotStream.ts"
 import { StateCopy, type Verify } from "../../domain/snapshot/StateCopy.ts"
 import type { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
+import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
@@ -101,7 +102,8 @@ const copyBulk = Effect.fnUntraced(function* (
 const finishCopy = Effect.fnUntraced(function* (
   copy: StateCopy,
   staging: Staging,
-  sourceGeneration: StateGeneration
+  sourceGeneration: StateGeneration,
+  verifyCopy: (reader: StateReader) => void
 ) {
   const log = yield* RaftLogStore
   const store = yield* StateStore
@@ -109,7 +111,8 @@ const finishCopy = Effect.fnUntraced(function* (
     return yield* Effect.fail<Replaced>({ _tag: "Replaced" })
   }
   while (copy.notedCount > 0) yield* staging.write(yield* read(() => copy.again()))
-  yield* staging.complete
+  const reader = yield* staging.complete
+  yield* read(() => verifyCopy(reader))
   yield* store.install(staging, log.replaceState(staging.generation))
 })
 
@@ -144,7 +147,9 @@ const scrubState = Effect.fnUntraced(function* (
     ({ _tag }) => _tag === "StateDamaged" && log.snapshotPointer().generation !== sourceGeneration,
     () => Effect.fail<Replaced>({ _tag: "Replaced" })
   )
-  const rest = finishCopy(copy, staging, sourceGeneration).pipe(
+  const verifyCopy = (reader: StateReader) =>
+    verify && CopyCheck.requireSoundMetadata(reader, groupId)
+  const rest = finishCopy(copy, staging, sourceGeneration, verifyCopy).pipe(
     Effect.provideService(RaftLogStore, log),
     Effect.provideService(StateStore, store),
     // `betweenRounds` stops the node if its effect fails. Only a failed write should stop the node, so return

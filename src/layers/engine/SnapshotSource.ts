@@ -76,6 +76,8 @@ export const open = (
       setMark
     )
     if (state === undefined || state.applied.index === 0) return undefined
+    const metadata = CopyCheck.attempt(() => CopyCheck.requireSoundMetadata(reader, groupId))
+    yield* Effect.tapError(Effect.fromResult(metadata), setMark)
     const { applied, members, sidecar } = state
     const { index, revision, term } = applied
     const of = { ceiling: index, cutover: sidecar.raftEnvelopeCutoverIndex, term }

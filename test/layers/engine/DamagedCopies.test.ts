@@ -73,6 +73,33 @@ describe.each([11, 12])("at level %i", (level) => {
     })
   )
 
+  it.effect.each(["writers", "sidecar"] as const)(
+    "a snapshot and a scrub stop at a damaged record of %s",
+    (table) =>
+      Effect.gen(function* () {
+        const {
+          cluster,
+          followers: [name],
+          marks
+        } = yield* encrypted(level)
+        const store = yield* cluster.on(name, StateStore)
+        store.transact((transaction) => transaction.put(table, Buffer.of(0x41), Buffer.alloc(20)))
+        yield* store.flush
+        const copies: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
+          cluster.on(name, send),
+          cluster.on(
+            name,
+            Scrub.use(({ run }) => run({ again: true }))
+          )
+        ]
+        for (const copy of copies) {
+          marks.clear()
+          expect(String(yield* inTime(Effect.flip(copy)))).toContain("damaged")
+          expect([...marks]).toEqual([name])
+        }
+      })
+  )
+
   it.effect("a convicted member sends no snapshot, but saves a backup of sound rows", () =>
     Effect.gen(function* () {
       const { cluster, leader, marks } = yield* encrypted(level)
