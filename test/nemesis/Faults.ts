@@ -66,7 +66,9 @@ export class Faults {
   private target({ draw, isOfLeader, kind }: Fault): Effect.Effect<string | undefined> {
     return Effect.map(this.context.operator.leader, (leader) => {
       // Removals can pile up, and a cluster refuses to remove its last voter.
-      const staying = this.context.nodes.names().filter((name) => !this.leaving.has(name))
+      const staying = this.context.nodes
+        .names()
+        .filter((name) => !this.leaving.has(name as Place["nodeName"]))
       if (kind === "replace" && staying.length < 2) return undefined
       // A transfer targets the new leader, so the current leader is not a candidate.
       const candidates = this.free().filter((name) =>
