@@ -1,6 +1,7 @@
 /** Both ends of TCP connections, for testing what sits between them. Each end records what it receives. */
 import { connect, createServer, type Server, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
+import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 
 /** Mutable: one end of a connection. */
 export class SocketEnd {
@@ -73,10 +74,14 @@ export const connecting = (address: { readonly host: string; readonly port: numb
     ({ socket }) => Effect.sync(() => socket.destroy())
   )
 
-/** Checks the condition on every turn of the event loop until it holds. */
+/** Checks the condition on every turn of the event loop until it holds. Dies if that takes too long. */
 export const until = (condition: () => boolean) =>
-  Effect.promise(async () => {
-    while (!condition()) await turn()
+  Effect.promise(async (signal) => {
+    const deadline = performance.now() + hangMillis
+    while (!signal.aborted && !condition()) {
+      if (performance.now() > deadline) throw new Error(`this never became true: ${condition}`)
+      await turn()
+    }
   })
 
 /** Waits for `count` turns of the event loop, so that local sockets can make progress. */

@@ -77,7 +77,8 @@ const watching = Effect.fnUntraced(function* ({ ask }: RpcConnection.RpcConnecti
 /** Opens watches on a bare socket, and collects the messages that arrive after their first marks. */
 const bareWatchers = Effect.fnUntraced(function* (
   to: Effect.Success<typeof served>["to"],
-  count: number
+  count: number,
+  spanOf: (id: number) => unknown = () => span
 ) {
   const client = yield* UnreadingClient.connecting(to)
   const [collector, splitter] = [new FrameCollector(), new DirectMessage.Splitter()]
@@ -92,7 +93,7 @@ const bareWatchers = Effect.fnUntraced(function* (
   })
   client.socket.resume()
   for (let directId = 1; directId <= count; directId++)
-    client.request("Watch", { span, directId }, 1)
+    client.request("Watch", { span: spanOf(directId), directId }, 1)
   yield* Sockets.until(() => messages.length === count)
   messages.length = 0
   const acknowledge = (...ids: ReadonlyArray<number>) =>
@@ -154,14 +155,11 @@ describe("watchers on the direct path", () => {
   it.live("stay within the budget of a connection that does not read, and free it", () =>
     Effect.gen(function* () {
       const { depths, put, to } = yield* served
-      const { client } = yield* bareWatchers(to, 300)
+      // Watchers of one span could share one message, which would fit into the socket's buffers.
+      const ownSpan = (id: number) => ({ _tag: "Between", from: key, until: Buffer.from(`k${id}`) })
+      const { client } = yield* bareWatchers(to, 300, ownSpan)
       client.socket.pause()
-      // Each watcher that the group serves needs only one frame more to fill its window.
       yield* put(new Uint8Array(Limits.valueBytesMax))
-      yield* put(new Uint8Array(Limits.valueBytesMax))
-      for (let id = 1; id <= 300; id++) {
-        client.socket.write(DirectMessage.encode({ _tag: "Acknowledgement", ids: [id, id] }))
-      }
       yield* Sockets.until(() => depths.answerBytes() > 4 * Limits.mebibyte)
       assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
       client.kill()
