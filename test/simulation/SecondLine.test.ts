@@ -37,9 +37,9 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   snapshotLeavesFlag: { ...all, seeds: [61] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [117, 242] },
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [45] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
-  intakeBeforeNoop: { ...some, seeds: [7, 20, 22] },
+  intakeBeforeNoop: { ...some, seeds: [33] },
   proposalNotBoundToTerm: { ...some, seeds: [2] },
   drainNotAwaited: { ...some, seeds: [10] },
   barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },

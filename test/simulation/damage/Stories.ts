@@ -203,6 +203,8 @@ const undecryptableEntry = Effect.fnUntraced(function* (scene: Scene) {
   const { index } = world.cluster.applier(victim).position
   const record = disk.entries.get(index)!
   const entry = Result.getOrThrow(EntryRecord.decode(groupId, index, Buffer.from(record)))
+  // Other entries are not sealed. With a new checksum, a change to one of them would be a forgery.
+  if (entry.kind !== "normal") return
   entry.data[entry.data.length - 1]! ^= 1
   const store = (bytes: Buffer) =>
     Effect.sync(() => {
