@@ -5,10 +5,7 @@
 import type { Caught } from "./Catching.ts"
 
 export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
-  votesTwice: [
-    { seed: 10, nodes: 3, invariant: "I1" },
-    { seed: 64, nodes: 3, invariant: "I1" }
-  ],
+  votesTwice: [{ seed: 2, nodes: 3, invariant: "I1" }],
   votesForAnyLog: [{ seed: 2, nodes: 3, invariant: "I3" }],
   appendsWithoutMatch: [
     { seed: 175, nodes: 3, invariant: "I2" },
@@ -26,14 +23,10 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 46, nodes: 3, invariant: "I4" },
     { seed: 54, nodes: 3, invariant: "I4" }
   ],
-  commitsEarlierTerms: [{ seed: 10, nodes: 3, invariant: "I3" }],
+  commitsEarlierTerms: [{ seed: 36, nodes: 3, invariant: "I3" }],
   ignoresOutgoingVoters: [{ seed: 20, nodes: 3, invariant: "I4" }],
-  refusesWithoutCommitted: [{ seed: 3, nodes: 3, invariant: "liveness" }],
-  learnsCommittedOfAnyTerm: [
-    { seed: 119, nodes: 3, invariant: "I5" },
-    { seed: 60, nodes: 3, invariant: "I5" },
-    { seed: 124, nodes: 3, invariant: "I5" }
-  ],
+  refusesWithoutCommitted: [{ seed: 2, nodes: 3, invariant: "liveness" }],
+  learnsCommittedOfAnyTerm: [{ seed: 45, nodes: 3, invariant: "I5" }],
   guardOff: [
     { seed: 10, nodes: 3, invariant: "I7" },
     { seed: 12, nodes: 3, invariant: "I7" },
@@ -65,10 +58,10 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 36, nodes: 3, invariant: "I7" },
     { seed: 35, nodes: 3, invariant: "I7" }
   ],
-  intakeBeforeNoop: [{ seed: 20, nodes: 3, invariant: "I12" }],
-  proposalNotBoundToTerm: [{ seed: 1, nodes: 3, invariant: "I12" }],
-  drainNotAwaited: [{ seed: 16, nodes: 3, invariant: "I12" }],
-  barrierLetsUsersIn: [{ seed: 5, nodes: 3, invariant: "I12" }],
+  intakeBeforeNoop: [{ seed: 33, nodes: 3, invariant: "I12" }],
+  proposalNotBoundToTerm: [{ seed: 2, nodes: 3, invariant: "I12" }],
+  drainNotAwaited: [{ seed: 4, nodes: 3, invariant: "I12" }],
+  barrierLetsUsersIn: [{ seed: 4, nodes: 3, invariant: "I12" }],
   barrierOpensOnTimeOut: [
     { seed: 18, nodes: 3, invariant: "I12" },
     { seed: 10, nodes: 3, invariant: "I12" }
@@ -162,7 +155,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 11, nodes: 3, invariant: "epochs" },
     { seed: 38, nodes: 3, invariant: "epochs" }
   ],
-  reusedProposalId: [{ seed: 12, nodes: 3, invariant: "linearizable" }],
+  reusedProposalId: [{ seed: 1, nodes: 3, invariant: "linearizable" }],
   wakesNobody: [
     { seed: 7, nodes: 3, invariant: "watch" },
     { seed: 31, nodes: 3, invariant: "watch" }
@@ -199,7 +192,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 19, nodes: 3, invariant: "names" },
     { seed: 6, nodes: 3, invariant: "names" }
   ],
-  sweepEndsAtOnce: [{ seed: 7, nodes: 3, invariant: "names" }],
+  sweepEndsAtOnce: [{ seed: 6, nodes: 3, invariant: "names" }],
   hearsAnyKey: [
     { seed: 23, nodes: 3, invariant: "I5" },
     { seed: 10, nodes: 3, invariant: "I3" },
@@ -210,7 +203,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 23, nodes: 3, invariant: "I5" },
     { seed: 10, nodes: 3, invariant: "I3" }
   ],
-  acceptsOldCopy: [{ seed: 26, nodes: 3, invariant: "I4" }],
+  acceptsOldCopy: [{ seed: 20, nodes: 3, invariant: "I4" }],
   hearsAnyNewcomer: [
     { seed: 19, nodes: 3, invariant: "I3" },
     { seed: 6, nodes: 3, invariant: "I5" }
@@ -220,10 +213,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 22, nodes: 3, invariant: "I3" },
     { seed: 31, nodes: 3, invariant: "I3" }
   ],
-  forgetsVote: [
-    { seed: 47, nodes: 3, invariant: "I1" },
-    { seed: 58, nodes: 3, invariant: "I1" }
-  ],
+  forgetsVote: [{ seed: 1, nodes: 3, invariant: "I1" }],
   answersBeforeSync: [
     { seed: 5, nodes: 3, invariant: "I4" },
     { seed: 29, nodes: 3, invariant: "I4" },
@@ -284,7 +274,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 19, nodes: 3, invariant: "linearizable" },
     { seed: 36, nodes: 3, invariant: "linearizable" }
   ],
-  deletesAnotherKey: [{ seed: 2, nodes: 3, invariant: "linearizable" }],
+  deletesAnotherKey: [{ seed: 4, nodes: 3, invariant: "linearizable" }],
   snapshotWithoutSessions: [
     { seed: 21, nodes: 3, invariant: "I6" },
     { seed: 3, nodes: 3, invariant: "I6" },
