@@ -22,7 +22,7 @@ const usual: ReadonlyArray<string> = [
   "test/examples/Cutover.test.ts",
   // One test for each main command.
   "test/e2e/{Access,EncryptionEnable,HttpGateway,Kv,Leases,Log,Members}.test.ts",
-  "test/e2e/{OpenLevel,Recover,Report,RotateKek,Serve,Snapshot,Unfinished}.test.ts"
+  "test/e2e/{LevelLimit,Recover,Report,RotateKek,Serve,Snapshot,Unfinished}.test.ts"
 ]
 
 /** Released data and programs, the package, and security. */

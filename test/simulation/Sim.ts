@@ -138,7 +138,7 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
       program.pipe(
         Effect.provideService(Clock.Clock, this),
         // Also allow the level whose format this release may still change.
-        Effect.provideService(LevelLimit, Level.open),
+        Effect.provideService(LevelLimit, Level.newest),
         Effect.provideService(Random.Random, {
           nextIntUnsafe: () => this.numbers.below(2 ** 31),
           nextDoubleUnsafe: () => this.numbers.next()

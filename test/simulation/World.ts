@@ -201,7 +201,7 @@ export class World {
       }
       return raft
     }
-    const { isSealed = false, levelLimit = Level.open } = this.program.founding ?? {}
+    const { isSealed = false, levelLimit = Level.newest } = this.program.founding ?? {}
     const starting = this.cluster
       .start(name)
       .pipe(

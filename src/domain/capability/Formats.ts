@@ -28,7 +28,7 @@ export const ofLevel = (level: number): ReadonlyArray<Format> => [
 
 /** The newest version of each format that this release supports, by format id. */
 export const own: ReadonlyMap<number, number> = new Map(
-  [...formats, ...ofLevel(Level.open)].map(({ id, version }) => [id, version])
+  [...formats, ...ofLevel(Level.newest)].map(({ id, version }) => [id, version])
 )
 
 /**

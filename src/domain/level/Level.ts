@@ -20,8 +20,7 @@
  * 11. The remaining time of leases and the creation dates of data keys are stored. The names of keys are
  *     encrypted in new state files.
  * 12. A learner's record says whether the learner is to become a voter. The rows of new state files have
- *     checksums.
- *     Deleted data can be purged.
+ *     checksums. Deleted data can be purged, an import can raise the revision, and keys can have deadlines.
  *
  * Shape of the command: `0x07 ‖ 0x01 ‖ level(1) ‖ count(2)`, then `memberId(8) ‖ pin(32)` for each member, in
  * ascending order. Numbers in parentheses are sizes in bytes. The command lists every member's pin, because
@@ -34,16 +33,10 @@ import * as PinTable from "../peer/PinTable.ts"
 /** The lowest level, which has the formats of the first release. */
 export const first = 1
 /**
- * The newest level whose formats are final. New clusters start at this level, and `upgrade finish` raises
+ * The highest level that this release supports. New clusters start at this level, and `upgrade finish` raises
  * older clusters to it.
  */
-export const newest = 11
-/**
- * The highest level that this code implements. A level above {@link newest} is still in development. Only
- * tests use such a level (`LevelLimit`), because later code might be unable to read data written at that
- * level.
- */
-export const open = 12
+export const newest = 12
 /**
  * Every release that supports level 2 (`pinned`) also supports the levels up to this one. A cluster at
  * level 2 or above can therefore be raised to `commonToPinned` even while a member is unreachable and cannot
@@ -98,6 +91,9 @@ export const purge = 12
 
 /** At this level or higher, the rows of new state files have checksums. */
 export const rowChecksums = 12
+
+/** At this level or higher, a key can have a deadline. */
+export const expiry = 12
 
 /** Returns the levels from `level` to `last`, inclusive. */
 export const between = (level: number, last: number): ReadonlyArray<number> =>

@@ -193,7 +193,7 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
       return decodeSession(body)
     case opcodes.level:
       // If this release does not know the requested level, a later release wrote the command.
-      return body[2] !== undefined && body[2] > Level.open
+      return body[2] !== undefined && body[2] > Level.newest
         ? Result.fail(new UnknownOpcode({ opcode: opcodes.level, subTag: body[2] }))
         : Level.decode(body)
     case opcodes.revision:

@@ -41,7 +41,7 @@ export function encode(members: ReadonlyArray<Member.Member>): Uint8Array {
 /** Returns `undefined` if the bytes are not a valid context at this level. */
 export function decode(
   bytes: Uint8Array,
-  level: number = Level.open
+  level: number = Level.newest
 ): ReadonlyArray<Member.Member> | undefined {
   if (bytes.length === 0) return []
   const reader = new ByteReader("member list in a membership change", bytes)

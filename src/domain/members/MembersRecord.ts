@@ -183,7 +183,7 @@ function decodeConfiguration(
 ): Decoded<Omit<Members.Members, "access" | "byId"> & { readonly grantCount: number }> {
   const reader = new ByteReader("configuration record", body)
   const isPlain = reader.versionUpTo(raised) === plain
-  const level = isPlain ? Level.first : reader.within("u8", Level.first + 1, Level.open)
+  const level = isPlain ? Level.first : reader.within("u8", Level.first + 1, Level.newest)
   const grantCount = level < Level.clientGrants ? 0 : reader.within("u16", 0, Limits.grantsMax)
   const clusterKeyId = (level < Level.clusterKeyRenewal ? 0 : reader.u32()) as KeyId
   const flags =

@@ -116,7 +116,7 @@ const slotsOf = ({ origin: { proofs, signature }, slot }: Head): ReadonlyArray<S
 const versionOf = (level: number): number => (level < Level.sealedNodeKeys ? firstVersion : level)
 
 const isKnown = (version: number): boolean =>
-  version === firstVersion || (version >= Level.sealedNodeKeys && version <= Level.open)
+  version === firstVersion || (version >= Level.sealedNodeKeys && version <= Level.newest)
 
 function encodeHead(head: Head): Buffer {
   const slots = slotsOf(head)

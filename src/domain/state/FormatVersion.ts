@@ -44,7 +44,7 @@ export function stateVersionOf({ hasChecksums, isSealed }: StateFormat): number 
  * The newest format versions that this release can read. The log's version rises with the cluster's `Level`.
  */
 export const newest: Readonly<Record<EnvironmentName, number>> = {
-  log: Level.open,
+  log: Level.newest,
   state: checkedSealedState
 }
 

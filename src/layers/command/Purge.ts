@@ -91,8 +91,4 @@ export const command = Command.make(
     const result = yield* Progress.follow(purge, rendererOf(client))
     yield* Output.answer({ json: result, text: textOf(result) })
   }, Effect.scoped)
-).pipe(
-  Command.withDescription(
-    "Erase deleted and overwritten data from every member (not yet available)"
-  )
-)
+).pipe(Command.withDescription("Erase deleted and overwritten data from every member"))

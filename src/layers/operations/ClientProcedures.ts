@@ -75,7 +75,7 @@ export const checkCluster: Procedure<ClusterCheck, never, CheckCluster.Failure, 
 
 /**
  * Erases what was deleted or overwritten so far from the files of every member, like `sealog purge`. It needs
- * level 12, which is not yet available. After an interruption, pass `resume: true`.
+ * level 12. After an interruption, pass `resume: true`.
  */
 export const purge = (
   options: Purge.Options = {}

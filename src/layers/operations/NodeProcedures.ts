@@ -13,7 +13,6 @@ import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
 import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KeyId } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
-import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import type { DekRotated, RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as AdminArguments from "../decorators/AdminArguments.ts"
@@ -117,7 +116,7 @@ export const compact = (): Procedure.Procedure<
 
 /**
  * Erases what was deleted or overwritten so far from the files of every member, like `sealog purge`. It needs
- * level 12, which is not yet available. Below that level, it fails with `PurgeRefused`.
+ * level 12. Below that level, it fails with `PurgeRefused`.
  */
 export const purge = (
   options: Purge.Options & RequiredLevel.Options = {}
@@ -127,7 +126,7 @@ export const purge = (
     const procedure = Purge.make(client, { graceMillis, resume })
     // Do not end rollback for a purge that is refused anyway. Unlike `RequiredLevel`, this needs no KEK.
     const raise = Effect.gen(function* () {
-      if (raiseLevel !== true || resume === true || (yield* LevelLimit) < Level.purge) return
+      if (raiseLevel !== true || resume === true) return
       const { refusal } = yield* untilKnown(client, client.call("PurgeStatus"))
       if (refusal === "level") yield* untilKnown(client, client.finishUpgrade)
     })

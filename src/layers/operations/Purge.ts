@@ -57,10 +57,7 @@ export type Progress = {
 export type Event = Procedure.Step<(typeof steps)[number]> | Progress | RollingScrub.Event
 
 const refusals = {
-  level:
-    Level.newest < Level.purge
-      ? `a purge needs level ${Level.purge}, which is not yet available in this release`
-      : `a purge needs level ${Level.purge}; run \`sealog upgrade finish\` first`,
+  level: `a purge needs level ${Level.purge}; run \`sealog upgrade finish\` first`,
   database:
     "this node is set up for a log in a database, and Sealog cannot erase the files of a database",
   outdated: "a member runs an earlier release, which has no purge; upgrade every member",

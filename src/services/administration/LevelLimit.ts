@@ -2,16 +2,15 @@
  * The level (version of the data formats) that a cluster gets when it is founded, restored or upgraded. The
  * default is `Level.newest`.
  *
- * Tests choose another level, up to `Level.open`, with `SEALOG_TEST_LEVEL`. Do not set the variable outside
- * tests. The formats above `Level.newest` are not final, so a later release might be unable to read the data.
- * Proof: `test/e2e/OpenLevel.test.ts`.
+ * Tests choose a lower level with `SEALOG_TEST_LEVEL`. Do not set the variable outside tests.
+ * Proof: `test/e2e/LevelLimit.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Level from "../../domain/level/Level.ts"
 
 const fromEnvironment = (): number => {
   const level = Number(process.env.SEALOG_TEST_LEVEL)
-  return Number.isInteger(level) && level >= Level.first && level <= Level.open
+  return Number.isInteger(level) && level >= Level.first && level <= Level.newest
     ? level
     : Level.newest
 }

@@ -215,7 +215,7 @@ export class KvStore extends Context.Service<
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | AccessDenied>
     /**
      * Raises the store's revision to `atLeast` (at most 2^47), unless it is already higher. No key changes.
-     * `importKeys` calls this method. It needs the role `admin` and level 12, which is not yet available.
+     * `importKeys` calls this method. It needs the role `admin` and level 12.
      */
     readonly raiseRevision?: (
       atLeast: number

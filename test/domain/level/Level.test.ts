@@ -142,7 +142,7 @@ describe("the level of a cluster", () => {
     const raise = { _tag: "RaiseLevel", level: Level.accessStaysClosed, pins } as const
     expect(Members.raised(used, raise).members.isClosed).toBe(true)
     expect(Members.raised(before, raise).members.isClosed).toBe(false)
-    for (const level of Level.between(Level.accessStaysClosed, Level.open)) {
+    for (const level of Level.between(Level.accessStaysClosed, Level.newest)) {
       for (const isClosed of [true, false]) {
         const rise = Members.raised({ ...pinned, level: level - 1, isClosed }, { ...raise, level })
         expect(rise.members).toMatchObject({ level, isClosed })
@@ -184,9 +184,9 @@ describe("the level of a cluster", () => {
     expect(bytes.length).toBe(5 + 2 * 40)
     const decoded = Result.getOrThrow(Payload.decode(bytes))
     expect(decoded).toEqual(command)
-    bytes[2] = Level.open + 1
+    bytes[2] = Level.newest + 1
     expect(Result.isFailure(Payload.decode(bytes)) && Payload.decode(bytes)).toMatchObject({
-      failure: { _tag: "UnknownOpcode", opcode: 7, subTag: Level.open + 1 }
+      failure: { _tag: "UnknownOpcode", opcode: 7, subTag: Level.newest + 1 }
     })
   })
 })

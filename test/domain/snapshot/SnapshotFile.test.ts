@@ -103,7 +103,7 @@ describe("a snapshot file", () => {
   it("of a later release is told from one that is damaged", () => {
     for (const [level, version] of [
       [Level.sealedNodeKeys - 1, 1],
-      [Level.open, Level.open]
+      [Level.newest, Level.newest]
     ] as const) {
       const head = { ...headOf(undefined), level }
       expect(written(undefined, head)[0]![7]).toBe(version)
@@ -113,7 +113,7 @@ describe("a snapshot file", () => {
       })
     }
     const bytes = Buffer.concat(written(undefined))
-    for (const version of [0, 2, Level.open + 1]) {
+    for (const version of [0, 2, Level.newest + 1]) {
       bytes[7] = version
       expect(read(bytes, undefined)).toMatchObject({ _tag: "SnapshotVersionUnknown", version })
     }

@@ -187,7 +187,7 @@ it.live(
         expect(admin.unrecorded(), "the state would refuse it each time").toEqual([])
         expect(yield* connecting(old), "nobody can connect so any more").toBe(0)
         expect(yield* connecting("ab".repeat(32) as Pin), "nor with the key of others").toBe(0)
-      }).pipe(Effect.provide(nodeAt(directory)), Effect.provideService(LevelLimit, Level.open))
+      }).pipe(Effect.provide(nodeAt(directory)), Effect.provideService(LevelLimit, Level.newest))
     })
 )
 

@@ -33,8 +33,8 @@ function worldOf(seed: number, story: Name): World {
   const founding = {
     isSealed:
       isMixed || ["otherNonce", "strayRow", "undecryptableEntry"].includes(story) || below(2) === 0,
-    level: isMixed ? Level.rowChecksums - 1 : Level.open,
-    levelLimit: Level.open
+    level: isMixed ? Level.rowChecksums - 1 : Level.newest,
+    levelLimit: Level.newest
   }
   const settings = {
     // A comparison would give checksums to all members.

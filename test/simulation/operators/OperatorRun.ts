@@ -45,7 +45,7 @@ export function programOf(seed: number): Program.Program {
   const { below } = seededNumbers(seed ^ 0x09e7)
   const { pace } = Program.drawn(seed, 3)
   const theme = themeOf(seed)
-  const levelLimit = below(2) === 0 && !Erasure.isSeed(seed) ? Level.newest : Level.open
+  const levelLimit = below(2) === 0 && !Erasure.isSeed(seed) ? Level.newest - 1 : Level.newest
   const level = theme.includes("upgrade") && below(3) === 0 ? Level.commonToPinned : levelLimit
   const isSealed = !theme.includes("encrypt") || below(Erasure.isSeed(seed) ? 2 : 4) === 0
   return {

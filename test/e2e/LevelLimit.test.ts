@@ -1,5 +1,5 @@
 /**
- * SPEC §15: `upgrade finish` reaches the newest closed level, unless a test sets another limit. A limit never
+ * SPEC §15: `upgrade finish` reaches the newest level, unless a test sets another limit. A limit never
  * lowers the level of a cluster.
  */
 import { assert, describe, it } from "@effect/vitest"
@@ -9,7 +9,7 @@ import * as Level from "../../src/domain/level/Level.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 describe("`upgrade finish`", () => {
-  it.live("ends at the newest closed level or at the limit of a test, and never goes down", () =>
+  it.live("ends at the newest level or at the limit of a test, and never goes down", () =>
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const finishedAt = Effect.fnUntraced(function* (launch: Launch) {
@@ -22,9 +22,7 @@ describe("`upgrade finish`", () => {
       const earlier = atLevel(Level.newest - 1)
       assert.strictEqual(yield* finishedAt(earlier), Level.newest - 1)
       assert.strictEqual(yield* finishedAt({}), Level.newest)
-      // This step raises the level only while a level is open.
-      assert.strictEqual(yield* finishedAt(atLevel(Level.open)), Level.open)
-      assert.strictEqual(yield* finishedAt(earlier), Level.open)
+      assert.strictEqual(yield* finishedAt(earlier), Level.newest)
     })
   )
 })
