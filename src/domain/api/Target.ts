@@ -22,3 +22,14 @@ export function parse(text: string): Target | undefined {
   const endpoint = Endpoint.parse(text)
   return endpoint !== undefined && endpoint.port > 0 ? endpoint : undefined
 }
+
+/**
+ * Parses an address from a user. `http://HOST:PORT` is accepted as another form of `HOST:PORT`. Other
+ * URLs are rejected, including `https://`. A user could take `https://` to mean that TLS is on, but only an
+ * access file turns on TLS.
+ */
+export const ofInput = (text: string): Target | undefined => {
+  if (!/^[a-z][a-z\d+.-]*:\/\//i.test(text)) return parse(text)
+  const address = /^http:\/\/([^/]+)\/?$/i.exec(text)?.[1]
+  return address === undefined ? undefined : parse(address)
+}

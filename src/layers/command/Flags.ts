@@ -47,6 +47,29 @@ export const toggle = (name: string, description: string): Flag.Flag<boolean> =>
     Flag.withDefault(false)
   )
 
+const unitMillis: Readonly<Record<string, number>> = {
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000
+}
+
+/** Parses a duration such as `90d` into whole milliseconds. A number without a unit means seconds. */
+export function millisOf(text: string): Option.Option<number> {
+  const unit = unitMillis[text.slice(-1)]
+  const count = unit === undefined ? text : text.slice(0, -1)
+  const millis = Math.round(Number(count) * (unit ?? 1_000))
+  const isValid = count.trim() !== "" && Number(count) >= 0 && Number.isSafeInteger(millis)
+  return isValid ? Option.some(millis) : Option.none()
+}
+
+export const durationExpected = (): string =>
+  "Expected a number of seconds, or a duration such as 30s, 15m, 12h or 90d"
+
+/** Creates a flag for a duration. Its value is in milliseconds, and may be 0. */
+export const duration = (name: string): Flag.Flag<number> =>
+  Flag.String(name).pipe(Flag.withMetavar("DURATION"), Flag.filterMap(millisOf, durationExpected))
+
 const endpointFlag = (name: string, portMin: number) =>
   textFlag(name).pipe(
     Flag.withMetavar("HOST:PORT"),
@@ -63,22 +86,11 @@ export const endpointVariable = variableOf("endpoint")
 /** The default address of a node. A flag, an environment variable or an access file overrides it. */
 export const endpointDefault: Endpoint.Endpoint = { host: "127.0.0.1", port: 7070 }
 
-/**
- * Parses one address in `--endpoint`. `http://HOST:PORT` is accepted as another form of `HOST:PORT`. Other
- * URLs are rejected, including `https://`. A user could take `https://` to mean that TLS is on, but only an
- * access file turns on TLS.
- */
-export const targetOf = (text: string): Target.Target | undefined => {
-  if (!/^[a-z][a-z\d+.-]*:\/\//i.test(text)) return Target.parse(text)
-  const address = /^http:\/\/([^/]+)\/?$/i.exec(text)?.[1]
-  return address === undefined ? undefined : Target.parse(address)
-}
-
 export const endpoint = textFlag("endpoint").pipe(
   Flag.withMetavar("HOST:PORT[,…]"),
   Flag.filterMap(
     (text) => {
-      const targets = text.split(",").map((target) => targetOf(target.trim()))
+      const targets = text.split(",").map((target) => Target.ofInput(target.trim()))
       const validTargets: ReadonlyArray<Target.Target> = targets.filter(
         (target) => target !== undefined
       )

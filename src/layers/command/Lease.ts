@@ -13,6 +13,7 @@ import { Leases } from "../../services/requests/Leases.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
 import * as OutageRetry from "../runtime/OutageRetry.ts"
 import * as Client from "./Client.ts"
+import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 
 const decode = Schema.decodeUnknownOption(LeaseId)
@@ -32,24 +33,18 @@ export const flag = Client.given(
   )
 )
 
-const seconds = Argument.String("SECONDS").pipe(
+const ttlMillis = Argument.String("DURATION").pipe(
   Argument.withDescription(
-    `Time to live in seconds, at least ${Limits.leaseMillisMin / 1_000}. The lease expires unless it is renewed within this time`
+    `Time to live in seconds, at least ${Limits.leaseMillisMin / 1_000}, or with a unit, such as 1h. The lease expires unless it is renewed within this time`
   ),
-  Argument.map(Number),
-  Argument.filter(
-    (count) => count >= 0 && Number.isSafeInteger(Math.round(1_000 * count)),
-    () =>
-      `Expected a number of seconds from ${Limits.leaseMillisMin / 1_000} to ${Limits.leaseMillisMax / 1_000}, such as 3600 for an hour`
-  )
+  Argument.filterMap(Flags.millisOf, Flags.durationExpected)
 )
 
 const grant = Command.make(
   "grant",
-  { seconds, ...Client.flags },
-  Effect.fnUntraced(function* (options) {
+  { ttlMillis, ...Client.flags },
+  Effect.fnUntraced(function* ({ ttlMillis, ...options }) {
     const leases = yield* Client.service(options, Leases)
-    const ttlMillis = Math.round(1_000 * options.seconds)
     const lease = yield* leases.grant({ leaseId: HeldLease.drawId(), ttlMillis })
     yield* Output.answer({ json: { ...lease, ttlMillis }, text: lease.leaseId })
   }, Effect.scoped)

@@ -12,7 +12,6 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
@@ -27,6 +26,7 @@ import { OutageReport } from "../runtime/OutageRetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
+import * as Flags from "./Flags.ts"
 import { CommandProcess } from "./Process.ts"
 import * as ProcessTree from "./ProcessTree.ts"
 import * as Progress from "./Progress.ts"
@@ -139,19 +139,18 @@ export const command = Command.make(
       ),
       { min: 1 }
     ),
-    ttl: Flag.Int("ttl").pipe(
-      Flag.withMetavar("SECONDS"),
+    ttlMillis: Flags.duration("ttl").pipe(
       Flag.withDescription("How long the lock stays held if this machine fails"),
-      Flag.withDefault(10)
+      Flag.withDefault(10_000)
     ),
     ...Client.flags
   },
-  Effect.fnUntraced(function* ({ line, name, ttl, ...options }) {
+  Effect.fnUntraced(function* ({ line, name, ttlMillis, ...options }) {
     const { env } = yield* CommandProcess
-    const graceMillis = graceShare * 1_000 * ttl
+    const graceMillis = graceShare * ttlMillis
     yield* forwardStopSignals
     const services = yield* Client.services(options)
-    const layer = LocksLive.layer({ ttl: Duration.seconds(ttl), grace: graceMillis })
+    const layer = LocksLive.layer({ ttl: ttlMillis, grace: graceMillis })
     const locks = Context.get(yield* Effect.provideContext(Layer.build(layer), services), Locks)
     const progressScope = yield* Scope.make()
     yield* Scope.provide(Progress.wait(`waiting for the lock ${name}`), progressScope)

@@ -2,8 +2,8 @@
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Target from "../../../src/domain/api/Target.ts"
 import { DefaultTarget } from "../../../src/layers/command/Client.ts"
-import * as Flags from "../../../src/layers/command/Flags.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import * as Process from "../../support/ProcessSealog.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
@@ -17,12 +17,12 @@ describe("the node that a command asks", () => {
 
   it("may be given as an http URL, and as no other URL", () => {
     for (const text of ["http://db.example:1", "HTTP://db.example:1/", "db.example:1"]) {
-      assert.deepStrictEqual(Flags.targetOf(text), { host: "db.example", port: 1 })
+      assert.deepStrictEqual(Target.ofInput(text), { host: "db.example", port: 1 })
     }
-    assert.deepStrictEqual(Flags.targetOf("http://[::1]:1"), { host: "::1", port: 1 })
-    assert.deepStrictEqual(Flags.targetOf("http/SOCKET"), { path: "http/SOCKET" })
+    assert.deepStrictEqual(Target.ofInput("http://[::1]:1"), { host: "::1", port: 1 })
+    assert.deepStrictEqual(Target.ofInput("http/SOCKET"), { path: "http/SOCKET" })
     for (const text of ["https://a:1", "http://a", "http://a:1/v1", "http://me@a:1", "unix:///a"]) {
-      assert.isUndefined(Flags.targetOf(text), text)
+      assert.isUndefined(Target.ofInput(text), text)
     }
   })
 

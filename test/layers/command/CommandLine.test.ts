@@ -77,7 +77,7 @@ it.live.each([
   ["status --endpont x", /--endpont.*--endpoint/],
   ["kv range --prefix -h", /--prefix=VALUE/],
   ["snapshot save --out file -v", /argument 5/],
-  ["lease grant 1h", /a number of seconds/],
+  ["lease grant 1y", /a number of seconds/],
   ["lease grant 1e308", /a number of seconds/],
   ["kv watch --revision -1", /Expected a revision/],
   ["kv watch --revision 9007199254740991", /Expected a revision/],
