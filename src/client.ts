@@ -12,6 +12,7 @@ export {
   type Bytes,
   type CallOptions,
   type Client,
+  type ConnectedClient,
   type ConnectOptions,
   connect,
   type GetOptions,
@@ -19,6 +20,7 @@ export {
   type TxnOptions,
   type WatchOptions as ClientWatchOptions
 } from "./layers/client/PromiseClient.ts"
+export type { ClientKeptLease, ClientLeases } from "./layers/client/PromiseLeases.ts"
 /** The Effect client: the layers `layer` and `layerConfig`, with their options and errors. */
 export * as SealogClient from "./layers/client/SealogClient.ts"
 /**

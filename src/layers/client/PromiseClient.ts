@@ -9,6 +9,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -28,14 +29,17 @@ import {
   type RangePage,
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
+import { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as LocksLive from "../locks/LocksLive.ts"
+import * as Kv from "../program/Kv.ts"
 import * as SealogWatch from "../program/SealogWatch.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientTransport } from "./ClientTransport.ts"
+import * as PromiseLeases from "./PromiseLeases.ts"
 import * as SealogClient from "./SealogClient.ts"
 
 /** A key or a value. Strings are encoded as UTF-8. */
@@ -155,6 +159,24 @@ export interface SubscribingClient extends Client {
   ) => Promise<{ readonly firstRevision: Revision; readonly changes: AsyncIterable<ChangeSet> }>
 }
 
+/** The client that {@link connect} returns. Let a test double implement only the methods that you call. */
+export interface ConnectedClient extends SubscribingClient {
+  /** Reads a value as text, or `undefined` for a missing key. Rejects with `Malformed` unless it is UTF-8. */
+  readonly getText: (key: string, options?: GetOptions) => Promise<string | undefined>
+  /** Like `getText`, but returns an entry with its revisions, which you can pass to `KvCompare.unchanged`. */
+  readonly find: (key: string, options?: GetOptions) => Promise<Kv.Entry | undefined>
+  /** Lists the keys of a prefix and their values as text. A key that is written meanwhile may be missed. */
+  readonly entries: (prefix?: string) => AsyncIterable<readonly [key: string, value: string]>
+  /** Grants, renews and revokes leases. */
+  readonly leases: PromiseLeases.ClientLeases
+  /** Like `withLock`, but does not run `use` if another caller holds the lock or waits for it. */
+  readonly withLockIfAvailable: <A>(
+    name: string,
+    use: (held: Held, signal: AbortSignal) => Promise<A>,
+    options?: CallOptions
+  ) => Promise<{ readonly acquired: true; readonly value: A } | { readonly acquired: false }>
+}
+
 /**
  * Connects to a cluster, for programs that do not use Effect. Rejects if no node can be reached.
  *
@@ -165,7 +187,7 @@ export interface SubscribingClient extends Client {
  * await client.close()
  * ```
  */
-export async function connect({ access, ...options }: ConnectOptions): Promise<SubscribingClient> {
+export async function connect({ access, ...options }: ConnectOptions): Promise<ConnectedClient> {
   const scope = Scope.makeUnsafe()
   const secret = typeof access === "string" ? Redacted.make(access) : access
   const build = Layer.buildWithScope(
@@ -184,6 +206,10 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
     Effect.runPromise(call, signal === undefined ? {} : { signal })
   let closing: Promise<void> | undefined
   const close = () => (closing ??= Effect.runPromise(Scope.close(scope, Exit.void)))
+  const find: ConnectedClient["find"] = async (key, input) => {
+    const call = OptionArguments.of("get", input, OptionArguments.get)
+    return run(Effect.provideContext(Kv.find(key, { stale: call.stale }), context), call)
+  }
 
   return {
     put: async (key, value, input) => {
@@ -199,6 +225,9 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
       const call = OptionArguments.of("get", input, OptionArguments.get)
       return run(store.get(bytesOf(key), { stale: call.stale }), call)
     },
+    find,
+    getText: async (key, input) => (await find(key, input))?.value,
+    entries: (prefix) => Stream.toAsyncIterable(Stream.provideContext(Kv.entries(prefix), context)),
     range: async (input) => {
       const call = OptionArguments.of("range", input, OptionArguments.promiseRange)
       const { continuation, limit = Limits.rangeEntriesMax, stale } = call
@@ -228,11 +257,14 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
     },
     withLock: async (name, use, input) => {
       const call = OptionArguments.of("withLock", input, OptionArguments.promiseLock)
-      if (typeof use !== "function") {
-        throw OptionArguments.refusal("withLock takes a name, a function, and then its options")
-      }
       return run(locks.withLock(name, toEffect(use)), call)
     },
+    withLockIfAvailable: async (name, use, input) => {
+      const call = OptionArguments.of("withLockIfAvailable", input, OptionArguments.promiseLock)
+      const result = await run(locks.withLockIfAvailable!(name, toEffect(use)), call)
+      return Option.isSome(result) ? { acquired: true, value: result.value } : { acquired: false }
+    },
+    leases: PromiseLeases.make(Context.get(context, Leases), scope),
     status: (call) => run(status, call),
     close,
     [Symbol.asyncDispose]: close
@@ -242,10 +274,14 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
 /**
  * Wraps the user's function. If that function throws, the promise of `withLock` rejects with the same error.
  */
-const toEffect =
-  <A>(use: (held: Held, signal: AbortSignal) => Promise<A>) =>
-  (held: Held): Effect.Effect<A> =>
-    Effect.promise((signal) => use(held, signal))
+function toEffect<A>(
+  use: (held: Held, signal: AbortSignal) => Promise<A>
+): (held: Held) => Effect.Effect<A> {
+  if (typeof use !== "function") {
+    throw OptionArguments.refusal("withLock takes a name, a function, and then its options")
+  }
+  return (held) => Effect.promise((signal) => use(held, signal))
+}
 
 const bytesOf = (key: Bytes): Uint8Array => ByteArguments.of(key, "key")
 

@@ -39,6 +39,7 @@ export interface Options {
   /**
    * The nodes to connect to. Each is a `HOST:PORT`, or the path of the Unix socket `SOCKET` in a node's data
    * directory. You can omit this option if you pass `access`, because an access file lists the nodes.
+   * `http://HOST:PORT` means the same as `HOST:PORT`.
    */
   readonly endpoints?: ReadonlyArray<string> | undefined
   /**
@@ -53,7 +54,7 @@ const problems = {
   access: "`access` must be a Redacted string with the content of a file from `sealog access add`",
   deadline: "`deadline` must be a finite duration that is not negative, such as 30 seconds",
   endpoint:
-    "`endpoints` must be an array of strings, each either HOST:PORT or the path of a socket",
+    "`endpoints` must be an array of strings, each either HOST:PORT, http://HOST:PORT or the path of a socket",
   noEndpoint: "the client has no node to connect to; pass `endpoints` or `access`"
 } as const
 
@@ -98,7 +99,7 @@ const decodeOptions = Effect.fnUntraced(function* ({
   if (!isTextList(endpoints ?? [])) return yield* invalid("endpoint")
   const file = access && AccessFile.parse(new TextEncoder().encode(Redacted.value(access)))
   if (access !== undefined && file === undefined) return yield* invalid("access")
-  const targets = endpoints?.map(Target.parse) ?? file?.endpoints ?? []
+  const targets = endpoints?.map(Target.ofInput) ?? file?.endpoints ?? []
   const validTargets = targets.filter((target) => target !== undefined)
   if (validTargets.length < targets.length) return yield* invalid("endpoint")
   const deadlineMillis = Option.match(Duration.fromInput(deadline), {

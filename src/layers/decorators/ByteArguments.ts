@@ -43,7 +43,8 @@ export function of(input: unknown, what: "key" | "request" | "value"): Uint8Arra
 const calling = <A, E, R>(call: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.suspend(call)
 
-const isId = (input: unknown): boolean => typeof input === "string" && /^[\da-f]{32}$/i.test(input)
+export const isId = (input: unknown): boolean =>
+  typeof input === "string" && /^[\da-f]{32}$/i.test(input)
 
 function leaseOf(lease: LeaseId | undefined): LeaseId | undefined {
   if (OptionArguments.isAbsent(lease)) return undefined

@@ -236,7 +236,8 @@ export const promiseWatch: Rules = {
 export const promiseLock: Rules = {
   options: { signal: words("timeout timeoutMillis") },
   unsupported: [
-    { names: words("ttl ttlMillis grace lease ifAvailable"), advice: "use `SealogLocks`" }
+    { names: words("ttl ttlMillis grace lease"), advice: "use `SealogLocks`" },
+    { names: ["ifAvailable"], advice: "use `withLockIfAvailable`" }
   ]
 }
 export const locks: Rules = {

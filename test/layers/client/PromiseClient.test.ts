@@ -1,7 +1,9 @@
 /** The client for programs without Effect. */
-import { assert, describe, it } from "@effect/vitest"
+import { once } from "node:events"
+import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { connect, type SubscribingClient } from "../../../src/layers/client/PromiseClient.ts"
+import { type ConnectedClient, connect } from "../../../src/layers/client/PromiseClient.ts"
+import { KvCompare } from "../../../src/layers/program/KvParts.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const text = (found: { readonly value: Uint8Array } | undefined) =>
@@ -13,12 +15,12 @@ const tagOf = (promise: Promise<unknown>) =>
     (error: { readonly _tag: string }) => error._tag
   )
 
-const withClient = (body: (client: SubscribingClient) => Promise<void>) =>
+const withClient = (body: (client: ConnectedClient, address: string) => Promise<void>) =>
   Effect.gen(function* () {
     const { address } = yield* servedNode
     yield* Effect.promise(async () => {
       await using client = await connect({ endpoints: [address], deadline: 2_000 })
-      await body(client)
+      await body(client, address)
     })
   })
 
@@ -58,6 +60,72 @@ describe("a client of promises", () => {
       assert.deepStrictEqual(rest.entries.map(text), ["2"])
       assert.isTrue((await client.delete("a")).deleted)
       assert.strictEqual((await client.status()).role, "Leader")
+    })
+  )
+
+  it.live("reads text, and refuses other bytes", () =>
+    withClient(async (client) => {
+      await client.put("a/é", "ü")
+      await client.put("b", Uint8Array.of(0xff))
+      expect([await client.getText("a/é"), await client.getText("c")]).toEqual(["ü", undefined])
+      expect(await tagOf(client.getText("b"))).toBe("Malformed")
+      const pairs: Array<unknown> = []
+      for await (const pair of client.entries("a/")) pairs.push(pair)
+      expect(pairs).toEqual([["a/é", "ü"]])
+      const compares = [KvCompare.unchanged((await client.find("a/é"))!)]
+      expect((await client.txn({ compares, onSuccess: [] })).succeeded).toBe(true)
+    })
+  )
+
+  it.live("accepts an http URL, and no other URL", () =>
+    withClient(async (_, address) => {
+      await using client = await connect({ endpoints: [`http://${address}/`] })
+      await client.put("a", "1")
+      expect(await tagOf(connect({ endpoints: [`https://${address}`] }))).toBe(
+        "ClientOptionsInvalid"
+      )
+    })
+  )
+
+  it.live("grants, renews and revokes a lease", () =>
+    withClient(async ({ get, leases, put }) => {
+      const { leaseId } = await leases.grant("1 hour")
+      await put("a", "1", { lease: leaseId })
+      expect(await leases.keepAlive(leaseId)).toEqual({ ttlMillis: 3_600_000 })
+      expect(await leases.list()).toMatchObject([{ leaseId, keyCount: 1 }])
+      await expect(leases.revoke({ leaseId } as never)).rejects.toThrow(TypeError)
+      expect(await leases.revoke(leaseId)).toEqual({ wasThere: true })
+      expect(await get("a")).toBeUndefined()
+      expect(await tagOf(leases.keepAlive(leaseId))).toBe("LeaseUnknown")
+      for (const ttl of [60, -1, "soon", undefined, { ttl: 5_000 }] as Array<never>) {
+        expect(await tagOf(leases.grant(ttl))).toBe("LeaseTimeOutOfRange")
+        expect(await tagOf(leases.keep(ttl))).toBe("LeaseTimeOutOfRange")
+      }
+    })
+  )
+
+  it.live("keeps a lease until it is lost or closed, or the client is closed", () =>
+    withClient(async ({ leases }, address) => {
+      await using holder = await connect({ endpoints: [address] })
+      const [first, second] = [
+        await holder.leases.keep("1 hour"),
+        await holder.leases.keep("1 hour")
+      ]
+      await first.close()
+      expect([first.signal.aborted, second.signal.aborted]).toEqual([true, false])
+      const { leaseId, signal } = await holder.leases.keep("1 second")
+      await leases.revoke(leaseId)
+      if (!signal.aborted) await once(signal, "abort")
+      await holder.close()
+      expect([second.signal.aborted, await leases.list()]).toEqual([true, []])
+    })
+  )
+
+  it.live("takes a lock only if it is available", () =>
+    withClient(async (client) => {
+      const attempt = () => client.withLockIfAvailable("job", async () => 7)
+      expect(await attempt()).toEqual({ acquired: true, value: 7 })
+      expect(await client.withLock("job", attempt)).toEqual({ acquired: false })
     })
   )
 
