@@ -101,6 +101,11 @@ export const leaseKeysMax = 1_024
 /** The bounds of a lease's time to live. */
 export const leaseMillisMin = 1_000
 export const leaseMillisMax = 30 * 24 * 60 * 60_000
+/** The bounds of a key's time to live: one second to ten years (SPEC §28). */
+export const ttlMillisMin = 1_000
+export const ttlMillisMax: number = 3_653 * 24 * 60 * 60_000
+/** The most expired keys that one log entry deletes. */
+export const expiryKeysMax = 1_024
 
 /**
  * The maximum stored size of one value in the state: an encrypted user value, or a result that a session

@@ -28,7 +28,8 @@ interface Transaction {
  */
 export const isRead = (tag: string, payload: unknown): boolean =>
   (Operations.roleOf(tag) === "read" && Operations.find(tag)?.repeat === "always") ||
-  (tag === "KvTxn" && Txn.isReadOnly({ _tag: "Txn", ...(payload as Transaction) }))
+  ((tag === "KvTxn" || tag === "KvTxnExpiring") &&
+    Txn.isReadOnly({ _tag: "Txn", ...(payload as Transaction) }))
 
 /** Returns the name under which the caller appears in the node's diagnostic log. */
 export const nameOf = (access: Access, caller: Caller): string => {

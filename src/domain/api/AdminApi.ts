@@ -101,6 +101,8 @@ export const NodeStatus = Schema.Struct({
   comparison: Schema.optionalKey(Pass),
   /** Present if this node's data is damaged. `detail` says what happens next. */
   damage: Schema.optionalKey(Schema.Struct({ reason: Schema.String, detail: Schema.String })),
+  /** Present if a clock or a setting disturbs the expiry of keys on this node. */
+  expiryFault: Schema.optionalKey(Schema.Struct({ reason: Schema.String, detail: Schema.String })),
   /** The procedures that have begun and not ended, according to this node's state and files. */
   unfinished: Schema.optionalKey(Schema.Array(Unfinished))
 })

@@ -11,7 +11,7 @@ import type { Decoded } from "../bytes/ByteReader.ts"
 import { NodeStopped, NotLeader, TooManyProposals } from "../engine/Errors.ts"
 import { LeaseId, Revision } from "../Ids.ts"
 import * as KvErrors from "../kv/Errors.ts"
-import { LeaseFull, LeaseUnknown } from "../lease/Errors.ts"
+import { LeaseFull, LeaseTimeOutOfRange, LeaseUnknown } from "../lease/Errors.ts"
 import { SessionId } from "../log/Request.ts"
 import {
   SequenceForgotten,
@@ -71,16 +71,15 @@ export const TxnFailure = Schema.Union([
 export const FoundValue = Schema.Struct({
   value: Schema.Uint8Array,
   revision: Revision,
-  createRevision: Revision
+  createRevision: Revision,
+  /** Present only if the request has `withExpiry`. `null` means that the key has no lease. */
+  lease: Schema.optionalKey(Schema.NullOr(LeaseId)),
+  /** Present only if the request has `withExpiry`, and the key has a deadline. */
+  expiresAt: Schema.optionalKey(Schema.Int)
 })
 
 /** One key and its value, as returned by a range read. */
-export const FoundEntry = Schema.Struct({
-  key: Schema.Uint8Array,
-  ...FoundValue.fields,
-  /** Present only if the request has `withLease`. `null` means that the key has no lease. */
-  lease: Schema.optionalKey(Schema.NullOr(LeaseId))
-})
+export const FoundEntry = Schema.Struct({ key: Schema.Uint8Array, ...FoundValue.fields })
 
 /** Which keys a range covers. If `until` is `undefined`, the range has no upper bound. */
 export const Span = Schema.Union([
@@ -119,6 +118,18 @@ export const Operation = Schema.Union([
   Schema.TaggedStruct("Get", { key: Schema.Uint8Array })
 ])
 
+const AnyOperation = Schema.Union([
+  ...Operation.members,
+  Schema.TaggedStruct("ExpiringPut", {
+    key: Schema.Uint8Array,
+    value: Schema.Uint8Array,
+    expiry: Schema.Union([
+      Schema.Struct({ ttlMillis: Schema.Number }),
+      Schema.Struct({ expiresAt: Schema.Number })
+    ])
+  })
+])
+
 /** The result of one operation of a transaction. */
 export const OperationResult = Schema.Union([
   Schema.TaggedStruct("Written", { revision: Revision }),
@@ -126,6 +137,12 @@ export const OperationResult = Schema.Union([
   Schema.TaggedStruct("Found", { found: FoundValue }),
   Schema.TaggedStruct("NotFound", {})
 ])
+
+const TxnDone = Schema.Struct({
+  succeeded: Schema.Boolean,
+  revision: Revision,
+  results: Schema.Array(OperationResult)
+})
 
 interface Codec<A> {
   readonly encode: (calls: ReadonlyArray<A>) => Uint8Array
@@ -174,7 +191,12 @@ export class KvApi extends RpcGroup.make(
     error: DeleteFailure
   }),
   Rpc.make("KvGet", {
-    payload: { key: Schema.Uint8Array, stale: Schema.Boolean },
+    payload: {
+      key: Schema.Uint8Array,
+      stale: Schema.Boolean,
+      /** Earlier releases ignore this field. */
+      withExpiry: Schema.optionalKey(Schema.Boolean)
+    },
     /** `found` is absent if there is no such key. */
     success: Schema.Struct({ found: Schema.optionalKey(FoundValue) }),
     error: ReadFailure
@@ -186,7 +208,7 @@ export class KvApi extends RpcGroup.make(
       continuation: Schema.optionalKey(Schema.Uint8Array),
       stale: Schema.Boolean,
       /** Earlier releases ignore this field. */
-      withLease: Schema.optionalKey(Schema.Boolean),
+      withExpiry: Schema.optionalKey(Schema.Boolean),
       /** Earlier releases ignore this field. */
       skipsDamaged: Schema.optionalKey(Schema.Boolean),
       /** Earlier releases ignore this field. */
@@ -195,6 +217,7 @@ export class KvApi extends RpcGroup.make(
     /** `continuation` is absent on the last page. */
     success: Schema.Struct({
       entries: Schema.Array(FoundEntry),
+      hasDeadlines: Schema.optionalKey(Schema.Boolean),
       lost: Schema.optionalKey(Schema.Array(LostKeys)),
       revision: Revision,
       continuation: Schema.optionalKey(Schema.Uint8Array)
@@ -208,12 +231,19 @@ export class KvApi extends RpcGroup.make(
       onFailure: Schema.Array(Operation),
       session
     },
-    success: Schema.Struct({
-      succeeded: Schema.Boolean,
-      revision: Revision,
-      results: Schema.Array(OperationResult)
-    }),
+    success: TxnDone,
     error: TxnFailure
+  }),
+  /** An earlier release refuses this request, whereas it would ignore a new field of `KvTxn`. */
+  Rpc.make("KvTxnExpiring", {
+    payload: {
+      compares: Schema.Array(Compare),
+      onSuccess: Schema.Array(AnyOperation),
+      onFailure: Schema.Array(AnyOperation),
+      session
+    },
+    success: TxnDone,
+    error: Schema.Union([TxnFailure, LeaseTimeOutOfRange, UpgradeUnfinished])
   }),
   /** Earlier releases do not support this request. */
   Rpc.make("KvRaiseRevision", {

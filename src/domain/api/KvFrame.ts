@@ -19,6 +19,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
+import * as Expiry from "../expiry/Expiry.ts"
 import { AccessDenied } from "../grants/Errors.ts"
 import { invariant } from "../Invariant.ts"
 import * as Command from "../kv/Command.ts"
@@ -129,6 +130,8 @@ export function decodeWrites(bytes: Uint8Array): Decoded<ReadonlyArray<Write>> {
     const isOnce = session === undefined || Request.isSequence(session.sequence)
     contentBytes += request.content.length
     if (!isWrite || !isOnce || contentBytes > contentBytesMax) return reader.refused("outOfRange")
+    // The leader must check the level and the clocks first, so a deadline travels only in `KvTxnExpiring`.
+    if (Expiry.isIn(command)) return reader.refused("unknownTag")
     writes.push({ ...request, command })
   }
   return reader.end(writes)

@@ -71,6 +71,11 @@ const MemberId = Schema.Struct({ id: Ids.MemberId })
 
 export class MemberApi extends RpcGroup.make(
   Rpc.make("MemberList", { success: Schema.Array(MemberStatus) }),
+  /** Reads this member's clock, in Unix milliseconds (SPEC §28). Earlier releases do not support it. */
+  Rpc.make("MemberClock", {
+    success: Schema.Finite,
+    error: Schema.Union([EngineErrors.NotLeader, EngineErrors.NodeStopped])
+  }),
   /**
    * Reports whether this member could take over the leadership. A member can take over if it has disk space
    * for writes and is allowed to start an election.

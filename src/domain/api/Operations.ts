@@ -143,7 +143,15 @@ const spanOf = ({ span }: { readonly span: Span.Span }) => [span]
 
 /** The approximate memory cost of a write, in addition to its keys and values. */
 const overheadBytes = Limits.kibibyte
-const bytesOfTxn = (txn: Omit<Txn.Txn, "_tag">) => Txn.bytesOf({ _tag: "Txn", ...txn })
+const transaction = {
+  ...write,
+  keys: ({ compares, onFailure, onSuccess }: Omit<Txn.Txn, "_tag">) =>
+    [...compares, ...onSuccess, ...onFailure].flatMap(keyOf),
+  holds: (txn: Omit<Txn.Txn, "_tag">) => ({
+    requests: 1,
+    bytes: Txn.bytesOf({ _tag: "Txn", ...txn }) + overheadBytes
+  })
+} as const
 
 export const operations = {
   // Keys and values.
@@ -155,12 +163,8 @@ export const operations = {
     holds: ({ key, value }) => ({ requests: 1, bytes: key.length + value.length + overheadBytes })
   },
   KvDelete: { ...write, keys: keyOf },
-  KvTxn: {
-    ...write,
-    keys: ({ compares, onFailure, onSuccess }) =>
-      [...compares, ...onSuccess, ...onFailure].flatMap(keyOf),
-    holds: (txn) => ({ requests: 1, bytes: bytesOfTxn(txn) + overheadBytes })
-  },
+  KvTxn: transaction,
+  KvTxnExpiring: transaction,
   KvRaiseRevision: { ...administration, waitsFor: "outcome", takes: "proposal" },
   KvOpenSession: write,
   KvCloseSession: write,
@@ -253,6 +257,7 @@ export const operations = {
   UpgradeFinish: administration,
   /** This request makes a node trust another member, so only that node's operator may send it. */
   MemberAccept: { ...ofOneNode, role: "operator" },
+  MemberClock: { ...status, role: "admin", isBetweenMembers: true },
   MemberRoom: { ...adminQuestion, isBetweenMembers: true },
   MemberStanding: { ...adminQuestion, isBetweenMembers: true },
 

@@ -20,6 +20,7 @@ import type * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import { type AppliedOutcome, answerBytesOf, type RequestOutcome } from "../engine/Outcome.ts"
 import type { GroupId, Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
+import type { Lifetime } from "../kv/Value.ts"
 import * as Limits from "../Limits.ts"
 import * as Level from "../level/Level.ts"
 import * as Payload from "../log/Payload.ts"
@@ -201,6 +202,11 @@ export class Applier {
     const dataKeys = new Map(reading.sidecar.keys.map(({ id }) => [id, reading.keys(id)]))
     const keys = dataKeys.get.bind(dataKeys)
     return SealedValueStore.storedPage(this.valueRows, { ...reading, keys }, query)
+  }
+
+  /** Returns the lease or the deadline of a key, if it has either. Throws `ValueCorrupted`. */
+  lifetimeOf(key: Uint8Array): Lifetime {
+    return SealedValueStore.lifetimeOf(this.valueRows, key, this.parts.groupId)
   }
 
   private get valueRows(): StateReader {
@@ -435,6 +441,7 @@ export class Applier {
       case "KeepHistory":
       case "GrantLease":
       case "RaiseRevision":
+      case "Expire":
       case "EndLeases":
       case "RecordLeaseTimes":
         return StoreChanges.apply(this.changing(state, transaction), payload, entry.index)

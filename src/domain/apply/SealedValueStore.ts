@@ -12,6 +12,7 @@ import * as Envelope from "../encryption/Envelope.ts"
 import * as RequiredKey from "../encryption/RequiredKey.ts"
 import * as SidecarState from "../encryption/SidecarState.ts"
 import * as StorageEnvelope from "../encryption/StorageEnvelope.ts"
+import * as DeadlineIndex from "../expiry/DeadlineIndex.ts"
 import type { GroupId, LeaseId, Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import { ValueCorrupted } from "../kv/Errors.ts"
@@ -81,11 +82,10 @@ function orValueCorrupted<A>(read: () => A): A {
 }
 
 /** The key, revisions and lease of a value that is being written. */
-interface Place {
+interface Place extends Value.Lifetime {
   readonly storeKey: Uint8Array
   readonly revision: Revision
   readonly createRevision: Revision
-  readonly lease?: LeaseId | undefined
 }
 
 /**
@@ -130,12 +130,26 @@ export class SealedValueStore implements ValueStore {
   }
 
   put(key: Uint8Array, value: Uint8Array, lease?: LeaseId): Revision {
+    return this.write(key, value, lease, undefined)
+  }
+
+  putExpiring(key: Uint8Array, value: Uint8Array, expiresAt: number): void {
+    this.write(key, value, undefined, expiresAt)
+  }
+
+  private write(
+    key: Uint8Array,
+    value: Uint8Array,
+    lease: LeaseId | undefined,
+    expiresAt: number | undefined
+  ): Revision {
     invariant(key.length >= 1 && key.length <= Limits.keyBytesMax, "a key is within its limits")
     const before = this.latching(() => this.originOf(key))
     const revision = this.nextRevision()
-    const place = { storeKey: key, revision, createRevision: before?.createRevision ?? revision }
+    const createRevision = before?.createRevision ?? revision
     if (before?.lease !== lease) this.moveLease(key, before?.lease, lease)
-    const bytes = this.encode(lease === undefined ? place : { ...place, lease }, value)
+    if (before?.expiresAt !== expiresAt) this.moveDeadline(key, before?.expiresAt, expiresAt)
+    const bytes = this.encode({ storeKey: key, revision, createRevision, lease, expiresAt }, value)
     this.transaction.put("kv", key, bytes)
     this.changes?.put(key, bytes)
     return revision
@@ -143,12 +157,26 @@ export class SealedValueStore implements ValueStore {
 
   remove(key: Uint8Array): boolean {
     const before = this.latching(() => this.headerToRemove(key))
-    if (before === undefined) return false
+    if (before !== undefined) this.drop(key, before)
+    return before !== undefined
+  }
+
+  /** Removes the key if it still has this deadline. Returns whether it did. */
+  expire(deadline: DeadlineIndex.Deadline): boolean {
+    const before = this.latching(() => this.headerToRemove(deadline.key))
+    const isDue = before?.expiresAt === deadline.expiresAt
+    if (isDue) this.drop(deadline.key, before)
+    // The removal of a key with a damaged header leaves its row in the index.
+    else DeadlineIndex.remove(this.transaction, deadline)
+    return isDue
+  }
+
+  private drop(key: Uint8Array, { expiresAt, lease }: Value.Lifetime): void {
     this.nextRevision()
     this.transaction.remove("kv", key)
-    this.moveLease(key, before.lease, undefined)
+    this.moveLease(key, lease, undefined)
+    this.moveDeadline(key, expiresAt, undefined)
     this.changes?.remove(key)
-    return true
   }
 
   leaseProblem(leaseId: LeaseId, keys: ReadonlyArray<Uint8Array>): "unknown" | "full" | undefined {
@@ -171,7 +199,7 @@ export class SealedValueStore implements ValueStore {
   }
 
   /** A sole member removes a key with a damaged header too, although it cannot detach the key's lease. */
-  private headerToRemove(key: Uint8Array): Pick<Value.Value, "lease"> | undefined {
+  private headerToRemove(key: Uint8Array): Value.Lifetime | undefined {
     try {
       const stored = this.transaction.get("kv", key, Value.headerBytesMax)
       return stored && headerOf(stored, this.reading.groupId)
@@ -188,7 +216,9 @@ export class SealedValueStore implements ValueStore {
   }
 
   /** Returns the creation revision and lease of an existing key, or `undefined` for a new key. */
-  private originOf(key: Uint8Array): Pick<Value.Value, "createRevision" | "lease"> | undefined {
+  private originOf(
+    key: Uint8Array
+  ): Pick<Value.Value, "createRevision" | "expiresAt" | "lease"> | undefined {
     const createRevision = this.transaction.createRevisionOf?.(key)
     if (createRevision === "absent") return undefined
     if (createRevision !== undefined) return { createRevision }
@@ -204,6 +234,11 @@ export class SealedValueStore implements ValueStore {
     })
   }
 
+  private moveDeadline(key: Uint8Array, from: number | undefined, to: number | undefined): void {
+    if (from !== undefined) DeadlineIndex.remove(this.transaction, { key, expiresAt: from })
+    if (to !== undefined) DeadlineIndex.add(this.transaction, { key, expiresAt: to })
+  }
+
   private nextRevision(): Revision {
     if (this.ownRevision === undefined) {
       invariant(this.reading.revision < Limits.revisionMax, "revisions are not used up")
@@ -214,9 +249,16 @@ export class SealedValueStore implements ValueStore {
 
   /** Encodes a value for storage. Seals the value if it is written after storage encryption began. */
   private encode(place: Place, value: Uint8Array): Buffer {
-    const { createRevision, lease, revision } = place
+    const { createRevision, expiresAt, lease, revision } = place
     if (!SidecarState.isValueSealed(this.reading.sidecar, revision)) {
-      return Value.encode({ isSealed: false, revision, createRevision, lease, bytes: value })
+      return Value.encode({
+        isSealed: false,
+        revision,
+        createRevision,
+        lease,
+        expiresAt,
+        bytes: value
+      })
     }
     this.sealCount += 1
     return seal(place, value, this.reading)
@@ -227,13 +269,13 @@ export class SealedValueStore implements ValueStore {
  * Seals a value under the active DEK. Writes the header and the ciphertext into one buffer, to avoid a copy.
  */
 function seal(
-  { createRevision, lease, revision, storeKey }: Place,
+  { createRevision, expiresAt, lease, revision, storeKey }: Place,
   value: Uint8Array,
   { counters, groupId, keys, sidecar }: Reading
 ): Buffer {
   const key = RequiredKey.get(keys, sidecar.active.storage, groupId)
   const sealing = { key, groupId, revision, storeKey }
-  const header = { isSealed: true, revision, createRevision, lease }
+  const header = { isSealed: true, revision, createRevision, lease, expiresAt }
   const stored = Value.allocate(header, value.length + StorageEnvelope.overheadBytes)
   StorageEnvelope.sealInto(stored, Value.headerBytesOf(header), sealing, value)
   counters.seals.storage += 1
@@ -250,7 +292,7 @@ export function resealed({ key, value }: Row, reading: Reading): Buffer | undefi
     const isUnderActive = Envelope.keyIdOf(header.bytes) === reading.sidecar.active.storage
     if (header.isSealed && isUnderActive) return undefined
     const storedValue = openValue(header, key, reading)
-    return seal({ ...storedValue, lease: header.lease, storeKey: key }, storedValue.value, reading)
+    return seal({ ...header, storeKey: key }, storedValue.value, reading)
   } catch (error) {
     if (error instanceof ValueCorrupted) return undefined
     throw error
@@ -330,6 +372,12 @@ function revisionsIn(
   const header = headerOf(stored, reading.groupId)
   const { createRevision, revision } = needsTag ? openValue(header, key, reading) : header
   return { createRevision, revision }
+}
+
+/** Reads the lease or the deadline of a key, without its value. Throws `ValueCorrupted`. */
+export function lifetimeOf(state: StateReader, key: Uint8Array, groupId: GroupId): Value.Lifetime {
+  const stored = state.get("kv", key, Value.headerBytesMax)
+  return stored === undefined ? {} : headerOf(stored, groupId)
 }
 
 function headerOf(stored: Uint8Array, groupId: GroupId): Value.Value {

@@ -6,6 +6,7 @@
  */
 import type { KeyLookup } from "../encryption/Envelope.ts"
 import type { AppliedOutcome } from "../engine/Outcome.ts"
+import type { Expire } from "../expiry/ExpireCommand.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
 import type { RaiseRevision } from "../kv/RevisionCommand.ts"
 import type { EndLeases, LeaseCommand } from "../lease/LeaseCommand.ts"
@@ -90,10 +91,10 @@ export function trimHistory(changing: CommitContext): void {
   state.history &&= History.trimmed(transaction, state.history, readingOf(changing))
 }
 
-/** Applies a history command, a lease command or `RaiseRevision`. */
+/** Applies a history command, a lease command, `Expire` or `RaiseRevision`. */
 export function apply(
   changing: CommitContext,
-  command: KeepHistory | LeaseCommand | RaiseRevision,
+  command: Expire | KeepHistory | LeaseCommand | RaiseRevision,
   index: LogIndex
 ): AppliedOutcome {
   const { groupId, state, transaction } = changing
@@ -109,6 +110,12 @@ export function apply(
         state.applied = { ...state.applied, revision: command.atLeast }
       }
       return { _tag: "RevisionRaised" }
+    case "Expire": {
+      const deletions = change(changing, (store) =>
+        command.deadlines.filter((deadline) => store.expire(deadline))
+      )
+      return { _tag: "KeysExpired", count: deletions.length }
+    }
     case "GrantLease":
       return { _tag: "LeaseGranted", outcome: LeaseTable.grant(transaction, groupId, command) }
     case "EndLeases":

@@ -29,9 +29,17 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
  * This node has just become the leader, and cannot accept requests yet. Nothing was proposed, so try again.
  */
 export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("LeaderNotReady", {
-  awaits: Schema.Literals(["noop", "registration"])
+  awaits: Schema.Literals(["noop", "registration"]),
+  /** Present if the cause is the expiry of keys. The field `awaits` then has no meaning. */
+  expiry: Schema.optionalKey(Schema.Literals(["sweep", "clocks"]))
 }) {
   override get message() {
+    if (this.expiry === "sweep") {
+      return "a key has expired, but the leader has not deleted it yet; try again in a moment, and run `sealog status` if this lasts"
+    }
+    if (this.expiry === "clocks") {
+      return "the key cannot get a deadline, because no majority of the voters agrees on the time; correct their clocks, then try again"
+    }
     return `the leader is not ready: it must first apply an internal log entry (${this.awaits}); try again in a moment`
   }
 }

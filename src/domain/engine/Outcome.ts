@@ -34,6 +34,7 @@ export type AppliedOutcome =
   | { readonly _tag: "Purged" }
   | { readonly _tag: "LeaseGranted"; readonly outcome: LeaseTable.GrantOutcome }
   | { readonly _tag: "LeasesEnded"; readonly count: number }
+  | { readonly _tag: "KeysExpired"; readonly count: number }
   | { readonly _tag: "LeaseTimesRecorded" }
   | { readonly _tag: "KeysDated" }
 

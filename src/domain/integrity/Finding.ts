@@ -1,5 +1,6 @@
 /** A damaged or differing place in one member's state (SPEC §26). */
 import * as Schema from "effect/Schema"
+import * as DeadlineIndex from "../expiry/DeadlineIndex.ts"
 import * as LeaseRecord from "../lease/LeaseRecord.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 
@@ -39,6 +40,7 @@ export class Findings {
 export function nameIn({ key, table }: Pick<Finding, "key" | "table">): Uint8Array | undefined {
   if (table === "kv") return key
   if (table === "history") return HistoryRecord.keyOf({ key })
-  const isAttachment = table === "leases" && key[0] === LeaseRecord.keysFrom[0]
-  return isAttachment ? LeaseRecord.keyIn({ key }) : undefined
+  if (table !== "leases") return undefined
+  const isAttachment = key[0] === LeaseRecord.keysFrom[0]
+  return isAttachment ? LeaseRecord.keyIn({ key }) : DeadlineIndex.deadlineIn({ key })?.key
 }

@@ -5,6 +5,7 @@
 import * as Result from "effect/Result"
 import * as SealedValueStore from "../apply/SealedValueStore.ts"
 import { RecordCorrupted } from "../bytes/Errors.ts"
+import * as DeadlineIndex from "../expiry/DeadlineIndex.ts"
 import { ValueCorrupted } from "../kv/Errors.ts"
 import * as Value from "../kv/Value.ts"
 import * as LeaseRecord from "../lease/LeaseRecord.ts"
@@ -64,7 +65,9 @@ function valueIn(
 }
 
 function isLeaseRow(row: Row, { groupId }: SealedValueStore.Reading): boolean {
-  if (row.key[0] === LeaseRecord.keysFrom[0]) return isEqual(row.value, LeaseRecord.attached)
+  const namesKey =
+    row.key[0] === LeaseRecord.keysFrom[0] || DeadlineIndex.deadlineIn(row) !== undefined
+  if (namesKey) return isEqual(row.value, LeaseRecord.attached)
   return isEqual(row.key, LeaseRecord.countKey)
     ? Result.isSuccess(LeaseRecord.decodeCount(groupId, row.value))
     : Result.isSuccess(LeaseRecord.decodeLease(groupId, row))

@@ -26,7 +26,7 @@
  *
  * An operation in a txn is `tag(1) ‖ keyLength(2) ‖ key`. Its tag is 1 for put, 2 for delete, 3 for get and 4
  * for a put with a lease. A put ends with `length(4) ‖ value`. A put with a lease also has `leaseId(16)`
- * between `tag` and `keyLength`.
+ * between `tag` and `keyLength`. A put with a deadline (tag 5, level 12) has `expiresAt(8)` there.
  *
  * A tag that this release does not know is refused as `unknownTag`.
  */

@@ -6,7 +6,8 @@
  *
  * Shape, in JSON lines:
  * - the header `{"format":"sealog-kv-export","version":1}`
- * - one entry `{"key":…,"value":…}` per key, in base64, with keys ascending as unsigned bytes
+ * - one entry `{"key":…,"value":…}` per key, in base64, with keys ascending as unsigned bytes. In version 2,
+ *   an entry can end with `"expiresAt":…`, in Unix milliseconds.
  * - the end `{"end":true,"count":…,"checksum":…,"firstRevision":…,"lastRevision":…}`. The checksum is the
  *   CRC-32 of all entry lines, each with its line feed, as 8 hex digits. `firstRevision` and `lastRevision`
  *   can differ, because the keys are read in pages. They are the lowest and the highest revision at which a
@@ -18,6 +19,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { TextUnreadable } from "../bytes/Errors.ts"
 import { SavedTextReader } from "../bytes/TextLines.ts"
+import * as Expiry from "../expiry/Expiry.ts"
 import { Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import type { KeyedValue } from "../machine/ValueStore.ts"
@@ -27,6 +29,7 @@ import { ExportInvalid } from "./Errors.ts"
 export interface ExportedEntry {
   readonly key: Uint8Array
   readonly value: Uint8Array
+  readonly expiresAt?: number
 }
 
 /** The contents of an export's last line. */
@@ -41,7 +44,8 @@ export interface ExportSummary {
 }
 
 const formatName = "sealog-kv-export"
-const formatVersion = 1
+/** An export without deadlines keeps version 1, which every release reads. */
+const versions = { plain: 1, deadlines: 2 } as const
 
 /**
  * The size limit of a line. It leaves room for the largest key and value in base64, plus their field names.
@@ -53,8 +57,8 @@ export class ExportWriter {
   private count = 0
   private checksum = 0
 
-  header(): string {
-    return line({ format: formatName, version: formatVersion })
+  header(hasDeadlines = false): string {
+    return line({ format: formatName, version: hasDeadlines ? versions.deadlines : versions.plain })
   }
 
   /** Returns one line for each entry. The entries must be sorted by key. */
@@ -80,6 +84,8 @@ export class ExportReader {
   /** The number of the last line that was read. */
   private lineNumber = 0
   private hasHeader = false
+  /** True once the header has shown that entries may have deadlines. */
+  hasDeadlines = false
   private summary: ExportSummary | undefined = undefined
   private count = 0
   private checksum = 0
@@ -126,7 +132,9 @@ export class ExportReader {
     if (!this.hasHeader) {
       const header = Option.flatMap(json, decodeHeader)
       if (Option.isNone(header)) return this.refuse("notAnExport")
-      if (header.value.version !== formatVersion) return this.refuse("versionUnknown")
+      const { version } = header.value
+      this.hasDeadlines = version === versions.deadlines
+      if (version !== versions.plain && !this.hasDeadlines) return this.refuse("versionUnknown")
       this.hasHeader = true
       return Result.succeed(undefined)
     }
@@ -137,6 +145,7 @@ export class ExportReader {
   }
 
   private readEntry(entry: ExportedEntry): Result.Result<ExportedEntry, ExportInvalid> {
+    if (entry.expiresAt !== undefined && !this.hasDeadlines) return this.refuse("malformed")
     if (Command.putRefusalOf(entry) !== undefined) return this.refuse("beyondLimits")
     if (Buffer.compare(entry.key, this.lastKey) <= 0) return this.refuse("notAscending")
     this.lastKey = entry.key
@@ -181,7 +190,14 @@ export class ExportReader {
 type Refusal = ExportInvalid | TextUnreadable
 
 const Header = Schema.Struct({ format: Schema.Literal(formatName), version: Schema.Int })
-const Entry = Schema.Struct({ key: Schema.String, value: Schema.String })
+export const ExpiresAt: Schema.Codec<number> = Schema.Int.check(
+  Schema.isBetween({ minimum: 0, maximum: Expiry.deadlineMax })
+)
+const Entry = Schema.Struct({
+  key: Schema.String,
+  value: Schema.String,
+  expiresAt: Schema.optionalKey(ExpiresAt)
+})
 const End = Schema.Struct({
   end: Schema.Literal(true),
   count: Schema.Int,
@@ -208,7 +224,8 @@ const line = (content: unknown): string => `${JSON.stringify(content)}\n`
  * computes the checksum from the rebuilt lines, not from the file's actual text. So the checksum still
  * matches after an editor has changed spaces or line ends.
  */
-const lineOf = ({ key, value }: ExportedEntry) => line({ key: base64(key), value: base64(value) })
+const lineOf = ({ expiresAt, key, value }: ExportedEntry) =>
+  line({ key: base64(key), value: base64(value), expiresAt })
 const hex = (checksum: number): string => checksum.toString(16).padStart(8, "0")
 
 const base64 = (bytes: Uint8Array): string =>
@@ -223,5 +240,12 @@ function bytesOf(text: string): Option.Option<Buffer> {
   return bytes.toString("base64") === text ? Option.some(bytes) : Option.none()
 }
 
-const decodeBase64 = ({ key, value }: typeof Entry.Type): Option.Option<ExportedEntry> =>
-  Option.all({ key: bytesOf(key), value: bytesOf(value) })
+const decodeBase64 = ({
+  key,
+  value,
+  ...deadline
+}: typeof Entry.Type): Option.Option<ExportedEntry> =>
+  Option.map(Option.all({ key: bytesOf(key), value: bytesOf(value) }), (pair) => ({
+    ...pair,
+    ...deadline
+  }))

@@ -4,6 +4,7 @@
  * Shape: `{"key":text,"value":text}`. The fields `keyBase64` and `valueBase64` hold arbitrary bytes. A line
  * can have both the text and the base64 form if they agree. Revision fields are ignored, so the output of
  * `kv range --json` is valid input. Any other field is rejected, because ignoring it could lose a value.
+ * The exceptions are `expiresAt`, which is kept, and `lease`, which is dropped with a warning.
  *
  * A value that is a number, a boolean, an object or a list is stored as its JSON text, exactly as written.
  * `null` is rejected, because it could mean the text "null", an empty value or a missing key.
@@ -16,6 +17,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { TextUnreadable } from "../bytes/Errors.ts"
 import { type Line, SavedTextReader } from "../bytes/TextLines.ts"
+import { LeaseId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as Command from "./Command.ts"
 import { KeyValueLineInvalid } from "./Errors.ts"
@@ -36,6 +38,8 @@ const isSame = (text: string | undefined, bytes: Uint8Array | undefined): boolea
 const LineSchema = Schema.Struct({
   ...JsonBytes.keyFields,
   ...JsonBytes.valueFields,
+  expiresAt: Schema.optionalKey(ExportFormat.ExpiresAt),
+  lease: Schema.optionalKey(LeaseId),
   revision: Schema.optionalKey(Schema.Unknown),
   createRevision: Schema.optionalKey(Schema.Unknown)
 }).check(
@@ -62,6 +66,13 @@ type Entries = Result.Result<ReadonlyArray<ExportFormat.ExportedEntry>, Refusal>
  */
 export class KeyValueReader {
   private readonly lines = new SavedTextReader({ lineBytesMax })
+  private leasedCount = 0
+
+  warning(): string | undefined {
+    return this.leasedCount === 0
+      ? undefined
+      : `${this.leasedCount} keys had a lease, and now never expire`
+  }
 
   /** Reads the next piece of input, and returns the entries of all lines that are now complete. */
   push(piece: Uint8Array): Entries {
@@ -84,6 +95,7 @@ export class KeyValueReader {
       if (line.success.text.trim() === "") continue
       const entry = entryOf(line.success)
       if (Result.isFailure(entry)) return Result.fail(entry.failure)
+      if (entry.success.isLeased) this.leasedCount += 1
       entries.push(entry.success)
     }
   }
@@ -118,7 +130,10 @@ function hintOf(text: string): string {
 function entryOf({
   number,
   text
-}: Line): Result.Result<ExportFormat.ExportedEntry, KeyValueLineInvalid> {
+}: Line): Result.Result<
+  ExportFormat.ExportedEntry & { readonly isLeased?: boolean },
+  KeyValueLineInvalid
+> {
   const refuse = (path: string, reason: string) =>
     Result.fail(new KeyValueLineInvalid({ line: number, path, reason }))
   const content = decodeJson(text)
@@ -153,10 +168,12 @@ function entryOf({
     const { path, reason } = JsonBytes.problemOf(fields.failure.issue)
     return refuse(path, reason ?? "not a key and a value")
   }
-  const { key, keyBase64, value, valueBase64 } = fields.success
+  const { expiresAt, key, keyBase64, lease, value, valueBase64 } = fields.success
   const entry = {
     key: JsonBytes.bytesOf(key, keyBase64),
-    value: JsonBytes.bytesOf(value, valueBase64)
+    value: JsonBytes.bytesOf(value, valueBase64),
+    ...(expiresAt !== undefined && { expiresAt }),
+    ...(lease !== undefined && { isLeased: true })
   }
   const refusal = Command.putRefusalOf(entry)
   return refusal === undefined ? Result.succeed(entry) : refuse("size", refusal.message)

@@ -7,6 +7,7 @@
  * Proof: `KvMachine.test.ts`, which compares the results with a plain map.
  */
 import * as Outcome from "effect/Result"
+import * as Expiry from "../expiry/Expiry.ts"
 import type { LeaseId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
@@ -15,13 +16,18 @@ import * as Command from "./Command.ts"
 import type * as KvResult from "./Result.ts"
 import { encode } from "./Result.ts"
 import * as Span from "./Span.ts"
-import type { Compare, Operation, Operator, Txn } from "./Txn.ts"
+import type { AnyOperation, Compare, Operator, Txn } from "./Txn.ts"
+
+/** The store of a node. A program's own state machine cannot set deadlines, so `ValueStore` omits that. */
+interface Store extends ValueStore {
+  readonly putExpiring?: (key: Uint8Array, value: Uint8Array, expiresAt: number) => void
+}
 
 /**
  * Applies one request. Throws `Malformed` if this release cannot read the request. The caller must then halt
  * the node.
  */
-export function apply(request: Uint8Array, store: ValueStore): Uint8Array {
+export function apply(request: Uint8Array, store: Store): Uint8Array {
   const command = Outcome.getOrThrow(Command.decode(request))
   switch (command._tag) {
     case "Put": {
@@ -78,14 +84,14 @@ interface Mutations {
   /**
    * Returns a refusal if a `put` in the branch uses a lease that is unknown or full. Called before any write.
    */
-  readonly refusalOf: (branch: ReadonlyArray<Operation>) => KvResult.LeaseRefused | undefined
+  readonly refusalOf: (branch: ReadonlyArray<AnyOperation>) => KvResult.LeaseRefused | undefined
   /** Applies the operation, and returns whether it changed the store. */
-  readonly change: (operation: Operation) => boolean
+  readonly change: (operation: AnyOperation) => boolean
 }
 
 /** Checks the leases that the `put` operations use. Each lease must exist and have room for the keys. */
 function leaseRefusalOf(
-  operations: ReadonlyArray<Operation>,
+  operations: ReadonlyArray<AnyOperation>,
   store: ValueStore
 ): KvResult.LeaseRefused | undefined {
   const keys = new Map<LeaseId, Array<Uint8Array>>()
@@ -124,7 +130,7 @@ function transact(
   const hasChanged = branch.map(change)
   const { revision } = store
   const results = branch.map(({ _tag }, at): KvResult.KeyResult => {
-    if (_tag === "Put") return { _tag: "Written", revision }
+    if (_tag === "Put" || _tag === "ExpiringPut") return { _tag: "Written", revision }
     if (_tag === "Delete") return { _tag: "Deleted", revision, deleted: hasChanged[at] === true }
     return getResults[at] ?? { _tag: "NotFound" }
   })
@@ -163,16 +169,20 @@ class TxnReads implements Pick<ValueReader, "get" | "revisionsOf"> {
  * size limit is exceeded.
  */
 const readAll = (
-  branch: ReadonlyArray<Operation>,
+  branch: ReadonlyArray<AnyOperation>,
   reads: TxnReads
 ): ReadonlyArray<KvResult.KeyResult | undefined> =>
   branch.map(({ _tag, key }) => (_tag === "Get" && !reads.isTooLarge ? get(key, reads) : undefined))
 
 /** Applies the operation, and returns whether it changed the store. */
-function change(operation: Operation, store: ValueStore): boolean {
+function change(operation: AnyOperation, store: Store): boolean {
   switch (operation._tag) {
     case "Put":
       store.put(operation.key, operation.value, operation.lease)
+      return true
+    case "ExpiringPut":
+      invariant(store.putExpiring !== undefined, "the store can keep a deadline")
+      store.putExpiring(operation.key, operation.value, Expiry.deadlineOf(operation))
       return true
     case "Delete":
       return store.remove(operation.key)

@@ -8,6 +8,7 @@
  */
 import { asBuffer, type ByteReader } from "../bytes/ByteReader.ts"
 import type { ByteWriter } from "../bytes/ByteWriter.ts"
+import * as Expiry from "../expiry/Expiry.ts"
 import type { LeaseId, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as Errors from "./Errors.ts"
@@ -48,6 +49,20 @@ export type Operation =
   | { readonly _tag: "Delete"; readonly key: Uint8Array }
   | { readonly _tag: "Get"; readonly key: Uint8Array }
 
+/** A put whose key expires. It has its own tag, so that no store can mistake it for a plain put. */
+export interface ExpiringPut {
+  readonly _tag: "ExpiringPut"
+  /** 1 to 1,024 bytes. */
+  readonly key: Uint8Array
+  /** At most 1 MiB. */
+  readonly value: Uint8Array
+  /** When the key is deleted. */
+  readonly expiry: Expiry.Expiry
+}
+
+/** An operation of a transaction that may give keys a deadline. */
+export type AnyOperation = Operation | ExpiringPut
+
 /**
  * A list of conditions and two branches. The conditions decide which branch runs. All writes of that branch
  * get the same revision.
@@ -59,8 +74,8 @@ export interface Txn {
    * at most 128 items.
    */
   readonly compares: ReadonlyArray<Compare>
-  readonly onSuccess: ReadonlyArray<Operation>
-  readonly onFailure: ReadonlyArray<Operation>
+  readonly onSuccess: ReadonlyArray<AnyOperation>
+  readonly onFailure: ReadonlyArray<AnyOperation>
 }
 
 type PartRefusal =
@@ -73,7 +88,7 @@ type PartRefusal =
 
 export const operators = ["equal", "notEqual", "less", "greater"] as const
 const compareTags = { Exists: 1, Revision: 2, Value: 3 } as const
-const operationTags = { Put: 1, Delete: 2, Get: 3, LeasedPut: 4 } as const
+const operationTags = { Put: 1, Delete: 2, Get: 3, LeasedPut: 4, ExpiringPut: 5 } as const
 
 /**
  * The fewest bytes that an encoded compare or operation can take. The decoder uses these sizes to reject an
@@ -88,7 +103,7 @@ export const isReadOnly = ({ onFailure, onSuccess }: Txn): boolean =>
 
 /** Returns the maximum total size of the values that the transaction can return. */
 export const answerBytesMax = ({ onFailure, onSuccess }: Txn): number => {
-  const gets = (branch: ReadonlyArray<Operation>) =>
+  const gets = (branch: ReadonlyArray<AnyOperation>) =>
     branch.filter(({ _tag }) => _tag === "Get").length
   const values = Math.max(gets(onSuccess), gets(onFailure))
   return Math.min(values * Limits.valueBytesMax, Limits.answerBytesMax)
@@ -140,7 +155,7 @@ export function refusalOf({ compares, onFailure, onSuccess }: Txn): PartRefusal 
     : undefined
 }
 
-function partRefusalOf(part: Compare | Operation): PartRefusal | undefined {
+function partRefusalOf(part: Compare | AnyOperation): PartRefusal | undefined {
   if ("value" in part) return valueRefusalOf(part.value)
   return part._tag === "Revision" ? revisionRefusalOf(part.revision) : undefined
 }
@@ -213,25 +228,30 @@ function readCompare(reader: ByteReader): Compare {
 const readOperator = (reader: ByteReader): Operator =>
   operators[reader.choice(1, operators.length, "unknownTag") - 1] ?? "equal"
 
-const operationBytesOf = (operation: Operation): number =>
-  3 +
-  operation.key.length +
-  (operation._tag === "Put" ? 4 + operation.value.length + leaseBytesOf(operation) : 0)
+function operationBytesOf(operation: AnyOperation): number {
+  const bytes = 3 + operation.key.length
+  if (operation._tag === "Delete" || operation._tag === "Get") return bytes
+  return (
+    bytes + 4 + operation.value.length + (operation._tag === "Put" ? leaseBytesOf(operation) : 8)
+  )
+}
 
 /** Returns the bytes that the lease adds to an encoded put. */
 export const leaseBytesOf = ({ lease }: { readonly lease?: LeaseId | undefined }): number =>
   lease === undefined ? 0 : 16
 
-function writeOperation(writer: ByteWriter, operation: Operation): void {
+function writeOperation(writer: ByteWriter, operation: AnyOperation): void {
   const lease = operation._tag === "Put" ? operation.lease : undefined
   writer.u8(operationTags[lease === undefined ? operation._tag : "LeasedPut"])
   if (lease !== undefined) writer.hex128(lease)
+  if (operation._tag === "ExpiringPut") writer.u64(Expiry.deadlineOf(operation))
   writer.u16(operation.key.length).bytes(operation.key)
-  if (operation._tag === "Put") writer.u32(operation.value.length).bytes(operation.value)
+  if (operation._tag === "Delete" || operation._tag === "Get") return
+  writer.u32(operation.value.length).bytes(operation.value)
 }
 
-function readBranch(reader: ByteReader): ReadonlyArray<Operation> {
-  const operations: Array<Operation> = []
+function readBranch(reader: ByteReader): ReadonlyArray<AnyOperation> {
+  const operations: Array<AnyOperation> = []
   const count = readCount(reader, operationBytesMin)
   for (let at = 0; at < count && !reader.isRefused; at++) {
     operations.push(readOperation(reader))
@@ -240,8 +260,12 @@ function readBranch(reader: ByteReader): ReadonlyArray<Operation> {
   return operations
 }
 
-function readOperation(reader: ByteReader): Operation {
-  const tag = reader.choice(operationTags.Put, operationTags.LeasedPut, "unknownTag")
+function readOperation(reader: ByteReader): AnyOperation {
+  const tag = reader.choice(operationTags.Put, operationTags.ExpiringPut, "unknownTag")
+  if (tag === operationTags.ExpiringPut) {
+    const expiry = { expiresAt: reader.within("u64", 0, Expiry.deadlineMax) }
+    return { _tag: "ExpiringPut", key: readKey(reader), value: readValue(reader), expiry }
+  }
   if (tag === operationTags.LeasedPut) {
     const lease = reader.hex128() as LeaseId
     return { _tag: "Put", key: readKey(reader), value: readValue(reader), lease }
@@ -260,7 +284,7 @@ const readKey = (reader: ByteReader): Buffer => reader.block("u16", 1, Limits.ke
 
 const readValue = (reader: ByteReader): Buffer => reader.block("u32", 0, Limits.valueBytesMax)
 
-function hasRepeatedKey(operations: ReadonlyArray<Operation>): boolean {
+function hasRepeatedKey(operations: ReadonlyArray<AnyOperation>): boolean {
   if (operations.length < 2) return false
   return (
     new Set(operations.map(({ key }) => asBuffer(key).toString("latin1"))).size < operations.length

@@ -9,17 +9,18 @@
  *   `"value":{OPERATOR:text}` and `"valueBase64":{OPERATOR:base64}`.
  * - OPERATOR is `equal`, `notEqual`, `less` or `greater`.
  * - An operation is one of `{"put":{key, value}}`, `{"delete":{key}}` and `{"get":{key}}`.
- * - A put can also have `"lease":id`.
+ * - A put can also have one of `"lease":id`, `"ttlSeconds":number` and `"expiresAt":unixMillis`.
  * - A key is `"key":text` or `"keyBase64":base64`. A value is `"value":text` or `"valueBase64":base64`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as SchemaIssue from "effect/SchemaIssue"
 import { LeaseId, Revision } from "../Ids.ts"
+import type { StoredValue } from "../machine/ValueStore.ts"
 import { TxnDescriptionInvalid } from "./Errors.ts"
 import * as JsonBytes from "./JsonBytes.ts"
 import * as JsonSource from "./JsonSource.ts"
-import type { Compare, Operation, Operator, Txn } from "./Txn.ts"
+import type { AnyOperation, Compare, Operator, Txn } from "./Txn.ts"
 
 /** Requires exactly one of these properties. */
 const oneOf = <Name extends string>(...names: ReadonlyArray<Name>) =>
@@ -33,11 +34,41 @@ const { bytesOf, keyFields, valueFields } = JsonBytes
 const hasKey = oneOf("key", "keyBase64")
 
 const OnKey = Schema.Struct(keyFields).check(hasKey)
-const WithValue = Schema.Struct({
-  ...keyFields,
-  ...valueFields,
-  lease: Schema.optionalKey(LeaseId)
-}).check(hasKey, oneOf("value", "valueBase64"))
+/** The fields of a put that end the life of its key. */
+export const Lifetime = Schema.Struct({
+  lease: Schema.optionalKey(LeaseId),
+  ttlSeconds: Schema.optionalKey(Schema.Finite),
+  expiresAt: Schema.optionalKey(Schema.Finite)
+})
+export const hasOneLifetime = Schema.makeFilter(
+  ({ expiresAt, lease, ttlSeconds }: typeof Lifetime.Type) =>
+    [expiresAt, lease, ttlSeconds].filter((field) => field !== undefined).length <= 1 ||
+    "Expected at most one of lease, ttlSeconds, expiresAt"
+)
+const WithValue = Schema.Struct({ ...keyFields, ...valueFields, ...Lifetime.fields }).check(
+  hasKey,
+  oneOf("value", "valueBase64"),
+  hasOneLifetime
+)
+
+export function putOf(
+  key: Uint8Array,
+  value: Uint8Array,
+  { expiresAt, lease, ttlSeconds }: typeof Lifetime.Type
+): AnyOperation {
+  if (expiresAt !== undefined) return { _tag: "ExpiringPut", key, value, expiry: { expiresAt } }
+  if (ttlSeconds === undefined) return { _tag: "Put", key, value, ...(lease && { lease }) }
+  return { _tag: "ExpiringPut", key, value, expiry: { ttlMillis: Math.round(1_000 * ttlSeconds) } }
+}
+
+/** Returns the JSON fields for the lease or the deadline of a key, if it has either. */
+export const lifetimeOf = ({
+  expiresAt,
+  lease
+}: Pick<StoredValue, "expiresAt" | "lease">): Omit<typeof Lifetime.Type, "ttlSeconds"> => ({
+  ...(lease && { lease }),
+  ...(expiresAt !== undefined && { expiresAt })
+})
 
 const Relation = <S extends Schema.Top>(operand: S) =>
   Schema.Struct({
@@ -147,15 +178,10 @@ function compareOf(description: typeof DescribedCompare.Type): Compare {
 const relationOf = <A>(relation: { readonly [operator in Operator]?: A }) =>
   Object.entries(relation)[0] as [Operator, A]
 
-function operationOf(description: typeof DescribedOperation.Type): Operation {
+function operationOf(description: typeof DescribedOperation.Type): AnyOperation {
   const { delete: deletion, get, put } = description
   const { key, keyBase64 } = put ?? deletion ?? get ?? {}
   const keyBytes = bytesOf(key, keyBase64)
-  if (put !== undefined) {
-    const value = bytesOf(put.value, put.valueBase64)
-    return put.lease === undefined
-      ? { _tag: "Put", key: keyBytes, value }
-      : { _tag: "Put", key: keyBytes, value, lease: put.lease }
-  }
+  if (put !== undefined) return putOf(keyBytes, bytesOf(put.value, put.valueBase64), put)
   return { _tag: deletion === undefined ? "Get" : "Delete", key: keyBytes }
 }

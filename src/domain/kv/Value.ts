@@ -6,10 +6,12 @@
  *
  * Shape: `flags(1) ‖ revision(8) ‖ createRevision(8)`, then `leaseId(16)` if the key has a lease, then
  * `bytes`. Numbers in parentheses are sizes in bytes. The flag 0x01 means that the value is sealed, and 0x04
- * means that the key has a lease. Any other flag is refused as `unknownFlag`.
+ * means that the key has a lease. With the flag 0x08 (level 12), `expiresAt(8)` stands in the place of the
+ * lease. Any other flag is refused as `unknownFlag`.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
+import * as Expiry from "../expiry/Expiry.ts"
 import type { LeaseId, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
@@ -22,6 +24,8 @@ export interface Value {
   readonly createRevision: Revision
   /** The key is deleted when this lease ends. */
   readonly lease?: LeaseId | undefined
+  /** The deadline in Unix milliseconds. A key never has both a lease and a deadline. */
+  readonly expiresAt?: number | undefined
   /** The plaintext value, or its encrypted form (the storage envelope) if `isSealed` is true. */
   readonly bytes: Uint8Array
 }
@@ -32,14 +36,23 @@ const leaseBytes = 16
 /** The size of a header with a lease. Reading this many bytes is enough to decode any header. */
 export const headerBytesMax: number = headerBytes + leaseBytes
 
-export const headerBytesOf = ({ lease }: Pick<Value, "lease">): number =>
-  lease === undefined ? headerBytes : headerBytesMax
+const expiringHeaderBytes = headerBytes + 8
 
-const flags = { sealed: 1, leased: 4 } as const
+/** What ends the life of a key, if anything does. */
+export type Lifetime = Pick<Value, "expiresAt" | "lease">
+
+export function headerBytesOf({ expiresAt, lease }: Lifetime): number {
+  if (expiresAt !== undefined) return expiringHeaderBytes
+  return lease === undefined ? headerBytes : headerBytesMax
+}
+
+const flags = { sealed: 1, leased: 4, expiring: 8 } as const
 
 /** Returns the size of the header that starts with these flags. A row's head checksum covers that much. */
-export const headerBytesFor = (flagBits: number): number =>
-  flagBits <= flags.sealed ? headerBytes : headerBytesMax
+export function headerBytesFor(flagBits: number): number {
+  if (flagBits <= flags.sealed) return headerBytes
+  return (flagBits & ~flags.sealed) === flags.expiring ? expiringHeaderBytes : headerBytesMax
+}
 
 export const encode = (value: Value): Buffer =>
   writeHeader(ByteWriter.allocate(headerBytesOf(value) + value.bytes.length), value)
@@ -60,12 +73,17 @@ export function allocate(header: Omit<Value, "bytes">, bytesCount: number): Buff
 /** Decodes a stored value. The returned `bytes` share memory with `stored`. */
 export function decode(stored: Uint8Array): Decoded<Value> {
   const reader = new ByteReader("stored value", stored)
-  if ((reader.peekU8() & ~(flags.sealed | flags.leased)) !== 0) reader.refuse("unknownFlag")
+  const kind = reader.peekU8() & ~flags.sealed
+  if (kind !== 0 && kind !== flags.leased && kind !== flags.expiring) reader.refuse("unknownFlag")
   const flagBits = reader.u8()
   const revision = reader.within("u64", 1, Limits.revisionMax) as Revision
   const createRevision = reader.within("u64", 1, revision) as Revision
   const isSealed = (flagBits & flags.sealed) !== 0
-  if ((flagBits & flags.leased) === 0) {
+  if (kind === flags.expiring) {
+    const expiresAt = reader.within("u64", 0, Expiry.deadlineMax)
+    return reader.end({ isSealed, revision, createRevision, expiresAt, bytes: reader.rest() })
+  }
+  if (kind === 0) {
     return reader.end({ isSealed, revision, createRevision, bytes: reader.rest() })
   }
   const lease = reader.hex128() as LeaseId
@@ -74,7 +92,7 @@ export function decode(stored: Uint8Array): Decoded<Value> {
 
 /**
  * Reads `createRevision` directly from the header, which is faster than {@link decode}. Returns 0 if the
- * value has a lease or the header is invalid.
+ * value has a lease or a deadline, or if the header is invalid.
  */
 export function createRevisionIn(stored: Uint8Array): number {
   if (stored.length < headerBytes || stored[0]! > flags.sealed) return 0
@@ -91,11 +109,13 @@ function u64At(bytes: Uint8Array, from: number): number {
 
 function writeHeader(
   writer: ByteWriter,
-  { createRevision, isSealed, lease, revision }: Omit<Value, "bytes">
+  { createRevision, expiresAt, isSealed, lease, revision }: Omit<Value, "bytes">
 ): ByteWriter {
+  const kind = expiresAt !== undefined ? flags.expiring : lease === undefined ? 0 : flags.leased
   writer
-    .u8((isSealed ? flags.sealed : 0) | (lease === undefined ? 0 : flags.leased))
+    .u8((isSealed ? flags.sealed : 0) | kind)
     .u64(revision)
     .u64(createRevision)
+  if (expiresAt !== undefined) return writer.u64(expiresAt)
   return lease === undefined ? writer : writer.hex128(lease)
 }

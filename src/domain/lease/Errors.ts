@@ -51,13 +51,22 @@ export class TooManyLeases extends Schema.TaggedError<TooManyLeases>()("TooManyL
   }
 }
 
-/** The time to live of a lease is not between 1 second and 30 days. */
+/** The time to live of a lease is not between 1 second and 30 days, or a key's expiry is out of range. */
 export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>()(
   "LeaseTimeOutOfRange",
-  { ttlMillis: Schema.Number, millisMin: Schema.Int, millisMax: Schema.Int }
+  {
+    ttlMillis: Schema.Number,
+    millisMin: Schema.Int,
+    millisMax: Schema.Int,
+    /** Present if the time belongs to a key. Names the option of the put that is out of range. */
+    keyOption: Schema.optionalKey(Schema.Literals(["ttl", "expiresAt"]))
+  }
 ) {
   override get message() {
-    return `the ttl of a lease must be ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds, ${Number.isNaN(this.ttlMillis) ? "but this ttl is not a duration" : `not ${this.ttlMillis / 1_000}`}`
+    if (this.keyOption === "expiresAt") {
+      return "expiresAt must be a whole number of milliseconds since 1970, at most 20 years from now"
+    }
+    return `the ttl of a ${this.keyOption === undefined ? "lease" : "key"} must be ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds, ${Number.isNaN(this.ttlMillis) ? "but this ttl is not a duration" : `not ${this.ttlMillis / 1_000}`}`
   }
 }
 

@@ -17,6 +17,7 @@
  * - `0x0c` the creation dates of data keys: `encryption/KeyDates`
  * - `0x0d` the purge: `log/PurgeCommand`
  * - `0x0e` the store's revision: `kv/RevisionCommand`
+ * - `0x0f` the deletion of expired keys: `expiry/ExpireCommand`
  *
  * An unknown opcode or sub-tag means that a newer release wrote the payload, so decoding fails with
  * `UnknownOpcode` instead of `Malformed`. Both errors stop the node from applying entries (SPEC §11).
@@ -33,6 +34,7 @@ import { UnknownOpcode } from "../bytes/Errors.ts"
 import * as Command from "../encryption/Command.ts"
 import * as KeyDates from "../encryption/KeyDates.ts"
 import * as RewriteCommand from "../encryption/RewriteCommand.ts"
+import * as ExpireCommand from "../expiry/ExpireCommand.ts"
 import type { AccessCommand } from "../grants/Access.ts"
 import * as AccessCommands from "../grants/AccessCommand.ts"
 import type { LogIndex } from "../Ids.ts"
@@ -88,6 +90,7 @@ export type Payload =
   | HistoryCommand.KeepHistory
   | LeaseCommand.LeaseCommand
   | KeyDates.DateKeys
+  | ExpireCommand.Expire
 
 const opcodes = {
   request: 0x00,
@@ -101,6 +104,7 @@ const opcodes = {
   history: HistoryCommand.opcode,
   lease: LeaseCommand.opcode,
   keyDates: KeyDates.opcode,
+  expiry: ExpireCommand.opcode,
   ...Command.opcodes
 } as const
 /**
@@ -156,6 +160,8 @@ export function encode(payload: Payload): Buffer {
     case "EndLeases":
     case "RecordLeaseTimes":
       return LeaseCommand.encode(payload)
+    case "Expire":
+      return ExpireCommand.encode(payload)
     case "DateKeys":
       return KeyDates.encodeCommand(payload)
     default:
@@ -210,6 +216,8 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
       return HistoryCommand.decode(body)
     case opcodes.lease:
       return LeaseCommand.decode(body)
+    case opcodes.expiry:
+      return ExpireCommand.decode(body)
     case opcodes.keyDates:
       return KeyDates.decodeCommand(body)
     default:

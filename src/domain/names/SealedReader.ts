@@ -4,7 +4,7 @@
  *
  * For each name, the tree stores `rowId` (6 bytes) and then `created` (7 bytes). For a key in the table `kv`,
  * `created` is the revision that created the key. `created` is 0 for a key in another table, for a key with a
- * lease, and for a value with a damaged header.
+ * lease or a deadline, and for a value with a damaged header.
  *
  * If a tree node is damaged or a row is missing, the reader throws `RecordCorrupted` instead of reporting a
  * missing key. Proof: `StateFile.test.ts`.

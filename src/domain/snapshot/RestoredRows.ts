@@ -7,6 +7,7 @@
  */
 import * as Result from "effect/Result"
 import type { Reading } from "../apply/SealedValueStore.ts"
+import * as DeadlineIndex from "../expiry/DeadlineIndex.ts"
 import type { GroupId, LeaseId } from "../Ids.ts"
 import * as RowCheck from "../integrity/RowCheck.ts"
 import type { LostKeys } from "../kv/LostKeys.ts"
@@ -37,7 +38,10 @@ export class RestoredRows {
       )
       return []
     }
-    const { lease } = Result.getOrThrow(Value.decode(row.value))
+    const { expiresAt, lease } = Result.getOrThrow(Value.decode(row.value))
+    if (expiresAt !== undefined) {
+      return [row, { table: "leases", ...DeadlineIndex.rowOf({ key: row.key, expiresAt }) }]
+    }
     if (lease === undefined) return [row]
     this.keyCounts.set(lease, (this.keyCounts.get(lease) ?? 0) + 1)
     return [

@@ -8,6 +8,7 @@
  */
 import type { Step } from "../cutover/CutoverTimings.ts"
 import type { EnvelopeReason } from "../encryption/Errors.ts"
+import type * as ExpiryFault from "../expiry/ExpiryFault.ts"
 import { Histogram } from "./Histogram.ts"
 
 /** The final outcome of a user request. Each request has exactly one outcome. */
@@ -125,6 +126,9 @@ export class Counters {
   readonly passes: Partial<Record<"audit" | "comparison" | "scan" | "scrub", Pass>> = {}
   /** The completed scans for damage. */
   scans = 0
+  /** The expired keys that this node has deleted as leader. */
+  expiredKeys = 0
+  expiryFault: ExpiryFault.Reason | undefined = undefined
   /** What a running scrub waits for, if anything. */
   scrubWaitsFor: "catchUp" | "readers" | undefined = undefined
   /** The number of encryptions. `raft` counts appended log entries, and `storage` counts stored values. */

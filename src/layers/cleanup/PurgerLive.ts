@@ -22,6 +22,7 @@ import { Purger } from "../../services/cleanup/Purger.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { awaitsSweep, KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -46,6 +47,7 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const { sizeOf } = yield* StateStore
+  const { hasOverdue } = yield* KeyExpiry
   const leading = yield* LeadingTerm.make
   const nowMillis = yield* MonotonicClock.now
   const { newestWrites, requireSoundHistory } = yield* makeReads
@@ -119,6 +121,8 @@ const make = Effect.gen(function* () {
     const term = yield* confirmedTerm
     const before = statusIn(term)
     if (before.refusal !== undefined) return before
+    // The purge must cover the keys that have expired.
+    if (command._tag === "BeginPurge" && hasOverdue()) return yield* awaitsSweep
     yield* coordinator.purge(command, { term })
     return statusIn(term)
   })
@@ -162,5 +166,5 @@ const makeReads = Effect.gen(function* () {
 export const layer: Layer.Layer<
   Purger,
   never,
-  AppliedState | Boot | Coordinator | DamageMark | RaftEngine | StateStore
+  AppliedState | Boot | Coordinator | DamageMark | KeyExpiry | RaftEngine | StateStore
 > = Layer.effect(Purger, make)

@@ -7,13 +7,21 @@
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { RequestDied } from "../../domain/api/Errors.ts"
+import * as Expiry from "../../domain/expiry/Expiry.ts"
 import * as Command from "../../domain/kv/Command.ts"
+import type { TxnRefusal } from "../../domain/kv/Errors.ts"
 import { TxnReadTooLarge } from "../../domain/kv/Errors.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as LeaseErrors from "../../domain/lease/Errors.ts"
-import type { PutOptions, TxnOptions, WriteOptions } from "../../services/requests/KvStore.ts"
+import type {
+  ExpiringTxnOptions,
+  ExpiryFailure,
+  PutOptions,
+  TxnOptions,
+  WriteOptions
+} from "../../services/requests/KvStore.ts"
 import * as Calls from "./Calls.ts"
 import type { Sender } from "./Endpoints.ts"
 import * as Writes from "./Writes.ts"
@@ -21,6 +29,12 @@ import * as Writes from "./Writes.ts"
 export const make = Effect.fnUntraced(function* (way: Sender, options: Writes.Options) {
   const call = Calls.make(way)
   const write = yield* Writes.make(way, options)
+  const writeTxn = (txn: Txn.Txn, session: WriteOptions["session"]) =>
+    write(txn, session).pipe(
+      Effect.flatMap(decodeWriteResult("TxnDone", "TxnReadTooLarge")),
+      Effect.flatMap(txnResultOf)
+    )
+  type Written = ReturnType<typeof writeTxn>
   return {
     put: (key: Uint8Array, value: Uint8Array, { lease, session }: PutOptions = {}) =>
       unlessRefused(Command.putRefusalOf({ key, value }), () =>
@@ -41,18 +55,27 @@ export const make = Effect.fnUntraced(function* (way: Sender, options: Writes.Op
       ),
     txn: ({ session, ...parts }: TxnOptions & WriteOptions) => {
       const txn: Txn.Txn = { _tag: "Txn", ...parts }
-      const decodeResult = decodeWriteResult("TxnDone", "TxnReadTooLarge")
       const readResult = call("KvTxn", parts)
-      const writeResult = Effect.flatMap(
-        Effect.flatMap(write(txn, session), decodeResult),
-        txnResultOf
-      )
       return unlessRefused(
         Command.txnRefusalOf(txn),
         (): Effect.Effect<
-          Effect.Success<typeof writeResult>,
-          Effect.Error<typeof readResult> | Effect.Error<typeof writeResult>
-        > => (Txn.isReadOnly(txn) ? readResult : writeResult)
+          Effect.Success<Written>,
+          Effect.Error<typeof readResult> | Effect.Error<Written>
+        > => (Txn.isReadOnly(txn) ? readResult : writeTxn(txn, session))
+      )
+    },
+    txnExpiring: ({
+      compares,
+      onFailure,
+      onSuccess,
+      session
+    }: ExpiringTxnOptions): Effect.Effect<
+      Effect.Success<Written>,
+      Effect.Error<Written> | TxnRefusal | ExpiryFailure
+    > => {
+      const txn: Txn.Txn = { _tag: "Txn", compares, onSuccess, onFailure }
+      return unlessRefused(Command.txnRefusalOf(txn) ?? Expiry.refusalIn(txn), () =>
+        writeTxn(txn, session)
       )
     }
   }

@@ -15,8 +15,8 @@ import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { KvStore, type Room } from "../../services/requests/KvStore.ts"
-import { getWithLease } from "../decorators/GetWithLease.ts"
 import * as Connection from "../wire/Connection.ts"
+import * as ReadPayloads from "../wire/ReadPayloads.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientTransport } from "./ClientTransport.ts"
@@ -33,27 +33,10 @@ const make = Effect.gen(function* () {
   /** Runs a read. It changes nothing, so it is retried after any temporary failure. */
   const retryRead = <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>
     Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofQuestion)
-  const range: KvStore["Service"]["range"] = ({
-    continuation,
-    limit,
-    room,
-    skipsDamaged,
-    span,
-    stale = false,
-    viewId,
-    withLease
-  }) =>
-    KeyWrites.unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () => {
-      const query = {
-        span,
-        limit,
-        stale,
-        ...(skipsDamaged === true && { skipsDamaged }),
-        ...(viewId !== undefined && { viewId }),
-        ...(continuation && { continuation })
-      }
-      const page = retryRead(call("KvRange", withLease === true ? { ...query, withLease } : query))
-      return inRoom(room, Limits.answerBytesMax, page, ({ entries }) =>
+  const range: KvStore["Service"]["range"] = (options) =>
+    KeyWrites.unlessRefused(Command.rangeRefusalOf({ continuation: undefined, ...options }), () => {
+      const page = retryRead(call("KvRange", ReadPayloads.ofRange(options)))
+      return inRoom(options.room, Limits.answerBytesMax, page, ({ entries }) =>
         entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
       )
     })
@@ -61,19 +44,23 @@ const make = Effect.gen(function* () {
   return KvStore.of({
     put: (key, value, options) => Effect.mapError(writes.put(key, value, options), toWriteFailure),
     delete: (key, options) => Effect.mapError(writes.delete(key, options), toWriteFailure),
-    get: (key, { room, stale, withLease } = {}) =>
+    get: (key, { room, stale, withExpiry } = {}) =>
       KeyWrites.unlessRefused(Txn.keyRefusalOf(key), (): ReturnType<KvStore["Service"]["get"]> => {
-        if (withLease === true) {
-          const read = getWithLease(range, key, { room, stale, withLease })
-          return Effect.catchTag(read, "RangeLimitOutOfRange", Effect.die)
-        }
-        const lookup = (stale === true ? getStale : getLatest)(key).pipe(
-          Effect.flatMap(KeyWrites.answered("Found", "NotFound")),
-          Effect.mapBoth({
-            onSuccess: (result) => (result._tag === "Found" ? copyOf(result.found) : undefined),
-            onFailure: toGetFailure
-          })
-        )
+        // The answers in a frame have a stored format, which has no field for a lease or a deadline.
+        const lookup: ReturnType<KvStore["Service"]["get"]> =
+          withExpiry === true
+            ? Effect.map(
+                retryRead(call("KvGet", ReadPayloads.ofGet(key, { stale, withExpiry }))),
+                ({ found }) => found && copyOf(found)
+              )
+            : (stale === true ? getStale : getLatest)(key).pipe(
+                Effect.flatMap(KeyWrites.answered("Found", "NotFound")),
+                Effect.mapBoth({
+                  onSuccess: (result) =>
+                    result._tag === "Found" ? copyOf(result.found) : undefined,
+                  onFailure: toGetFailure
+                })
+              )
         return inRoom(room, Limits.valueBytesMax, lookup, (value) => value?.value.length ?? 0)
       }),
     range,
@@ -86,6 +73,7 @@ const make = Effect.gen(function* () {
           )
         : Effect.mapError(writes.txn(options), ClientFailure.ofWrite)
     },
+    txnExpiring: (options) => Effect.mapError(writes.txnExpiring(options), ClientFailure.ofWrite),
     raiseRevision: raiseRevisionBy(call, { deadlineMillis }),
     openSession: (sessionId) =>
       Effect.mapError(call("KvOpenSession", { sessionId }), ClientFailure.ofWrite),

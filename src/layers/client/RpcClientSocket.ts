@@ -20,7 +20,13 @@ import type { SessionId } from "../../domain/log/Request.ts"
 import type { AddRequest } from "../../services/administration/ClusterAdmin.ts"
 import type { RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import type { RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
-import type { RangeOptions, TxnOptions, WriteOptions } from "../../services/requests/KvStore.ts"
+import type {
+  RangeOptions,
+  ReadOptions,
+  TxnOptions,
+  WriteOptions
+} from "../../services/requests/KvStore.ts"
+import * as ReadPayloads from "../wire/ReadPayloads.ts"
 import * as Calls from "./Calls.ts"
 import * as Endpoints from "./Endpoints.ts"
 
@@ -85,40 +91,23 @@ const keysBy = (call: Calls.Call) => ({
     return unlessRefused(Txn.keyRefusalOf(key), call("KvDelete", { key, ...sessionOf(write) }))
   },
   /** Returns `undefined` if the key does not exist. The read is linearizable unless `stale` is set. */
-  get: (
-    keyText: string | Uint8Array,
-    { stale }: { readonly stale: boolean } = { stale: false }
-  ) => {
+  get: (keyText: string | Uint8Array, options?: ReadOptions) => {
     const key = bytesOf(keyText)
-    const answer = unlessRefused(Txn.keyRefusalOf(key), call("KvGet", { key, stale }))
+    const answer = unlessRefused(
+      Txn.keyRefusalOf(key),
+      call("KvGet", ReadPayloads.ofGet(key, options))
+    )
     return Effect.map(answer, ({ found }) => found)
   },
   /**
    * Reads one page. Pass its continuation to read the next page. The read is linearizable unless `stale` is
    * set.
    */
-  range: ({
-    continuation,
-    limit,
-    skipsDamaged,
-    span,
-    stale = false,
-    viewId,
-    withLease
-  }: RangeOptions) => {
-    const query = {
-      span,
-      limit,
-      stale,
-      ...(skipsDamaged === true && { skipsDamaged }),
-      ...(viewId !== undefined && { viewId }),
-      ...(withLease === true && { withLease })
-    }
-    return unlessRefused(
-      Command.rangeRefusalOf({ span, limit, continuation }),
-      call("KvRange", continuation === undefined ? query : { ...query, continuation })
-    )
-  },
+  range: (options: RangeOptions) =>
+    unlessRefused(
+      Command.rangeRefusalOf({ continuation: undefined, ...options }),
+      call("KvRange", ReadPayloads.ofRange(options))
+    ),
   txn: ({ session, ...txn }: TxnOptions & WriteOptions) =>
     unlessRefused(
       Command.txnRefusalOf({ _tag: "Txn", ...txn }),

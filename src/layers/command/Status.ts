@@ -103,6 +103,16 @@ const damagedOf = (survey: ReadonlyArray<MemberSurvey.Surveyed>): ReadonlyArray<
       : [`${member.nodeName} reports damage: ${status.damage.detail}`]
   )
 
+/** A clock or a setting disturbs the expiry of keys. */
+class ExpiryDisturbed extends Data.TaggedError("ExpiryDisturbed")<{ readonly message: string }> {}
+
+const expiryFaultsOf = (survey: ReadonlyArray<MemberSurvey.Surveyed>): ReadonlyArray<string> =>
+  survey.flatMap(({ member, status }) =>
+    status?.expiryFault === undefined
+      ? []
+      : [`${member.nodeName} has a problem with the expiry of keys: ${status.expiryFault.detail}`]
+  )
+
 /** Below `Level.joiningLearners`, the cluster does not record whether a learner was meant to vote. */
 const learnersOf = (
   { level = Level.first }: NodeStatus,
@@ -121,7 +131,7 @@ export const command = Command.make(
     ...Client.flags,
     isCheck: Flags.toggle(
       "check",
-      "Exit with 0 if a majority of the voters answers, no member reports damage and no procedure is unfinished, and with 1 otherwise"
+      "Exit with 0 if a majority of the voters answers, no member reports damage or a problem with expiry, and no procedure is unfinished, and with 1 otherwise"
     )
   },
   Effect.fnUntraced(function* ({ isCheck, ...flags }) {
@@ -149,13 +159,14 @@ export const command = Command.make(
     const members = QuorumDiagnosis.presenceOf(survey)
     const unfinished = Unfinished.among(survey.flatMap((member) => member.status ?? []))
     const damaged = damagedOf(survey)
-    const finding = !QuorumDiagnosis.hasQuorum(members)
-      ? new QuorumDiagnosis.QuorumMissing({ nodeName: status.nodeName, members })
-      : damaged.length > 0
-        ? new MemberDamaged({ damaged })
-        : unfinished.length > 0
-          ? new ProcedureUnfinished({ unfinished })
-          : undefined
+    const expiryFaults = expiryFaultsOf(survey)
+    const finding = [
+      !QuorumDiagnosis.hasQuorum(members) &&
+        new QuorumDiagnosis.QuorumMissing({ nodeName: status.nodeName, members }),
+      damaged.length > 0 && new MemberDamaged({ damaged }),
+      unfinished.length > 0 && new ProcedureUnfinished({ unfinished }),
+      expiryFaults.length > 0 && new ExpiryDisturbed({ message: expiryFaults.join("; ") })
+    ].find((error) => error !== false)
     const failure = isCheck ? finding : undefined
     yield* Output.answer({
       json: {
@@ -169,6 +180,7 @@ export const command = Command.make(
         table,
         MemberSurvey.textOf(survey),
         ...damaged,
+        ...expiryFaults,
         ...waiting.map(invitationOf),
         ...unconfirmedOf(status),
         ...learnersOf(status, survey),

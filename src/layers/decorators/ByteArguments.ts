@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LeaseId, Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
+import type { AnyOperation } from "../../domain/kv/Txn.ts"
 import { type Compare, type Operation, type Operator, operators } from "../../domain/kv/Txn.ts"
 import type { SessionSequence } from "../../domain/log/Request.ts"
 import type { KvStore, ReadOptions } from "../../services/requests/KvStore.ts"
@@ -100,8 +101,17 @@ function compareOf(part: Compare): Compare {
   }
 }
 
-function operationOf(part: Operation): Operation {
+function anyOperationOf(part: AnyOperation): AnyOperation {
+  if (part?._tag !== "ExpiringPut") return operationOf(part)
+  const { expiry, key, value } = part
+  if (typeof expiry !== "object" || expiry === null) throw refusal("build the put with KvOperation")
+  return { _tag: "ExpiringPut", key: of(key, "key"), value: of(value, "value"), expiry }
+}
+
+function operationOf(part: AnyOperation): Operation {
   switch (part?._tag) {
+    case "ExpiringPut":
+      throw refusal("KvStore.txn takes no put with an expiry: use Kv.txn")
     case "Put": {
       const { key, lease, value } = OptionArguments.of("a put", part, OptionArguments.putPart)
       return { _tag: "Put", key: of(key, "key"), value: of(value, "value"), lease: leaseOf(lease) }
@@ -173,6 +183,18 @@ export const kvStore = (store: KvStore["Service"]): KvStore["Service"] => ({
       const continuation = optional(options.continuation || undefined, continuationOf)
       return store.range({ ...options, ...readOptionsOf(options), span, continuation })
     }),
+  ...(store.txnExpiring && {
+    txnExpiring: (input) =>
+      calling(() => {
+        const options = OptionArguments.ofTxn(input)
+        return store.txnExpiring!({
+          compares: listOf(options.compares).map(compareOf),
+          onSuccess: listOf(options.onSuccess).map(anyOperationOf),
+          onFailure: listOf(options.onFailure).map(anyOperationOf),
+          session: optional(options.session, sessionOf)
+        })
+      })
+  }),
   txn: (input) =>
     calling(() => {
       const options = OptionArguments.ofTxn(input)

@@ -96,7 +96,15 @@ export function ofTxn<Options extends object>(input: Options): Options {
   return fields as Options
 }
 
-const partTags: ReadonlyArray<unknown> = ["Exists", "Revision", "Value", "Put", "Delete", "Get"]
+const partTags: ReadonlyArray<unknown> = [
+  "Exists",
+  "Revision",
+  "Value",
+  "Put",
+  "ExpiringPut",
+  "Delete",
+  "Get"
+]
 const isPart = (input: unknown): boolean => partTags.includes((input as Fields | undefined)?._tag)
 
 /** Returns `undefined` if the unknown field is harmless. */
@@ -141,7 +149,7 @@ const condition: Unsupported = {
 }
 const expiry: Unsupported = {
   names: words("ttl ttlMillis ttlSeconds timeToLive expires expiresIn expiresAt expireIn ex px"),
-  advice: "grant a lease, and pass it as the `lease` of a put",
+  advice: "pass `ttl` or `expiresAt` to Kv.put or KvOperation.put",
   isMeant: (_, { lease }) => !isGiven(lease)
 }
 const bareSession: Unsupported = {
@@ -183,8 +191,29 @@ export const put: Rules = {
   options: { lease, session: [] },
   unsupported: [bareSession, condition, expiry, rehearsal]
 }
+const expiryNames = ["ttl", "expiresAt"]
+const otherExpiry: Unsupported = {
+  names: [...expiry.names, ...words("expireAt expire expiry expiration tll")],
+  advice: "use `ttl` or `expiresAt`",
+  isMeant: (_, { expiresAt, lease, ttl }) => !isGiven(lease ?? ttl ?? expiresAt)
+}
+const keptExpiry: Unsupported = {
+  names: words("keepExpiry keepTtl keepLease"),
+  advice: "use the option `keepExpiry` of `modify` or `upsert`"
+}
 /** The options of a put that is part of a transaction. */
-export const leased: Rules = { options: { lease }, unsupported: [condition, expiry, rehearsal] }
+export const leased: Rules = {
+  options: { lease },
+  others: expiryNames,
+  unsupported: [condition, otherExpiry, keptExpiry, rehearsal]
+}
+/** The options of a put that may have an expiry. */
+export const expiringPut: Rules = {
+  ...put,
+  others: expiryNames,
+  unsupported: [bareSession, condition, otherExpiry, keptExpiry, rehearsal]
+}
+export const update: Rules = { ...leased, options: { lease, keepExpiry: [] } }
 /** An operation may be a copy of an entry, so its `revision` is harmless. */
 export const putPart: Rules = {
   options: { lease },
@@ -211,7 +240,10 @@ const txn: Rules = {
   },
   others: ["atLeast"],
   unsupported: [
-    { names: ["lease", ...lease, ...expiry.names], advice: "pass a `lease` to each put" },
+    {
+      names: ["lease", ...lease, ...expiry.names],
+      advice: "pass a `lease` or a `ttl` to each put"
+    },
     bareSession,
     rehearsal
   ]

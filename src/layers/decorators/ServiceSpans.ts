@@ -24,6 +24,7 @@ import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import { ClusterOperations } from "../../services/client/ClusterOperations.ts"
 import { Cutover } from "../../services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
+import type { ExpiringTxnOptions } from "../../services/requests/KvStore.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import type { Replica } from "../../services/requests/Replica.ts"
@@ -40,7 +41,7 @@ export type Attributes = Readonly<Record<string, number | string>>
 export type SpansOf<Service> = {
   readonly [Method in keyof Service]?: Service[Method] extends Effect.Effect<unknown, unknown>
     ? () => Attributes
-    : Service[Method] extends (...args: infer Args) => Effect.Effect<unknown, unknown>
+    : Required<Service>[Method] extends (...args: infer Args) => Effect.Effect<unknown, unknown>
       ? (...args: Args) => Attributes
       : never
 }
@@ -61,8 +62,9 @@ export function withSpans<Service extends object>(
   spans: SpansOf<Service>,
   kind: Tracer.SpanKind = "internal"
 ): Service {
-  const wrapped = Object.entries<Describe>(spans as Record<string, Describe>).map(
-    ([method, describe]) => {
+  const wrapped = Object.entries<Describe>(spans as Record<string, Describe>)
+    .filter(([method]) => service[method as keyof Service] !== undefined)
+    .map(([method, describe]) => {
       const original = service[method as keyof Service] as
         | AnyCall
         | ((...args: Array<unknown>) => AnyCall)
@@ -73,23 +75,25 @@ export function withSpans<Service extends object>(
           ? traced(original, span, [])
           : (...args: Array<unknown>) => traced(original(...args), span, args)
       ]
-    }
-  )
+    })
   return { ...service, ...Object.fromEntries(wrapped) }
 }
 
 const none = (): Attributes => ({})
+
+const countsOf = ({ compares, onFailure, onSuccess }: ExpiringTxnOptions): Attributes => ({
+  compares: compares.length,
+  onSuccess: onSuccess.length,
+  onFailure: onFailure.length
+})
 
 const kvStoreSpans: SpansOf<KvStore["Service"]> = {
   put: (key, value) => ({ keyBytes: key.length, valueBytes: value.length }),
   delete: (key) => ({ keyBytes: key.length }),
   get: (key) => ({ keyBytes: key.length }),
   range: ({ limit }) => ({ limit }),
-  txn: ({ compares, onFailure, onSuccess }) => ({
-    compares: compares.length,
-    onSuccess: onSuccess.length,
-    onFailure: onFailure.length
-  }),
+  txn: countsOf,
+  txnExpiring: countsOf,
   openSession: none,
   closeSession: none
 }

@@ -12,19 +12,15 @@ import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
-import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { Member } from "../../services/front/MemberConnection.ts"
 import {
   KvStore,
   type RangeOptions,
-  type RangePage,
-  type ReadOptions,
   type Together,
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
-import { getWithLease } from "../decorators/GetWithLease.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
+import * as ReadPayloads from "../wire/ReadPayloads.ts"
 import * as ForwardedOutcome from "./ForwardedOutcome.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as OtherCopies from "./OtherCopies.ts"
@@ -36,16 +32,25 @@ const make = Effect.gen(function* () {
   const { here, leader, orAtLeader } = yield* Routes.make
   const { eachDuringCutover } = yield* RetryPolicies.make
   const askOthers = yield* OtherCopies.make
-  const { raiseRevision, together } = store
+  const { raiseRevision, together, txnExpiring } = store
   const attemptWrites = together && makeWriteAll(together.writeAll, orAtLeader.proposal)
   const range = (options: RangeOptions) =>
     OtherCopies.onDamage(here("KvRange", store.range(options)), (damage) =>
-      askOthers(damage, (member) => rangeAt(member, options), options)
+      askOthers(
+        damage,
+        (member) => member.KvRange(ReadPayloads.ofRange({ ...options, viewId: undefined })),
+        options
+      )
     )
   return KvStore.of({
     get: (key, options) =>
       OtherCopies.onDamage(here("KvGet", store.get(key, options)), (damage) =>
-        askOthers(damage, (member) => getAt(member, key, options), options)
+        askOthers(
+          damage,
+          (member) =>
+            Effect.map(member.KvGet(ReadPayloads.ofGet(key, options)), ({ found }) => found),
+          options
+        )
       ),
     range: (options) =>
       options.skipsDamaged === true
@@ -74,6 +79,14 @@ const make = Effect.gen(function* () {
             ? askOthers(damage, (member) => member.KvTxn(txn))
             : Effect.fail(damage)
       ),
+    ...(txnExpiring && {
+      txnExpiring: ({ session, ...txn }) =>
+        leader(
+          "KvTxnExpiring",
+          { ...txn, ...sessionOf({ session }) },
+          txnExpiring({ ...txn, session })
+        )
+    }),
     openSession: (sessionId) =>
       leader("KvOpenSession", { sessionId }, store.openSession(sessionId)),
     closeSession: (sessionId) =>
@@ -93,21 +106,6 @@ const make = Effect.gen(function* () {
     }
   })
 })
-
-const rangeAt = (
-  member: Member,
-  { continuation, limit, span, stale = false, withLease = false }: RangeOptions
-): Effect.Effect<RangePage, unknown> =>
-  member.KvRange({ span, limit, stale, withLease, ...(continuation && { continuation }) })
-
-const getAt = (
-  member: Member,
-  key: Uint8Array,
-  options: ReadOptions = {}
-): Effect.Effect<StoredValue | undefined, unknown> =>
-  options.withLease === true
-    ? getWithLease((page) => rangeAt(member, page), key, options)
-    : Effect.map(member.KvGet({ key, stale: options.stale === true }), ({ found }) => found)
 
 type WriteAll = Together["writeAll"]
 

@@ -29,6 +29,7 @@ import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier
 import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import type { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
+import { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { Integrity } from "../../services/integrity/Integrity.ts"
 import { IntegritySurvey } from "../../services/integrity/IntegritySurvey.ts"
@@ -61,7 +62,7 @@ type Administration =
   | Purger
   | SnapshotSaver
 type Front = Administration | AuditSurvey | ClusterScrub | EncryptionSurvey | IntegritySurvey
-type Needs = Audit | Integrity | NodeConfig | NodeStatus | QuiescenceBarrier | Scrub
+type Needs = Audit | Integrity | KeyExpiry | NodeConfig | NodeStatus | QuiescenceBarrier | Scrub
 
 /**
  * Provides `AccessAdmin` on any member. Changes are forwarded to the leader. Reads are served by this node
@@ -305,6 +306,7 @@ export type Store = KvStore | Leases | Watch
 
 const storeOver = Layer.mergeAll(
   KvStoreFront.layer,
+  Layer.effectDiscard(KeyExpiry.use(({ pollClocks }) => Effect.forkScoped(pollClocks))),
   Layer.effect(Watch, makeWatch),
   Layer.effect(Leases, makeLeases)
 )

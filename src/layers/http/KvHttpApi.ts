@@ -107,7 +107,13 @@ export class Guarded extends HttpApiMiddleware.Service<Guarded>()("sealog/http/G
 }) {}
 
 const { keyFields, valueFields } = JsonBytes
-const storedFields = { ...valueFields, revision: Revision, createRevision: Revision }
+const storedFields = {
+  ...valueFields,
+  revision: Revision,
+  createRevision: Revision,
+  lease: Schema.optionalKey(LeaseId),
+  expiresAt: Schema.optionalKey(Schema.Int)
+}
 const isTrue = Schema.optionalKey(Schema.Literals(["true", "false"]))
 const inPath = { key: Schema.String }
 /** `base64=true` means that the keys in the path and in the query are encoded as base64. */
@@ -186,7 +192,9 @@ const keys = HttpApiGroup.make("keys").add(
   HttpApiEndpoint.put("put", "/v1/keys/:key", {
     params: inPath,
     query: base64,
-    payload: Schema.Struct({ ...valueFields, lease: Schema.optionalKey(LeaseId) }),
+    payload: Schema.Struct({ ...valueFields, ...TxnDescription.Lifetime.fields }).check(
+      TxnDescription.hasOneLifetime
+    ),
     headers: conditions,
     success: withEtag(PutAnswer),
     error: [...failures, ConditionFalse]

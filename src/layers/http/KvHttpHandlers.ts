@@ -17,13 +17,14 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as Span from "../../domain/kv/Span.ts"
-import type { Operation } from "../../domain/kv/Txn.ts"
+import type { AnyOperation } from "../../domain/kv/Txn.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { Change, ChangeSet } from "../../domain/watch/Change.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
 import * as RemoteLockWaiter from "../locks/RemoteLockWaiter.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -131,10 +132,11 @@ const valueOf = (valueBase64: Uint8Array) => {
   const value = JsonBytes.textOf(valueBase64)
   return { ...(value === undefined ? {} : { value }), valueBase64 }
 }
-const storedOf = ({ createRevision, revision, value }: StoredValue) => ({
+const storedOf = ({ createRevision, revision, value, ...lifetime }: StoredValue) => ({
   ...valueOf(value),
   revision,
-  createRevision
+  createRevision,
+  ...TxnDescription.lifetimeOf(lifetime)
 })
 
 const requireValue = ({ value, valueBase64 }: { value?: string; valueBase64?: Uint8Array }) =>
@@ -194,12 +196,14 @@ const makeIssueTicket = Effect.fnUntraced(function* ({ needsTicketScope }: Optio
 const writeIf = Effect.fnUntraced(function* (
   store: KvStore["Service"],
   headers: Preconditions.Headers,
-  operation: Operation
+  operation: AnyOperation
 ) {
   const { key } = operation
   const readRevision = Effect.map(asRead(store.get(key)), (stored) => stored?.revision)
   const compares = yield* Preconditions.comparesOf(headers, key, readRevision)
-  const outcome = yield* asWrite(store.txn({ compares, onSuccess: [operation], onFailure: [] }))
+  const outcome = yield* asWrite(
+    ExpiringWrites.txn(store, { compares, onSuccess: [operation], onFailure: [] })
+  )
   return outcome.succeeded ? outcome : yield* Preconditions.conditionFalse
 })
 
@@ -213,7 +217,9 @@ const keys = (settings: Options) =>
         .handle("get", ({ headers, params, query }) =>
           Effect.gen(function* () {
             const key = yield* bytesOf(params.key, query)
-            const stored = yield* asRead(store.get(key, { stale: query.stale === "true" }))
+            const stored = yield* asRead(
+              store.get(key, { stale: query.stale === "true", withExpiry: true })
+            )
             if (stored !== undefined) {
               return yield* Preconditions.answerRead(headers, stored.revision, storedOf(stored))
             }
@@ -227,10 +233,11 @@ const keys = (settings: Options) =>
           Effect.gen(function* () {
             const key = yield* bytesOf(params.key, query)
             const value = yield* requireValue(payload)
-            const { lease } = payload
-            const { revision } = Preconditions.isConditional(headers)
-              ? yield* writeIf(store, headers, { _tag: "Put", key, value, lease })
-              : yield* asWrite(store.put(key, value, { lease }))
+            const put = TxnDescription.putOf(key, value, payload)
+            const { revision } =
+              put._tag !== "Put" || Preconditions.isConditional(headers)
+                ? yield* writeIf(store, headers, put)
+                : yield* asWrite(store.put(key, value, { lease: put.lease }))
             return Preconditions.tagged({ revision }, revision)
           })
         )
@@ -247,7 +254,7 @@ const keys = (settings: Options) =>
             const { continuation: text, limit = 1_000, stale } = query
             const span = (yield* spanOf(query)) ?? Span.all
             const continuation = text && (yield* bytesOf(text, { base64: "true" }))
-            const options = { span, limit, stale: stale === "true" }
+            const options = { span, limit, stale: stale === "true", withExpiry: true }
             const page = yield* asRead(
               store.range({ ...options, ...(continuation ? { continuation } : {}) })
             )
@@ -289,7 +296,7 @@ const keys = (settings: Options) =>
         .handleRaw("ticket", ({ request }) => issueTicket(request))
         .handle("txn", ({ payload }) =>
           Effect.map(
-            asWrite(store.txn(TxnDescription.txnOf(payload))),
+            asWrite(ExpiringWrites.txn(store, TxnDescription.txnOf(payload))),
             ({ results, revision, succeeded }) => ({
               succeeded,
               revision,

@@ -385,7 +385,7 @@ export const lineOf = Effect.fnUntraced(function* (
   stale: boolean
 ) {
   yield* requireName(name)
-  const query = { span: spanOf(name), limit: Limits.rangeEntriesMax, stale, withLease: true }
+  const query = { span: spanOf(name), limit: Limits.rangeEntriesMax, stale, withExpiry: true }
   let page = yield* store.range(query)
   let { revision } = page
   const entries = [...page.entries]

@@ -11,7 +11,7 @@ import * as Layer from "effect/Layer"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { SettingRefused } from "../../domain/SettingRefused.ts"
-import { KvStore, type TxnOptions } from "../../services/requests/KvStore.ts"
+import { type ExpiringTxnOptions, KvStore } from "../../services/requests/KvStore.ts"
 import type { MachineOptions } from "./EmbeddedNode.ts"
 import { invalid } from "./SettingRules.ts"
 
@@ -49,12 +49,15 @@ function guarded(store: KvStore["Service"], prefixes: ReadonlyArray<Buffer>): Kv
     const refusal = refusalOf(keys)
     return refusal === undefined ? write() : Effect.fail(refusal)
   }
-  const { together } = store
+  const { together, txnExpiring } = store
   return {
     ...store,
     put: (key, value, options) => unlessRefused([key], () => store.put(key, value, options)),
     delete: (key, options) => unlessRefused([key], () => store.delete(key, options)),
     txn: (txn) => unlessRefused(keysWrittenBy(txn), () => store.txn(txn)),
+    ...(txnExpiring && {
+      txnExpiring: (txn) => unlessRefused(keysWrittenBy(txn), () => txnExpiring(txn))
+    }),
     together: together && {
       ...together,
       writeAll: (writes, judge) =>
@@ -66,7 +69,7 @@ function guarded(store: KvStore["Service"], prefixes: ReadonlyArray<Buffer>): Kv
   }
 }
 
-const keysWrittenBy = ({ onFailure, onSuccess }: TxnOptions): ReadonlyArray<Uint8Array> =>
+const keysWrittenBy = ({ onFailure, onSuccess }: ExpiringTxnOptions): ReadonlyArray<Uint8Array> =>
   [...onSuccess, ...onFailure].filter(({ _tag }) => _tag !== "Get").map(({ key }) => key)
 
 const keysOf = ({ command }: KvFrame.Write): ReadonlyArray<Uint8Array> =>

@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import * as Expiry from "../../domain/expiry/Expiry.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import * as KvMachine from "../../domain/kv/KvMachine.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -59,6 +60,7 @@ const kvMachine: Layer.Layer<StateMachine> = Layer.succeed(StateMachine, {
   canApply: (request, level) => {
     const command = Command.decode(request)
     if (Result.isFailure(command)) return false
+    if (level < Level.expiry && Expiry.isIn(command.success)) return false
     return level >= Level.watchesAndLeases || Command.leaseOf(command.success) === undefined
   },
   read: KvMachine.read

@@ -53,6 +53,7 @@ import * as ApplierLive from "../engine/ApplierLive.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as RaftEngineLive from "../engine/RaftEngineLive.ts"
 import * as SnapshotSaverLive from "../engine/SnapshotSaverLive.ts"
+import * as KeyExpiryLive from "../expiry/KeyExpiryLive.ts"
 import * as DamageMarkLive from "../integrity/DamageMarkLive.ts"
 import * as IntegrityLive from "../integrity/IntegrityLive.ts"
 import * as MemberChallengeSocket from "../peer/MemberChallengeSocket.ts"
@@ -187,7 +188,9 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
     FaultReportLive.layer,
     IntroductionsLive.attached
   ).pipe(
-    Layer.provideMerge(Layer.merge(ClusterKeyLive.layer, RewriterLive.layer)),
+    Layer.provideMerge(
+      Layer.mergeAll(ClusterKeyLive.layer, RewriterLive.layer, KeyExpiryLive.layer)
+    ),
     Layer.provideMerge(CutoverLive.layer),
     Layer.provideMerge(Layer.mergeAll(CapabilityGateLive.layer, AdminLockLive.layer)),
     Layer.provideMerge(

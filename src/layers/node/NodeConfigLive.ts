@@ -70,7 +70,8 @@ export const defaults: Required<NodeSettings> = {
   compactionTailEntries: 5_000,
   applyBytesMax: 256 * Limits.kibibyte,
   scanDelayMillis: 60_000,
-  checkIntervalMillis: 24 * 3_600_000
+  checkIntervalMillis: 24 * 3_600_000,
+  expiryKeysMax: Limits.expiryKeysMax
 }
 
 /** The defaults, with some of them replaced. */

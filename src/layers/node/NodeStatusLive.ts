@@ -11,6 +11,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import * as Readiness from "../../domain/engine/Readiness.ts"
 import * as Unfinished from "../../domain/engine/Unfinished.ts"
+import * as ExpiryFault from "../../domain/expiry/ExpiryFault.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import * as SnapshotChunks from "../../domain/snapshot/SnapshotChunks.ts"
@@ -57,7 +58,7 @@ const make = Effect.gen(function* () {
       const reason = unready()
       const waiting = introductions.waiting()
       const unconfirmed = newcomers?.unanswered() ?? []
-      const { scrubWaitsFor, snapshotReceivedBytes } = counters
+      const { expiryFault, scrubWaitsFor, snapshotReceivedBytes } = counters
       return {
         nodeName,
         memberId,
@@ -80,6 +81,9 @@ const make = Effect.gen(function* () {
         ...(unconfirmed.length === 0 ? {} : { unconfirmed: unconfirmed.map(unconfirmedOf) }),
         ...stored(),
         ...damage(),
+        ...(expiryFault && {
+          expiryFault: { reason: expiryFault, detail: ExpiryFault.details[expiryFault] }
+        }),
         ...(snapshotReceivedBytes === 0 ? {} : { snapshotReceivedBytes }),
         ...counters.passes,
         ...(scrubWaitsFor === undefined ? {} : { scrubWaitsFor })

@@ -16,6 +16,7 @@ const minima: Readonly<Record<string, number>> = {
   compactionBytes: 0,
   compactionEntries: 0,
   compactionTailEntries: 0,
+  expiryKeysMax: 0,
   freeBytesHalt: Limits.freeBytesHaltMin,
   keyAgeMaxMillis: 0,
   learnerLagMax: 0,

@@ -42,6 +42,13 @@ export class ExportWriteFailure extends Data.TaggedError("ExportWriteFailure")<{
   }
 }
 
+/** The header announced an export without deadlines, and then a key had one. */
+class ExportOvertaken extends Data.TaggedError("ExportOvertaken") {
+  override get message() {
+    return "the export is incomplete: the store got its first key with a deadline meanwhile; export again"
+  }
+}
+
 /** The part of a client that an export uses. */
 export interface Source {
   readonly range: (options: RangeOptions) => Effect.Effect<RangePage, Error>
@@ -103,11 +110,9 @@ const exportAll = Effect.fnUntraced(function* <E>(
   const { includesLeased = false, skipsDamaged = false, span = Span.all } = source
   const lost: Array<LostKeys> = []
   let [count, leasedCount] = [0, 0]
-  let [hasHeader, knowsLeases] = [false, true]
+  let knowsLeases = true
+  let allowsDeadlines: boolean | undefined
   const writePage = Effect.fnUntraced(function* (page: RangePage) {
-    // Write the header only after the first read, so that a refused export writes nothing.
-    if (!hasHeader) yield* write(writer.header())
-    hasHeader = true
     const entries = [...page.entries]
     for (const keys of page.lost ?? []) {
       const copies = yield* readAlone(range, span, keys)
@@ -115,6 +120,13 @@ const exportAll = Effect.fnUntraced(function* <E>(
       else entries.push(...copies)
     }
     if (page.lost !== undefined) entries.sort((a, b) => Buffer.compare(a.key, b.key))
+    const hasDeadline = entries.some(({ expiresAt }) => expiresAt !== undefined)
+    // Write the header only after the first read, so that a refused export writes nothing.
+    if (allowsDeadlines === undefined) {
+      allowsDeadlines = hasDeadline || page.hasDeadlines === true
+      yield* write(writer.header(allowsDeadlines))
+    }
+    if (hasDeadline && !allowsDeadlines) return yield* new ExportOvertaken()
     const permanentEntries = entries.filter(({ lease }) => typeof lease !== "string")
     const keptEntries = includesLeased ? entries : permanentEntries
     knowsLeases &&= entries.every(({ lease }) => lease !== undefined)
@@ -124,7 +136,7 @@ const exportAll = Effect.fnUntraced(function* <E>(
     if (keptEntries.length > 0) yield* write(writer.entries(keptEntries))
   })
   yield* Stream.runForEach(
-    OneRevision.pages(range, { span, skipsDamaged, withLease: true }),
+    OneRevision.pages(range, { span, skipsDamaged, withExpiry: true }),
     writePage
   )
   yield* write(writer.end(revisions!))
@@ -163,7 +175,12 @@ function readAlone(
   const { from, until } = Span.boundsOf(within, undefined)
   const span: Span.Span =
     key === undefined ? { _tag: "Between", from, until: before ?? until } : Span.only(key)
-  return range({ span, limit: OneRevision.pageEntries, continuation: after, withLease: true }).pipe(
+  return range({
+    span,
+    limit: OneRevision.pageEntries,
+    continuation: after,
+    withExpiry: true
+  }).pipe(
     Effect.map(({ continuation, entries }) =>
       continuation === undefined && entries.length > 0 ? entries : undefined
     ),

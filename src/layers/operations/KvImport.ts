@@ -6,6 +6,8 @@
  * incomplete export always fails. If the input repeats a key, the last value wins.
  * Proof: `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
  */
+
+import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -19,7 +21,8 @@ import * as KeyValueCsv from "../../domain/kv/KeyValueCsv.ts"
 import { KeyValueReader } from "../../domain/kv/KeyValueLines.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
-import type { KvStore, TxnOptions } from "../../services/requests/KvStore.ts"
+import type { KvStore } from "../../services/requests/KvStore.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as InputFile from "./InputFile.ts"
 import * as Procedure from "./Procedure.ts"
 import * as SystemReason from "./SystemReason.ts"
@@ -45,9 +48,8 @@ export class ImportStopped extends Data.TaggedError("ImportStopped")<{
 }
 
 /** The part of a store that an import uses. */
-export interface Target extends Pick<KvStore["Service"], "raiseRevision"> {
-  readonly txn: (options: TxnOptions) => Effect.Effect<{ readonly revision: Revision }, Error>
-}
+export type Target = Pick<KvStore["Service"], "raiseRevision"> &
+  ExpiringWrites.Store<{ readonly revision: Revision }, Error, Error>
 
 /** The result of `importKeys`. */
 export type Imported = {
@@ -74,6 +76,8 @@ export interface Format {
     /** Signals the end of the input. */
     readonly end: () => Entries
     readonly warning?: () => string | undefined
+    /** Whether the start of the input has announced keys with deadlines. */
+    readonly hasDeadlines?: () => boolean
     /** Returns the revision of the exporting cluster, once the input has ended. */
     readonly lastRevision?: () => Revision | undefined
   }
@@ -102,6 +106,7 @@ export const exported: Format = {
           lastRevision = summary.lastRevision
           return []
         }),
+      hasDeadlines: () => reader.hasDeadlines,
       lastRevision: () => lastRevision,
       // These keys are kept, because a token can have the same form.
       warning: () =>
@@ -178,12 +183,17 @@ export const make = (
     Effect.fnUntraced(function* (report: Procedure.Report<Event>) {
       const { bytes } = InputFile.reporting(input, report)
       const source: Bytes = Stream.mapError(bytes, readFailure(input.name))
+      let hasDeadlines: boolean | undefined
       if (input.isRepeatable) {
         yield* report({ _tag: "Step", step: "check" })
-        yield* Stream.runDrain(entriesOf(source, format.reader()))
+        hasDeadlines = yield* Stream.runFold(
+          entriesOf(source, format.reader()),
+          () => false,
+          (isFound, entries) => isFound || entries.some(hasDeadline)
+        )
       }
       yield* report({ _tag: "Step", step: "write" })
-      return yield* importAll(target, { source, format, report })
+      return yield* importAll(target, { source, format, report, hasDeadlines })
     })
   )
 
@@ -196,25 +206,48 @@ const entriesOf = (source: Bytes, reader: ReturnType<Format["reader"]>) => {
   )
 }
 
+const hasDeadline = ({ expiresAt }: ExportedEntry): boolean => expiresAt !== undefined
+
+/** Fails unless the target can expire keys. The put is in the branch that never runs. */
+const requireExpiry = (target: Target, { key }: ExportedEntry): Effect.Effect<unknown, Error> =>
+  ExpiringWrites.txn(target, {
+    compares: [],
+    onSuccess: [],
+    onFailure: [ExpiringWrites.putOf(key, new Uint8Array(), { ttl: Limits.ttlMillisMin })]
+  })
+
+interface Job {
+  readonly source: Bytes
+  readonly format: Format
+  readonly report: Procedure.Report<Event>
+  /** Known only if the input was read in full before. */
+  readonly hasDeadlines: boolean | undefined
+}
+
 const importAll = (
   target: Target,
-  {
-    format,
-    report,
-    source
-  }: { readonly source: Bytes; readonly format: Format; readonly report: Procedure.Report<Event> }
+  { format, hasDeadlines, report, source }: Job
 ): Effect.Effect<Imported, ImportStopped> =>
-  Effect.suspend(() => {
+  Effect.flatMap(Clock.currentTimeMillis, (nowMillis) => {
     const batches = new Batches()
-    let count = 0
+    let [count, dueCount] = [0, 0]
     let revision = 0 as Revision
     const write = (batch: ReadonlyArray<ExportedEntry>): Effect.Effect<void, Error> => {
-      const onSuccess = batch.map((entry) => ({ _tag: "Put", ...entry }) as const)
-      return Effect.flatMap(target.txn({ compares: [], onSuccess, onFailure: [] }), (done) => {
-        count += batch.length
-        if (done.revision > revision) revision = done.revision
-        return report({ _tag: "Written", count })
-      })
+      const onSuccess = batch.map(({ expiresAt, key, value }) =>
+        ExpiringWrites.putOf(key, value, { expiresAt })
+      )
+      // The cluster decides which keys are due, because the clock of this machine may be wrong.
+      dueCount += batch.filter(
+        (entry) => hasDeadline(entry) && entry.expiresAt! <= nowMillis
+      ).length
+      return Effect.flatMap(
+        ExpiringWrites.txn(target, { compares: [], onSuccess, onFailure: [] }),
+        (done) => {
+          count += batch.length
+          if (done.revision > revision) revision = done.revision
+          return report({ _tag: "Written", count })
+        }
+      )
     }
     const concurrency = format.isAscending ? batchesInFlightMax : 1
     const reader = format.reader()
@@ -222,12 +255,20 @@ const importAll = (
       Stream.map((entries) => batches.add(entries)),
       Stream.concat(Stream.sync(() => batches.rest())),
       Stream.flattenIterable,
+      Stream.mapEffect((batch, at) =>
+        at === 0 && (hasDeadlines ?? reader.hasDeadlines?.())
+          ? Effect.as(requireExpiry(target, batch[0]!), batch)
+          : Effect.succeed(batch)
+      ),
       Stream.mapEffect(write, { concurrency, unordered: format.isAscending }),
       Stream.runDrain,
       Effect.mapError((cause) => new ImportStopped({ count, cause })),
       Effect.flatMap(() => raiseAbove(target, reader.lastRevision?.())),
       Effect.map((outcome): Imported => {
-        const warning = [reader.warning?.(), outcome.warning].filter(Boolean).join(". Also, ")
+        const due =
+          dueCount > 0 &&
+          `${dueCount} imported keys are past their deadline, so they expire at once`
+        const warning = [reader.warning?.(), due, outcome.warning].filter(Boolean).join(". Also, ")
         return { count, revision, ...outcome, ...(warning !== "" && { warning }) }
       })
     )

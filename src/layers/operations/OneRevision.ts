@@ -13,7 +13,7 @@ import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts
 /** The method `range` of a `KvStore`, or of the command line's client. */
 type Range<E> = (options: RangeOptions) => Effect.Effect<RangePage, E>
 
-export type Options = Pick<RangeOptions, "skipsDamaged" | "span" | "stale" | "withLease">
+export type Options = Pick<RangeOptions, "skipsDamaged" | "span" | "stale" | "withExpiry">
 
 /** The maximum number of key-value pairs per page. A page has fewer pairs if they are large. */
 export const pageEntries = 1_000

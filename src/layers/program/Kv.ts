@@ -12,9 +12,10 @@ import * as Stream from "effect/Stream"
 import type { Malformed } from "../../domain/bytes/Errors.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type * as Errors from "../../domain/kv/Errors.ts"
-import type { Compare, Operation } from "../../domain/kv/Txn.ts"
-import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
+import type { AnyOperation, Compare, Operation } from "../../domain/kv/Txn.ts"
+import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { KvDeleted, KvPut, KvTxn } from "../../services/requests/Answers.ts"
+import type { ExpiryFailure } from "../../services/requests/KvStore.ts"
 import {
   type KvReadFailure,
   KvStore,
@@ -23,6 +24,7 @@ import {
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as KvPages from "./KvPages.ts"
 import * as Text from "./Text.ts"
@@ -31,10 +33,12 @@ import * as Text from "./Text.ts"
 export interface GetOptions {
   /** Reads the local state of the node, which may lag behind the cluster. */
   readonly stale?: boolean | undefined
+  /** Makes `find` return the `lease` and `expiresAt` of the key. */
+  readonly withExpiry?: boolean | undefined
 }
 
 /** A key with its value as text. You can pass the entry to `KvCompare.unchanged`. */
-export interface Entry {
+export interface Entry extends Pick<StoredValue, "expiresAt" | "lease"> {
   /** The prefix is always empty here. Only a `KvValues` view splits a stored key into `prefix` and `key`. */
   readonly prefix: ""
   /** The key that you passed to {@link find}. */
@@ -55,20 +59,34 @@ const bytesOf = (input: Text.TextOrBytes) => Effect.fromResult(Text.bytesOf(inpu
 const stored = (key: Text.TextOrBytes, options: GetOptions | undefined) =>
   KvStore.use((store) => Effect.flatMap(bytesOf(key), (bytes) => store.get(bytes, options)))
 
+type PutFailure = KvWriteFailure | Errors.PutRefusal | Schema.SchemaError
+
+/** Stores a value that the cluster deletes later, as in `Kv.put("token", "ada", { ttl: "90 days" })`. */
+export function put(
+  key: Text.TextOrBytes,
+  value: Text.TextOrBytes,
+  options: ExpiringWrites.ExpiryOptions & WriteOptions
+): Effect.Effect<KvPut, PutFailure | ExpiryFailure, KvStore>
 /**
  * Stores a value, and returns the revision of this write. Text is stored as UTF-8. A key has 1 to 1,024
  * bytes, and a value has at most 1 MiB. Text with a lone surrogate fails with `SchemaError`.
  */
-export const put = (
+export function put(
   key: Text.TextOrBytes,
   value: Text.TextOrBytes,
   options?: PutOptions
-): Effect.Effect<KvPut, KvWriteFailure | Errors.PutRefusal | Schema.SchemaError, KvStore> =>
-  KvStore.use((store) =>
+): Effect.Effect<KvPut, KvWriteFailure | Errors.PutRefusal | Schema.SchemaError, KvStore>
+export function put(
+  key: Text.TextOrBytes,
+  value: Text.TextOrBytes,
+  options?: PutOptions
+): Effect.Effect<KvPut, PutFailure | ExpiryFailure, KvStore> {
+  return KvStore.use((store) =>
     Effect.flatMap(Effect.all([bytesOf(key), bytesOf(value)]), (pair) =>
-      store.put(...pair, options)
+      ExpiringWrites.put(store, pair, options)
     )
   )
+}
 
 /** Returns the bytes of a value, or `undefined` if the key does not exist. */
 export const get = (
@@ -85,10 +103,12 @@ export const find = (
   Effect.flatMap(stored(key, options), (entry) =>
     entry === undefined
       ? Effect.undefined
-      : Effect.map(Effect.fromResult(Text.decode(entry.value, "text")), (value) => {
-          const { createRevision, revision } = entry
-          return { prefix: "" as const, key, value, revision, createRevision }
-        })
+      : Effect.map(Effect.fromResult(Text.decode(entry.value, "text")), (value) => ({
+          prefix: "" as const,
+          key,
+          ...entry,
+          value
+        }))
   )
 
 /**
@@ -138,13 +158,13 @@ export const entries = (
 type Parts<Part> = ReadonlyArray<Part | Effect.Effect<Part, Schema.SchemaError>>
 
 /** An atomic transaction. Build its parts with `KvCompare` and `KvOperation`. */
-export interface TxnOptions extends WriteOptions {
+export interface TxnOptions<Part = Operation> extends WriteOptions {
   /** If all compares hold, `onSuccess` runs. If not, `onFailure` runs. Each list has at most 128 items. */
   readonly compares?: Parts<Compare> | undefined
   /** The operations to run if all compares hold, or if there are no compares. Use each key only once. */
-  readonly onSuccess?: Parts<Operation> | undefined
+  readonly onSuccess?: Parts<Part> | undefined
   /** The operations to run if a compare fails. By default, nothing runs. */
-  readonly onFailure?: Parts<Operation> | undefined
+  readonly onFailure?: Parts<Part> | undefined
 }
 
 const resolve = <Part>(parts: Parts<Part> | undefined) =>
@@ -157,6 +177,17 @@ const resolve = <Part>(parts: Parts<Part> | undefined) =>
       >
   )
 
+type TxnResult<E = never> = Effect.Effect<
+  KvTxn,
+  | KvReadFailure
+  | KvWriteFailure
+  | Errors.TxnRefusal
+  | Errors.TxnReadTooLarge
+  | Schema.SchemaError
+  | E,
+  KvStore
+>
+
 /**
  * Runs a transaction atomically. A compare that fails is not an error, so check `succeeded`.
  *
@@ -168,19 +199,19 @@ const resolve = <Part>(parts: Parts<Part> | undefined) =>
  * })
  * ```
  */
-export const txn = Effect.fnUntraced(function* (
-  input: TxnOptions
-): Effect.fn.Return<
-  KvTxn,
-  KvReadFailure | KvWriteFailure | Errors.TxnRefusal | Errors.TxnReadTooLarge | Schema.SchemaError,
-  KvStore
-> {
-  const options = OptionArguments.ofTxn(input)
-  const store = yield* KvStore
-  return yield* store.txn({
-    compares: yield* resolve(options.compares),
-    onSuccess: yield* resolve(options.onSuccess),
-    onFailure: yield* resolve(options.onFailure),
-    session: options.session
+export function txn(input: TxnOptions): TxnResult
+/** Runs a transaction in which a put has a `ttl` or an `expiresAt`. */
+export function txn(input: TxnOptions<AnyOperation>): TxnResult<ExpiryFailure>
+/** Runs a transaction atomically. The compiler uses this last signature if you pass `Kv.txn` as a value. */
+export function txn(input: TxnOptions): TxnResult
+export function txn(input: TxnOptions<AnyOperation>): TxnResult<ExpiryFailure> {
+  return Effect.gen(function* () {
+    const options = OptionArguments.ofTxn(input)
+    return yield* ExpiringWrites.txn(yield* KvStore, {
+      compares: yield* resolve(options.compares),
+      onSuccess: yield* resolve(options.onSuccess),
+      onFailure: yield* resolve(options.onFailure),
+      session: options.session
+    })
   })
-})
+}

@@ -9,9 +9,10 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Semaphore from "effect/Semaphore"
-import type { LeaseId } from "../../domain/Ids.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
+import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as KvSwap from "./KvSwap.ts"
 
 /** Every attempt of `modify` or `upsert` conflicted with another writer. This call changed nothing. */
@@ -69,6 +70,21 @@ const nested = Effect.suspend(() =>
   )
 )
 
+export interface Options extends ExpiringWrites.LifetimeOptions {
+  readonly keepExpiry?: boolean | undefined
+}
+
+/** Fails if the lifetime must be kept, but the store does not report it. */
+function lifetimeAfter(
+  entry: StoredValue | undefined,
+  options: Options
+): Effect.Effect<ExpiringWrites.LifetimeOptions, UpgradeUnfinished> {
+  if (entry === undefined || !options.keepExpiry) return Effect.succeed(options)
+  return entry.lease === undefined
+    ? Effect.fail(new UpgradeUnfinished({}))
+    : Effect.succeed({ lease: entry.lease ?? undefined, expiresAt: entry.expiresAt })
+}
+
 export interface Replacement<A> {
   readonly bytes: Uint8Array
   readonly result: A
@@ -81,7 +97,7 @@ export interface Replacement<A> {
  */
 export const run = <A, E, R>(
   store: Store,
-  { key, lease }: { readonly key: Uint8Array; readonly lease: LeaseId | undefined },
+  { key, ...options }: Options & { readonly key: Uint8Array },
   change: (entry: StoredValue | undefined) => Effect.Effect<Replacement<A> | undefined, E, R>
 ) =>
   Effect.flatMap(IsChanging, (isChanging) =>
@@ -91,14 +107,20 @@ export const run = <A, E, R>(
           store,
           key,
           Effect.gen(function* () {
-            let entry = yield* store.get(key)
+            const withExpiry = Boolean(options.keepExpiry)
+            let entry = yield* store.get(key, { withExpiry })
             for (let attempt = 0; attempt < attemptsMax; attempt++) {
               const replacement = yield* Effect.provideService(change(entry), IsChanging, true)
               if (replacement === undefined) return undefined
-              const write = { _tag: "Put", key, value: replacement.bytes, lease } as const
-              const { current, succeeded } = yield* KvSwap.attempt(store, entry, write)
+              const write = ExpiringWrites.putOf(
+                key,
+                replacement.bytes,
+                yield* lifetimeAfter(entry, options)
+              )
+              const result = yield* ExpiringWrites.txn(store, KvSwap.txnOf(entry, write))
+              const { current, succeeded } = KvSwap.outcomeOf(result)
               if (succeeded) return replacement.result
-              entry = current
+              entry = withExpiry ? yield* store.get(key, { withExpiry }) : current
             }
             return yield* new KeyContended({ attemptCount: attemptsMax })
           })

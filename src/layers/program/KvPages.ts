@@ -17,7 +17,7 @@ const pageEntries = 1_000
 export const of = (
   store: KvStore["Service"],
   span: Span,
-  options?: Pick<ReadOptions, "withLease">
+  options?: Pick<ReadOptions, "withExpiry">
 ): Stream.Stream<RangePage, KvReadFailure | RangeRefusal> =>
   Stream.paginate(undefined as Uint8Array | undefined, (continuation) =>
     Effect.map(

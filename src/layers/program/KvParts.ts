@@ -8,8 +8,9 @@
 import * as Result from "effect/Result"
 import type { LeaseId, Revision } from "../../domain/Ids.ts"
 import * as Span from "../../domain/kv/Span.ts"
-import type { Compare, Operation, Operator } from "../../domain/kv/Txn.ts"
+import type { AnyOperation, Compare, Operation, Operator } from "../../domain/kv/Txn.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as Text from "./Text.ts"
 
@@ -93,22 +94,34 @@ export const KvCompare = {
 /** An operation of a transaction. */
 export type KvOperation = Operation
 
+/** Stores a value that expires. Run the operation with `Kv.txn`. */
+function put(
+  key: Text.TextOrBytes,
+  value: Text.TextOrBytes,
+  options: ExpiringWrites.ExpiryOptions
+): AnyOperation
+/** Stores a value. With `lease`, the key is removed when that lease ends. */
+function put(
+  key: Text.TextOrBytes,
+  value: Text.TextOrBytes,
+  options?: {
+    /** The key is removed when this lease ends. */
+    readonly lease?: LeaseId | undefined
+  }
+): KvOperation
+function put(
+  key: Text.TextOrBytes,
+  value: Text.TextOrBytes,
+  input?: ExpiringWrites.LifetimeOptions
+): AnyOperation {
+  const options = OptionArguments.of("a put", input, OptionArguments.leased)
+  return ExpiringWrites.putOf(bytesOf(key), bytesOf(value, "value"), options)
+}
+
 /** Builds the operations of a transaction. */
 export const KvOperation = {
-  /** Stores a value. With `lease`, the key is removed when that lease ends. */
-  put: (
-    key: Text.TextOrBytes,
-    value: Text.TextOrBytes,
-    options: {
-      /** The key is removed when this lease ends. */
-      readonly lease?: LeaseId | undefined
-    } = {}
-  ): KvOperation => ({
-    _tag: "Put",
-    key: bytesOf(key),
-    value: bytesOf(value, "value"),
-    lease: OptionArguments.of("a put", options, OptionArguments.leased).lease
-  }),
+  /** Stores a value. With `lease`, `ttl` or `expiresAt`, the key is removed later. */
+  put,
   /** Deletes a key. A missing key is not an error. */
   delete: (key: Text.TextOrBytes): KvOperation => ({ _tag: "Delete", key: bytesOf(key) }),
   /** Reads a key. The transaction's `results` hold `Found` or `NotFound` for it. */

@@ -19,9 +19,10 @@ import type {
   TxnReadTooLarge,
   TxnRefusal
 } from "../../domain/kv/Errors.ts"
-import type { Compare, Operation } from "../../domain/kv/Txn.ts"
+import type { AnyOperation, Compare, Operation } from "../../domain/kv/Txn.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { KvDeleted, KvPut } from "../../services/requests/Answers.ts"
+import type { ExpiryFailure } from "../../services/requests/KvStore.ts"
 import {
   type KvReadFailure,
   KvStore,
@@ -30,6 +31,7 @@ import {
   type WriteOptions
 } from "../../services/requests/KvStore.ts"
 import type { Watch, WatchFailure } from "../../services/requests/Watch.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as KeyText from "./KeyText.ts"
 import * as KvFollowing from "./KvFollowing.ts"
@@ -60,6 +62,8 @@ export interface KvValues<A> {
     options?: {
       /** Reads the node's own applied state, which may lag behind the cluster. Default: false. */
       readonly stale?: boolean | undefined
+      /** Makes `find` return the `lease` and `expiresAt` of the key. Default: false. */
+      readonly withExpiry?: boolean | undefined
     }
   ) => Effect.Effect<A | undefined, KvReadFailure | KeyRefusal | Malformed | Schema.SchemaError>
   /**
@@ -84,7 +88,7 @@ export interface KvValues<A> {
 }
 
 /** A value with its key and revisions. Pass it to `KvCompare.unchanged`. */
-export interface Entry<A> {
+export interface Entry<A> extends Pick<StoredValue, "expiresAt" | "lease"> {
   /** The prefix of the view. The stored key is `prefix + key`. */
   readonly prefix: string
   /** The key without the prefix. */
@@ -109,6 +113,14 @@ export interface LeaseOptions {
   readonly lease?: LeaseId | undefined
 }
 
+/** The options of `modify` and `upsert` that give a key an expiry, or keep the one that it has. */
+export type ModifyExpiryOptions =
+  | ExpiringWrites.ExpiryOptions
+  | (LeaseOptions & {
+      /** An existing key keeps its deadline or its lease. The other options then apply only to a new key. */
+      readonly keepExpiry: boolean | undefined
+    })
+
 /** The errors of `modify` and `upsert`. `KeyContended` means that 256 attempts in a row had a conflict. */
 export type ModifyFailure =
   | KvReadFailure
@@ -121,6 +133,13 @@ export type ModifyFailure =
 
 /** Typed access to the values of one schema under one prefix. Call {@link make} to create a view. */
 export interface View<A> extends KvValues<A> {
+  /** Stores a value, and returns the revision of this write. With `ttl` or `expiresAt`, the key expires. */
+  readonly put: ((
+    key: string,
+    value: A,
+    options: ExpiringWrites.ExpiryOptions & WriteOptions
+  ) => Effect.Effect<KvPut, KvWriteFailure | PutRefusal | Schema.SchemaError | ExpiryFailure>) &
+    KvValues<A>["put"]
   /** Like `get`, but also returns the revisions. */
   readonly find: (
     ...args: Parameters<KvValues<A>["get"]>
@@ -131,17 +150,27 @@ export interface View<A> extends KvValues<A> {
    * cancel the update, make `change` return an Effect that fails. `change` must not call `modify` or
    * `upsert`, because a nested call could wait forever for the outer call.
    */
-  readonly modify: <E = never, R = never>(
+  readonly modify: (<E = never, R = never>(
     key: string,
     change: (value: A) => A | Effect.Effect<A, E, R>,
-    options?: LeaseOptions
-  ) => Effect.Effect<A | undefined, E | ModifyFailure, R>
+    options: ModifyExpiryOptions
+  ) => Effect.Effect<A | undefined, E | ModifyFailure | ExpiryFailure, R>) &
+    (<E = never, R = never>(
+      key: string,
+      change: (value: A) => A | Effect.Effect<A, E, R>,
+      options?: LeaseOptions
+    ) => Effect.Effect<A | undefined, E | ModifyFailure, R>)
   /** Like `modify`, but creates the key if it is missing. In that case, `change` receives `undefined`. */
-  readonly upsert: <E = never, R = never>(
+  readonly upsert: (<E = never, R = never>(
     key: string,
     change: (value: A | undefined) => A | Effect.Effect<A, E, R>,
-    options?: LeaseOptions
-  ) => Effect.Effect<A, E | ModifyFailure, R>
+    options: ModifyExpiryOptions
+  ) => Effect.Effect<A, E | ModifyFailure | ExpiryFailure, R>) &
+    (<E = never, R = never>(
+      key: string,
+      change: (value: A | undefined) => A | Effect.Effect<A, E, R>,
+      options?: LeaseOptions
+    ) => Effect.Effect<A, E | ModifyFailure, R>)
   /**
    * Streams a `Put` event for each existing entry, then one `Listed` event, and then every later change. No
    * change is missed or repeated. If the stream fails, run it again. The new stream starts again with all
@@ -162,11 +191,16 @@ export interface View<A> extends KvValues<A> {
   /** Operations for `Kv.txn`. They write nothing by themselves. */
   readonly operation: {
     /** Stores a value. Fails with `SchemaError` if the value does not match the schema. */
-    readonly put: (
+    readonly put: ((
       key: string,
       value: A,
-      options?: LeaseOptions
-    ) => Effect.Effect<Operation, Schema.SchemaError>
+      options: ExpiringWrites.ExpiryOptions
+    ) => Effect.Effect<AnyOperation, Schema.SchemaError>) &
+      ((
+        key: string,
+        value: A,
+        options?: LeaseOptions
+      ) => Effect.Effect<Operation, Schema.SchemaError>)
     /** Deletes a key. A missing key is not an error. */
     readonly delete: (key: string) => Effect.Effect<Operation, Schema.SchemaError>
   }
@@ -200,10 +234,21 @@ function codecOf<A>({ prefix, value: schema }: Options<A>) {
     encodeKey: (key: string) => Effect.suspend(() => Effect.fromResult(keys.encode(key))),
     encodeValue: (value: A) => Effect.suspend(() => Effect.fromResult(values.encodeChecked(value))),
     decodeKey: keys.decode,
-    decodeEntry: (key: string, { createRevision, revision, value: bytes }: StoredValue) =>
+    decodeEntry: (
+      key: string,
+      { createRevision, expiresAt, lease, revision, value: bytes }: StoredValue
+    ) =>
       Result.map(
         values.decode(bytes, prefix + key),
-        (value): Entry<A> => ({ prefix, key, value, revision, createRevision })
+        (value): Entry<A> => ({
+          prefix,
+          key,
+          value,
+          revision,
+          createRevision,
+          ...(lease !== undefined && { lease }),
+          ...(expiresAt !== undefined && { expiresAt })
+        })
       )
   }
 }
@@ -231,12 +276,15 @@ function readsOf<A>(
           (key): Result.Result<Change<A>, Malformed> =>
             event._tag === "Delete"
               ? Result.succeed({ ...event, key })
-              : Result.map(decodeEntry(key, event), (entry) => ({ _tag: "Put", ...entry }))
+              : Result.map(decodeEntry(key, event), ({ expiresAt: _, lease: __, ...entry }) => ({
+                  _tag: "Put",
+                  ...entry
+                }))
         )
   return {
     find,
     get: (key, options) => Effect.map(find(key, options), (entry) => entry?.value),
-    list: KvPages.of(store, span, { withLease: true }).pipe(
+    list: KvPages.of(store, span, { withExpiry: true }).pipe(
       Stream.map(({ entries }) => entries.filter((entry) => !ViewWaiters.isWaiter(entry))),
       Stream.mapEffect((entries) => Effect.fromResult(Result.all(entries.map(pairOf)))),
       Stream.flattenIterable
@@ -267,16 +315,13 @@ function writesOf<A>(
   const replace = <E, R>(
     key: string,
     change: (value: A) => A | Effect.Effect<A, E, R>,
-    options: LeaseOptions | undefined,
+    options: KvModify.Options | undefined,
     create?: () => A | Effect.Effect<A, E, R>
   ) =>
     Effect.flatMap(encodeKey(key), (bytes) =>
       KvModify.run<A, E | Malformed | Schema.SchemaError, R>(
         store,
-        {
-          key: bytes,
-          lease: OptionArguments.of("an update", options, OptionArguments.leased).lease
-        },
+        { ...OptionArguments.of("an update", options, OptionArguments.update), key: bytes },
         (entry) => {
           if (entry === undefined) return create ? replacementOf(create()) : Effect.undefined
           const current = Effect.fromResult(decodeEntry(key, entry))
@@ -284,23 +329,29 @@ function writesOf<A>(
         }
       )
     )
+  const put = (key: string, value: A, options?: PutOptions) =>
+    Effect.flatMap(encodePair(key, value), (pair) => ExpiringWrites.put(store, pair, options))
+  type Update = (
+    key: string,
+    change: (value?: A) => A,
+    options?: KvModify.Options
+  ) => Effect.Effect<unknown, unknown>
+  const modify: Update = (key, change, options) => replace(key, change, options)
+  const upsert: Update = (key, change, options) =>
+    replace(key, change, options, () => change(undefined))
   return {
-    put: (key, value, options) =>
-      Effect.flatMap(encodePair(key, value), (pair) => store.put(...pair, options)),
+    // The casts select the overloads: only a call with an expiry can fail with `ExpiryFailure`.
+    put: put as View<A>["put"],
+    modify: modify as View<A>["modify"],
+    upsert: upsert as View<A>["upsert"],
     delete: (key, options) =>
       Effect.flatMap(encodeKey(key), (bytes) => store.delete(bytes, options)),
-    modify: (key, change, options) => replace(key, change, options),
-    upsert: (key, change, options) =>
-      Effect.map(
-        replace(key, change, options, () => change(undefined)),
-        (value) => value as A
-      ),
     compare: {
       exists: (key) => Effect.map(encodeKey(key), KvCompare.exists),
       missing: (key) => Effect.map(encodeKey(key), KvCompare.missing)
     },
     operation: {
-      put: (key, value, options) =>
+      put: (key: string, value: A, options?: ExpiringWrites.LifetimeOptions) =>
         Effect.map(encodePair(key, value), (pair) => KvOperation.put(...pair, options)),
       delete: (key) => Effect.map(encodeKey(key), KvOperation.delete)
     }

@@ -38,7 +38,7 @@ export function makeFilter(store: KvStore["Service"]): Filter {
     // The key already exists as a record.
     if (createRevision !== revision) return Effect.succeed(false)
     if (value.length === 0) return Effect.succeed(true)
-    const read = store.get(key, { atLeast: revision, withLease: true })
+    const read = store.get(key, { atLeast: revision, withExpiry: true })
     return Effect.map(read, (stored) => stored?.lease !== null)
   }
 

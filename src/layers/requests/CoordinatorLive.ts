@@ -142,6 +142,8 @@ const make = Effect.gen(function* () {
       Effect.asVoid(proposeAlone({ _tag: "KeepHistory", bytesMax }, "HistoryKept")),
     raiseRevision: (atLeast) =>
       Effect.asVoid(proposeAlone({ _tag: "RaiseRevision", atLeast }, "RevisionRaised")),
+    expire: (deadlines) =>
+      Effect.map(proposeAlone({ _tag: "Expire", deadlines }, "KeysExpired"), countOf),
     grantLease: (lease) =>
       Effect.flatMap(
         proposeAlone({ _tag: "GrantLease", ...lease }, "LeaseGranted"),

@@ -3,18 +3,23 @@
  * so that they do not block the thread. A read starts only when there is enough memory for its answer.
  *
  * All rows of a page are read from the same state. A linearizable read waits until this node has applied the
- * log up to the read index.
+ * log up to the read index. A read that would see an overdue key is refused, and then retried (SPEC §28).
  * Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/ResponseBudget.test.ts`,
  * `test/e2e/LargeReads.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import { forQueries, type StoredPage, storedPage } from "../../domain/apply/SealedValueStore.ts"
+import * as Expiry from "../../domain/expiry/Expiry.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import { ValueCorrupted } from "../../domain/kv/Errors.ts"
+import * as KvResult from "../../domain/kv/Result.ts"
 import * as Span from "../../domain/kv/Span.ts"
+import type { Txn } from "../../domain/kv/Txn.ts"
+import type { Lifetime } from "../../domain/kv/Value.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
@@ -23,6 +28,7 @@ import { Boot } from "../../services/admission/Boot.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import type { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { awaitsSweep, KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { RangeOptions, RangePage, ReadOptions, Room } from "../../services/requests/KvStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -35,18 +41,15 @@ const rowsPerClockCheck = 16
 
 type Reader = Pick<Effect.Success<typeof ReplicaLive.make>, "caughtUp" | "view">
 
+type Applied = AppliedState["Service"]
+
 type Freshness = Pick<ReadOptions, "atLeast" | "stale">
 
 export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   const mark = yield* DamageMark
-  const salvage = yield* makeSalvage
-  const views = yield* RangeView.make
+  const { meetsOverdue } = yield* KeyExpiry
   const thread = yield* SharedTimeSlice.make
-  /**
-   * Lets only one range read build its page at a time. Interleaving them would use more memory and save no
-   * time.
-   */
-  const pageTurn = yield* Semaphore.make(1)
+  const readPage = yield* makeReadPage(view, thread)
 
   /** Returns when this node has applied everything that the reader must see. */
   const ready = ({ atLeast, stale }: Freshness) => {
@@ -61,67 +64,53 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
       appliedRevision >= atLeast ? Effect.void : caughtUp
     )
   }
-  /**
-   * Waits until the applied state is recent enough, and then runs `read` in a time slice (`SharedTimeSlice`).
-   */
-  const inTurn = <A, E>(options: Freshness, read: Effect.Effect<A, E>) =>
+  /** Reads the applied state as it is now, unless one of the keys is overdue. */
+  const readNow = <A>(keys: () => ReadonlyArray<Uint8Array>, read: (applied: Applied) => A) =>
+    view((applied) =>
+      meetsOverdue(keys) ? Result.fail(awaitsSweep) : Result.succeed(read(applied))
+    ).pipe(
+      // This node encoded the query, so `Malformed` can only mean a bug.
+      Effect.catchTag("Malformed", Effect.die),
+      Effect.flatMap(Effect.fromResult)
+    )
+  /** Runs a read-only transaction in a time slice (`SharedTimeSlice`). */
+  const txn = (query: Txn, options: Freshness) =>
     Effect.andThen(
       ready(options),
+      thread.run(() =>
+        readNow(
+          () => Expiry.keysSeenBy(query),
+          (applied) => resultOf(applied, query)
+        )
+      )
+    )
+  const get = Effect.fnUntraced(function* (key: Uint8Array, options: ReadOptions = {}) {
+    const { room, withExpiry } = options
+    const read = readNow(
+      () => [key],
+      (applied): StoredValue | undefined => {
+        const result = resultOf(applied, { _tag: "Get", key })
+        if (result._tag !== "Found") return undefined
+        return withExpiry === true
+          ? withLifetime(result.found, applied.lifetimeOf(key))
+          : result.found
+      }
+    )
+    if (options.stale !== true) yield* ready(options)
+    if (room === undefined) return yield* read
+    yield* room.take(Limits.valueBytesMax)
+    const stored = yield* releasing(
+      room,
       thread.run(() => read)
     )
-  const inRoom = Effect.fnUntraced(function* <E>(
-    read: Effect.Effect<StoredValue | undefined, E>,
-    { room, ...freshness }: Freshness & { readonly room: Room }
-  ) {
-    if (freshness.stale !== true) yield* ready(freshness)
-    yield* room.take(Limits.valueBytesMax)
-    const stored = yield* thread.run(() => read)
     room.settle(stored?.value.length ?? 0)
     return stored
   })
-  /**
-   * Reads one page of a range. Its rows are fetched in one step, so they all come from the same state. They
-   * are then decoded and decrypted in short time slices, so that other work can run.
-   */
-  const page = Effect.fnUntraced(
-    function* ({ continuation, limit, skipsDamaged, span, viewId, withLease }: RangeOptions) {
-      const bytesMax = Limits.answerBytesMax
-      const query = { ...Span.boundsOf(span, continuation), limit, bytesMax }
-      const stored: SalvagedPage = yield* thread.run(() =>
-        view((applied) =>
-          skipsDamaged === true
-            ? salvage(applied, { ...query, after: continuation })
-            : (views.readRows(viewId, query) ?? applied.readRows(query))
-        )
-      )
-      const entries: Array<KeyedValue> = []
-      while (entries.length < stored.rows.length) {
-        yield* thread.run((isOver) => view(() => openSome(stored, entries, isOver)))
-      }
-      const result = pageOf(stored, withLease === true ? addLeases(stored, entries) : entries)
-      return stored.lost === undefined ? result : { ...result, lost: stored.lost }
-    },
-    Effect.catchTag("Malformed", Effect.die)
-  )
-  const pageInTurn = (options: RangeOptions) => pageTurn.withPermit(page(options))
-  /** Opens a view for the first page, and closes it after the last. A range of one page needs no view. */
-  const pageOfView = Effect.fnUntraced(function* (options: RangeOptions, viewId: string) {
-    const withoutView = Effect.andThen(views.close(viewId), pageInTurn(options))
-    if (options.skipsDamaged === true) return yield* withoutView
-    if (options.continuation === undefined) {
-      const first = yield* withoutView
-      if (first.continuation === undefined || !(yield* views.open(viewId))) return first
-    }
-    // A damaged row may have been overwritten since the view was opened.
-    const result = yield* Effect.catchTag(pageInTurn(options), "ValueCorrupted", () => withoutView)
-    if (result.continuation === undefined) yield* views.close(viewId)
-    return result
-  })
   const range = Effect.fnUntraced(function* (options: RangeOptions) {
-    const { room, viewId } = options
+    const { room } = options
     if (options.stale !== true) yield* ready(options)
     if (room !== undefined) yield* room.take(Limits.answerBytesMax)
-    const read = yield* viewId === undefined ? pageInTurn(options) : pageOfView(options, viewId)
+    const read = yield* releasing(room, readPage(options))
     room?.settle(
       read.entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
     )
@@ -138,7 +127,14 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
       if (room !== undefined) yield* room.take(bytesMax)
       const gets = new FrameGets(keys)
       while (!gets.isComplete) {
-        yield* thread.run((isOver) => view((applied) => gets.readSome(applied, isOver)))
+        yield* thread.run((isOver) =>
+          view((applied) =>
+            gets.readSome(
+              (key) => (meetsOverdue(() => [key]) ? awaitsSweep : readOne(applied, key)),
+              isOver
+            )
+          )
+        )
       }
       // After damage, the room stays reserved for the values that another member returns.
       if (gets.answers.some((answer) => answer instanceof ValueCorrupted)) mark.set("read")
@@ -147,7 +143,82 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
     },
     Effect.catchTag("Malformed", Effect.die)
   )
-  return { ready, inTurn, inRoom, range, getAll }
+  return { get, txn, range, getAll }
+})
+
+const resultOf = (applied: Applied, query: Command.Command): KvResult.KvResult =>
+  Result.getOrThrow(KvResult.decode(applied.read(Command.encode(query))))
+
+/** A retry of the read reserves its memory again. */
+const releasing = <A, E>(room: Room | undefined, read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.tapError(read, (error) => Effect.sync(() => error === awaitsSweep && room?.settle(0)))
+
+const makeReadPage = Effect.fnUntraced(function* (
+  view: Reader["view"],
+  thread: Effect.Success<typeof SharedTimeSlice.make>
+) {
+  const { hasDeadlines, hasOverdue, meetsOverdue } = yield* KeyExpiry
+  const salvage = yield* makeSalvage
+  const views = yield* RangeView.make
+  /**
+   * Lets only one range read build its page at a time. Interleaving them would use more memory and save no
+   * time.
+   */
+  const pageTurn = yield* Semaphore.make(1)
+
+  /**
+   * Reads one page of a range. Its rows are fetched in one step, so they all come from the same state. They
+   * are then decoded and decrypted in short time slices, so that other work can run.
+   */
+  const page = Effect.fnUntraced(
+    function* ({ continuation, limit, skipsDamaged, span, viewId, withExpiry }: RangeOptions) {
+      const bytesMax = Limits.answerBytesMax
+      const query = { ...Span.boundsOf(span, continuation), limit, bytesMax }
+      const stored = yield* thread.run(() =>
+        view((applied): SalvagedPage | undefined => {
+          const fromView = views.readRows(viewId, query)
+          if (fromView !== undefined) return fromView
+          const current =
+            skipsDamaged === true
+              ? salvage(applied, { ...query, after: continuation })
+              : applied.readRows(query)
+          return meetsOverdue(() => current.rows.map(({ key }) => key)) ? undefined : current
+        })
+      )
+      if (stored === undefined) return yield* awaitsSweep
+      const entries: Array<KeyedValue> = []
+      while (entries.length < stored.rows.length) {
+        yield* thread.run((isOver) => view(() => openSome(stored, entries, isOver)))
+      }
+      const isFlagged = withExpiry === true && !stored.isComplete && (yield* view(hasDeadlines))
+      const result: RangePage = {
+        ...pageOf(stored, withExpiry === true ? addLifetimes(stored, entries) : entries),
+        ...(stored.lost !== undefined && { lost: stored.lost }),
+        ...(isFlagged && { hasDeadlines: true })
+      }
+      return result
+    },
+    Effect.catchTag("Malformed", Effect.die)
+  )
+  const pageInTurn = (options: RangeOptions) => pageTurn.withPermit(page(options))
+  /** Opens a view for the first page, and closes it after the last. A range of one page needs no view. */
+  const pageOfView = Effect.fnUntraced(function* (options: RangeOptions, viewId: string) {
+    const withoutView = Effect.andThen(views.close(viewId), pageInTurn(options))
+    if (options.skipsDamaged === true) return yield* withoutView
+    if (options.continuation === undefined) {
+      const first = yield* withoutView
+      if (first.continuation === undefined) return first
+      // The sweep cannot remove a key from a view.
+      if (hasOverdue()) return yield* awaitsSweep
+      if (!(yield* views.open(viewId))) return first
+    }
+    // A damaged row may have been overwritten since the view was opened.
+    const result = yield* Effect.catchTag(pageInTurn(options), "ValueCorrupted", () => withoutView)
+    if (result.continuation === undefined) yield* views.close(viewId)
+    return result
+  })
+  return (options: RangeOptions) =>
+    options.viewId === undefined ? pageInTurn(options) : pageOfView(options, options.viewId)
 })
 
 type SalvagedPage = StoredPage & Pick<RangePage, "lost">
@@ -158,7 +229,7 @@ const makeSalvage = Effect.gen(function* () {
   const keystore = yield* Keystore
   const sidecar = yield* Sidecar
   const store = yield* StateStore
-  return ({ position, revision }: AppliedState["Service"], query: Salvage.Query): SalvagedPage => {
+  return ({ position, revision }: Applied, query: Salvage.Query): SalvagedPage => {
     const state = { applied: { ...position, revision }, groupId, sidecar: sidecar.state() }
     const reading = CopyCheck.readingOf(state, keystore.get)
     const source = {
@@ -195,9 +266,9 @@ class FrameGets {
   }
 
   /** Reads the next key, and continues until `isOver` returns true or the answer is full. */
-  readSome(applied: AppliedState["Service"], isOver: () => boolean): void {
+  readSome(read: (key: Uint8Array) => KvFrame.Answer, isOver: () => boolean): void {
     do {
-      const answer = readOne(applied, this.keys[this.next]!)
+      const answer = read(this.keys[this.next]!)
       const bytes = answer instanceof Uint8Array ? answer.length : 0
       if (this.next > 0 && this.bytes + bytes > KvFrame.resultBytesMax) {
         this.next = this.keys.length
@@ -211,7 +282,7 @@ class FrameGets {
 }
 
 /** Reads one of the keys of a multi-key read. If the value is damaged, only this key gets an error. */
-function readOne(applied: AppliedState["Service"], key: Uint8Array): KvFrame.Answer {
+function readOne(applied: Applied, key: Uint8Array): KvFrame.Answer {
   try {
     return applied.read(Command.encode({ _tag: "Get", key }))
   } catch (error) {
@@ -230,8 +301,16 @@ function openSome(
   while (entries.length < rows.length && (entries.length % rowsPerClockCheck !== 0 || !isOver()))
 }
 
-const addLeases = ({ rows }: StoredPage, entries: ReadonlyArray<KeyedValue>): Array<KeyedValue> =>
-  entries.map((entry, at) => ({ ...entry, lease: rows[at]!.header.lease ?? null }))
+const withLifetime = <A extends StoredValue>(stored: A, { expiresAt, lease }: Lifetime): A => ({
+  ...stored,
+  lease: lease ?? null,
+  ...(expiresAt !== undefined && { expiresAt })
+})
+
+const addLifetimes = (
+  { rows }: StoredPage,
+  entries: ReadonlyArray<KeyedValue>
+): Array<KeyedValue> => entries.map((entry, at) => withLifetime(entry, rows[at]!.header))
 
 function pageOf(
   { isComplete, revision }: StoredPage,

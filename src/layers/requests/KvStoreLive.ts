@@ -10,6 +10,8 @@ import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import { RequestDied } from "../../domain/api/Errors.ts"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
+import { LeaderNotReady } from "../../domain/engine/Errors.ts"
+import * as Expiry from "../../domain/expiry/Expiry.ts"
 import * as Owner from "../../domain/grants/Owner.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -28,7 +30,10 @@ import * as SessionTable from "../../domain/session/SessionTable.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { awaitsSweep, KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
+import type { ReadOptions, WriteOptions } from "../../services/requests/KvStore.ts"
 import {
   type KvReadFailure,
   KvStore,
@@ -36,7 +41,6 @@ import {
 } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import { getWithLease } from "../decorators/GetWithLease.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as DeletePace from "./DeletePace.ts"
 import * as KvReads from "./KvReads.ts"
@@ -50,12 +54,15 @@ const make = Effect.gen(function* () {
   const reads = yield* KvReads.make(replica)
   const inRoomForSession = yield* makeInRoomForSession
   const { request, writeAll } = yield* makeWrites
-  const read = (query: Command.Command, options?: { readonly stale?: boolean | undefined }) =>
-    replica.read(Command.encode(query), options).pipe(
-      // The query was encoded just above, so `Malformed` can only mean a bug.
-      Effect.catchTag("Malformed", Effect.die),
-      Effect.map(decodeResult)
+  const withDeadlines = yield* makeWithDeadlines(replica.caughtUp)
+  const transact = (txn: Txn.Txn, { atLeast, session }: ReadOptions & WriteOptions) => {
+    const result: Effect.Effect<KvResult.KvResult, KvReadFailure | KvWriteFailure> = Txn.isReadOnly(
+      txn
     )
+      ? reads.txn(txn, { atLeast })
+      : request(txn, session)
+    return Effect.flatMap(result, doneOf)
+  }
 
   return KvStore.of({
     put: (key, value, options) =>
@@ -75,19 +82,7 @@ const make = Effect.gen(function* () {
           return { revision: result.revision, deleted: result.deleted }
         })
       ),
-    get: (key, options) =>
-      unlessRefused(Txn.keyRefusalOf(key), () => {
-        if (options?.withLease === true) return getWithLease(reads.range, key, options)
-        const { atLeast, room, stale } = options ?? {}
-        const isReadNow = stale === true || room !== undefined || atLeast !== undefined
-        const lookup = Effect.map(read({ _tag: "Get", key }, { stale: isReadNow }), (result) =>
-          result._tag === "Found" ? result.found : undefined
-        )
-        if (room !== undefined) return reads.inRoom(lookup, { atLeast, room, stale })
-        return atLeast === undefined
-          ? lookup
-          : Effect.andThen(reads.ready({ atLeast, stale }), lookup)
-      }),
+    get: (key, options) => unlessRefused(Txn.keyRefusalOf(key), () => reads.get(key, options)),
     range: (options) => {
       const { continuation, limit, span } = options
       return unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () =>
@@ -96,13 +91,13 @@ const make = Effect.gen(function* () {
     },
     txn: ({ atLeast, compares, onFailure, onSuccess, session }) => {
       const txn: Txn.Txn = { _tag: "Txn", compares, onSuccess, onFailure }
-      return unlessRefused(Command.txnRefusalOf(txn), () => {
-        const result: Effect.Effect<KvResult.KvResult, KvReadFailure | KvWriteFailure> =
-          Txn.isReadOnly(txn)
-            ? reads.inTurn({ atLeast }, read(txn, { stale: true }))
-            : request(txn, session)
-        return Effect.flatMap(result, doneOf)
-      })
+      return unlessRefused(Command.txnRefusalOf(txn), () => transact(txn, { atLeast, session }))
+    },
+    txnExpiring: ({ compares, onFailure, onSuccess, session }) => {
+      const txn: Txn.Txn = { _tag: "Txn", compares, onSuccess, onFailure }
+      return unlessRefused(Command.txnRefusalOf(txn) ?? Expiry.refusalIn(txn), () =>
+        Effect.flatMap(withDeadlines(txn), (resolved) => transact(resolved, { session }))
+      )
     },
     openSession: (sessionId) => inRoomForSession(sessionId, coordinator.openSession(sessionId)),
     closeSession: replica.closeSession,
@@ -124,12 +119,38 @@ const make = Effect.gen(function* () {
   })
 })
 
+/** Builds the step in which the leader turns each time to live into a deadline (SPEC §28). */
+const makeWithDeadlines = Effect.fnUntraced(function* <E>(caughtUp: Effect.Effect<void, E>) {
+  const applied = yield* AppliedState
+  const engine = yield* RaftEngine
+  const { agreedMillis } = yield* KeyExpiry
+  return Effect.fnUntraced(function* (txn: Txn.Txn) {
+    // A follower checks the level too, because a leader of an earlier release does not know the request.
+    if (applied.members.level < Level.expiry) yield* caughtUp
+    if (applied.members.level < Level.expiry) return yield* new UpgradeUnfinished({})
+    const intake = engine.intake()
+    if (intake._tag === "Shut") return yield* intake.reason
+    const nowMillis = agreedMillis()
+    if (nowMillis === undefined)
+      return yield* new LeaderNotReady({ awaits: "noop", expiry: "clocks" })
+    const refusal = Expiry.refusalIn(txn, nowMillis)
+    return refusal === undefined ? Expiry.resolve(txn, nowMillis) : yield* refusal
+  })
+})
+
 /** Builds the calls that propose writes. */
 const makeWrites = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   const pace = yield* DeletePace.make
   const inQuota = yield* StoreQuota.make
+  const engine = yield* RaftEngine
+  const { meetsOverdue } = yield* KeyExpiry
+  /** The leader holds back a write whose result would show an overdue key. */
+  const mustWait = (command: KvFrame.Write["command"]): boolean =>
+    command._tag !== "Put" &&
+    engine.intake()._tag === "Open" &&
+    meetsOverdue(() => Expiry.keysSeenBy(command))
   const proposeAll = (writes: ReadonlyArray<KvFrame.Write>) =>
     coordinator.proposeAll(writes, ({ command }) => DeletePace.keyCountOf(command) > 0)
   /**
@@ -143,11 +164,12 @@ const makeWrites = Effect.gen(function* () {
   }
   return {
     request: (
-      command: Command.Command,
+      command: KvFrame.Write["command"],
       session: SessionSequence | undefined
     ): Effect.Effect<KvResult.KvResult, KvWriteFailure> => {
       const missingLease = missingLeaseIn(command)
       if (missingLease !== undefined) return failOnLeaseRefusal(missingLease)
+      if (mustWait(command)) return Effect.fail(awaitsSweep)
       const bytes = Command.encode(command)
       const answerBytesMax = command._tag === "Txn" ? Txn.answerBytesMax(command) : 0
       const keyCount = DeletePace.keyCountOf(command)
@@ -164,7 +186,10 @@ const makeWrites = Effect.gen(function* () {
       writes: ReadonlyArray<KvFrame.Write>
     ): Effect.Effect<ReadonlyArray<KvFrame.Answer>> =>
       Effect.suspend(() =>
-        inQuota(writes, (refusals) => {
+        inQuota(writes, (overQuota) => {
+          const refusals = writes.map(
+            ({ command }, at) => overQuota[at] ?? (mustWait(command) ? awaitsSweep : undefined)
+          )
           const missing = writes.map(({ command }) => missingLeaseIn(command))
           const proposals = writes.filter((_, at) => (missing[at] ?? refusals[at]) === undefined)
           return Effect.map(pace.runAll(proposals, proposeAll), (outcomes) => {

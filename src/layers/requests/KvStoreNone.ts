@@ -26,6 +26,7 @@ const store = Layer.succeed(KvStore, {
   get: () => refusal,
   range: () => refusal,
   txn: () => refusal,
+  txnExpiring: () => refusal,
   raiseRevision: () => refusal,
   openSession: () => refusal,
   closeSession: () => refusal

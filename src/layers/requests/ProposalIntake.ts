@@ -28,7 +28,7 @@ import type { Timed } from "./SlowRequests.ts"
 
 const tagsOfOne = [
   ...["SessionOpened", "SessionsExpired"],
-  ...["HistoryKept", "LeaseGranted", "LeasesEnded", "RevisionRaised"]
+  ...["HistoryKept", "KeysExpired", "LeaseGranted", "LeasesEnded", "RevisionRaised"]
 ] as const
 
 /** The outcome of a request that has an entry of its own. */

@@ -31,7 +31,8 @@ export type InQuota = <A, E>(
   propose: (refusals: ReadonlyArray<SpaceLow | undefined>) => Effect.Effect<A, E>
 ) => Effect.Effect<A, E>
 
-const isPut = ({ _tag }: { readonly _tag: string }): boolean => _tag === "Put"
+const isPut = ({ _tag }: { readonly _tag: string }): boolean =>
+  _tag === "Put" || _tag === "ExpiringPut"
 
 const canPut = ({ command }: Write): boolean =>
   command._tag === "Txn"

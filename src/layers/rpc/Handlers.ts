@@ -19,6 +19,7 @@ import type { Cutover } from "../../services/cutover/Cutover.ts"
 import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import type { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
 import type { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
+import type { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import type { Integrity } from "../../services/integrity/Integrity.ts"
 import type { IntegritySurvey } from "../../services/integrity/IntegritySurvey.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -54,6 +55,7 @@ export type Services =
   | ClusterScrub
   | Integrity
   | IntegritySurvey
+  | KeyExpiry
   | KeyRetirement
   | Purger
   | KvStore

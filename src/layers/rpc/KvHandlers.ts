@@ -13,8 +13,10 @@ import * as Txn from "../../domain/kv/Txn.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import { TooManySessions } from "../../domain/session/Errors.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
+import type { ExpiringTxnOptions } from "../../services/requests/KvStore.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DirectServer from "./DirectServer.ts"
 import * as KvFrames from "./KvFrames.ts"
@@ -36,9 +38,9 @@ export const layer = KvApi.toLayer(
         Effect.flatMap(ownSession(requestSession), (session) =>
           serve(request, withoutSessionLimit(store.delete(key, { session })))
         ),
-      KvGet: ({ key, stale }, request) =>
+      KvGet: ({ key, ...options }, request) =>
         Effect.flatMap(ResponseBudget, ({ read: room }) =>
-          Effect.map(serve(request, store.get(key, { stale, room })), (stored) =>
+          Effect.map(serve(request, store.get(key, { ...options, room })), (stored) =>
             stored === undefined ? {} : { found: stored }
           )
         ),
@@ -46,18 +48,12 @@ export const layer = KvApi.toLayer(
         Effect.flatMap(ResponseBudget, ({ read: room }) =>
           serve(request, store.range({ ...range, room }))
         ),
-      KvTxn: ({ session: requestSession, ...txn }, request) => {
-        const command = { _tag: "Txn", ...txn } as const
-        const bytesMax = Txn.answerBytesMax(command)
-        const result = Effect.flatMap(ownSession(requestSession), (session) =>
-          serve(request, withoutSessionLimit(store.txn({ ...txn, session })))
-        )
-        return bytesMax === 0
-          ? result
-          : Effect.flatMap(ResponseBudget, ({ written }) =>
-              Effect.andThen(written.take(bytesMax), result)
-            )
-      },
+      KvTxn: (payload, request) =>
+        transact(payload, (txn) => serve(request, withoutSessionLimit(store.txn(txn)))),
+      KvTxnExpiring: (payload, request) =>
+        transact(payload, (txn) =>
+          serve(request, withoutSessionLimit(ExpiringWrites.txn(store, txn)))
+        ),
       KvRaiseRevision: ({ atLeast }, request) =>
         serve(request, store.raiseRevision?.(atLeast) ?? Effect.fail(new UpgradeUnfinished({}))),
       KvOpenSession: ({ sessionId }, request) =>
@@ -69,6 +65,22 @@ export const layer = KvApi.toLayer(
     })
   })
 )
+
+/** Runs a transaction in the caller's own session, once there is room for its answer. */
+function transact<Payload extends ExpiringTxnOptions, A, E>(
+  payload: Payload,
+  run: (txn: Payload) => Effect.Effect<A, E>
+): Effect.Effect<A, E> {
+  const bytesMax = Txn.answerBytesMax({ _tag: "Txn", ...payload })
+  const result = Effect.flatMap(ownSession(payload.session), (session) =>
+    run({ ...payload, session })
+  )
+  return bytesMax === 0
+    ? result
+    : Effect.flatMap(ResponseBudget, ({ written }) =>
+        Effect.andThen(written.take(bytesMax), result)
+      )
+}
 
 /** Offers the direct path in the response to a frame, if the connection has that path. */
 const withOffer = <A, E>(response: Effect.Effect<A, E>) =>

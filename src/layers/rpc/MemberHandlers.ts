@@ -19,6 +19,7 @@ import * as MembershipVerdict from "../../domain/members/MembershipVerdict.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
 import { Invitations } from "../../services/admission/Invitations.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Newcomers } from "../../services/peer/Newcomers.ts"
@@ -32,6 +33,7 @@ export const layer = MemberApi.toLayer(
   Effect.gen(function* () {
     const admin = yield* ClusterAdmin
     const config = yield* NodeConfig
+    const { ownMillis } = yield* KeyExpiry
     const space = yield* FreeSpace
     const node = yield* NodeStatus
     const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
@@ -47,6 +49,7 @@ export const layer = MemberApi.toLayer(
 
     return MemberApi.of({
       MemberList: () => Effect.sync(() => admin.members().map(answerOf)),
+      MemberClock: (_, request) => serve(request, Effect.sync(ownMillis)),
       MemberRoom: (_, request) =>
         serve(
           request,

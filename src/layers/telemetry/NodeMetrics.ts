@@ -15,6 +15,7 @@ import * as Result from "effect/Result"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { RenouncedReason } from "../../domain/engine/Candidacy.ts"
+import * as ExpiryFault from "../../domain/expiry/ExpiryFault.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import * as StoreSize from "../../domain/state/StoreSize.ts"
 import { version } from "../../domain/Version.ts"
@@ -353,6 +354,20 @@ const integrity = Effect.gen(function* () {
   ] satisfies Families
 })
 
+const expiry = ({ counters }: Telemetry["Service"]): Families => [
+  counter(
+    "sealog_expired_keys_total",
+    "Expired keys that this node has deleted as leader",
+    () => counters.expiredKeys
+  ),
+  {
+    name: "sealog_expiry_fault",
+    help: "1 if a clock or a setting disturbs the expiry of keys. The label gives the reason.",
+    type: "gauge",
+    series: stateSet("reason", ExpiryFault.reasons, () => counters.expiryFault)
+  }
+]
+
 /** Returns all metric families of the node. The services of the node come from the current Effect context. */
 export const families = Effect.gen(function* () {
   const telemetry = yield* Telemetry
@@ -366,6 +381,7 @@ export const families = Effect.gen(function* () {
     yield* cutover,
     yield* space,
     yield* integrity,
+    expiry(telemetry),
     yield* certificate
   ]
   return groups.flat()

@@ -9,7 +9,10 @@
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
+import type { FailureOf, SuccessOf } from "../../domain/api/Operations.ts"
+import * as Expiry from "../../domain/expiry/Expiry.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
+import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import * as Connection from "./Connection.ts"
 
 /**
@@ -75,7 +78,16 @@ const writeOne = (node: Connection.Rpc, { command, session }: KvFrame.Write) => 
       }))
     case "Txn": {
       const { compares, onFailure, onSuccess } = command
-      const txnResult = node.KvTxn({ compares, onSuccess, onFailure, ...sessionField }).pipe(
+      const txn = { compares, onSuccess, onFailure, ...sessionField }
+      const response: Effect.Effect<
+        SuccessOf<"KvTxn">,
+        FailureOf<"KvTxnExpiring"> | RpcClientError
+      > = Expiry.isAbsentFrom(txn)
+        ? node.KvTxn(txn)
+        : Effect.catchDefect(node.KvTxnExpiring(txn), (defect) =>
+            isUnknown(defect) ? Effect.fail(new UpgradeUnfinished({})) : Effect.die(defect)
+          )
+      const txnResult = response.pipe(
         Effect.map((answer): KvResult.KvResult => ({ _tag: "TxnDone", ...answer })),
         Effect.catchTag("TxnReadTooLarge", ({ _tag }) => Effect.succeed({ _tag } as const))
       )
@@ -95,7 +107,7 @@ const sendEach = <A>(
  */
 export const writeAll = (node: Connection.Rpc, writes: ReadonlyArray<KvFrame.Write>) => {
   const oneByOne = sendEach(writes, (write) => writeOne(node, write))
-  return writes.every(({ command }) => KvFrame.isSmall(command))
+  return writes.every(({ command }) => KvFrame.isSmall(command) && !Expiry.isIn(command))
     ? framedOr(node, node.KvWriteAll({ writes }), oneByOne)
     : oneByOne
 }

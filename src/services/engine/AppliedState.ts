@@ -16,6 +16,7 @@ export class AppliedState extends Context.Service<
     | "feed"
     | "history"
     | "keyDates"
+    | "lifetimeOf"
     | "members"
     | "newestWrite"
     | "position"

@@ -174,6 +174,11 @@ export interface NodeSettings {
   readonly scanDelayMillis?: number
   /** The pause between two scans for damage. The leader also compares the members. Default: 86,400,000. */
   readonly checkIntervalMillis?: number
+  /**
+   * The most expired keys that one log entry deletes. It cannot be raised. With 0, this node deletes none,
+   * and serves them. Default: 1,024.
+   */
+  readonly expiryKeysMax?: number
 }
 
 /**

@@ -12,6 +12,7 @@ import type { ResealOutcome, RewriteCommand } from "../../domain/encryption/Rewr
 import type { SidecarOutcome } from "../../domain/encryption/SidecarState.ts"
 import type { ProposalSuperseded, ProposalTimedOut, SpaceLow } from "../../domain/engine/Errors.ts"
 import type { RequestOutcome, SessionRefusal } from "../../domain/engine/Outcome.ts"
+import type { Deadline } from "../../domain/expiry/DeadlineIndex.ts"
 import type { AccessCommand, AccessOutcome } from "../../domain/grants/Access.ts"
 import type { LeaseId, Revision, Term } from "../../domain/Ids.ts"
 import type { TooManyLeases } from "../../domain/lease/Errors.ts"
@@ -94,6 +95,8 @@ export class Coordinator extends Context.Service<
     readonly keepHistory: (bytesMax: number) => Effect.Effect<void, ProposeFailure>
     /** Raises the revision, unless it is already higher. Needs level 12. */
     readonly raiseRevision: (atLeast: Revision) => Effect.Effect<void, ProposeFailure>
+    /** Deletes each key that still has the given deadline, and returns their number. Needs level 12. */
+    readonly expire: (deadlines: ReadonlyArray<Deadline>) => Effect.Effect<number, ProposeFailure>
     /** Grants a lease under a random id. Safe to repeat. */
     readonly grantLease: (
       lease: Omit<GrantLease, "_tag">

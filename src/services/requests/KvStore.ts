@@ -10,8 +10,8 @@ import type * as KvErrors from "../../domain/kv/Errors.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import type * as KvResult from "../../domain/kv/Result.ts"
 import type { Span } from "../../domain/kv/Span.ts"
-import type { Compare, Operation } from "../../domain/kv/Txn.ts"
-import type { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
+import type { AnyOperation, Compare, Operation } from "../../domain/kv/Txn.ts"
+import type { LeaseFull, LeaseTimeOutOfRange, LeaseUnknown } from "../../domain/lease/Errors.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { SequenceOutOfRange, TooManySessions } from "../../domain/session/Errors.ts"
@@ -38,8 +38,8 @@ export interface ReadOptions {
    * Pass the revision of your previous read to make sure that you never see older data.
    */
   readonly atLeast?: Revision | undefined
-  /** Makes `get` and `range` return the `lease` of each key. Default: false. */
-  readonly withLease?: boolean | undefined
+  /** Makes `get` and `range` return the `lease` and `expiresAt` of each key. Default: false. */
+  readonly withExpiry?: boolean | undefined
   /** The read reserves memory from this budget before it starts. If absent, there is no limit. */
   readonly room?: Room | undefined
 }
@@ -75,6 +75,8 @@ export interface RangePage {
   readonly revision: Revision
   /** The last key of this page, after which the next page starts. The last page has no continuation. */
   readonly continuation?: Uint8Array
+  /** With `withExpiry`, a page with a `continuation` sets this field if the store has deadlines. */
+  readonly hasDeadlines?: boolean
   /** The damaged keys that this page leaves out. Present only with `skipsDamaged`. */
   readonly lost?: ReadonlyArray<LostKeys>
 }
@@ -91,6 +93,20 @@ export interface TxnOptions {
   /** The operations to run if any condition is false. Use each key only once. */
   readonly onFailure: ReadonlyArray<Operation>
 }
+
+/** A transaction whose puts may have an expiry. */
+export interface ExpiringTxnOptions extends Pick<TxnOptions, "compares">, WriteOptions {
+  /** The operations to run if all conditions are true. */
+  readonly onSuccess: ReadonlyArray<AnyOperation>
+  /** The operations to run if any condition is false. */
+  readonly onFailure: ReadonlyArray<AnyOperation>
+}
+
+/**
+ * The further errors of a write with an expiry. Nothing was written. `UpgradeUnfinished` means that the
+ * cluster or the store cannot expire keys.
+ */
+export type ExpiryFailure = LeaseTimeOutOfRange | UpgradeUnfinished
 
 /** The options of every write. */
 export interface WriteOptions {
@@ -200,6 +216,20 @@ export class KvStore extends Context.Service<
     ) => Effect.Effect<
       Omit<KvResult.TxnDone, "_tag">,
       KvReadFailure | KvWriteFailure | KvErrors.TxnRefusal | KvErrors.TxnReadTooLarge
+    >
+    /**
+     * Like `txn`, for puts whose keys expire (SPEC §28). `Kv` and `KvValues` call this method for a `ttl`. A
+     * store without it refuses such writes. If you wrap `put` and `txn`, wrap or omit this method too.
+     */
+    readonly txnExpiring?: (
+      options: ExpiringTxnOptions
+    ) => Effect.Effect<
+      Omit<KvResult.TxnDone, "_tag">,
+      | KvReadFailure
+      | KvWriteFailure
+      | KvErrors.TxnRefusal
+      | KvErrors.TxnReadTooLarge
+      | ExpiryFailure
     >
     /** Opens a session under a random id that the client chose. Safe to repeat. */
     readonly openSession: (

@@ -25,9 +25,9 @@ type Read = (stale: boolean) => Effect.Effect<Uint8Array | undefined, unknown, K
 const reads: Record<string, Read> = {
   get: (stale) =>
     KvStore.use(({ get }) => Effect.map(get(key, { stale }), (found) => found?.value)),
-  withLease: (stale) =>
+  withExpiry: (stale) =>
     KvStore.use(({ get }) =>
-      Effect.map(get(key, { stale, withLease: true }), (found) =>
+      Effect.map(get(key, { stale, withExpiry: true }), (found) =>
         found?.lease === null ? found.value : undefined
       )
     ),

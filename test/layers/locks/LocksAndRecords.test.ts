@@ -36,12 +36,12 @@ const holding =
   (name: string) =>
   <A, E, R>(work: Effect.Effect<A, E, R>) =>
     asProcess(SealogLocks.withLock(work, name))
-/** A store that ignores `withLease`, as an earlier release does. */
+/** A store that ignores `withExpiry`, as an earlier release does. */
 const withoutLeases = Effect.updateService(KvStore, (store) =>
-  KvStore.of({ ...store, range: (options) => store.range({ ...options, withLease: false }) })
+  KvStore.of({ ...store, range: (options) => store.range({ ...options, withExpiry: false }) })
 )
 
-describe("a read with `withLease`", () => {
+describe("a read with `withExpiry`", () => {
   const check = Effect.gen(function* () {
     const { get, range } = yield* KvStore
     const lease = yield* newLease
@@ -49,12 +49,12 @@ describe("a read with `withLease`", () => {
     yield* Kv.put("kk", "1")
     yield* Kv.put(longest, "2", { lease })
     const query = { span: KvSpan.prefix("k"), limit: 9 }
-    const { entries } = yield* range({ ...query, withLease: true })
+    const { entries } = yield* range({ ...query, withExpiry: true })
     expect(entries.map((entry) => entry.lease)).toEqual([null, lease])
     for (const { key, ...stored } of entries) {
-      expect(yield* get(key, { withLease: true })).toEqual(stored)
+      expect(yield* get(key, { withExpiry: true })).toEqual(stored)
     }
-    expect(yield* get(text("k"), { withLease: true })).toBeUndefined()
+    expect(yield* get(text("k"), { withExpiry: true })).toBeUndefined()
     for (const entry of (yield* range(query)).entries) expect(entry).not.toHaveProperty("lease")
   }).pipe(Effect.scoped)
 

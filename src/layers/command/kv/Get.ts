@@ -10,6 +10,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { FoundValue } from "../../../domain/api/KvApi.ts"
+import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
 import * as NewFile from "../../operations/NewFile.ts"
 import * as SystemReason from "../../operations/SystemReason.ts"
 import * as Client from "../Client.ts"
@@ -43,18 +44,26 @@ class ValueWriteFailure extends Data.TaggedError("ValueWriteFailure")<{
 type Entry = typeof FoundValue.Type
 
 /** Writes the value to a new file, and prints the file's path instead of the value. */
-const toFile = Effect.fnUntraced(function* ({ value, ...revisions }: Entry, path: string) {
+const toFile = Effect.fnUntraced(function* (entry: Entry, path: string) {
+  const { createRevision, revision, value } = entry
   const toFailure = (cause: Error) => new ValueWriteFailure({ to: path, cause })
   yield* NewFile.write(path, (write) => write(value)).pipe(Effect.mapError(toFailure))
   yield* Output.answer({
-    json: { found: true, out: path, bytes: value.length, ...revisions },
+    json: {
+      found: true,
+      out: path,
+      bytes: value.length,
+      revision,
+      createRevision,
+      ...TxnDescription.lifetimeOf(entry)
+    },
     text: `wrote ${value.length} bytes to ${path}`
   })
 })
 
 const toStdout = Effect.fnUntraced(function* (entry: Entry) {
   if (yield* Output.Json) {
-    const json = { found: true, ...Output.found(entry) }
+    const json = { found: true, ...Output.found(entry), ...TxnDescription.lifetimeOf(entry) }
     return yield* Output.line(JSON.stringify(json))
   }
   const text = Output.utf8(entry.value)
@@ -89,7 +98,9 @@ export const command = Command.make(
     if (isRaw && (isJson || (options.raw && out !== undefined))) return yield* new TwoOutputs()
     const key = yield* Key.bytesOf(options.key, options.isBase64)
     const client = yield* Client.connect(options)
-    const entry = yield* Progress.untilAnswered(client.get(key, { stale: options.stale }))
+    const entry = yield* Progress.untilAnswered(
+      client.get(key, { stale: options.stale, withExpiry: isJson })
+    )
     if (entry !== undefined) {
       if (isRaw) return yield* Output.bytes(entry.value)
       return yield* out === undefined ? toStdout(entry) : toFile(entry, out)

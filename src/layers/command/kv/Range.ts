@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Span from "../../../domain/kv/Span.ts"
+import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
 import * as Limits from "../../../domain/Limits.ts"
 import type { RangeOptions, RangePage } from "../../../services/requests/KvStore.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
@@ -128,7 +129,8 @@ const print = Effect.fnUntraced(function* (page: RangePage, isKeysOnly: boolean)
       ...Output.inBothForms("key", key),
       ...(isKeysOnly
         ? { revision: found.revision, createRevision: found.createRevision }
-        : Output.found(found))
+        : Output.found(found)),
+      ...TxnDescription.lifetimeOf(found)
     })),
     revision,
     isComplete: continuation === undefined,
@@ -174,7 +176,7 @@ export const command = Command.make(
     }
     do {
       const page: RangePage = yield* Progress.untilAnswered(
-        client.range({ span, limit, continuation, stale })
+        client.range({ span, limit, continuation, stale, withExpiry: true })
       )
       if (!(yield* print(page, isKeysOnly))) return
       continuation = page.continuation

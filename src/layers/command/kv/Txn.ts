@@ -13,6 +13,7 @@ import type { OperationResult } from "../../../domain/api/KvApi.ts"
 import * as TextLines from "../../../domain/bytes/TextLines.ts"
 import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
 import * as Limits from "../../../domain/Limits.ts"
+import * as ExpiringWrites from "../../decorators/ExpiringWrites.ts"
 import * as InputFile from "../../operations/InputFile.ts"
 import * as SystemReason from "../../operations/SystemReason.ts"
 import * as Client from "../Client.ts"
@@ -83,7 +84,9 @@ export const command = Command.make(
   Effect.fnUntraced(function* ({ file, ...flags }) {
     const { compares, onFailure, onSuccess } = yield* description(file)
     const client = yield* Client.connectToWrite(flags)
-    const outcome = yield* Progress.untilAnswered(client.txn({ compares, onSuccess, onFailure }))
+    const outcome = yield* Progress.untilAnswered(
+      ExpiringWrites.txn(client, { compares, onSuccess, onFailure })
+    )
     const { results, revision, succeeded } = outcome
     yield* Output.answer({
       json: {
@@ -100,6 +103,6 @@ export const command = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    `Check a list of conditions, then atomically run one of two lists of operations. Exits with 1 if a condition does not hold. Input format: ${shape}. Operators: equal, notEqual, less, greater. For binary data, use keyBase64 and valueBase64. The lists "compare", "then" and "else" are optional`
+    `Check a list of conditions, then atomically run one of two lists of operations. Exits with 1 if a condition does not hold. Input format: ${shape}. Operators: equal, notEqual, less, greater. For binary data, use keyBase64 and valueBase64. A put can have "lease", "ttlSeconds" or "expiresAt". The lists "compare", "then" and "else" are optional`
   )
 )

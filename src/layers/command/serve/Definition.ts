@@ -29,6 +29,10 @@ export const command = Command.make(
     beginInPlaintext: Flags.beginInPlaintext,
     rebuildState: Flags.rebuildState,
     forgetRollback: Flags.forgetRollback,
+    isExpiryOff: Flags.toggle(
+      "no-expiry",
+      "Keep and serve the keys whose deadline has passed, to rescue them after a restore"
+    ),
     ballastBytes: Flags.ballastBytes,
     storeBytesMax: Flags.storeBytesMax,
     compactionEntries: Flags.compactionEntries,

@@ -74,6 +74,7 @@ export interface ServeOptions extends KekSource.KekFlags, Metrics.Options {
   readonly beginInPlaintext: boolean
   readonly rebuildState?: boolean | undefined
   readonly forgetRollback?: boolean | undefined
+  readonly isExpiryOff?: boolean | undefined
   readonly ballastBytes: number
   readonly storeBytesMax: number
   readonly compactionEntries: number
@@ -178,7 +179,13 @@ const runNode = Effect.fnUntraced(function* (options: ServeOptions, state: Proce
   const peers = yield* PeerOptions.peersOf({ ...options, hasKek })
   const { compactionEntries, compactionTailEntries, keyDays, storeBytesMax } = options
   const keyAgeMaxMillis = Duration.toMillis(Duration.days(keyDays))
-  const settings = { compactionEntries, compactionTailEntries, keyAgeMaxMillis, storeBytesMax }
+  const settings = {
+    compactionEntries,
+    compactionTailEntries,
+    keyAgeMaxMillis,
+    storeBytesMax,
+    ...(options.isExpiryOff && { expiryKeysMax: 0 })
+  }
   const clientAddress = yield* Deferred.make<string | undefined>()
   const clientEndpoint = Deferred.await(clientAddress)
   const { health, metrics, opened } = yield* Metrics.make(options)

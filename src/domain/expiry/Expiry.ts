@@ -1,0 +1,97 @@
+/**
+ * The lifetime that a caller gives to a key, and its conversion to a deadline (SPEC §28).
+ *
+ * The leader converts it before it proposes the write, so applying an entry never reads a clock.
+ * Proof: `test/layers/expiry/KeyExpiry.test.ts`.
+ */
+
+import { invariant } from "../Invariant.ts"
+import type { Command, Delete, Put } from "../kv/Command.ts"
+import type { AnyOperation, ExpiringPut, Operation, Txn } from "../kv/Txn.ts"
+import * as Limits from "../Limits.ts"
+import { LeaseTimeOutOfRange } from "../lease/Errors.ts"
+
+/** A time to live that counts from the write, or a deadline in Unix milliseconds. */
+export type Expiry = { readonly ttlMillis: number } | { readonly expiresAt: number }
+
+/** The highest deadline that the formats accept. */
+export const deadlineMax: number = 2 ** 48 - 1
+
+/** A key is overdue this long after its deadline. No call may see an overdue key. */
+export const graceMillis = 2_000
+
+/** A deadline further from now is a mistake, such as a time in seconds. */
+const distanceMillisMax = 2 * Limits.ttlMillisMax
+
+/** Returns an error if the expiry is out of range. Without `nowMillis`, a deadline may lie in any year. */
+export function refusalOf(expiry: Expiry, nowMillis?: number): LeaseTimeOutOfRange | undefined {
+  const { ttlMillisMax: millisMax, ttlMillisMin: millisMin } = Limits
+  if ("ttlMillis" in expiry) {
+    const { ttlMillis } = expiry
+    return isWithin(ttlMillis, millisMin, millisMax)
+      ? undefined
+      : new LeaseTimeOutOfRange({ ttlMillis, millisMin, millisMax, keyOption: "ttl" })
+  }
+  const { expiresAt } = expiry
+  const ttlMillis = expiresAt - (nowMillis ?? expiresAt)
+  if (isWithin(expiresAt, 0, deadlineMax) && Math.abs(ttlMillis) <= distanceMillisMax)
+    return undefined
+  const bounds = { millisMin: -distanceMillisMax, millisMax: distanceMillisMax }
+  return new LeaseTimeOutOfRange({ ttlMillis, ...bounds, keyOption: "expiresAt" })
+}
+
+const isWithin = (value: number, min: number, max: number): boolean =>
+  Number.isInteger(value) && value >= min && value <= max
+
+/** Like {@link refusalOf}, for every put of a transaction. */
+export function refusalIn(txn: Branches, nowMillis?: number): LeaseTimeOutOfRange | undefined {
+  for (const operation of [...txn.onSuccess, ...txn.onFailure]) {
+    const refusal = isExpiring(operation) ? refusalOf(operation.expiry, nowMillis) : undefined
+    if (refusal !== undefined) return refusal
+  }
+  return undefined
+}
+
+interface Branches<Part = AnyOperation> {
+  readonly onSuccess: ReadonlyArray<Part>
+  readonly onFailure: ReadonlyArray<Part>
+}
+
+const isExpiring = (operation: AnyOperation): operation is ExpiringPut =>
+  operation?._tag === "ExpiringPut"
+
+/** Whether no put of the transaction has an expiry. */
+export const isAbsentFrom = <T extends Branches>(txn: T): txn is T & Branches<Operation> =>
+  !txn.onSuccess.some(isExpiring) && !txn.onFailure.some(isExpiring)
+
+export const isIn = (command: Command): boolean => command._tag === "Txn" && !isAbsentFrom(command)
+
+/** Replaces each time to live with a deadline. */
+export function resolve(txn: Txn, nowMillis: number): Txn {
+  const resolveOne = (operation: AnyOperation): AnyOperation =>
+    isExpiring(operation) && "ttlMillis" in operation.expiry
+      ? { ...operation, expiry: { expiresAt: nowMillis + operation.expiry.ttlMillis } }
+      : operation
+  return {
+    ...txn,
+    onSuccess: txn.onSuccess.map(resolveOne),
+    onFailure: txn.onFailure.map(resolveOne)
+  }
+}
+
+export function deadlineOf({ expiry }: ExpiringPut): number {
+  invariant(
+    "expiresAt" in expiry && isWithin(expiry.expiresAt, 0, deadlineMax),
+    "the log holds only valid deadlines"
+  )
+  return expiry.expiresAt
+}
+
+/** Returns the keys whose existence shows in the result of a write. */
+export function keysSeenBy(command: Put | Delete | Txn): ReadonlyArray<Uint8Array> {
+  const parts =
+    command._tag === "Txn"
+      ? [...command.compares, ...command.onSuccess, ...command.onFailure]
+      : [command]
+  return parts.filter(({ _tag }) => _tag !== "Put" && _tag !== "ExpiringPut").map(({ key }) => key)
+}

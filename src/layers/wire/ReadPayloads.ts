@@ -1,0 +1,25 @@
+/** Builds the RPC payloads of reads. An option that is not set is omitted, as the schemas require. */
+import type { PayloadOf } from "../../domain/api/Operations.ts"
+import type { RangeOptions, ReadOptions } from "../../services/requests/KvStore.ts"
+
+export const ofGet = (
+  key: Uint8Array,
+  { stale, withExpiry }: ReadOptions = {}
+): PayloadOf<"KvGet"> => ({
+  key,
+  stale: stale === true,
+  ...(withExpiry === true && { withExpiry })
+})
+
+export function ofRange(options: RangeOptions): PayloadOf<"KvRange"> {
+  const { continuation, limit, skipsDamaged, span, stale, viewId, withExpiry } = options
+  return {
+    span,
+    limit,
+    stale: stale === true,
+    ...(continuation && { continuation }),
+    ...(skipsDamaged === true && { skipsDamaged }),
+    ...(viewId !== undefined && { viewId }),
+    ...(withExpiry === true && { withExpiry })
+  }
+}
