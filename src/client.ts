@@ -7,6 +7,10 @@
 
 // ── The client ───────────────────────────────────────────────────────────────────────────────────
 
+export type {
+  AnyOperation as KvAnyOperation,
+  ExpiringPut as KvExpiringPut
+} from "./domain/kv/Txn.ts"
 /** The client for programs that do not use Effect. */
 export {
   type Bytes,
@@ -23,6 +27,7 @@ export {
 export type { ClientKeptLease, ClientLeases } from "./layers/client/PromiseLeases.ts"
 /** The Effect client: the layers `layer` and `layerConfig`, with their options and errors. */
 export * as SealogClient from "./layers/client/SealogClient.ts"
+export type { ExpiryOptions as KvExpiryOptions } from "./layers/decorators/ExpiringWrites.ts"
 /**
  * Locks and elections. The function `withLock` runs an Effect while holding a lock. The layers `layer` and
  * `elections` provide the services `Locks` and `Elections`.
@@ -45,6 +50,10 @@ export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
 export * as SealogRateLimiterStore from "./layers/program/SealogRateLimiterStore.ts"
 /** Provides `subscribe`, which starts a watch and returns only after the watch is established. */
 export * as SealogWatch from "./layers/program/SealogWatch.ts"
+export type {
+  ExpiringTxnOptions as KvExpiringTxnOptions,
+  ExpiryFailure as KvExpiryFailure
+} from "./services/requests/KvStore.ts"
 
 // ── What you call ────────────────────────────────────────────────────────────────────────────────
 

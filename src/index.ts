@@ -46,7 +46,12 @@ export type { Halt } from "./domain/engine/Halt.ts"
 export type { Unready } from "./domain/engine/Readiness.ts"
 /** Types of the key-value store, which is provided by layers such as `Sealog.layerKv`. */
 export type { KeyResult as KvKeyResult, TxnDone as KvTxnDone } from "./domain/kv/Result.ts"
+export type {
+  AnyOperation as KvAnyOperation,
+  ExpiringPut as KvExpiringPut
+} from "./domain/kv/Txn.ts"
 export type { Change as KvChange, ChangeSet as KvChangeSet } from "./domain/watch/Change.ts"
+export type { ExpiryOptions as KvExpiryOptions } from "./layers/decorators/ExpiringWrites.ts"
 /**
  * Locks and elections. The function `withLock` runs an Effect while holding a lock. `layer` provides the
  * service `Locks`, and `elections` provides the service `Elections`.
@@ -116,6 +121,10 @@ export type {
   KvTxn,
   LastCutover
 } from "./services/requests/Answers.ts"
+export type {
+  ExpiringTxnOptions as KvExpiringTxnOptions,
+  ExpiryFailure as KvExpiryFailure
+} from "./services/requests/KvStore.ts"
 export {
   KvStore,
   type PutOptions as KvPutOptions,

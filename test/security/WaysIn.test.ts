@@ -44,6 +44,11 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   KvPut: { key, value: key },
   KvDelete: { key },
   KvTxn: { compares: [], onSuccess: [{ _tag: "Delete", key }], onFailure: [] },
+  KvTxnExpiring: {
+    compares: [],
+    onSuccess: [],
+    onFailure: [{ _tag: "ExpiringPut", key, value: key, expiry: { ttlMillis: 1_000 } }]
+  },
   KvRaiseRevision: { atLeast: 1 },
   KvOpenSession: { sessionId: hex(32) },
   KvCloseSession: { sessionId: hex(32) },
@@ -94,6 +99,7 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   CheckScan: undefined,
   CheckPage: { id: "a", index: 0 as never, table: "kv", from: new Uint8Array() },
   CheckVerdict: { id: "a" },
+  MemberClock: undefined,
   MemberRoom: undefined,
   MemberStanding: { id: 2 as never, incarnation: hex(32), pin: hex(64) },
   AccessList: undefined,

@@ -48,6 +48,7 @@ import {
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { EncryptionSurvey } from "../../src/services/encryption/EncryptionSurvey.ts"
 import { SnapshotSaver } from "../../src/services/engine/SnapshotSaver.ts"
+import { KeyExpiry } from "../../src/services/expiry/KeyExpiry.ts"
 import { Integrity } from "../../src/services/integrity/Integrity.ts"
 import { IntegritySurvey } from "../../src/services/integrity/IntegritySurvey.ts"
 import { NodeStatus } from "../../src/services/node/NodeStatus.ts"
@@ -182,6 +183,14 @@ const administration = (script: Script) =>
     Layer.mock(Leases, {}),
     Layer.mock(KeyRetirement, {}),
     Layer.mock(Purger, {}),
+    Layer.succeed(KeyExpiry, {
+      ownMillis: Date.now,
+      agreedMillis: Date.now,
+      hasDeadlines: () => false,
+      hasOverdue: () => false,
+      meetsOverdue: () => false,
+      pollClocks: Effect.never
+    }),
     Layer.succeed(Audit, {
       read: script.audit ?? Effect.die("audits are tested against a node"),
       confirmed: script.confirmed ?? Effect.succeed(true)

@@ -6,6 +6,7 @@
  * --join`. The cluster uses no real time or randomness, so a simulated scheduler can run it.
  */
 
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -59,6 +60,8 @@ export interface TestClusterOptions {
   readonly level?: number | undefined
   /** If set, a node rebuilds a damaged state when it starts. */
   readonly rebuild?: Partial<RebuildPolicy> | undefined
+  /** Returns by how much a node's wall clock is ahead now. */
+  readonly clockOffsetOf?: ((name: string) => number) | undefined
   /** Layers that start after a node's services, and stop before them. */
   readonly above?: (name: string) => Layer.Layer<never, never, NodeServices>
 }
@@ -86,6 +89,20 @@ const identityLayer = (name: string, keyFile: NodeIdentityFile.KeyFile | undefin
     ? Layer.succeed(NodeIdentity, identityOf(Number(name.match(/\d+$/)?.[0] ?? 0)))
     : Layer.provide(NodeIdentityFile.layer({ directory: name }, keyFile), KeystoreLive.layer)
 
+const shiftedClock = (name: string, { clockOffsetOf }: TestClusterOptions): Layer.Layer<never> =>
+  clockOffsetOf === undefined
+    ? Layer.empty
+    : Layer.effect(
+        Clock.Clock,
+        Effect.map(Clock.Clock, (clock): Clock.Clock => {
+          const now = () => clock.currentTimeMillisUnsafe() + clockOffsetOf(name)
+          return Object.assign(Object.create(clock), {
+            currentTimeMillisUnsafe: now,
+            currentTimeMillis: Effect.sync(now)
+          })
+        })
+      )
+
 const nodeLayer = (cluster: TestCluster, name: string, seed: number) =>
   replicaKvOver({
     nodeName: name as NodeName,
@@ -102,6 +119,7 @@ const nodeLayer = (cluster: TestCluster, name: string, seed: number) =>
     Layer.provideMerge(csprng(seed)),
     Layer.provideMerge(NodeConfigLive.layer(cluster.options.settings)),
     Layer.provide(Layer.succeed(RebuildPolicy, { ...defaultPolicy, ...cluster.options.rebuild })),
+    Layer.provide(shiftedClock(name, cluster.options)),
     Layer.provide(Logger.layer(cluster.options.loggers ?? []))
   )
 

@@ -257,7 +257,7 @@ export const operations = {
   UpgradeFinish: administration,
   /** This request makes a node trust another member, so only that node's operator may send it. */
   MemberAccept: { ...ofOneNode, role: "operator" },
-  MemberClock: { ...status, role: "admin", isBetweenMembers: true },
+  MemberClock: { ...adminQuestion, isBetweenMembers: true },
   MemberRoom: { ...adminQuestion, isBetweenMembers: true },
   MemberStanding: { ...adminQuestion, isBetweenMembers: true },
 

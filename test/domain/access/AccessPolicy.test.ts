@@ -35,7 +35,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
   backup: ["SnapshotSave"],
   read: ["KvGet", "KvRange", "Watch", "WatchKeep"],
   write: [
-    ...["KvCloseSession", "KvDelete", "KvOpenSession", "KvPut", "KvTxn"],
+    ...["KvCloseSession", "KvDelete", "KvOpenSession", "KvPut", "KvTxn", "KvTxnExpiring"],
     ...["LeaseGrant", "LeaseKeepAlive", "LeaseList", "LeaseRevoke"]
   ],
   admin: [
@@ -51,7 +51,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
       "EnableRaftEnvelope"
     ],
     ...["EnableStorageEnvelope", "LeaderTransfer", "MemberAdd", "MemberInvite", "MemberPromote"],
-    ...["MemberRemove", "MemberRoom", "MemberStanding", "NodeReport", "RetireDek"],
+    ...["MemberClock", "MemberRemove", "MemberRoom", "MemberStanding", "NodeReport", "RetireDek"],
     ...["PurgeBegin", "PurgeFinish", "PurgeStatus"],
     ...["CheckHealth", "CheckPage", "CheckScan", "CheckVerdict", "ClusterCheck"],
     ...["Rewrite", "RotateDek"],

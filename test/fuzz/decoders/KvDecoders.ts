@@ -176,8 +176,9 @@ export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "stored-value",
     modules: ["domain/kv/Value.ts"],
-    seeds: [true, false].map((isSealed) =>
-      Value.encode({ isSealed, revision: revision(9), createRevision: revision(5), bytes: value })
+    seeds: [{ isSealed: true }, { isSealed: false }, { isSealed: true, expiresAt: 2 ** 40 }].map(
+      (flags) =>
+        Value.encode({ ...flags, revision: revision(9), createRevision: revision(5), bytes: value })
     ),
     refusals: malformed,
     decode: Value.decode,

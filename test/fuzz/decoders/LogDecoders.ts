@@ -83,6 +83,7 @@ const payloads: ReadonlyArray<Payload.Payload> = [
   { _tag: "EnableRaftEnvelope", raftKeyId: 7 as KeyId },
   { _tag: "KeepHistory", bytesMax: 2 ** 23 },
   { _tag: "RaiseRevision", atLeast: (2 ** 40) as never },
+  { _tag: "Expire", deadlines: [] },
   { _tag: "EndLeases", leaseIds: [] }
 ]
 

@@ -1,6 +1,7 @@
 /** The wire and storage formats of the change history and of leases (SPEC §8, §22, §23). */
 import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
 import * as KeyDates from "../../../src/domain/encryption/KeyDates.ts"
+import * as ExpireCommand from "../../../src/domain/expiry/ExpireCommand.ts"
 import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
 import * as RevisionCommand from "../../../src/domain/kv/RevisionCommand.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
@@ -67,6 +68,19 @@ export const decoders: ReadonlyArray<Decoder> = [
     refusals,
     decode: RevisionCommand.decode,
     encode: RevisionCommand.encode
+  }),
+  codec({
+    name: "expire-command",
+    modules: ["domain/expiry/ExpireCommand.ts"],
+    seeds: [
+      ExpireCommand.encode({
+        _tag: "Expire",
+        deadlines: [{ key: Buffer.of(1), expiresAt: 2 ** 40 }]
+      })
+    ],
+    refusals,
+    decode: ExpireCommand.decode,
+    encode: ExpireCommand.encode
   }),
   codec({
     name: "history-record",

@@ -48,7 +48,10 @@ const wrong = {
   put: [
     lease,
     60,
-    { ttl: 60 },
+    { ttlSeconds: 60 },
+    { keepTtl: true },
+    { ttl: 60_000, lease },
+    { ttl: 60_000, expiresAt: 60_000 },
     { leaseId: lease },
     { laese: lease },
     { lease: { leaseId: lease } },
@@ -113,6 +116,10 @@ for (const [name, layer] of Object.entries(layers)) {
       yield* expectRefused([...wrong.put, { session: lease }], (input) => Kv.put("a", "x", input))
       yield* expectRefused(wrong.delete, (input) => Kv.delete("a", input))
       yield* expectRefused(wrong.get, (input) => Kv.get("a", input))
+      yield* expectRefused([{ ttl: 60_000 }], (input) =>
+        store.put(Buffer.of(1), Buffer.of(), input)
+      )
+      yield* expectRefused([{ onSuccess: [KvOperation.put("a", "x", { ttl: 60_000 })] }], store.txn)
       yield* expectRefused(wrong.txn, Kv.txn)
       yield* expectRefused(wrong.txn, store.txn)
       yield* expectRefused(

@@ -35,6 +35,7 @@ import {
   Model,
   type Operation,
   type Step,
+  ttlSecondsMax,
   valueBytesMax
 } from "./Model.ts"
 import * as Ways from "./Ways.ts"
@@ -65,7 +66,9 @@ const longKeys = [
 const keys = [...oddTexts, ...longKeys]
 const values = ["", ...oddTexts]
 
-const put = (key: string, value: string): Operation => ({
+const inADay = Date.now() + 86_400_000
+const put = (key: string, value: string, expiry = {}): Operation => ({
+  ...expiry,
   _tag: "Put",
   key,
   value,
@@ -111,6 +114,7 @@ function* drawn(model: Model, count: number): Iterable<Step> {
   const operation = (key = pick(keys)) =>
     pick<Operation>([
       put(key, pick(values)),
+      put(key, pick(values), { expiresAt: inADay + below(3) }),
       { _tag: "Put", key, value: pick(values), isLeased: true },
       { _tag: "Get", key },
       { _tag: "Delete", key }
@@ -189,6 +193,32 @@ const check = Effect.fnUntraced(function* (way: Ways.Way, stepsOf: typeof allSte
   yield* leases.revoke(leaseId)
   model.apply(txn([...model.leasedKeys].map((key) => ({ _tag: "Delete", key }))))
   yield* send(direct, everything)
+
+  const key = "k".repeat(keyBytesMax)
+  for (const stepOf of [
+    (operation: Operation): Step => operation,
+    (operation: Operation) => txn([operation])
+  ]) {
+    const write = (expiry: object) => send(way, stepOf(put(key, "v", expiry)))
+    const inSeconds = Math.floor(inADay / 1_000)
+    yield* Effect.forEach(
+      [{ ttlSeconds: 0 }, { ttlSeconds: ttlSecondsMax + 1 }, { expiresAt: inSeconds }],
+      write
+    )
+
+    const before = Date.now()
+    yield* write({ ttlSeconds: ttlSecondsMax })
+    const stored = yield* store.get(Buffer.from(key), { withExpiry: true })
+    const writtenAt = stored!.expiresAt! - 1_000 * ttlSecondsMax
+    expect(writtenAt >= before && writtenAt <= Date.now()).toBe(true)
+
+    yield* write({ expiresAt: inADay })
+    yield* send(way, { _tag: "Get", key })
+    yield* write({ expiresAt: before - 60_000 })
+    model.apply({ _tag: "Delete", key })
+    yield* send(way, { _tag: "Get", key })
+    yield* send(way, { _tag: "Watch", key, revision: model.revision })
+  }
 })
 
 const ownServices = Effect.zipWith(KvStore, Watch, Ways.services)

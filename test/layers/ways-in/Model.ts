@@ -24,6 +24,8 @@ export type Operation =
       readonly key: string
       readonly value: string
       readonly isLeased: boolean
+      readonly expiresAt?: number
+      readonly ttlSeconds?: number
     }
   | { readonly _tag: "Get"; readonly key: string }
   | { readonly _tag: "Delete"; readonly key: string }
@@ -50,10 +52,13 @@ interface Stored {
   readonly value: string
   readonly revision: number
   readonly createRevision: number
+  readonly isLeased?: true | undefined
+  readonly expiresAt?: number | undefined
 }
 
 export const keyBytesMax = 1_024
 export const valueBytesMax = 2 ** 20
+export const ttlSecondsMax = 3_653 * 86_400
 const pageBytesMax = 4 * 2 ** 20
 
 function refusalOf(step: Step | Compare): string | undefined {
@@ -69,6 +74,11 @@ function refusalOf(step: Step | Compare): string | undefined {
   if (step._tag === "Range") {
     if (Object.values(step.bounds).some(({ length }) => length > keyBytesMax)) return "KeyTooLarge"
     return step.limit < 1 || step.limit > 10_000 ? "RangeLimitOutOfRange" : undefined
+  }
+  if (step._tag === "Put") {
+    const { expiresAt = Date.now(), ttlSeconds = 1 } = step
+    const isFar = Math.abs(expiresAt - Date.now()) > 2_000 * ttlSecondsMax
+    if (isFar || ttlSeconds < 1 || ttlSeconds > ttlSecondsMax) return "LeaseTimeOutOfRange"
   }
   if (step.key === "") return "KeyEmpty"
   if (step.key.length > keyBytesMax) return "KeyTooLarge"
@@ -99,9 +109,12 @@ export class Model {
     if (step._tag === "Get") return this.run(step, next)
     if (step._tag !== "Txn") return { ...this.run(step, next), revision: this.revision }
     const succeeded = step.compares.every((compare) => this.isTrue(compare))
-    const results = (succeeded ? step.onSuccess : step.onFailure).map((part) =>
-      this.run(part, next)
-    )
+    // The result of a transaction shows neither a lease nor a deadline.
+    const results = (succeeded ? step.onSuccess : step.onFailure).map((part) => ({
+      ...this.run(part, next),
+      isLeased: undefined,
+      expiresAt: undefined
+    }))
     return { succeeded, results, revision: this.revision }
   }
 
@@ -116,10 +129,16 @@ export class Model {
       this.history.push({ key, revision })
       return { deleted: this.values.delete(key) }
     }
-    const { isLeased, value } = operation
+    const { expiresAt, isLeased, value } = operation
     if (isLeased) this.leasedKeys.add(key)
     this.history.push({ key, revision, value })
-    this.values.set(key, { value, revision, createRevision: stored?.createRevision ?? revision })
+    this.values.set(key, {
+      value,
+      revision,
+      createRevision: stored?.createRevision ?? revision,
+      expiresAt,
+      isLeased: isLeased || undefined
+    })
     return {}
   }
 

@@ -1,18 +1,21 @@
 /** Sends a step through each way in, as a user would, and returns the answer in the form of the model. */
 import { isUtf8 } from "node:buffer"
 import { writeFile } from "node:fs/promises"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import {
   type Client,
   KvSpan,
-  type KvStore,
+  KvStore,
   type KvTxnOptions,
   type LeaseId,
   type Revision,
   type Watch
 } from "../../../src/client.ts"
+import * as Kv from "../../../src/layers/program/Kv.ts"
+import { KvOperation } from "../../../src/layers/program/KvParts.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import type { Ask } from "../../support/ServedGateway.ts"
 import type { Compare, Operation, Step, Txn } from "./Model.ts"
@@ -24,8 +27,17 @@ const bytesOf = (text: string) => Buffer.from(text, "latin1")
 const base64Of = (text: string) => bytesOf(text).toString("base64")
 const textOf = (text: string) => (isUtf8(bytesOf(text)) ? bytesOf(text).toString() : undefined)
 const textOrBytes = (text: string) => textOf(text) ?? bytesOf(text)
-const leaseOf = (part: Step | Compare, lease: LeaseId) =>
-  part._tag === "Put" && part.isLeased ? lease : undefined
+type Put = Extract<Operation, { _tag: "Put" }>
+const lifetimeOf = ({ expiresAt, isLeased, ttlSeconds }: Put, lease: LeaseId) => ({
+  lease: isLeased ? lease : undefined,
+  expiresAt,
+  ttlSeconds
+})
+const optionsOf = (put: Put, lease: LeaseId) => {
+  const { ttlSeconds, ...others } = lifetimeOf(put, lease)
+  return { ...others, ttl: ttlSeconds && 1_000 * ttlSeconds }
+}
+const withExpiry = true
 
 /** Keeps the fields that all ways share. JSON holds bytes as base64, and also as text if possible. */
 // biome-ignore lint/suspicious/noExplicitAny: the answers of all ways pass through here
@@ -48,6 +60,8 @@ export function normalize(answer: any = {}): object {
     continuation: bytesAt("continuation"),
     revision: isResult ? undefined : answer.revision,
     createRevision: isChange ? undefined : answer.createRevision,
+    isLeased: answer.lease ? true : undefined,
+    expiresAt: answer.expiresAt,
     deleted: answer.deleted,
     succeeded: answer.succeeded,
     entries: answer.entries?.map(normalize),
@@ -58,12 +72,14 @@ export function normalize(answer: any = {}): object {
 
 function txnOf(txn: Txn, lease: LeaseId, encode: typeof textOrBytes): KvTxnOptions {
   const partOf = (part: Compare | Operation) =>
-    ({
-      ...part,
-      key: encode(part.key),
-      value: "value" in part ? encode(part.value) : undefined,
-      lease: leaseOf(part, lease)
-    }) as never
+    (part._tag === "Put" && (part.expiresAt ?? part.ttlSeconds) !== undefined
+      ? KvOperation.put(encode(part.key), encode(part.value), optionsOf(part, lease))
+      : {
+          ...part,
+          key: encode(part.key),
+          value: "value" in part ? encode(part.value) : undefined,
+          lease: part._tag === "Put" && part.isLeased ? lease : undefined
+        }) as never
   return {
     compares: txn.compares.map(partOf),
     onSuccess: txn.onSuccess.map(partOf),
@@ -74,25 +90,25 @@ function txnOf(txn: Txn, lease: LeaseId, encode: typeof textOrBytes): KvTxnOptio
 export const services =
   (store: KvStore["Service"], watch: Watch["Service"]): Way =>
   (step, lease) => {
-    const run = Effect.runPromise
+    const run = Effect.runPromiseWith(Context.make(KvStore, store))
     switch (step._tag) {
       case "Put":
-        return run(
-          store.put(bytesOf(step.key), bytesOf(step.value), { lease: leaseOf(step, lease) })
-        )
+        return run(Kv.put(bytesOf(step.key), bytesOf(step.value), optionsOf(step, lease)))
       case "Get":
-        return run(store.get(bytesOf(step.key)))
+        return run(store.get(bytesOf(step.key), { withExpiry }))
       case "Delete":
         return run(store.delete(bytesOf(step.key)))
       case "Txn":
-        return run(store.txn(txnOf(step, lease, bytesOf)))
+        return run(Kv.txn(txnOf(step, lease, bytesOf)))
       case "Range": {
         const { bounds, continuation: last, limit } = step
         const span =
           "prefix" in bounds
             ? KvSpan.prefix(bytesOf(bounds.prefix))
             : KvSpan.between(bytesOf(bounds.from), bytesOf(bounds.until))
-        return run(store.range({ span, limit, continuation: last ? bytesOf(last) : undefined }))
+        return run(
+          store.range({ span, limit, withExpiry, continuation: last ? bytesOf(last) : undefined })
+        )
       }
       case "Watch": {
         const sets = watch.changes({
@@ -109,11 +125,9 @@ export const promises =
   async (step, lease) => {
     switch (step._tag) {
       case "Put":
-        return client.put(textOrBytes(step.key), textOrBytes(step.value), {
-          lease: leaseOf(step, lease)
-        })
+        return client.put(textOrBytes(step.key), textOrBytes(step.value), optionsOf(step, lease))
       case "Get":
-        return client.get(textOrBytes(step.key))
+        return client.get(textOrBytes(step.key), { withExpiry })
       case "Delete":
         return client.delete(textOrBytes(step.key))
       case "Txn":
@@ -121,7 +135,12 @@ export const promises =
       case "Range": {
         const bounds = Object.entries(step.bounds).map(([name, key]) => [name, textOrBytes(key)])
         const continuation = step.continuation && bytesOf(step.continuation)
-        return client.range({ ...Object.fromEntries(bounds), limit: step.limit, continuation })
+        return client.range({
+          ...Object.fromEntries(bounds),
+          limit: step.limit,
+          continuation,
+          withExpiry
+        })
       }
       case "Watch": {
         const revision = step.revision as Revision
@@ -147,7 +166,7 @@ function jsonOf({ compares, onFailure, onSuccess }: Txn, lease: LeaseId): string
       case "Value":
         return { ...key, ...fieldOf("value", part.value, (text) => ({ [part.operator]: text })) }
       case "Put":
-        return { put: { ...key, ...fieldOf("value", part.value), lease: leaseOf(part, lease) } }
+        return { put: { ...key, ...fieldOf("value", part.value), ...lifetimeOf(part, lease) } }
       default:
         return { [part._tag.toLowerCase()]: key }
     }
@@ -189,10 +208,16 @@ export const http =
         : encodeURI(key).replace(/[?#]/g, encodeURIComponent)
     const body =
       step._tag === "Put"
-        ? { ...fieldOf("value", step.value), lease: leaseOf(step, lease) }
+        ? { ...fieldOf("value", step.value), ...lifetimeOf(step, lease) }
         : undefined
     return (await ask(`${step._tag.toUpperCase()} /v1/keys/${name}?base64=${isBase64}`, body)).body
   }
+
+function lifetimeFlagsOf({ expiresAt, isLeased, ttlSeconds }: Put, lease: LeaseId) {
+  if (expiresAt !== undefined) return [`--expires-at=${expiresAt}`]
+  if (ttlSeconds !== undefined) return [`--ttl=${ttlSeconds}s`]
+  return isLeased ? ["--lease", lease] : []
+}
 
 export const commandLine =
   (address: string, valuePath: string): Way =>
@@ -208,9 +233,9 @@ export const commandLine =
       } = parametersOf(step, canCarry)
       line.push(...Object.entries(flags).map(([name, text]) => `--${name}=${text}`))
       if (isBase64) line.push("--key-base64")
-      if (leaseOf(step, lease)) line.push("--lease", lease)
       const operands = key === undefined ? [] : ["--", key]
       if (step._tag === "Put") {
+        line.push(...lifetimeFlagsOf(step, lease))
         const text = textOf(step.value)
         if (text !== undefined && text.length < 4_096 && canCarry(step.value)) operands.push(text)
         else {
