@@ -31,6 +31,13 @@ groups:
         annotations:
           summary: "The data of {{ $labels.node }} have reached 80 % of the quota"
           do: Delete keys, or raise --store-bytes-max on every member.
+      - alert: SealogExpiryDisturbed
+        expr: sealog_expiry_fault == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has a problem with the expiry of keys ({{ $labels.reason }})"
+          do: Run `sealog status`. Correct the clocks, or restart the node without --no-expiry.
       - alert: SealogWritesHeldOff
         expr: sealog_barrier_closed_for_seconds > 30
         labels: { severity: critical }

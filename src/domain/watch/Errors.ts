@@ -30,9 +30,17 @@ export class HistoryBytesOutOfRange extends Schema.TaggedError<HistoryBytesOutOf
  */
 export class UpgradeUnfinished extends Schema.TaggedError<UpgradeUnfinished>()(
   "UpgradeUnfinished",
-  {}
+  {
+    /** Present if the expiry of keys was asked for. Says whether the level or the `KvStore` lacks it. */
+    expiry: Schema.optionalKey(Schema.Literals(["level", "store"]))
+  }
 ) {
   override get message() {
+    if (this.expiry === "store")
+      return "this KvStore cannot expire keys, because it has no method txnExpiring"
+    if (this.expiry === "level") {
+      return "keys can expire only from level 12; upgrade every member, then run `sealog upgrade finish`, or `ClusterAdmin.raiseLevel` in a program"
+    }
     return "not every member supports this feature yet; run `sealog upgrade finish` first"
   }
 }

@@ -67,7 +67,7 @@ export const txn = <A, E, F>(
 ): Effect.Effect<A, E | F | UpgradeUnfinished> =>
   Expiry.isAbsentFrom(options)
     ? store.txn(options)
-    : (store.txnExpiring?.(options) ?? Effect.fail(new UpgradeUnfinished({})))
+    : (store.txnExpiring?.(options) ?? Effect.fail(new UpgradeUnfinished({ expiry: "store" })))
 
 type Written = { readonly revision: Revision }
 type Put<E> = (

@@ -127,7 +127,8 @@ const makeWithDeadlines = Effect.fnUntraced(function* <E>(caughtUp: Effect.Effec
   return Effect.fnUntraced(function* (txn: Txn.Txn) {
     // A follower checks the level too, because a leader of an earlier release does not know the request.
     if (applied.members.level < Level.expiry) yield* caughtUp
-    if (applied.members.level < Level.expiry) return yield* new UpgradeUnfinished({})
+    if (applied.members.level < Level.expiry)
+      return yield* new UpgradeUnfinished({ expiry: "level" })
     const intake = engine.intake()
     if (intake._tag === "Shut") return yield* intake.reason
     const nowMillis = agreedMillis()

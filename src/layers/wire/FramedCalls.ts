@@ -85,7 +85,9 @@ const writeOne = (node: Connection.Rpc, { command, session }: KvFrame.Write) => 
       > = Expiry.isAbsentFrom(txn)
         ? node.KvTxn(txn)
         : Effect.catchDefect(node.KvTxnExpiring(txn), (defect) =>
-            isUnknown(defect) ? Effect.fail(new UpgradeUnfinished({})) : Effect.die(defect)
+            isUnknown(defect)
+              ? Effect.fail(new UpgradeUnfinished({ expiry: "level" }))
+              : Effect.die(defect)
           )
       const txnResult = response.pipe(
         Effect.map((answer): KvResult.KvResult => ({ _tag: "TxnDone", ...answer })),

@@ -20,6 +20,7 @@ import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvSpan } from "../../../src/layers/program/KvParts.ts"
 import * as KvValues from "../../../src/layers/program/KvValues.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import type { RangeOptions } from "../../../src/services/requests/KvStore.ts"
@@ -35,9 +36,14 @@ const nodeName = NodeName.make("n1")
 const hour = 3_600_000
 const quiet = [kek(), Logger.layer([])] as const
 const memory = (disk = new MemoryDisk(), settings = {}) =>
-  Effect.provide(Layer.provide(Sealog.layerKvMemory({ disk, nodeName, settings }), [...quiet]), {
-    local: true
-  })
+  Effect.provide(
+    Layer.provide(Sealog.layerKvMemory({ disk, nodeName, settings, beginSealed: true }), [
+      ...quiet
+    ]),
+    {
+      local: true
+    }
+  )
 const find = (key: string) => Kv.find(key, { withExpiry: true })
 const names = Stream.runCollect(Stream.map(Kv.entries(), ([key]) => key))
 
@@ -191,6 +197,7 @@ it.live.each([false, true])(
         })
       const expiresAt = Date.now() + hour
       yield* Effect.gen(function* () {
+        yield* (yield* ClusterAdmin).raiseLevel
         yield* Kv.put("living-token", "v", { expiresAt })
         yield* Kv.put("due-token", "v", { expiresAt: Date.now() - hour })
         yield* runProcedure(NodeProcedures.encryptEverything())

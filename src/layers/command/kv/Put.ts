@@ -11,10 +11,12 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Limits from "../../../domain/Limits.ts"
+import * as ExpiringWrites from "../../decorators/ExpiringWrites.ts"
 import * as InputFile from "../../operations/InputFile.ts"
 import * as SystemReason from "../../operations/SystemReason.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Client from "../Client.ts"
+import * as Flags from "../Flags.ts"
 import * as Lease from "../Lease.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
@@ -23,6 +25,12 @@ import * as Key from "./Key.ts"
 class ValueNotGivenOnce extends Data.TaggedError("ValueNotGivenOnce") {
   override get message() {
     return "pass the value in exactly one way: as the VALUE argument, with --file FILE, or on stdin with - as VALUE"
+  }
+}
+
+class TwoLifetimes extends Data.TaggedError("TwoLifetimes") {
+  override get message() {
+    return "pass only one of --ttl, --expires-at and --lease"
   }
 }
 
@@ -91,15 +99,27 @@ export const command = Command.make(
       Flag.optional
     ),
     lease: Lease.flag,
+    ttl: Flags.duration("ttl").pipe(
+      Flag.withDescription("Delete the key after this time, such as 30s, 15m, 12h or 90d"),
+      Client.given
+    ),
+    expiresAt: Flag.Int("expires-at").pipe(
+      Flag.withMetavar("MILLIS"),
+      Flag.withDescription("Delete the key at this time, in milliseconds since 1970"),
+      Client.given
+    ),
     isBase64: Key.isBase64,
     ...Client.flags
   },
   Effect.fnUntraced(function* (flags) {
+    const { expiresAt, lease, ttl } = flags
+    if ([expiresAt, lease, ttl].filter((flag) => flag !== undefined).length > 1)
+      return yield* new TwoLifetimes()
     const key = yield* Key.bytesOf(flags.key, flags.isBase64)
     const value = yield* valueOf(flags)
     const client = yield* Client.connectToWrite(flags)
     const { revision } = yield* Progress.untilAnswered(
-      client.put(key, value, { lease: flags.lease })
+      ExpiringWrites.put(client, [key, value], { expiresAt, lease, ttl })
     )
     yield* Output.answer({ json: { revision }, text: `revision ${revision}` })
   }, Effect.scoped)
