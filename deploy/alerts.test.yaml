@@ -2,6 +2,19 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 15s
 tests:
+  # The clock of n1 goes wrong.
+  - interval: 15s
+    input_series:
+      - { series: 'sealog_expiry_fault{job="sealog",node="n1",reason="clockWrong"}', values: 0x8 1x8 }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: SealogExpiryDisturbed }
+      - eval_time: 4m
+        alertname: SealogExpiryDisturbed
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sealog, node: n1, reason: clockWrong }
+            exp_annotations:
+              summary: n1 has a problem with the expiry of keys (clockWrong)
+              do: Run `sealog status`. Correct the clocks, or restart the node without --no-expiry.
   - interval: 15s
     input_series:
       - series: sealog_state_damaged{job="sealog",node="n1",reason="scan"}

@@ -9,6 +9,7 @@ import * as SchemaIssue from "effect/SchemaIssue"
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import type { Decoded } from "../bytes/ByteReader.ts"
 import { NodeStopped, NotLeader, TooManyProposals } from "../engine/Errors.ts"
+import type { Expiry } from "../expiry/Expiry.ts"
 import { LeaseId, Revision } from "../Ids.ts"
 import * as KvErrors from "../kv/Errors.ts"
 import { LeaseFull, LeaseTimeOutOfRange, LeaseUnknown } from "../lease/Errors.ts"
@@ -123,10 +124,11 @@ const AnyOperation = Schema.Union([
   Schema.TaggedStruct("ExpiringPut", {
     key: Schema.Uint8Array,
     value: Schema.Uint8Array,
-    expiry: Schema.Union([
-      Schema.Struct({ ttlMillis: Schema.Number }),
-      Schema.Struct({ expiresAt: Schema.Number })
-    ])
+    // The binary encoding has no union of untagged objects.
+    expiry: Schema.Struct({
+      ttlMillis: Schema.optionalKey(Schema.Number),
+      expiresAt: Schema.optionalKey(Schema.Number)
+    }).pipe(Schema.refine((fields): fields is Expiry => Object.keys(fields).length === 1))
   })
 ])
 

@@ -18,7 +18,7 @@ import type { Revision } from "../../domain/Ids.ts"
 import type { TxnDone } from "../../domain/kv/Result.ts"
 import type { Span } from "../../domain/kv/Span.ts"
 import * as Spans from "../../domain/kv/Span.ts"
-import type { Compare, Operation } from "../../domain/kv/Txn.ts"
+import type { AnyOperation, Compare, Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
@@ -32,6 +32,7 @@ import {
 import { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as LocksLive from "../locks/LocksLive.ts"
 import * as Kv from "../program/Kv.ts"
@@ -66,6 +67,8 @@ export interface CallOptions {
 export interface GetOptions extends CallOptions {
   /** If true, the connected node answers from its own data, which may be out of date. */
   readonly stale?: boolean | undefined
+  /** If true, the result has the `lease` and `expiresAt` of each key. */
+  readonly withExpiry?: boolean | undefined
 }
 
 /** Selects the keys that begin with `prefix`, or those in `[from, until)`. The default is all keys. */
@@ -94,13 +97,13 @@ export interface WatchOptions extends Pick<RangeOptions, "prefix" | "from" | "un
 }
 
 /** An atomic transaction. Each list has at most 128 items, and a branch may use each key only once. */
-export interface TxnOptions extends CallOptions {
+export interface TxnOptions<Part = Operation> extends CallOptions {
   /** The conditions. If all are true, `onSuccess` runs. Otherwise `onFailure` runs. */
   readonly compares?: ReadonlyArray<WithText<Compare>> | undefined
   /** The operations to run if all conditions are true, or if the transaction has no conditions. */
-  readonly onSuccess: ReadonlyArray<WithText<Operation>>
+  readonly onSuccess: ReadonlyArray<WithText<Part>>
   /** The operations to run if any condition is false. By default, nothing runs. */
-  readonly onFailure?: ReadonlyArray<WithText<Operation>> | undefined
+  readonly onFailure?: ReadonlyArray<WithText<Part>> | undefined
 }
 
 /**
@@ -161,6 +164,14 @@ export interface SubscribingClient extends Client {
 
 /** The client that {@link connect} returns. Let a test double implement only the methods that you call. */
 export interface ConnectedClient extends SubscribingClient {
+  /** Stores a value. With `ttl` or `expiresAt`, the key expires. */
+  readonly put: (
+    key: Bytes,
+    value: Bytes,
+    options?: CallOptions & (Pick<PutOptions, "lease"> | ExpiringWrites.ExpiryOptions)
+  ) => Promise<{ readonly revision: Revision }>
+  /** Runs a transaction atomically. Build a put with an expiry with `KvOperation.put`. */
+  readonly txn: (options: TxnOptions<AnyOperation>) => Promise<Omit<TxnDone, "_tag">>
   /** Reads a value as text, or `undefined` for a missing key. Rejects with `Malformed` unless it is UTF-8. */
   readonly getText: (key: string, options?: GetOptions) => Promise<string | undefined>
   /** Like `getText`, but returns an entry with its revisions, which you can pass to `KvCompare.unchanged`. */
@@ -208,14 +219,22 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
   const close = () => (closing ??= Effect.runPromise(Scope.close(scope, Exit.void)))
   const find: ConnectedClient["find"] = async (key, input) => {
     const call = OptionArguments.of("get", input, OptionArguments.get)
-    return run(Effect.provideContext(Kv.find(key, { stale: call.stale }), context), call)
+    return run(Effect.provideContext(Kv.find(key, readOptionsOf(call)), context), call)
   }
 
   return {
     put: async (key, value, input) => {
-      const call = OptionArguments.of("put", input, OptionArguments.put)
-      const write = { lease: call.lease, session: sessionOf(call) }
-      return run(store.put(bytesOf(key), ByteArguments.of(value, "value"), write), call)
+      const call: CallOptions & ExpiringWrites.LifetimeOptions = OptionArguments.of(
+        "put",
+        input,
+        OptionArguments.expiringPut
+      )
+      const { expiresAt, lease, ttl } = call
+      const pair = [bytesOf(key), ByteArguments.of(value, "value")] as const
+      return run(
+        ExpiringWrites.put(store, pair, { expiresAt, lease, ttl, session: sessionOf(call) }),
+        call
+      )
     },
     delete: async (key, input) => {
       const call = OptionArguments.of("delete", input, OptionArguments.remove)
@@ -223,21 +242,25 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
     },
     get: async (key, input) => {
       const call = OptionArguments.of("get", input, OptionArguments.get)
-      return run(store.get(bytesOf(key), { stale: call.stale }), call)
+      return run(store.get(bytesOf(key), readOptionsOf(call)), call)
     },
     find,
     getText: async (key, input) => (await find(key, input))?.value,
     entries: (prefix) => Stream.toAsyncIterable(Stream.provideContext(Kv.entries(prefix), context)),
     range: async (input) => {
       const call = OptionArguments.of("range", input, OptionArguments.promiseRange)
-      const { continuation, limit = Limits.rangeEntriesMax, stale } = call
-      return run(store.range({ span: spanOf(call), limit, continuation, stale }), call)
+      const { continuation, limit = Limits.rangeEntriesMax } = call
+      return run(
+        store.range({ span: spanOf(call), limit, continuation, ...readOptionsOf(call) }),
+        call
+      )
     },
     txn: async (input) => {
       const call = OptionArguments.ofTxn(input)
       // The store converts text to bytes, and treats a missing list as empty.
       const { compares, onFailure, onSuccess } = call as Parameters<typeof store.txn>[0]
-      return run(store.txn({ compares, onSuccess, onFailure, session: sessionOf(call) }), call)
+      const txn = Kv.txn({ compares, onSuccess, onFailure, session: sessionOf(call) })
+      return run(Effect.provideContext(txn, context), call)
     },
     watch: (input) => {
       const selection = OptionArguments.of("watch", input, OptionArguments.promiseWatch)
@@ -282,6 +305,8 @@ function toEffect<A>(
   }
   return (held) => Effect.promise((signal) => use(held, signal))
 }
+
+const readOptionsOf = ({ stale, withExpiry }: GetOptions): Kv.GetOptions => ({ stale, withExpiry })
 
 const bytesOf = (key: Bytes): Uint8Array => ByteArguments.of(key, "key")
 

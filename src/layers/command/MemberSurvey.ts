@@ -87,7 +87,8 @@ export const jsonOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<object> =
           appliedIndex: status.appliedIndex,
           lag: Lag.among(statusesOf(survey), status),
           ...(status.unready === undefined ? {} : { unready: status.unready }),
-          ...(status.damage === undefined ? {} : { damage: status.damage })
+          ...(status.damage === undefined ? {} : { damage: status.damage }),
+          ...(status.expiryFault && { expiryFault: status.expiryFault })
         })
   }))
 
