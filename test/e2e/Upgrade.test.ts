@@ -4,6 +4,7 @@ import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
@@ -20,9 +21,11 @@ import * as Process from "../support/ProcessSealog.ts"
 /** The releases under which the clusters of these tests are founded. */
 const released = "e4d73ba"
 const secondReleased = "cb64c79"
-const [before, secondBefore, now] = [
+const thirdReleased = "0986e36b"
+const [before, secondBefore, thirdBefore, now] = [
   await ReleasedPrograms.commandOf(released),
   await ReleasedPrograms.commandOf(secondReleased),
+  await ReleasedPrograms.commandOf(thirdReleased),
   BuiltPrograms.pathOf("src/main.ts")
 ]
 
@@ -118,6 +121,73 @@ describe("an encrypted cluster of the second release", () => {
         assert.deepInclude(ended.changes[0], { change: "delete", key: leasedKey })
         assert.isUndefined(yield* client.get(leasedKey))
         yield* writers.wroteOnce(client, [...founded.revisions, late.revision, ended.revision])
+      })
+  )
+})
+
+describe("an encrypted cluster of the third release", () => {
+  it.live(
+    "goes back with files of this release, is upgraded, and serves its old clients",
+    (context) =>
+      Effect.gen(function* () {
+        if (thirdBefore === undefined)
+          return context.skip(`no history here, reason: ${thirdReleased} is not in it`)
+        const founded = yield* foundSealed(thirdBefore)
+        const { access, client, cluster, keeper, run: oldClient, watcher } = founded
+        const { endpoints, names } = cluster
+        const first = names[0]!
+        const asApp = ["--access", access.path, "--json"]
+        const atFirst = [...ProcessCluster.socketOf(cluster.placeOf(first)), "--json"]
+        const writers = yield* SessionWriters.start([endpoints], { access: access.content })
+        const runs = restartsOf(cluster, writers)
+        const allConnected = answered(
+          Effect.map(
+            Process.sealog("status", "--check", ...atFirst),
+            ({ code }) => code === 0 || undefined
+          )
+        )
+
+        for (const name of names) yield* runs(name, now, "a step of the first upgrade")
+        yield* allConnected
+        for (const line of [["check"], ["encryption", "scrub", "--again"], ["compact"]]) {
+          yield* Process.succeed(...line, ...atFirst)
+        }
+        yield* cluster.end(first, "SIGTERM")
+        yield* cluster.rebuild(first, now)
+
+        for (const name of names) yield* runs(name, thirdBefore, "a step back")
+        yield* assertReadable(founded)
+
+        for (const name of names) {
+          yield* runs(name, now, "a step of the second upgrade")
+          if (name !== first) continue
+          Process.assertRefused(yield* finishUpgrade(...atFirst), /CapabilityCheckFailed/)
+        }
+        yield* allConnected
+        assert.deepStrictEqual(Process.json(yield* finishUpgrade(...atFirst)), {
+          level: Level.newest,
+          wasAlreadyActive: false
+        })
+        // After this comparison, each member copies its state into a file with checksums.
+        yield* Process.succeed("check", ...atFirst)
+        yield* writers.more(5, "the end of the upgrade")
+        yield* assertReadable(founded)
+
+        const late = yield* oldClient("kv", "put", "late", "1", ...asApp)
+        assert.deepInclude<object>(yield* oldClient("kv", "get", leasedKey, ...asApp), {
+          value: "1"
+        })
+        assert.strictEqual((yield* oldClient("status", ...atFirst)).level, Level.newest)
+        assert.isUndefined(keeper.ended(), "the client that keeps the lease has ended")
+        const changed = yield* oldClient("kv", "put", leasedKey, "2", ...asApp)
+        assert.deepInclude(JSON.parse((yield* watcher.lines(2))[1]!), {
+          revision: changed.revision
+        })
+        yield* writers.wroteOnce(client, [...founded.revisions, late.revision, changed.revision])
+
+        yield* cluster.end(first, "SIGTERM")
+        const refused = yield* cluster.attempt(first, [], thirdBefore)
+        Process.assertRefused(yield* refused.end, /FormatVersionUnknown/)
       })
   )
 })

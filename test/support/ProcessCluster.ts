@@ -232,6 +232,11 @@ export const start = Effect.fnUntraced(function* (
       ),
     /** `program` selects the release to run. The default is the release that the cluster started with. */
     restart: (name: string, program?: string) => cluster.restart(name, { program }),
+    /** Like `restart`, and the node replaces its state with that of another member. */
+    rebuild: (name: string, program: string) =>
+      Effect.flatMap(cluster.restart(name, { program, flags: ["--rebuild-state"] }), (node) =>
+        node.said(/StateRebuilt/)
+      ),
     /** Waits until the node has logged a line that matches. */
     said: (name: string, pattern: RegExp) => Effect.suspend(() => nodes.get(name)!.said(pattern)),
     /** Starts the node with only these flags and does not wait, since it may be rejected or exit. */
