@@ -2,8 +2,8 @@
  * Which test files run when: `npm test` runs the usual ones, `npm run test:all` all of them. `.ci/run`
  * runs the usual ones, and then those that guard a release.
  *
- * A file under `test/domain` or `test/layers` is a usual one. Other files take longer: list one here only if
- * it is the cheapest test of a main command. Proof: `test/Tiers.test.ts`.
+ * A file under `test/domain` or `test/layers` is a usual one, unless `tooSlow` lists it. Other files take
+ * longer: list one here only if it is the cheapest test of a main command. Proof: `test/Tiers.test.ts`.
  */
 
 import { globSync } from "node:fs"
@@ -16,13 +16,20 @@ const root = join(import.meta.dirname, "..")
 const usual: ReadonlyArray<string> = [
   "test/*.test.ts",
   "test/{domain,known-bugs,layers,scripts}/**/*.test.ts",
-  "test/simulation/{Deadlines,SomeSeeds,damage/Damage,invariants/*,operators/Operators}.test.ts",
+  "test/simulation/{Deadlines,SomeSeeds,damage/Damage,invariants/*,operators/OperationClaims}.test.ts",
   "test/nemesis/{OneEpisode,export/Export}.test.ts",
   "test/security/StolenDirectory.test.ts",
   "test/examples/Cutover.test.ts",
-  // One test for each main command.
-  "test/e2e/{Access,EncryptionEnable,HttpGateway,Kv,Leases,Log,Members}.test.ts",
+  // The main commands.
+  "test/e2e/{Access,Kv,Leases,Log,Members}.test.ts",
   "test/e2e/{LevelLimit,Recover,Report,RotateKek,Serve,Snapshot,Unfinished}.test.ts"
+]
+
+/** Exceptions to `usual`. Each takes more than 20 seconds. */
+const tooSlow: ReadonlyArray<string> = [
+  "test/domain/cutover/CutoverModel.test.ts",
+  "test/layers/database-log/Failover.test.ts",
+  "test/scripts/ScriptCommand.test.ts"
 ]
 
 /** Released data and programs, the package, and security. */
@@ -41,13 +48,14 @@ const slowest: ReadonlyArray<string> = [
   "test/power-loss/PowerLoss.test.ts",
   "test/bench/ClusterBench.test.ts",
   "test/disaster/Disaster.test.ts",
-  "test/simulation/SecondLine.test.ts",
+  "test/simulation/{SecondLine,operators/Operators}.test.ts",
   "test/examples/{Ledgers,Programs}.test.ts",
   "test/nemesis/Cutover.test.ts",
   "test/e2e/{DeadPath,ServePeers,EffectClusterKilled,HttpGateway}.test.ts",
   "test/simulation/{PlantedBugs,SomeSeeds}.test.ts",
   "test/e2e/{SnapshotCrash,Scrub}.test.ts",
-  "test/{demo/Demo,nemesis/OneEpisode}.test.ts"
+  "test/{demo/Demo,nemesis/OneEpisode}.test.ts",
+  "test/e2e/{Access,Members,Recover,RotateKek,Unfinished}.test.ts"
 ]
 
 /** `.ci/run` sets TEST_TIER to run the tiers one after the other. */
@@ -62,7 +70,7 @@ const filesMatching = (globs: ReadonlyArray<string>): ReadonlySet<string> =>
   new Set(globSync([...globs], { cwd: root }))
 
 /** Exported for the test that checks these lists. */
-export const named: ReadonlyArray<string> = [...usual, ...release, ...alone, ...slowest]
+export const named: ReadonlyArray<string> = [...usual, ...tooSlow, ...release, ...alone, ...slowest]
 
 export interface Files {
   readonly together: Array<string>
@@ -72,9 +80,14 @@ export interface Files {
 /** Paths relative to the checkout. */
 export const filesOf = (tier: Tier): Files => {
   const usualFiles = filesMatching(usual)
+  const slowFiles = filesMatching(tooSlow)
   const releaseFiles = filesMatching(release)
   const tierOfFile = (file: string): Tier =>
-    usualFiles.has(file) ? "usual" : releaseFiles.has(file) ? "release" : "rest"
+    usualFiles.has(file) && !slowFiles.has(file)
+      ? "usual"
+      : releaseFiles.has(file)
+        ? "release"
+        : "rest"
   const files = [...filesMatching(["test/**/*.test.ts"])].filter(
     (file) => tier === "all" || tier === tierOfFile(file)
   )

@@ -141,3 +141,10 @@ describe("a failing program", () => {
     expect(Shrink.shrink(program, { violation, violationOf })).toEqual([3])
   })
 })
+
+it("the seeds that follow those of `SomeSeeds.test.ts` keep every invariant", async () => {
+  const seeds = Array.from({ length: 30 }, (_, at) => first + 1_010 + at)
+  const findings = await run(3, seeds)
+  expect(violations(3, findings)).toEqual([])
+  expect(findings.every(({ acknowledged }) => acknowledged > 0)).toBe(true)
+})

@@ -7,7 +7,7 @@ import { run, violations } from "./SeedRuns.ts"
 
 /** The offset avoids the seeds of `Simulation.test.ts`, which starts at 1. */
 const first = Number(process.env.SIMULATION_SEED ?? 1_001)
-const seeds = Array.from({ length: 40 }, (_, at) => first + at)
+const seeds = Array.from({ length: 10 }, (_, at) => first + at)
 
 it("a simulated cluster of three keeps every invariant, whatever is done to it", async () => {
   const findings = await run(3, seeds)

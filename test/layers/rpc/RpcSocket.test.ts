@@ -25,7 +25,6 @@ import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
-import * as Sockets from "../../support/Sockets.ts"
 
 const anyPort = { host: "127.0.0.1", port: 0 }
 const accepting: Stub.Script = { beforeWrite: Effect.void }
@@ -58,17 +57,15 @@ describe("the connections of clients", () => {
       const { address } = Context.get(context, SocketServer.SocketServer)
       assert(address._tag === "InetAddressV4")
       const to = { host: "127.0.0.1", port: address.port }
-      const silent = yield* Sockets.connecting(to)
       const client = yield* RpcClientSocket.connect(to)
       yield* client.put("k", "v")
-      const third = yield* Sockets.connecting(to)
-      yield* Sockets.until(() => third.isClosed || third.isEnded)
-      assert.isFalse(silent.isClosed)
-      assert.isDefined(yield* client.get("k"))
-      silent.socket.destroy()
-      const next = RpcClientSocket.connect(to)
-      const again = yield* Effect.retry(next, { times: 20 })
-      assert.isDefined(yield* again.get("k"))
+      const connectAndRead = Effect.flatMap(RpcClientSocket.connect(to), (next) => next.get("k"))
+      yield* Effect.gen(function* () {
+        assert.isDefined(yield* connectAndRead)
+        yield* Effect.flip(connectAndRead)
+        assert.isDefined(yield* client.get("k"))
+      }).pipe(Effect.scoped)
+      assert.isDefined(yield* Effect.retry(connectAndRead, { times: 20 }))
     })
   )
 })

@@ -1,5 +1,5 @@
 /**
- * What the success of each administrative operation claims, in terms of the disks. `Operators.test.ts` fails
+ * What the success of each administrative operation claims, in terms of the disks. This file's test fails
  * if an operation that changes something has no row here.
  */
 import type * as Operations from "../../../src/domain/api/Operations.ts"

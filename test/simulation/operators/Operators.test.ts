@@ -1,18 +1,8 @@
 /** What an administrative command reports is true, whatever happens while it runs (SPEC §19). */
 import { expect, it } from "vitest"
-import * as Operations from "../../../src/domain/api/Operations.ts"
 import { findingsOf } from "../campaign/SimulateThread.ts"
 import * as Erasure from "./Erasure.ts"
-import { claims } from "./OperationClaims.ts"
 import { failureOf, threadOf } from "./OperatorCampaign.ts"
-
-it("every administrative operation that changes something has a claim", () => {
-  const changing = Operations.clientTags.filter((tag) => {
-    const { repeat, role } = Operations.operations[tag]
-    return (role === "admin" || role === "operator") && repeat !== "always"
-  })
-  expect(Object.keys(claims).toSorted()).toEqual(changing.toSorted())
-})
 
 it("two operators get true answers under faults", async ({ onTestFinished }) => {
   const thread = threadOf()
