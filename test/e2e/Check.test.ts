@@ -3,16 +3,16 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { atLevel } from "../../scripts/processes/NodeProcess.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 it.live("names the key on which two members differ, until the key is overwritten", () =>
   Effect.gen(function* () {
     const places = yield* ProcessCluster.places(2)
-    const flags = ProcessCluster.bootstrapFlags(places)
-    yield* Effect.forEach(places, (place) => ProcessCluster.serveAt(place, flags), {
-      concurrency: 2
-    })
+    // Without checksums, neither member knows which copy is the damaged one.
+    yield* ProcessCluster.bootstrap(places, atLevel(Level.rowChecksums - 1))
     const run = (...line: Array<string>) =>
       Process.sealog(...line, ...ProcessCluster.socketOf(places[0]!))
     yield* ProcessCluster.put(places, "token", "the original value")

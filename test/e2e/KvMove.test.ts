@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import { importKeys, runProcedure } from "../../src/client.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as KvExport from "../../src/layers/operations/KvExport.ts"
 import { clientAt } from "../layers/operations/Program.ts"
@@ -31,7 +32,7 @@ it.live(
   "a client exports its prefix without leased keys, and only an administrator raises the revision",
   () =>
     Effect.gen(function* () {
-      const { address, at, out } = yield* filled({ wrapper: ["env", "SEALOG_TEST_LEVEL=12"] })
+      const { address, at, out } = yield* filled()
       const { lastRevision, ...summary } = json(
         yield* sealog("kv", "export", "--include-leased", "--out", out, "--json", ...at)
       ) as KvExport.Summary
@@ -106,7 +107,9 @@ it.live(
       expect(exported.stderr).toMatch(/does not report leases/)
       expect(yield* released("kv", "import", old.out, ...old.at)).toMatchObject({ count: 1_502 })
 
-      const { at, endpoint, kekFile, out } = yield* filled()
+      const { at, endpoint, kekFile, out } = yield* filled(
+        NodeProcess.atLevel(Level.raisedRevision - 1)
+      )
       for (const target of [old.at, at]) {
         const { code, stderr } = yield* sealog("kv", "import", old.out, ...target)
         expect([code, stderr]).toEqual([0, expect.stringMatching(/level cannot raise it/)])

@@ -5,10 +5,8 @@ import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import { Kv, purge, runProcedure, SealogClient } from "../../src/client.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { untilKnown } from "../../src/layers/operations/ProcedureClient.ts"
 import * as DeletedSecrets from "../support/DeletedSecrets.ts"
@@ -25,8 +23,7 @@ const start = Effect.gen(function* () {
   writeFileSync(fileOf("kek"), kek, { mode: 0o600 })
   const flags = ["--kek-file", fileOf("kek")]
   const [first, learner, voters] = [all[0]!, all[3]!, all.slice(0, 3)]
-  const launch = atLevel(Level.purge)
-  yield* ProcessCluster.founded(voters, () => flags, launch)
+  yield* ProcessCluster.founded(voters, () => flags)
   const endpoints = voters.map(({ listen }) => listen)
   const run = (...line: Array<string>) => Process.sealog(...line, "--endpoint", endpoints.join())
   const succeed = (...line: Array<string>) =>
@@ -34,11 +31,7 @@ const start = Effect.gen(function* () {
   yield* succeed("encryption", "enable", "--yes")
   yield* Effect.all(
     [
-      ProcessCluster.serveAt(
-        learner,
-        [...flags, ...ProcessCluster.joinFlags(learner, first)],
-        launch
-      ),
+      ProcessCluster.serveAt(learner, [...flags, ...ProcessCluster.joinFlags(learner, first)]),
       ProcessCluster.addMember(first, learner, ["--learner"])
     ],
     { concurrency: 2 }

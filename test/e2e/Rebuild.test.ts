@@ -37,7 +37,8 @@ const damageHeaders = (place: Place) =>
       keyEncoding: "binary",
       encoding: "binary"
     })
-    for (const { key, value } of [...kv.getRange()]) kv.putSync(key, value.fill(0xff, 0, 1))
+    for (const { key, value } of [...kv.getRange()])
+      kv.putSync(key, value.fill(value[0]! ^ 0xff, 0, 1))
     return root.close()
   })
 

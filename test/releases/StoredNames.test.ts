@@ -75,9 +75,9 @@ const blamedForNames = (place: Place) =>
       .toSorted()
   )
 
-const finishUpgrade = Effect.fnUntraced(function* (place: Place) {
+const finishUpgrade = Effect.fnUntraced(function* (place: Place, level: number = Level.newest) {
   const finished = json(yield* sealog("upgrade", "finish", "--json", ...socketOf(place)))
-  expect(finished).toMatchObject({ level: Level.newest })
+  expect(finished).toMatchObject({ level })
 })
 
 const scrub = Effect.fnUntraced(function* (place: Place, ...flags: ReadonlyArray<string>) {
@@ -212,6 +212,7 @@ describe("a snapshot to a member", () => {
       const { all, kek } = yield* ProcessCluster.setUp(3)
       const [n1, n2, n3] = all as [Place, Place, Place]
       const flags = [...kek, ...compacting]
+      const limited = NodeProcess.atLevel(Level.sealedNames)
       const pairs = new Map<string, string>()
       const joinBySnapshot = Effect.fnUntraced(function* (
         [leader, newcomer]: readonly [Place, Place],
@@ -228,7 +229,7 @@ describe("a snapshot to a member", () => {
       })
       const returnBySnapshot = Effect.fnUntraced(function* (leader: Place, place: Place) {
         yield* leadAndCompact(leader, pairs)
-        yield* (yield* serveAt(place, flags)).said(/event=SnapshotInstalled/)
+        yield* (yield* serveAt(place, flags, limited)).said(/event=SnapshotInstalled/)
         yield* expectReadable(place, pairs)
       })
 
@@ -236,15 +237,15 @@ describe("a snapshot to a member", () => {
       for (const step of ["enable-storage-envelope", "enable-raft-envelope"]) {
         yield* succeed("encryption", step, ...socketOf(n1))
       }
-      yield* joinBySnapshot([n1, n2], {})
+      yield* joinBySnapshot([n1, n2], limited)
       const third = yield* joinBySnapshot([n2, n3], { program })
 
       yield* stop(founder, "SIGTERM")
-      const first = yield* serveAt(n1, flags)
+      const first = yield* serveAt(n1, flags, limited)
       yield* stop(third, "SIGTERM")
-      const last = yield* serveAt(n3, flags)
+      const last = yield* serveAt(n3, flags, limited)
       yield* expectReadable(n3, pairs)
-      yield* finishUpgrade(n2)
+      yield* finishUpgrade(n2, Level.sealedNames)
       for (const place of all) yield* expectReadable(place, pairs)
       expect(yield* blamedForNames(n2)).toEqual(["n1", "n2", "n3"])
 

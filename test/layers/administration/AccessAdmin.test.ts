@@ -11,14 +11,12 @@ import * as OwnedSession from "../../../src/domain/access/OwnedSession.ts"
 import type { Grant } from "../../../src/domain/grants/Access.ts"
 import { type KeyId, NodeName, type Pin } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import * as Level from "../../../src/domain/level/Level.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as AdmissionAlone from "../../../src/layers/admission/AdmissionAlone.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
 import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
-import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
@@ -187,7 +185,7 @@ it.live(
         expect(admin.unrecorded(), "the state would refuse it each time").toEqual([])
         expect(yield* connecting(old), "nobody can connect so any more").toBe(0)
         expect(yield* connecting("ab".repeat(32) as Pin), "nor with the key of others").toBe(0)
-      }).pipe(Effect.provide(nodeAt(directory)), Effect.provideService(LevelLimit, Level.newest))
+      }).pipe(Effect.provide(nodeAt(directory)))
     })
 )
 

@@ -4,7 +4,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { Table } from "../../../src/domain/state/StateTransaction.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
-import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { IntegritySurvey } from "../../../src/services/integrity/IntegritySurvey.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
@@ -218,7 +217,7 @@ describe("a check", () => {
       alter(followers[1], "k1", flipLast)
       yield* check()
       expect(hasChecksums()).toEqual([true, true, false])
-    }).pipe(Effect.provideService(LevelLimit, 12))
+    })
   )
 })
 

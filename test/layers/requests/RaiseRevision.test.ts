@@ -61,7 +61,7 @@ it.effect("the revision never falls, and watchers and restarts cross the gap", (
       expect(yield* inTime(at(name, watch(2)))).toEqual([2, 3, highest + 1])
       expect(yield* inTime(at(name, watch(1_000)))).toEqual([highest + 1])
     }
-  }).pipe(Effect.provideService(LevelLimit, 12))
+  })
 )
 
 it.effect.each([
