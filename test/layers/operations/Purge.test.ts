@@ -19,7 +19,6 @@ import {
   Sealog,
   Watch
 } from "../../../src/index.ts"
-import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
 import { sessionId } from "../../support/DeletedSecrets.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
@@ -28,11 +27,11 @@ import { kek, kekValue } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const nodeName = NodeName.make("n1")
-const limit = (level: number) => Layer.merge(Layer.succeed(LevelLimit, level), Logger.layer([]))
-const inMemory = (level = Level.purge) =>
+const silence = Logger.layer([])
+const inMemory = () =>
   Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName }).pipe(
     Layer.provide(KekProviderNone.layer),
-    Layer.provideMerge(limit(level))
+    Layer.provideMerge(silence)
   )
 const purge = runProcedure(NodeProcedures.purge({ graceMillis: 0, raiseLevel: true }))
 const resume = runProcedure(NodeProcedures.purge({ resume: true }))
@@ -46,7 +45,7 @@ for (const beginSealed of [false, true]) {
         const secrets = ["gone-name", "gone-content", "kept-name", "kept-content"]
         const holder = new KekHolder(Buffer.alloc(32, kekValue), secrets)
         const node = Sealog.layerKv({ directory, nodeName, beginSealed }).pipe(
-          Layer.provideMerge([kek(), limit(Level.purge)])
+          Layer.provideMerge([kek(), silence])
         )
         const forAll = <E>(write: (at: number) => Effect.Effect<unknown, E, KvStore>) =>
           Effect.all(
@@ -112,12 +111,12 @@ it.effect("tells an idle watcher a revision from which it can resume, and keeps 
 
 it.effect("is refused below its level and with a log in a database, and then raises no level", () =>
   Effect.gen(function* () {
-    const refusal = Effect.all([Effect.flip(purge), NodeStatus.status])
-    const nodes = {
-      level: inMemory(Level.purge - 1),
-      database: Layer.provide(inMemory(), Layer.mock(SharedLead, {}))
-    }
-    for (const [reason, node] of Object.entries(nodes)) {
+    const cases = [
+      ["level", inMemory(), runProcedure(NodeProcedures.purge({ graceMillis: 0 }))],
+      ["database", Layer.provide(inMemory(), Layer.mock(SharedLead, {})), purge]
+    ] as const
+    for (const [reason, node, attempt] of cases) {
+      const refusal = Effect.all([Effect.flip(attempt), NodeStatus.status])
       expect(yield* Effect.provide(refusal, node)).toMatchObject([
         { _tag: "PurgeRefused", reason },
         { level: Level.first }
