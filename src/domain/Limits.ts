@@ -104,6 +104,8 @@ export const leaseMillisMax = 30 * 24 * 60 * 60_000
 /** The bounds of a key's time to live: one second to ten years (SPEC §28). */
 export const ttlMillisMin = 1_000
 export const ttlMillisMax: number = 3_653 * 24 * 60 * 60_000
+/** The highest deadline that the formats accept, in Unix milliseconds. */
+export const deadlineMax: number = 2 ** 48 - 1
 /** The most expired keys that one log entry deletes. */
 export const expiryKeysMax = 1_024
 

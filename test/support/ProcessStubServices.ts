@@ -184,8 +184,8 @@ const administration = (script: Script) =>
     Layer.mock(KeyRetirement, {}),
     Layer.mock(Purger, {}),
     Layer.succeed(KeyExpiry, {
-      ownMillis: Date.now,
-      agreedMillis: Date.now,
+      ownMillis: () => 0,
+      agreedMillis: () => 0,
       hasDeadlines: () => false,
       hasOverdue: () => false,
       meetsOverdue: () => false,

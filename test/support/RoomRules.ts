@@ -16,6 +16,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   cleanup: ["administration"],
   "effect-cluster": ["locks", "program"],
   requests: ["administration"],
+  expiry: ["requests"],
   telemetry: ["socket"],
   wire: ["socket"],
   integrity: ["wire"],
@@ -30,6 +31,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   node: [
     "administration",
     "cutover",
+    "expiry",
     "integrity",
     "socket",
     "storage",

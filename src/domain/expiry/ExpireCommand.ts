@@ -12,7 +12,6 @@ import type { Malformed } from "../bytes/Errors.ts"
 import { UnknownOpcode } from "../bytes/Errors.ts"
 import * as Limits from "../Limits.ts"
 import type { Deadline } from "./DeadlineIndex.ts"
-import * as Expiry from "./Expiry.ts"
 
 /** Deletes each key that still has the listed deadline. */
 export interface Expire {
@@ -39,7 +38,7 @@ export function decode(body: Uint8Array): Result.Result<Expire, Malformed | Unkn
     return Result.fail(new UnknownOpcode({ opcode, subTag: actualSubTag }))
   }
   const deadlines = Array.from({ length: reader.count("u16", overheadBytes + 1) }, () => ({
-    expiresAt: reader.within("u64", 0, Expiry.deadlineMax),
+    expiresAt: reader.within("u64", 0, Limits.deadlineMax),
     key: reader.block("u16", 1, Limits.keyBytesMax)
   }))
   return reader.end({ _tag: "Expire", deadlines })

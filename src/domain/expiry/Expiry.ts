@@ -5,17 +5,10 @@
  * Proof: `test/layers/expiry/KeyExpiry.test.ts`.
  */
 
-import { invariant } from "../Invariant.ts"
 import type { Command, Delete, Put } from "../kv/Command.ts"
-import type { AnyOperation, ExpiringPut, Operation, Txn } from "../kv/Txn.ts"
+import type { AnyOperation, ExpiringPut, Expiry, Operation, Txn } from "../kv/Txn.ts"
 import * as Limits from "../Limits.ts"
 import { LeaseTimeOutOfRange } from "../lease/Errors.ts"
-
-/** A time to live that counts from the write, or a deadline in Unix milliseconds. */
-export type Expiry = { readonly ttlMillis: number } | { readonly expiresAt: number }
-
-/** The highest deadline that the formats accept. */
-export const deadlineMax: number = 2 ** 48 - 1
 
 /** A key is overdue this long after its deadline. No call may see an overdue key. */
 export const graceMillis = 2_000
@@ -34,7 +27,7 @@ export function refusalOf(expiry: Expiry, nowMillis?: number): LeaseTimeOutOfRan
   }
   const { expiresAt } = expiry
   const ttlMillis = expiresAt - (nowMillis ?? expiresAt)
-  if (isWithin(expiresAt, 0, deadlineMax) && Math.abs(ttlMillis) <= distanceMillisMax)
+  if (isWithin(expiresAt, 0, Limits.deadlineMax) && Math.abs(ttlMillis) <= distanceMillisMax)
     return undefined
   const bounds = { millisMin: -distanceMillisMax, millisMax: distanceMillisMax }
   return new LeaseTimeOutOfRange({ ttlMillis, ...bounds, keyOption: "expiresAt" })
@@ -77,14 +70,6 @@ export function resolve(txn: Txn, nowMillis: number): Txn {
     onSuccess: txn.onSuccess.map(resolveOne),
     onFailure: txn.onFailure.map(resolveOne)
   }
-}
-
-export function deadlineOf({ expiry }: ExpiringPut): number {
-  invariant(
-    "expiresAt" in expiry && isWithin(expiry.expiresAt, 0, deadlineMax),
-    "the log holds only valid deadlines"
-  )
-  return expiry.expiresAt
 }
 
 /** Returns the keys whose existence shows in the result of a write. */

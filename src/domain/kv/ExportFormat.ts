@@ -19,7 +19,6 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { TextUnreadable } from "../bytes/Errors.ts"
 import { SavedTextReader } from "../bytes/TextLines.ts"
-import * as Expiry from "../expiry/Expiry.ts"
 import { Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import type { KeyedValue } from "../machine/ValueStore.ts"
@@ -191,7 +190,7 @@ type Refusal = ExportInvalid | TextUnreadable
 
 const Header = Schema.Struct({ format: Schema.Literal(formatName), version: Schema.Int })
 export const ExpiresAt: Schema.Codec<number> = Schema.Int.check(
-  Schema.isBetween({ minimum: 0, maximum: Expiry.deadlineMax })
+  Schema.isBetween({ minimum: 0, maximum: Limits.deadlineMax })
 )
 const Entry = Schema.Struct({
   key: Schema.String,

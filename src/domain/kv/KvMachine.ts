@@ -7,7 +7,6 @@
  * Proof: `KvMachine.test.ts`, which compares the results with a plain map.
  */
 import * as Outcome from "effect/Result"
-import * as Expiry from "../expiry/Expiry.ts"
 import type { LeaseId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
@@ -17,6 +16,7 @@ import type * as KvResult from "./Result.ts"
 import { encode } from "./Result.ts"
 import * as Span from "./Span.ts"
 import type { AnyOperation, Compare, Operator, Txn } from "./Txn.ts"
+import { deadlineOf } from "./Txn.ts"
 
 /** The store of a node. A program's own state machine cannot set deadlines, so `ValueStore` omits that. */
 interface Store extends ValueStore {
@@ -182,7 +182,7 @@ function change(operation: AnyOperation, store: Store): boolean {
       return true
     case "ExpiringPut":
       invariant(store.putExpiring !== undefined, "the store can keep a deadline")
-      store.putExpiring(operation.key, operation.value, Expiry.deadlineOf(operation))
+      store.putExpiring(operation.key, operation.value, deadlineOf(operation))
       return true
     case "Delete":
       return store.remove(operation.key)

@@ -8,8 +8,8 @@
  */
 import { asBuffer, type ByteReader } from "../bytes/ByteReader.ts"
 import type { ByteWriter } from "../bytes/ByteWriter.ts"
-import * as Expiry from "../expiry/Expiry.ts"
 import type { LeaseId, Revision } from "../Ids.ts"
+import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
 import * as Errors from "./Errors.ts"
 
@@ -49,6 +49,9 @@ export type Operation =
   | { readonly _tag: "Delete"; readonly key: Uint8Array }
   | { readonly _tag: "Get"; readonly key: Uint8Array }
 
+/** A time to live that counts from the write, or a deadline in Unix milliseconds. */
+export type Expiry = { readonly ttlMillis: number } | { readonly expiresAt: number }
+
 /** A put whose key expires. It has its own tag, so that no store can mistake it for a plain put. */
 export interface ExpiringPut {
   readonly _tag: "ExpiringPut"
@@ -57,7 +60,7 @@ export interface ExpiringPut {
   /** At most 1 MiB. */
   readonly value: Uint8Array
   /** When the key is deleted. */
-  readonly expiry: Expiry.Expiry
+  readonly expiry: Expiry
 }
 
 /** An operation of a transaction that may give keys a deadline. */
@@ -240,11 +243,20 @@ function operationBytesOf(operation: AnyOperation): number {
 export const leaseBytesOf = ({ lease }: { readonly lease?: LeaseId | undefined }): number =>
   lease === undefined ? 0 : 16
 
+/** The leader must have replaced the put's time to live with a deadline. */
+export function deadlineOf({ expiry }: ExpiringPut): number {
+  invariant(
+    "expiresAt" in expiry && expiry.expiresAt <= Limits.deadlineMax,
+    "the log holds only valid deadlines"
+  )
+  return expiry.expiresAt
+}
+
 function writeOperation(writer: ByteWriter, operation: AnyOperation): void {
   const lease = operation._tag === "Put" ? operation.lease : undefined
   writer.u8(operationTags[lease === undefined ? operation._tag : "LeasedPut"])
   if (lease !== undefined) writer.hex128(lease)
-  if (operation._tag === "ExpiringPut") writer.u64(Expiry.deadlineOf(operation))
+  if (operation._tag === "ExpiringPut") writer.u64(deadlineOf(operation))
   writer.u16(operation.key.length).bytes(operation.key)
   if (operation._tag === "Delete" || operation._tag === "Get") return
   writer.u32(operation.value.length).bytes(operation.value)
@@ -263,7 +275,7 @@ function readBranch(reader: ByteReader): ReadonlyArray<AnyOperation> {
 function readOperation(reader: ByteReader): AnyOperation {
   const tag = reader.choice(operationTags.Put, operationTags.ExpiringPut, "unknownTag")
   if (tag === operationTags.ExpiringPut) {
-    const expiry = { expiresAt: reader.within("u64", 0, Expiry.deadlineMax) }
+    const expiry = { expiresAt: reader.within("u64", 0, Limits.deadlineMax) }
     return { _tag: "ExpiringPut", key: readKey(reader), value: readValue(reader), expiry }
   }
   if (tag === operationTags.LeasedPut) {

@@ -11,7 +11,6 @@
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import * as Expiry from "../expiry/Expiry.ts"
 import type { LeaseId, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
@@ -80,7 +79,7 @@ export function decode(stored: Uint8Array): Decoded<Value> {
   const createRevision = reader.within("u64", 1, revision) as Revision
   const isSealed = (flagBits & flags.sealed) !== 0
   if (kind === flags.expiring) {
-    const expiresAt = reader.within("u64", 0, Expiry.deadlineMax)
+    const expiresAt = reader.within("u64", 0, Limits.deadlineMax)
     return reader.end({ isSealed, revision, createRevision, expiresAt, bytes: reader.rest() })
   }
   if (kind === 0) {

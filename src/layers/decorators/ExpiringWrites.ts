@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
 import type { Revision } from "../../domain/Ids.ts"
-import type { AnyOperation } from "../../domain/kv/Txn.ts"
+import type { AnyOperation, ExpiringPut } from "../../domain/kv/Txn.ts"
 import type { Lifetime } from "../../domain/kv/Value.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type {
@@ -36,7 +36,7 @@ export interface LifetimeOptions extends Lifetime {
 }
 
 /** Returns the expiry that the options ask for, if any. Throws a `TypeError` if they ask for two. */
-export function expiryOf(options: LifetimeOptions | undefined): Expiry.Expiry | undefined {
+export function expiryOf(options: LifetimeOptions | undefined): ExpiringPut["expiry"] | undefined {
   const { expiresAt, lease, ttl } = options ?? {}
   const { isAbsent } = OptionArguments
   if (isAbsent(ttl) && isAbsent(expiresAt)) return undefined

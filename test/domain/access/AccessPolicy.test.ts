@@ -22,6 +22,7 @@ const payloads: Readonly<Record<string, unknown>> = {
   KvRange: { span: Span.all },
   KvPut: { key: key("k"), value: key("v") },
   KvDelete: { key: key("k") },
+  KvTxnExpiring: { compares: [], onSuccess: [], onFailure: [] },
   KvTxn: { compares: [], onSuccess: [], onFailure: [] },
   Watch: { span: Span.all }
 }
@@ -146,6 +147,9 @@ describe("a caller", () => {
         const txn = { compares: [], onSuccess: [], onFailure: [], [part]: [keyed] }
         const isDone = AccessPolicy.refusalOf(access, client, "KvTxn", txn) === undefined
         expect(isDone).toBe(isIn(one))
+        expect(AccessPolicy.refusalOf(access, client, "KvTxnExpiring", txn) === undefined).toBe(
+          isDone
+        )
       }
       counts[isAllowed ? "allowed" : "refused"] += 1
     }
@@ -189,6 +193,7 @@ describe("a caller", () => {
     for (const [tag, payload] of [
       ["KvPut", put],
       ["KvTxn", txn],
+      ["KvTxnExpiring", txn],
       ["LeaseKeepAlive", (leaseId: LeaseId) => ({ leaseId })],
       ["LeaseRevoke", (leaseId: LeaseId) => ({ leaseId })]
     ] as const) {

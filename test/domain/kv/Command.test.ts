@@ -223,7 +223,7 @@ describe("KV command", () => {
       expect(refused(tag)).toMatchObject({ reason: "unknownTag" })
     }
     expect(refused("04 02 0000 00000001")).toMatchObject({ reason: "unknownTag", offset: 1 })
-    expect(refused("05 00 01 05 0001 6b 00")).toMatchObject({ reason: "unknownTag", offset: 3 })
+    expect(refused("05 00 01 06 0001 6b 00")).toMatchObject({ reason: "unknownTag", offset: 3 })
     expect(refused("05 01 0001 6b 05 00 00 00")).toMatchObject({ reason: "unknownTag", offset: 5 })
     expect(refused("05 01 0001 6b 02 05 0000000000000000 00 00")).toMatchObject({
       reason: "unknownTag"

@@ -161,7 +161,8 @@ describe("an export", () => {
     expect(refusalOf(Buffer.of(0x1f, 0x8b, 8, 0))).toBe("1 compressed")
     expect(wrong(first)).toBe("1 notAnExport")
     expect(wrong('{"format":"something","version":1}')).toBe("1 notAnExport")
-    expect(wrong(header.replace("1", "2"), first)).toBe("1 versionUnknown")
+    expect(wrong(header.replace("1", "3"), first)).toBe("1 versionUnknown")
+    expect(wrong(header, first.replace("}", ',"expiresAt":1}'))).toBe("2 malformed")
     for (const line of ["[]", "\u{fffd}", '{"key":"YQ=="}', '{"key":"YQ==","value":"Zm9"}']) {
       expect(wrong(header, line), line).toBe("2 malformed")
     }

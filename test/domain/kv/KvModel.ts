@@ -2,6 +2,8 @@
  * A model of KV requests that uses only a map. It is slow, obvious, and independent of the machine. Keys and
  * values are strings with one character per byte. This file also generates requests from a seed.
  */
+
+import * as Expiry from "../../../src/domain/expiry/Expiry.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import type * as Command from "../../../src/domain/kv/Command.ts"
 import type * as KvResult from "../../../src/domain/kv/Result.ts"
@@ -38,6 +40,7 @@ export class KvModel {
         return result!
       }
       case "Txn": {
+        if (!Expiry.isAbsentFrom(command)) throw new Error("the model has no deadlines")
         const succeeded = command.compares.every((compare) => isTrue(compare, before))
         const results = this.all(succeeded ? command.onSuccess : command.onFailure)
         return { _tag: "TxnDone", succeeded, revision: this.revision as Revision, results }

@@ -57,9 +57,9 @@ describe("value header", () => {
     { arbitrary: { runs: 200, seed: 53 } }
   )
 
-  it("refuses every flag but those for sealed and leased", () => {
+  it("refuses every flag but those for sealed, leased and expiring", () => {
     for (let flags = 2; flags < 256; flags++) {
-      if (flags === 4 || flags === 5) continue
+      if ([4, 5, 8, 9].includes(flags)) continue
       const bytes = Buffer.from(golden)
       bytes[0] = flags
       expect(failureOf(Value.decode(bytes))).toMatchObject({ reason: "unknownFlag", offset: 0 })

@@ -4,6 +4,7 @@ import { globSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
@@ -145,7 +146,7 @@ const imported = (content: string, format: "export" | "jsonl" = "export") =>
 
 it.live("an export keeps deadlines, and a store that cannot expire keys writes nothing", () =>
   Effect.gen(function* () {
-    const expiresAt = Date.now() + hour
+    const expiresAt = (yield* Clock.currentTimeMillis) + hour
     const file = yield* Effect.gen(function* () {
       yield* Effect.all(
         Array.from({ length: 300 }, (_, at) => Kv.put(`a${at}`, "v")),
@@ -163,7 +164,7 @@ it.live("an export keeps deadlines, and a store that cannot expire keys writes n
       const altered = imported(file.replace(`${expiresAt}`, `${expiresAt + 1}`))
       expect(yield* Effect.flip(altered)).toMatchObject({ cause: { reason: "checksumDiffers" } })
       const { warning } = yield* imported(
-        `{"key":"old","value":"v","expiresAt":${Date.now() - hour}}`,
+        `{"key":"old","value":"v","expiresAt":${expiresAt - 2 * hour}}`,
         "jsonl"
       )
       expect([warning, yield* find("old")]).toEqual([
@@ -196,11 +197,11 @@ it.live.each([false, true])(
         Effect.provide(Sealog.layerKv({ directory: path, nodeName, settings: { expiryKeysMax } }), {
           local: true
         })
-      const expiresAt = Date.now() + hour
+      const expiresAt = (yield* Clock.currentTimeMillis) + hour
       yield* Effect.gen(function* () {
         yield* (yield* ClusterAdmin).raiseLevel
         yield* Kv.put("living-token", "v", { expiresAt })
-        yield* Kv.put("due-token", "v", { expiresAt: Date.now() - hour })
+        yield* Kv.put("due-token", "v", { expiresAt: expiresAt - 2 * hour })
         yield* runProcedure(NodeProcedures.encryptEverything())
         expect(yield* runProcedure(NodeProcedures.checkCluster())).toMatchObject({ isClean: true })
         yield* runProcedure(NodeProcedures.saveSnapshot({ to: from }))

@@ -22,7 +22,7 @@ type Given<Shape> = { readonly [Member in keyof Shape]: GivenTo<Shape[Member]> }
 type Same<One, Other> = [One] extends [Other] ? ([Other] extends [One] ? true : false) : false
 
 /** `together` is internal to nodes and clients, and `raiseRevision` is meant for an import. */
-type Store = Omit<Public.KvStore["Service"], "together" | "raiseRevision">
+type Store = Omit<Required<Public.KvStore["Service"]>, "together" | "raiseRevision">
 
 describe("every answer has a name", () => {
   it("of the key-value store", () => {
@@ -32,6 +32,7 @@ describe("every answer has a name", () => {
       readonly get: Public.StoredValue | undefined
       readonly range: Public.KvRangePage
       readonly txn: Public.KvTxn
+      readonly txnExpiring: Public.KvTxn
       readonly openSession: Nothing
       readonly closeSession: Nothing
     }>()

@@ -1,6 +1,7 @@
 /** Every way in gives the answers of one model, for keys and values at and around every limit. */
 import { createHash } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
@@ -36,6 +37,7 @@ import {
   Model,
   type Operation,
   type Step,
+  startMillis,
   ttlSecondsMax,
   valueBytesMax
 } from "./Model.ts"
@@ -67,7 +69,7 @@ const longKeys = [
 const keys = [...oddTexts, ...longKeys]
 const values = ["", ...oddTexts]
 
-const inADay = Date.now() + 86_400_000
+const inADay = startMillis + 86_400_000
 const put = (key: string, value: string, expiry = {}): Operation => ({
   ...expiry,
   _tag: "Put",
@@ -208,11 +210,11 @@ const check = Effect.fnUntraced(function* (way: Ways.Way, stepsOf: typeof allSte
       write
     )
 
-    const before = Date.now()
+    const before = yield* Clock.currentTimeMillis
     yield* write({ ttlSeconds: ttlSecondsMax })
     const stored = yield* store.get(Buffer.from(key), { withExpiry: true })
     const writtenAt = stored!.expiresAt! - 1_000 * ttlSecondsMax
-    expect(writtenAt >= before && writtenAt <= Date.now()).toBe(true)
+    expect(writtenAt >= before && writtenAt <= (yield* Clock.currentTimeMillis)).toBe(true)
 
     yield* write({ expiresAt: inADay })
     yield* send(way, { _tag: "Get", key })

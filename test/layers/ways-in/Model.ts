@@ -58,6 +58,7 @@ interface Stored {
 
 export const keyBytesMax = 1_024
 export const valueBytesMax = 2 ** 20
+export const startMillis = Math.floor(performance.timeOrigin)
 export const ttlSecondsMax = 3_653 * 86_400
 const pageBytesMax = 4 * 2 ** 20
 
@@ -76,8 +77,8 @@ function refusalOf(step: Step | Compare): string | undefined {
     return step.limit < 1 || step.limit > 10_000 ? "RangeLimitOutOfRange" : undefined
   }
   if (step._tag === "Put") {
-    const { expiresAt = Date.now(), ttlSeconds = 1 } = step
-    const isFar = Math.abs(expiresAt - Date.now()) > 2_000 * ttlSecondsMax
+    const { expiresAt = startMillis, ttlSeconds = 1 } = step
+    const isFar = Math.abs(expiresAt - startMillis) > 2_000 * ttlSecondsMax
     if (isFar || ttlSeconds < 1 || ttlSeconds > ttlSecondsMax) return "LeaseTimeOutOfRange"
   }
   if (step.key === "") return "KeyEmpty"
