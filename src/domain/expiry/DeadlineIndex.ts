@@ -20,7 +20,7 @@ const prefix = 0x03
 const keyAt = 9
 
 /** The index begins at this key, and reaches to the end of the table. */
-export const from: Uint8Array = Buffer.of(prefix)
+const from: Uint8Array = Buffer.of(prefix)
 const present: Uint8Array = Buffer.of(0x01)
 
 export const rowOf = ({ expiresAt, key }: Deadline): Row => ({

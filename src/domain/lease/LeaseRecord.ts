@@ -42,6 +42,8 @@ export const countKey: Uint8Array = Buffer.from([prefixes.count])
  */
 export const leasesFrom: Uint8Array = Buffer.from([prefixes.lease])
 export const keysFrom: Uint8Array = Buffer.from([prefixes.key])
+/** The rows from here on belong to `expiry/DeadlineIndex`. */
+export const keysUntil: Uint8Array = Buffer.from([prefixes.key + 1])
 
 export const leaseKey = (leaseId: LeaseId): Buffer =>
   ByteWriter.allocate(1 + idBytes)

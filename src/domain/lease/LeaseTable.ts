@@ -9,7 +9,6 @@
  */
 import * as Result from "effect/Result"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
-import * as DeadlineIndex from "../expiry/DeadlineIndex.ts"
 import * as Owner from "../grants/Owner.ts"
 import type { GroupId, LeaseId, Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -173,7 +172,7 @@ function attachmentsOf(reader: StateReader, leaseId: LeaseId): ReadonlyArray<Uin
   const keys: Array<Uint8Array> = []
   let from: Uint8Array = LeaseRecord.attachmentKey(leaseId)
   for (;;) {
-    const rows = reader.range("leases", { from, until: DeadlineIndex.from, limit: 256 })
+    const rows = reader.range("leases", { from, until: LeaseRecord.keysUntil, limit: 256 })
     for (const row of rows) {
       if (LeaseRecord.leaseIdIn(row) !== leaseId) return keys
       keys.push(row.key)
