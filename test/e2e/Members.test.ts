@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
+import { version } from "../../src/domain/Version.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -18,6 +19,7 @@ interface Listed {
   readonly isReachable: boolean
   readonly role?: string
   readonly lag?: number
+  readonly softwareVersion?: string
 }
 
 const tagOf = <A, E extends { readonly _tag: string }, R>(refused: Effect.Effect<A, E, R>) =>
@@ -37,6 +39,7 @@ describe("sealog member, leader and status", () => {
         readonly members: ReadonlyArray<Listed>
       }
       assert.strictEqual(status.nodeName, follower)
+      for (const member of status.members) assert.strictEqual(member.softwareVersion, version)
       assert.deepStrictEqual(
         status.members.map(({ isReachable, nodeName, role, votes }) => [
           nodeName,

@@ -104,7 +104,9 @@ export const NodeStatus = Schema.Struct({
   /** Present if a clock or a setting disturbs the expiry of keys on this node. */
   expiryFault: Schema.optionalKey(Schema.Struct({ reason: Schema.String, detail: Schema.String })),
   /** The procedures that have begun and not ended, according to this node's state and files. */
-  unfinished: Schema.optionalKey(Schema.Array(Unfinished))
+  unfinished: Schema.optionalKey(Schema.Array(Unfinished)),
+  /** The version of Sealog that the node runs. Releases before 1.1.0 neither report nor relay it. */
+  softwareVersion: Schema.optionalKey(Schema.String)
 })
 export type NodeStatus = typeof NodeStatus.Type
 

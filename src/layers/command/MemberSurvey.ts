@@ -86,6 +86,9 @@ export const jsonOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<object> =
           commitIndex: status.commitIndex,
           appliedIndex: status.appliedIndex,
           lag: Lag.among(statusesOf(survey), status),
+          ...(status.softwareVersion === undefined
+            ? {}
+            : { softwareVersion: status.softwareVersion }),
           ...(status.unready === undefined ? {} : { unready: status.unready }),
           ...(status.damage === undefined ? {} : { damage: status.damage }),
           ...(status.expiryFault && { expiryFault: status.expiryFault })
@@ -94,7 +97,19 @@ export const jsonOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<object> =
 
 export const textOf = (survey: ReadonlyArray<Surveyed>): string =>
   Output.columns([
-    ["member", "name", "", "role", "term", "last", "committed", "applied", "lag", "clients"],
+    [
+      "member",
+      "name",
+      "",
+      "role",
+      "term",
+      "last",
+      "committed",
+      "applied",
+      "lag",
+      "clients",
+      "version"
+    ],
     ...survey.map(({ endpoint, member, status }) => [
       member.id,
       member.nodeName,
@@ -109,6 +124,7 @@ export const textOf = (survey: ReadonlyArray<Surveyed>): string =>
             status.appliedIndex,
             Lag.among(statusesOf(survey), status)
           ]),
-      endpoint ?? "unknown"
+      endpoint ?? "unknown",
+      status === undefined ? "-" : (status.softwareVersion ?? "unknown")
     ])
   ])

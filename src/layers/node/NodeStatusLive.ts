@@ -16,6 +16,7 @@ import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import * as SnapshotChunks from "../../domain/snapshot/SnapshotChunks.ts"
 import * as StoreSize from "../../domain/state/StoreSize.ts"
+import { version } from "../../domain/Version.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Introductions } from "../../services/admission/Introductions.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -74,6 +75,7 @@ const make = Effect.gen(function* () {
         revision: applied.revision,
         phase: SidecarState.phase(sidecar.state()),
         level: applied.members.level,
+        softwareVersion: version,
         ...(candidacyRenounced === undefined ? {} : { candidacyRenounced }),
         ...(halted === undefined ? {} : { halted }),
         ...(reason === undefined ? {} : { unready: reason }),

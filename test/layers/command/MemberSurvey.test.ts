@@ -1,0 +1,21 @@
+/** The table of members in `sealog status`. */
+import { expect, it } from "vitest"
+import * as MemberSurvey from "../../../src/layers/command/MemberSurvey.ts"
+
+const progress = { role: "Follower", term: 1, lastIndex: 1, commitIndex: 1, appliedIndex: 1 }
+
+it("shows only the version that a member has reported", () => {
+  const survey = [{ ...progress, softwareVersion: "7.8.9" }, progress, undefined].map(
+    (status, at) =>
+      ({
+        member: { id: at + 1, nodeName: `n${at + 1}`, role: "voter" },
+        status
+      }) as MemberSurvey.Surveyed
+  )
+  const lines = MemberSurvey.textOf(survey).split("\n")
+  expect(lines.map((line) => line.split(" ").at(-1))).toEqual(["version", "7.8.9", "unknown", "-"])
+  const [current, earlier, silent] = MemberSurvey.jsonOf(survey)
+  expect(current).toHaveProperty("softwareVersion", "7.8.9")
+  expect(earlier).not.toHaveProperty("softwareVersion")
+  expect(silent).not.toHaveProperty("softwareVersion")
+})
