@@ -15,6 +15,7 @@ import * as Layer from "effect/Layer"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
+import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import type {
   LmdbOptions,
@@ -110,11 +111,12 @@ export const layerKvWithMachineMemory = (
 
 /** Builds a fresh set of the default parts for each node. */
 const withOwnParts = <A, E, R>(
-  options: Options & Pick<MemoryOptions, "csprng">,
+  options: Options & Pick<MemoryOptions, "csprng"> & { readonly directory?: string },
   node: Layer.Layer<A, E, R>
 ) =>
   node.pipe(
     Layer.provide(NodeParts.layer),
+    Layer.provide(Layer.effectDiscard(DataDirectoryLock.requirePlatform(options.directory))),
     Layer.provide(options.csprng ?? CsprngNode.layer),
     Layer.provide(Layer.effectDiscard(NodeOptions.checkName(options))),
     Node.isolatedAs(options)

@@ -31,6 +31,7 @@ import * as Slots from "../database-log/Slots.ts"
 import * as Stores from "../database-log/Stores.ts"
 import type * as SnapshotInstall from "../engine/SnapshotInstall.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
+import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
 import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
@@ -112,6 +113,7 @@ const foundation = ({ sealing, ...options }: Options) => {
     Layer.provideMerge(
       Layer.provide(NodeParts.layerOf(options), Layer.succeed(OwnName, common.nodeName))
     ),
+    Layer.provide(Layer.effectDiscard(DataDirectoryLock.requirePlatform(options.directory))),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(common)))
   )
 }

@@ -35,6 +35,7 @@ export const layer = (
   Layer.effect(
     DataDirectory,
     Effect.gen(function* () {
+      yield* requirePlatform(options.directory)
       const path = yield* create(options.directory)
       yield* Effect.acquireRelease(lock(path), (database) =>
         Effect.sync(() => {
@@ -46,6 +47,19 @@ export const layer = (
       return DataDirectory.of({ path })
     })
   )
+
+/**
+ * Refuses a directory on Windows, where a node can neither sync it nor protect a file by its mode. Run this
+ * before the KEK is loaded: the check of a KEK file's mode fails there too, with advice that cannot help.
+ */
+export const requirePlatform = (
+  directory: string | undefined
+): Effect.Effect<void, DataDirectoryFailure> =>
+  Effect.suspend(() => {
+    if (directory === undefined || process.platform !== "win32") return Effect.void
+    const cause = "a Sealog node does not run on Windows, so start it in WSL 2 or on Linux"
+    return Effect.fail(new DataDirectoryFailure({ directory, operation: "open", cause }))
+  })
 
 /** The resolved paths that this process has locked. Used only to choose the error message. */
 const lockedPaths = new Set<string>()

@@ -36,6 +36,7 @@ import * as Node from "../../node/Node.ts"
 import { NodeHalted } from "../../node/NodeHalted.ts"
 import * as Serving from "../../node/Serving.ts"
 import * as Ballast from "../../storage/Ballast.ts"
+import * as DataDirectoryLock from "../../storage/DataDirectoryLock.ts"
 import * as Descriptors from "../../telemetry/Descriptors.ts"
 import * as TraceExport from "../../telemetry/TraceExport.ts"
 import { DonorAway, ofStart, TlsFileMissing } from "../Failure.ts"
@@ -87,6 +88,7 @@ export interface ServeOptions extends KekSource.KekFlags, Metrics.Options {
 
 /** Runs the node. Log messages are buffered until it is ready, so a failed start prints only the error. */
 export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
+  yield* DataDirectoryLock.requirePlatform(options.directory)
   const unknownSettings = yield* UnknownSettings.checked(options)
   if (!UnknownSettings.hasData(options.directory)) yield* ConfigFile.requireComplete(options)
   const isLogged = yield* LogLevel.watched
