@@ -19,7 +19,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   expiry: ["requests"],
   telemetry: ["socket"],
   wire: ["socket"],
-  integrity: ["wire"],
+  integrity: ["cleanup", "wire"],
   client: ["locks", "program", "socket", "wire"],
   encryption: ["administration", "telemetry"],
   peer: ["socket", "telemetry"],

@@ -15,6 +15,7 @@ export class FileDamaged extends Error {}
 /**
  * LMDB's codes for a broken tree: `PAGE_NOTFOUND`, `CORRUPTED`, `CURSOR_FULL`, `PAGE_FULL`, `INCOMPATIBLE`,
  * `BAD_TXN` and `PROBLEM`. A commit reports `BAD_TXN` if one of its writes has met a damaged page.
+ * So does every later read of a transaction that has met such a page.
  */
 const corruptionCodes: ReadonlySet<unknown> = new Set([
   -30797, -30796, -30787, -30786, -30784, -30782, -30779
@@ -45,5 +46,6 @@ export function isDamage(error: unknown): boolean {
 export const isDamageIn = (error: unknown): boolean =>
   error instanceof FileDamaged || hasCorruptionCode(error) || isDamage(error)
 
-const hasCorruptionCode = (error: unknown): boolean =>
+/** True if LMDB has reported a broken tree. */
+export const hasCorruptionCode = (error: unknown): boolean =>
   Predicate.hasProperty(error, "code") && corruptionCodes.has(error.code)

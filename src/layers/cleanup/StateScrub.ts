@@ -66,7 +66,7 @@ const read = <A>(step: () => A): Effect.Effect<A, StateDamaged> =>
   Effect.fromResult(CopyCheck.attempt(step))
 
 /** Checks the order and count of the rows. The copy cannot count them, because the state keeps changing. */
-const requireWhole: Effect.Effect<void, StateDamaged, StateStore> = Effect.gen(function* () {
+export const requireWhole: Effect.Effect<void, StateDamaged, StateStore> = Effect.gen(function* () {
   const turn = yield* TimeSlice.make
   const view = yield* (yield* StateStore).snapshot
   for (const table of tablesInOrder) {

@@ -13,8 +13,6 @@ import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import * as StateScan from "../../domain/integrity/StateScan.ts"
 import * as KvMachine from "../../domain/kv/KvMachine.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
-import { tablesInOrder } from "../../domain/snapshot/SnapshotStream.ts"
 import { Counters } from "../../domain/telemetry/Counters.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Scrub } from "../../services/cleanup/Scrub.ts"
@@ -27,6 +25,7 @@ import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import { StateMachine } from "../../services/requests/StateMachine.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as StateScrub from "../cleanup/StateScrub.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
@@ -73,18 +72,9 @@ const makeScans = Effect.gen(function* () {
   let callerCount = 0
 
   /** A copy also verifies the counts of rows. That needs one view throughout, so a slow scan omits it. */
-  const canBeCopied = Effect.gen(function* () {
-    const view = yield* store.snapshot
-    for (const table of tablesInOrder) {
-      for (const pages = CopyCheck.pagesOf(view, table); ; ) {
-        const next = CopyCheck.attempt(() => pages.next())
-        if (next._tag === "Failure") return false
-        if (next.success.done) break
-        yield* Effect.yieldNow
-      }
-    }
-    return true
-  }).pipe(Effect.scoped)
+  const canBeCopied = Effect.isSuccess(
+    Effect.provideService(StateScrub.requireWhole, StateStore, store)
+  )
 
   const run = Effect.gen(function* () {
     yield* Effect.mapError(store.flush, ({ message: reason }) => new NodeStopped({ reason }))

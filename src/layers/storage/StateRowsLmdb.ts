@@ -3,6 +3,7 @@
 import type { RangeOptions, Transaction } from "lmdb"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
+import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
 import type { StoredChange, StoredReader, StoredTable } from "../../domain/names/StoredRows.ts"
 import {
   assertKey,
@@ -44,7 +45,7 @@ export const readerOfTables = (
 ): StoredReader => {
   const options = transaction === undefined ? undefined : { transaction }
   const failureOf = (error: unknown, record: StoredTable): unknown =>
-    error instanceof Error && "code" in error && corruptionCodes.has(error.code)
+    hasCorruptionCode(error)
       ? new RecordCorrupted({ record, groupId, reason: "inconsistent" })
       : error
   /** lmdb-js copies the keys and values out of its memory map. */
@@ -133,12 +134,6 @@ export const readerOfTables = (
     walk
   }
 }
-
-/**
- * `MDB_PAGE_NOTFOUND`, `MDB_CORRUPTED` and `MDB_CURSOR_FULL`. After one of them, every read of the same
- * transaction fails with `MDB_BAD_TXN`.
- */
-const corruptionCodes: ReadonlySet<unknown> = new Set([-30797, -30796, -30787, -30782])
 
 /**
  * Without the field `start`, lmdb-js searches for the first key, and that search can skip a damaged page.
