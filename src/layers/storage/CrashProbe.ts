@@ -65,7 +65,8 @@ export const walk = (path: string): Effect.Effect<string | undefined> =>
     try {
       LmdbFile.requireNotEmpty(path)
       const lmdb = createRequire(import.meta.url).resolve("lmdb")
-      const env = { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH }
+      // On Linux without `/proc`, `execPath` can be a bare name, which is found through PATH.
+      const env = { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH, PATH: process.env.PATH }
       const options = { env, signal, timeout: walkMillisMax, killSignal: "SIGKILL" } as const
       execFile(process.execPath, ["-e", program, lmdb, path], options, (error, output) => {
         const hasCrashed = output.startsWith("walking") && crashSignals.has(error?.signal)

@@ -5,8 +5,10 @@
  * Proof: `test/e2e/Metrics.test.ts`.
  */
 import { performance } from "node:perf_hooks"
+import { getHeapStatistics } from "node:v8"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import * as Descriptors from "./Descriptors.ts"
 import * as MetricFamily from "./MetricFamily.ts"
 
@@ -17,11 +19,10 @@ const families: ReadonlyArray<MetricFamily.Family> = [
     const { system, user } = process.cpuUsage()
     return (system + user) / 1e6
   }),
-  gauge("process_resident_memory_bytes", "Resident memory", () => process.memoryUsage.rss()),
   gauge(
     "nodejs_heap_size_used_bytes",
     "JavaScript heap in use",
-    () => process.memoryUsage().heapUsed
+    () => getHeapStatistics().used_heap_size
   ),
   gauge(
     "process_start_time_seconds",
@@ -35,8 +36,17 @@ const families: ReadonlyArray<MetricFamily.Family> = [
   )
 ]
 
+/** On Linux without `/proc`, reading the resident memory throws, which would fail the whole scrape. */
+const residentMemory = (): ReadonlyArray<MetricFamily.Family> =>
+  Result.isFailure(Result.try(process.memoryUsage.rss))
+    ? []
+    : [gauge("process_resident_memory_bytes", "Resident memory", process.memoryUsage.rss)]
+
 export const layer: Layer.Layer<never> = Layer.effectDiscard(
   Effect.suspend(() =>
-    MetricFamily.register([...families, ...Descriptors.families(Descriptors.reader())], {})
+    MetricFamily.register(
+      [...families, ...residentMemory(), ...Descriptors.families(Descriptors.reader())],
+      {}
+    )
   )
 )
