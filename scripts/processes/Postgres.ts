@@ -18,9 +18,11 @@ const home = "/usr/lib/postgresql"
 
 /** Why PostgreSQL is not available, or `undefined` if it is installed. */
 export const missing: string | undefined =
-  existsSync(home) && readdirSync(home).length > 0
-    ? undefined
-    : "there is no PostgreSQL here; install postgresql"
+  !existsSync(home) || readdirSync(home).length === 0
+    ? "there is no PostgreSQL here; install postgresql"
+    : existsSync("/proc/self")
+      ? undefined
+      : "the processes of PostgreSQL cannot be listed without /proc"
 
 /** PostgreSQL refuses to run as root, so root runs it as the user `postgres`. */
 const userOf = (): { uid?: number; gid?: number } => {

@@ -2,6 +2,8 @@
  * `sealog encryption enable` (SPEC §12, §18): one command from a cluster in clear to one that has nothing in
  * clear, whoever kills it on the way; and nothing without a confirmation.
  */
+
+import { spawnSync } from "node:child_process"
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
@@ -30,6 +32,9 @@ const commandOf = (cluster: ProcessCluster.SealedCluster) => [
   ...["encryption", "enable", "--endpoint"],
   cluster.names.map((name) => Endpoint.format(cluster.endpointOf(name))).join()
 ]
+
+/** The `script` of macOS has other options, and no `--version`. */
+const hasScript = (): boolean => spawnSync("script", ["--version"]).status === 0
 
 /** Where somebody sits who types this. */
 const onTerminal = (typed: string, command: ReadonlyArray<string>) =>
@@ -101,8 +106,9 @@ describe("sealog encryption enable", () => {
     })
   )
 
-  it.live("asks first, and changes nothing behind phase 1 if a node cannot take part", () =>
+  it.live("asks first, and changes nothing behind phase 1 if a node cannot take part", (context) =>
     Effect.gen(function* () {
+      if (!hasScript()) return context.skip("the terminal needs the `script` of util-linux")
       const cluster = yield* ProcessCluster.startWithKek()
       const client = yield* cluster.clientOf(...cluster.names)
       const command = commandOf(cluster)

@@ -7,7 +7,11 @@ import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 const path = "/usr/bin/chromium"
 
 /** The reason why this machine cannot open a page, or `undefined` if it can. */
-export const missing = existsSync(path) ? undefined : "there is no Chromium here; install chromium"
+export const missing = !existsSync(path)
+  ? "there is no Chromium here; install chromium"
+  : existsSync("/proc/self")
+    ? undefined
+    : "this Chromium does not start without /proc"
 
 /** Opens a page in a fresh browser, which closes with the scope. */
 export const open = Effect.fnUntraced(function* (size: { width: number; height: number }) {

@@ -7,7 +7,15 @@ const openssl = (...commandArguments: ReadonlyArray<string>) =>
   void execFileSync("openssl", commandArguments, { stdio: "pipe" })
 
 /** Generates a key of a type that Sealog itself does not use. */
-const newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
+const newKey = [
+  "-newkey",
+  "ec",
+  "-pkeyopt",
+  "ec_paramgen_curve:P-256",
+  "-pkeyopt",
+  "ec_param_enc:named_curve",
+  "-nodes"
+]
 
 export interface Given {
   readonly certificate: string

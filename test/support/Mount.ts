@@ -3,11 +3,10 @@
  * example for lack of permission, the result is the reason, so that the test can skip.
  */
 import { spawnSync } from "node:child_process"
-import { mkdirSync } from "node:fs"
-import { mkdtemp, rm } from "node:fs/promises"
-import { tmpdir } from "node:os"
+import { existsSync, mkdirSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 
 export interface Mounted {
   readonly path: string
@@ -25,14 +24,12 @@ const errorOf = (
   return status === 0 ? undefined : stderr.trim()
 }
 
-const temporaryDirectory = Effect.acquireRelease(
-  Effect.promise(() => mkdtemp(join(tmpdir(), "sealog-mount-"))),
-  (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
-)
+const temporaryDirectory = TemporaryDirectory.make("mount")
 
 const mount = (path: string, ...commandArguments: ReadonlyArray<string>) =>
   Effect.acquireRelease(
     Effect.sync((): Mounted | string => {
+      if (!existsSync("/proc/self/mountinfo")) return "this system has no /proc that lists mounts"
       const mountError = errorOf("mount", ...commandArguments, path)
       if (mountError !== undefined) return mountError
       const remount = (options: string) =>

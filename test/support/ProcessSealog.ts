@@ -1,20 +1,12 @@
-/**
- * Helpers for testing the command line: run commands in this process or in their own, create temporary
- * directories, and check the format of output. Waits on lines and exits, never on a sleep.
- */
-import { mkdtemp, rm } from "node:fs/promises"
-import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as CommandInProcess from "./CommandInProcess.ts"
 
 /** Removed when the scope closes. */
-export const temporaryDirectory = Effect.acquireRelease(
-  Effect.promise(() => mkdtemp(join(tmpdir(), "sealog-e2e-"))),
-  (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
-)
+export const temporaryDirectory = TemporaryDirectory.make("e2e")
 
 /** These commands use signals or `process.exit`, or pass their streams to a child. */
 const needProcess: ReadonlySet<unknown> = new Set(["serve", "lock"])

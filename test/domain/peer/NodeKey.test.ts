@@ -18,7 +18,9 @@ describe("the key of a node", () => {
     expect(NodeKey.pinOf(keyOf(1))).toMatch(/^[0-9a-f]{64}$/)
   })
 
-  it("has a certificate that OpenSSL reads and verifies", () => {
+  it("has a certificate that OpenSSL reads and verifies", (context) => {
+    const release = execFileSync("openssl", ["version"], { encoding: "utf8" }).trim()
+    context.skip(!release.startsWith("OpenSSL"), `this needs OpenSSL, but openssl is ${release}`)
     const pem = NodeKey.pemOf(certificateOf(3))
     const openssl = (...args: ReadonlyArray<string>) =>
       execFileSync("openssl", args, { input: pem, encoding: "utf8" })

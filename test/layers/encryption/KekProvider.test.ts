@@ -149,7 +149,8 @@ describe("KekProviderFile (SPEC §4)", () => {
         const directory = join(root, "private")
         mkdirSync(directory, { mode: 0o700 })
         const pipe = join(root, "pipe")
-        execFileSync("mkfifo", ["-m", "600", pipe])
+        execFileSync("mkfifo", [pipe])
+        chmodSync(pipe, 0o600)
         for (const path of [directory, pipe]) {
           expect(yield* Effect.flip(load(path))).toMatchObject({ reason: "unreadable" })
         }

@@ -1,19 +1,16 @@
 /** SPEC §8: one opening of a data directory at a time, across layers and real processes. */
 import { spawn } from "node:child_process"
-import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs"
-import { tmpdir } from "node:os"
+import { chmodSync, existsSync, statSync, symlinkSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { text } from "node:stream/consumers"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 import { DataDirectory } from "../../../src/services/storage/DataDirectory.ts"
 import * as BuiltPrograms from "../../support/BuiltPrograms.ts"
 
-const temporaryDirectory = Effect.acquireRelease(
-  Effect.sync(() => mkdtempSync(join(tmpdir(), "sealog-lock-"))),
-  (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
-)
+const temporaryDirectory = TemporaryDirectory.make("lock")
 
 /** Opens the directory and runs `inside` while it is held. */
 const opened = <A, E, R>(directory: string, inside: Effect.Effect<A, E, R>) =>
@@ -81,6 +78,16 @@ describe("DataDirectoryLock", () => {
     })
   )
 
+  it.live("recognizes a locked directory behind a link", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      const link = join(yield* temporaryDirectory, "link")
+      symlinkSync(directory, link)
+      const error = yield* opened(directory, Effect.flip(opened(link, Effect.void)))
+      expect(error).toMatchObject({ _tag: "DataDirectoryLocked", directory, isSameProcess: true })
+    })
+  )
+
   it.live("refuses another process while it is held, and the refusal frees nothing", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
@@ -118,7 +125,7 @@ describe("DataDirectoryLock", () => {
   // This runs in another process, because a call that hangs here could not be interrupted.
   it.live("fails where the file system takes no directory and says that there is none", (context) =>
     Effect.gen(function* () {
-      context.skip(process.platform !== "linux", "there is no /proc that takes no directory")
+      context.skip(!existsSync("/proc/self"), "there is no /proc that takes no directory")
       for (const directory of ["/proc/no-such", "/proc/no-such/data"]) {
         const { answer } = yield* holder(directory)
         expect(yield* answer).toMatch(/^failed: .*cannot be used \(create\): .*ENOENT/)

@@ -1,21 +1,17 @@
 /** SPEC §17: tests the probes of the file system under a data directory, on real mounts where possible. */
 import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs"
-import { mkdtemp, rm } from "node:fs/promises"
-import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as FileSystemGuard from "../../../src/layers/storage/FileSystemGuard.ts"
 import * as FreeSpaceMemory from "../../../src/layers/storage/FreeSpaceMemory.ts"
 import { DataDirectory } from "../../../src/services/storage/DataDirectory.ts"
 import * as Mount from "../../support/Mount.ts"
 
-const temporaryDirectory = Effect.acquireRelease(
-  Effect.promise(() => mkdtemp(join(tmpdir(), "sealog-file-system-"))),
-  (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
-)
+const temporaryDirectory = TemporaryDirectory.make("file-system")
 
 const guarded = (path: string) =>
   FileSystemGuard.layer.pipe(

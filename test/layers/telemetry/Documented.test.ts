@@ -2,7 +2,7 @@
  * docs/reference agrees with the code. `npm test -- test/layers/telemetry/Documented.test.ts --update` writes
  * its generated parts again.
  */
-import { globSync, readFileSync } from "node:fs"
+import { existsSync, globSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import type * as CommandSpec from "effect/cli/CommandSpec"
@@ -48,7 +48,7 @@ const certificate: Certificate = {
 /** Every series has these labels, or they belong to the format. */
 const commonLabels = ["node", "group", "le"]
 
-it.effect("the generated parts are up to date", () =>
+it.effect("the generated parts are up to date", (context) =>
   withRegistry(
     Effect.gen(function* () {
       const ofNode = Array.from((yield* scrape).values(), (family) => {
@@ -62,10 +62,13 @@ it.effect("the generated parts are up to date", () =>
       const metrics = [...ofNode, ...ofPeers].toSorted((one, other) =>
         one.name < other.name ? -1 : 1
       )
+      const hasProc = existsSync("/proc/self")
       for (const path of globSync(Manual.pathOf("reference/*"))) {
+        if (!hasProc && path === Manual.pathOf("reference/metrics")) continue
         const page = GeneratedReference.fill(readFileSync(path, "utf8"), metrics)
         yield* Effect.promise(() => expect(page).toMatchFileSnapshot(path))
       }
+      context.skip(!hasProc, "the page of metrics needs /proc; the other pages are up to date")
     }).pipe(
       Effect.provide(Layer.mergeAll(memoryNode({ disk: new MemoryDisk() }), ProcessMetrics.layer)),
       Effect.provideService(ServerCertificate, { current: () => certificate })
