@@ -11,6 +11,7 @@ import { runInNewContext } from "node:vm"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
+import * as References from "effect/References"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import { KvSpan } from "../src/layers/program/KvParts.ts"
 import * as Node from "./Node.ts"
@@ -31,7 +32,11 @@ function retainedMebibytes(): number {
 }
 
 const run = Effect.fnUntraced(function* (keyCount: number) {
-  const { kv } = yield* Node.open("sealed")
+  const { kv } = yield* Effect.provideService(
+    Node.open("sealed"),
+    References.MinimumLogLevel,
+    "Error"
+  )
   const minute = Date.now() + 86_400_000
   const keyOf = (at: number) => Buffer.from(`token/${hash("md5", `${at}`)}`)
   const store = (from: number) =>

@@ -43,7 +43,15 @@ const make = Effect.gen(function* () {
   const index = yield* makeIndex
   const isAwaited = yield* Latch.make(false)
   const keysMax = Math.min(expiryKeysMax, Limits.expiryKeysMax)
-  yield* Effect.forkScoped(Effect.forever(yield* makeRound({ clock, index, isAwaited, keysMax })))
+  const round = Effect.catchDefect(
+    yield* makeRound({ clock, index, isAwaited, keysMax }),
+    (defect) =>
+      Effect.andThen(
+        Effect.logError("this node cannot look for expired keys", defect),
+        Effect.sleep(ClusterClock.pollMillis)
+      )
+  )
+  yield* Effect.forkScoped(Effect.forever(round))
 
   const isOverdue = (expiresAt = never): boolean =>
     expiresAt !== never && keysMax > 0 && expiresAt + Expiry.graceMillis <= clock.latestMillis()

@@ -30,8 +30,10 @@ import * as SessionTable from "../../domain/session/SessionTable.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
+import type { ProposeRejection } from "../../services/engine/RaftEngine.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { awaitsSweep, KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { ReadOptions, WriteOptions } from "../../services/requests/KvStore.ts"
 import {
@@ -139,19 +141,30 @@ const makeWithDeadlines = Effect.fnUntraced(function* <E>(caughtUp: Effect.Effec
   })
 })
 
+/** Builds the check that holds back a write whose result would show an overdue key (SPEC §28). */
+const makeHoldOf = Effect.gen(function* () {
+  const engine = yield* RaftEngine
+  const mark = yield* DamageMark
+  const { meetsOverdue } = yield* KeyExpiry
+  return (command: KvFrame.Write["command"]): ProposeRejection | undefined => {
+    if (command._tag === "Put") return undefined
+    // The sweep cannot find a key whose row in the index is damaged, so a delete must pass.
+    if (command._tag === "Delete" && mark.current() !== undefined) return undefined
+    const intake = engine.intake()
+    const rejection = intake._tag === "Shut" ? intake.reason : undefined
+    if (rejection?._tag === "NodeStopped") return undefined
+    // This node might become a ready leader before it queues the write.
+    return meetsOverdue(() => Expiry.keysSeenBy(command)) ? (rejection ?? awaitsSweep) : undefined
+  }
+})
+
 /** Builds the calls that propose writes. */
 const makeWrites = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   const pace = yield* DeletePace.make
   const inQuota = yield* StoreQuota.make
-  const engine = yield* RaftEngine
-  const { meetsOverdue } = yield* KeyExpiry
-  /** The leader holds back a write whose result would show an overdue key. */
-  const mustWait = (command: KvFrame.Write["command"]): boolean =>
-    command._tag !== "Put" &&
-    engine.intake()._tag === "Open" &&
-    meetsOverdue(() => Expiry.keysSeenBy(command))
+  const holdOf = yield* makeHoldOf
   const proposeAll = (writes: ReadonlyArray<KvFrame.Write>) =>
     coordinator.proposeAll(writes, ({ command }) => DeletePace.keyCountOf(command) > 0)
   /**
@@ -170,7 +183,8 @@ const makeWrites = Effect.gen(function* () {
     ): Effect.Effect<KvResult.KvResult, KvWriteFailure> => {
       const missingLease = missingLeaseIn(command)
       if (missingLease !== undefined) return failOnLeaseRefusal(missingLease)
-      if (mustWait(command)) return Effect.fail(awaitsSweep)
+      const hold = holdOf(command)
+      if (hold !== undefined) return Effect.fail(hold)
       const bytes = Command.encode(command)
       const answerBytesMax = command._tag === "Txn" ? Txn.answerBytesMax(command) : 0
       const keyCount = DeletePace.keyCountOf(command)
@@ -188,9 +202,7 @@ const makeWrites = Effect.gen(function* () {
     ): Effect.Effect<ReadonlyArray<KvFrame.Answer>> =>
       Effect.suspend(() =>
         inQuota(writes, (overQuota) => {
-          const refusals = writes.map(
-            ({ command }, at) => overQuota[at] ?? (mustWait(command) ? awaitsSweep : undefined)
-          )
+          const refusals = writes.map(({ command }, at) => overQuota[at] ?? holdOf(command))
           const missing = writes.map(({ command }) => missingLeaseIn(command))
           const proposals = writes.filter((_, at) => (missing[at] ?? refusals[at]) === undefined)
           return Effect.map(pace.runAll(proposals, proposeAll), (outcomes) => {

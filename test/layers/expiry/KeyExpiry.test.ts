@@ -1,6 +1,6 @@
 /** SPEC §28: a key keeps its deadline through everything but a write, and is gone after it. */
 
-import { globSync, readFileSync } from "node:fs"
+import { globSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { expect, it } from "@effect/vitest"
@@ -12,9 +12,11 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { importKeys } from "../../../src/client.ts"
+import * as DeadlineIndex from "../../../src/domain/expiry/DeadlineIndex.ts"
 import type { LeaseId, Revision } from "../../../src/domain/Ids.ts"
 import { NodeName } from "../../../src/domain/Ids.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
+import * as RowChecksum from "../../../src/domain/names/RowChecksum.ts"
 import { NodeProcedures, restoreSnapshot, runProcedure } from "../../../src/index.ts"
 import * as Sealog from "../../../src/layers/node/Sealog.ts"
 import * as KvExport from "../../../src/layers/operations/KvExport.ts"
@@ -219,4 +221,33 @@ it.live.each([false, true])(
         false
       ])
     }).pipe(Effect.provide([...quiet, NodeServices.layer]))
+)
+
+it.live("a damaged row of the index does not stop the sweep, and its key can be deleted", () =>
+  Effect.gen(function* () {
+    const directory = yield* temporaryDirectory
+    const node = (expiryKeysMax: number) =>
+      Effect.provide(Sealog.layerKv({ directory, nodeName, settings: { expiryKeysMax } }), {
+        local: true
+      })
+    const expiresAt = (yield* Clock.currentTimeMillis) - hour
+    const fill = Effect.forEach("abc", (key) => Kv.put(key, "v", { expiresAt }))
+    yield* Effect.andThen(
+      ClusterAdmin.use(({ raiseLevel }) => raiseLevel),
+      fill
+    ).pipe(node(0))
+    const path = join(directory, "state/0/data.mdb")
+    const bytes = readFileSync(path)
+    const row = RowChecksum.added({
+      table: "leases",
+      ...DeadlineIndex.rowOf({ key: text("a"), expiresAt })
+    }).value!
+    for (let at = bytes.indexOf(row); at >= 0; at = bytes.indexOf(row)) bytes[at]! ^= 1
+    writeFileSync(path, bytes)
+    yield* Effect.gen(function* () {
+      expect(yield* Kv.get("c")).toBeUndefined()
+      expect(yield* Kv.delete("a")).toMatchObject({ deleted: true })
+      expect(yield* runProcedure(NodeProcedures.checkCluster())).toMatchObject({ isClean: true })
+    }).pipe(node(9))
+  }).pipe(Effect.provide([...quiet]))
 )
