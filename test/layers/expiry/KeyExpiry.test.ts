@@ -251,3 +251,16 @@ it.live("a damaged row of the index does not stop the sweep, and its key can be 
     }).pipe(node(9))
   }).pipe(Effect.provide([...quiet]))
 )
+
+it.effect("the quota refuses an expiring put, and keys expire on a full disk", () => {
+  const disk = new MemoryDisk()
+  return Effect.gen(function* () {
+    const put = (key: string) => Kv.put(key, "v".repeat(100_000), { ttl: 5_000 })
+    yield* put("a")
+    expect(yield* Effect.flip(put("b"))).toMatchObject({ quota: { bytesMax: 100_000 } })
+    disk.freeBytes = 200 * 2 ** 20
+    yield* Effect.sleep(6_000)
+    expect(yield* names).toEqual([])
+    expect((yield* Effect.flip(put("b")))._tag).toBe("SpaceLow")
+  }).pipe(inTime, memory(disk, { storeBytesMax: 100_000 }))
+})

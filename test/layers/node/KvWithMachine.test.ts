@@ -75,6 +75,11 @@ describe("one node", () => {
         store.put(key, value),
         store.put(text("count/2"), value),
         store.delete(key),
+        store.txnExpiring!({
+          compares: [],
+          onSuccess: [{ _tag: "ExpiringPut", key, value, expiry: { ttlMillis: 1_000 } }],
+          onFailure: []
+        }),
         store.txn({ compares: [], onSuccess: [{ _tag: "Put", key, value }], onFailure: [] }),
         store.txn({ compares: [], onSuccess: [], onFailure: [{ _tag: "Delete", key }] })
       ]
