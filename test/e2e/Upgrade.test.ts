@@ -140,6 +140,7 @@ describe("an encrypted cluster of the third release", () => {
         const atFirst = [...ProcessCluster.socketOf(cluster.placeOf(first)), "--json"]
         const writers = yield* SessionWriters.start([endpoints], { access: access.content })
         const runs = restartsOf(cluster, writers)
+        const putToken = Process.sealog("kv", "put", "token", "ada", "--ttl", "1d", ...asApp)
         const allConnected = answered(
           Effect.map(
             Process.sealog("status", "--check", ...atFirst),
@@ -154,9 +155,12 @@ describe("an encrypted cluster of the third release", () => {
         }
         yield* cluster.end(first, "SIGTERM")
         yield* cluster.rebuild(first, now)
+        Process.assertRefused(yield* putToken, /UpgradeUnfinished/)
 
         for (const name of names) yield* runs(name, thirdBefore, "a step back")
         yield* assertReadable(founded)
+        // An old node must refuse the put, instead of storing a key that never expires.
+        Process.assertRefused(yield* putToken, /UpgradeUnfinished/)
 
         for (const name of names) {
           yield* runs(name, now, "a step of the second upgrade")
@@ -173,7 +177,14 @@ describe("an encrypted cluster of the third release", () => {
         yield* writers.more(5, "the end of the upgrade")
         yield* assertReadable(founded)
 
-        const late = yield* oldClient("kv", "put", "late", "1", ...asApp)
+        const token = Process.json(yield* putToken) as Answer
+        assert.property(
+          Process.json(yield* Process.sealog("kv", "get", "token", ...asApp)),
+          "expiresAt"
+        )
+        assert.deepInclude<object>(yield* oldClient("kv", "get", "token", ...asApp), {
+          value: "ada"
+        })
         assert.deepInclude<object>(yield* oldClient("kv", "get", leasedKey, ...asApp), {
           value: "1"
         })
@@ -183,7 +194,7 @@ describe("an encrypted cluster of the third release", () => {
         assert.deepInclude(JSON.parse((yield* watcher.lines(2))[1]!), {
           revision: changed.revision
         })
-        yield* writers.wroteOnce(client, [...founded.revisions, late.revision, changed.revision])
+        yield* writers.wroteOnce(client, [...founded.revisions, token.revision, changed.revision])
 
         yield* cluster.end(first, "SIGTERM")
         const refused = yield* cluster.attempt(first, [], thirdBefore)

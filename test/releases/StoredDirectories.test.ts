@@ -39,9 +39,12 @@ import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { until } from "../contracts/Transport.ts"
 import { lmdbNode } from "../support/LmdbNode.ts"
 import { cutOver, enableStorage, put, ready, status } from "../support/NodeCalls.ts"
+import { replace } from "../support/StoppedDirectory.ts"
 import { exported, releases, unpacked } from "./StoredDirectories.ts"
 
 const silence = Logger.layer([])
+/** Stops the expiry of keys, so that the stored keys are there in any year. */
+const settings = { expiryKeysMax: 0 }
 const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64")
 
 /** Reads all of a node's keys and values in the form of an export. */
@@ -72,7 +75,7 @@ for (const release of releases) {
           const directory = join(stored, "lone", `phase${phase}`)
           const kek = KekProviderFile.layer({ path: join(stored, "kek") })
           const node = Layer.provide(
-            lmdbNode({ directory, nodeName: NodeName.make(`lone-${phase}`) }),
+            lmdbNode({ directory, nodeName: NodeName.make(`lone-${phase}`), settings }),
             kek
           )
           const expected = new Map(exported(stored, `lone-phase${phase}`))
@@ -108,7 +111,8 @@ for (const release of releases) {
           Member.layerKv({
             listen: "127.0.0.1:0",
             directory: join(stored, "cluster", name),
-            nodeName: NodeName.make(name)
+            nodeName: NodeName.make(name),
+            settings
           }).pipe(Layer.provide(KekProviderFile.layer({ path: join(stored, "kek") })), Layer.build)
         const [first] = yield* Effect.forEach(["n1", "n2", "n3"], open, { concurrency: 3 })
         const { members } = Context.get(first!, ClusterAdmin)
@@ -135,9 +139,14 @@ for (const release of releases) {
           const [directory, nodeName] = [join(stored, "cluster", name), NodeName.make(name)]
           const address = { given }
           return Layer.build(
-            Node.layerPeer({ directory, nodeName, admission, address, clientEndpoint }).pipe(
-              Layer.provide(kek)
-            )
+            Node.layerPeer({
+              directory,
+              nodeName,
+              admission,
+              address,
+              clientEndpoint,
+              settings
+            }).pipe(Layer.provide(kek))
           )
         }
         const alone: Parameters<typeof Node.layerPeer<never>>[0]["admission"] =
@@ -253,17 +262,50 @@ it.live("the formats of level 11 that fd1b96c has stored are read, and its sweep
   }).pipe(Effect.provide(silence))
 )
 
-it.live("the backup that 0986e36 has saved is authentic, and restores whole", () =>
-  Effect.gen(function* () {
-    const stored = yield* unpacked("0986e36")
-    const target = { directory: join(stored, "restored"), nodeName: NodeName.make("new") }
-    yield* Effect.gen(function* () {
-      yield* runProcedure(restoreSnapshot({ ...target, from: join(stored, "cluster.snapshot") }))
-      expect(yield* Effect.provide(everything, Sealog.layerKv(target))).toEqual(
-        exported(stored, "cluster")
-      )
-    }).pipe(Effect.provide([KekProviderFile.layer({ path: join(stored, "kek") }), silence]))
-  })
+it.live.each(["state", "log"])(
+  "the formats of level 12 are read from the %s of 7b7109e",
+  (source) =>
+    Effect.gen(function* () {
+      const stored = yield* unpacked("7b7109e")
+      const place = { directory: join(stored, "lone", "phase2"), nodeName: NodeName.make("lone-2") }
+      if (source === "log")
+        yield* replace(join(place.directory, "state"), join(stored, "earlier-state"))
+      const kek = KekProviderFile.layer({ path: join(stored, "kek") })
+      const read = (key: string) =>
+        KvStore.use((store) => retryUntilReady(store.get(Buffer.from(key), { withExpiry: true })))
+      const storedRevision = 1_000_000_012
+      yield* Effect.gen(function* () {
+        yield* ready
+        expect(yield* everything).toEqual(exported(stored, "lone-phase2"))
+        expect((yield* StateStore).hasChecksums()).toBe(true)
+        const { members, purge, revision } = yield* Applier
+        expect([members.level, revision]).toEqual([12, storedRevision])
+        expect(purge).toMatchObject({ stage: "finished", revision: 8, endedIndex: 48 })
+        expect(yield* read("expiring/past")).toMatchObject({ expiresAt: 1_600_000_000_000 })
+        expect(yield* read("expiring/later")).toMatchObject({ expiresAt: 2_200_000_000_000 })
+      }).pipe(Effect.provide(Layer.provide(lmdbNode({ ...place, settings }), kek)))
+      // The sweep finds the expired key through the stored index.
+      yield* Effect.gen(function* () {
+        const applier = yield* Applier
+        yield* until(() => applier.revision > storedRevision)
+        expect(yield* read("expiring/past")).toBeUndefined()
+      }).pipe(Effect.provide(Layer.provide(lmdbNode(place), kek)))
+    }).pipe(Effect.provide(silence))
+)
+
+it.live.each(["0986e36", "7b7109e"] as const)(
+  "the backup that %s has saved is authentic, and restores whole",
+  (release) =>
+    Effect.gen(function* () {
+      const stored = yield* unpacked(release)
+      const target = { directory: join(stored, "restored"), nodeName: NodeName.make("new") }
+      yield* Effect.gen(function* () {
+        yield* runProcedure(restoreSnapshot({ ...target, from: join(stored, "cluster.snapshot") }))
+        expect(yield* Effect.provide(everything, Sealog.layerKv({ ...target, settings }))).toEqual(
+          exported(stored, "cluster")
+        )
+      }).pipe(Effect.provide([KekProviderFile.layer({ path: join(stored, "kek") }), silence]))
+    })
 )
 
 it.live.each(["e4d73ba", "cb64c79", "0986e36"] as const)(

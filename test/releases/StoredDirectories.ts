@@ -24,6 +24,9 @@
  *                         its last run had a smaller and slower sweep, and stopped in the middle of it
  *     0986e36             level 11: the lone nodes began in plaintext and were not scrubbed. The cluster was
  *                         encrypted from its first entry, and `cluster.snapshot` is its backup
+ *     7b7109e             level 12: row checksums, a finished purge, a raised revision, keys with deadlines
+ *                         in 2020 and 2039, and `cluster.snapshot`. `earlier-state` is the state of
+ *                         `lone/phase2` just after the purge. Its log has all later entries, and one `Expire`
  *
  * `e7b9fa7.snapshot` is a snapshot that release `e7b9fa7` saved of `lone/phase2` from `50f7301`.
  */
@@ -47,11 +50,16 @@ export const releases = [
   "cb64c79",
   "bd3df9e",
   "fd1b96c",
-  "0986e36"
+  "0986e36",
+  "7b7109e"
 ] as const
 
 /** The releases whose directories are at a level that seals names. */
-export const sealingNames: ReadonlyArray<(typeof releases)[number]> = ["fd1b96c", "0986e36"]
+export const sealingNames: ReadonlyArray<(typeof releases)[number]> = [
+  "fd1b96c",
+  "0986e36",
+  "7b7109e"
+]
 
 /** Removed when the scope closes. */
 export const unpacked = (release: (typeof releases)[number]) =>
