@@ -287,7 +287,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
       const result = await run(locks.withLockIfAvailable!(name, toEffect(use)), call)
       return Option.isSome(result) ? { acquired: true, value: result.value } : { acquired: false }
     },
-    leases: PromiseLeases.make(Context.get(context, Leases), scope),
+    leases: PromiseLeases.make(Context.get(context, Leases), scope, run),
     status: (call) => run(status, call),
     close,
     [Symbol.asyncDispose]: close

@@ -10,6 +10,7 @@ import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
 import * as SealogLeases from "../locks/SealogLeases.ts"
 
+/** The `signal` aborts the wait for a call. A request that was already sent may still be applied. */
 type Options = Pick<Effect.RunOptions, "signal">
 
 /** A lease that the promise client renews in the background. */
@@ -39,7 +40,11 @@ export interface ClientLeases {
   readonly list: (options?: Options) => Promise<ReadonlyArray<LeaseStatus>>
 }
 
-export function make(leases: Leases["Service"], clientScope: Scope.Scope): ClientLeases {
+export function make(
+  leases: Leases["Service"],
+  clientScope: Scope.Scope,
+  run: <A, E>(call: Effect.Effect<A, E>, options?: Options) => Promise<A>
+): ClientLeases {
   const keep = Effect.fnUntraced(function* (ttl: Duration.Input) {
     const scope = yield* Scope.fork(clientScope)
     const { leaseId, lost } = yield* SealogLeases.keep(ttl).pipe(
@@ -65,9 +70,6 @@ export function make(leases: Leases["Service"], clientScope: Scope.Scope): Clien
     list: async (options) => run(leases.list, options)
   }
 }
-
-const run = <A, E>(call: Effect.Effect<A, E>, options?: Options): Promise<A> =>
-  Effect.runPromise(call, { signal: options?.signal })
 
 function idOf(leaseId: LeaseId): LeaseId {
   if (ByteArguments.isId(leaseId)) return leaseId.toLowerCase() as LeaseId
