@@ -35,6 +35,8 @@ export type { ExpiryOptions as KvExpiryOptions } from "./layers/decorators/Expir
 export * as SealogLocks from "./layers/locks/LocksLive.ts"
 /** Leases that renew themselves: `keep` holds a lease for as long as a scope is open. */
 export * as SealogLeases from "./layers/locks/SealogLeases.ts"
+/** Lets Effect's `Config` read the keys of a prefix, at one revision. */
+export * as SealogConfigProvider from "./layers/operations/SealogConfigProvider.ts"
 /** Functions for the key-value store that take strings instead of bytes: `Kv.put("a", "b")`. */
 export * as Kv from "./layers/program/Kv.ts"
 export { KvReadFailure, KvWriteFailure, LockFailure } from "./layers/program/KvFailures.ts"

@@ -29,7 +29,7 @@ const isBytes = (input: unknown): input is Uint8Array =>
 const { refusal, typeOf } = OptionArguments
 
 /** Returns the input as bytes, or throws a `TypeError` that says which type was passed. */
-export function of(input: unknown, what: "key" | "request" | "value"): Uint8Array {
+export function of(input: unknown, what: "key" | "prefix" | "request" | "value"): Uint8Array {
   if (isBytes(input)) return input
   if (typeof input !== "string") {
     throw refusal(`a ${what} must be a Uint8Array or a string, not ${typeOf(input)}`)

@@ -1,0 +1,58 @@
+/**
+ * Reads a program's settings: all keys of a prefix, at one revision and in bounded memory.
+ *
+ * Proof: `test/layers/operations/SealogConfigProvider.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type { RangeRefusal } from "../../domain/kv/Errors.ts"
+import * as Limits from "../../domain/Limits.ts"
+import type { KvReadFailure, KvStore, RangeOptions } from "../../services/requests/KvStore.ts"
+import * as OneRevision from "./OneRevision.ts"
+
+const mebibytesMax = 4
+const problems = {
+  tooLarge: `its keys and values have more than ${mebibytesMax} MiB; choose a longer prefix`,
+  changing: "the node did not serve its keys at one revision; try again"
+} as const
+
+class PrefixNotRead extends Data.TaggedError("PrefixNotRead")<{
+  readonly reason: keyof typeof problems
+}> {
+  override get message(): string {
+    return `cannot read the prefix: ${problems[this.reason]}`
+  }
+}
+
+export interface Setting {
+  /** The key without the prefix. */
+  readonly name: Buffer
+  readonly value: Buffer
+}
+
+export const read = Effect.fnUntraced(function* (
+  store: Pick<KvStore["Service"], "range">,
+  prefix: Uint8Array
+): Effect.fn.Return<ReadonlyArray<Setting>, KvReadFailure | RangeRefusal | PrefixNotRead> {
+  let bytes = 0
+  const checkSize = Effect.suspend(() =>
+    bytes > mebibytesMax * Limits.mebibyte
+      ? Effect.fail(new PrefixNotRead({ reason: "tooLarge" }))
+      : Effect.void
+  )
+  const range = Effect.fnUntraced(function* (options: RangeOptions) {
+    if (options.continuation === undefined) bytes = 0
+    // Fail between pages, where `OneRevision` knows that it must release the node's view.
+    yield* checkSize
+    const page = yield* store.range(options)
+    for (const { key, value } of page.entries) bytes += key.length + value.length
+    return page
+  })
+  const result = yield* OneRevision.read(range, { span: { _tag: "Prefix", prefix } })
+  yield* checkSize
+  if (result === undefined) return yield* new PrefixNotRead({ reason: "changing" })
+  return result.entries.map(({ key, value }) => ({
+    name: Buffer.from(key.subarray(prefix.length)),
+    value: Buffer.from(value)
+  }))
+})
