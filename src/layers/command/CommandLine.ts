@@ -32,6 +32,7 @@ import * as Purge from "./Purge.ts"
 import * as QuorumDiagnosis from "./QuorumDiagnosis.ts"
 import * as Recover from "./Recover.ts"
 import * as Report from "./Report.ts"
+import * as Run from "./run/Run.ts"
 import * as Secret from "./Secret.ts"
 import * as Snapshot from "./Snapshot.ts"
 import * as Status from "./Status.ts"
@@ -48,6 +49,7 @@ const sealog = Command.make("sealog").pipe(
     Kv.command,
     Lease.command,
     Lock.command,
+    Run.command,
     Http.command,
     Ui.command,
     Status.command,

@@ -11,6 +11,7 @@
  * - 1: the request was refused or failed, or the item was not found.
  * - 70: the node halted at an entry that it could not apply, or hit a bug (SPEC §11).
  * - 75: name resolution failed, or a node's key service is away. Try again.
+ * - 126, 127: `sealog run` could not start its command.
  * - 130: the command was interrupted.
  *
  * Proof: `test/e2e/`.

@@ -6,12 +6,10 @@
  * lock.
  * Proof: `test/e2e/Leases.test.ts`, `test/e2e/LockedCommand.test.ts`.
  */
-import { constants } from "node:os"
 import * as Context from "effect/Context"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
@@ -21,24 +19,14 @@ import * as Scope from "effect/Scope"
 import { Locks } from "../../services/locks/Locks.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as LocksLive from "../locks/LocksLive.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
 import { OutageReport } from "../runtime/OutageRetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as ChildExit from "./ChildExit.ts"
 import * as Client from "./Client.ts"
-import * as Failure from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import { CommandProcess } from "./Process.ts"
 import * as ProcessTree from "./ProcessTree.ts"
 import * as Progress from "./Progress.ts"
-
-class CommandNotRun extends Data.TaggedError("CommandNotRun")<{
-  readonly name: string
-  readonly cause: Error
-}> {
-  override get message() {
-    return `${this.name || "the empty command"} could not be run (${SystemReason.of(this.cause)})`
-  }
-}
 
 /**
  * How long the child command gets to exit after SIGTERM, before it is killed. `sealog` keeps the lock during
@@ -72,20 +60,7 @@ const run = ({ env, graceMillis, line: [name = "", ...args], lost }: Run) =>
       Effect.flatMap((isStopped) => (isStopped ? Effect.void : processes.stop("SIGKILL"))),
       Effect.timeoutOption(stopMillisMax + killMillis)
     )
-    yield* Effect.callback<void, Failure.ChildEnded | CommandNotRun>((resume) => {
-      const onError = (cause: Error) => resume(Effect.fail(new CommandNotRun({ name, cause })))
-      const onExit = (exitCode: number | null, signal: NodeJS.Signals | null) => {
-        const code = exitCode ?? 128 + constants.signals[signal!]
-        resume(code === 0 ? Effect.void : Effect.fail(new Failure.ChildEnded({ code })))
-      }
-      // Node.js emits some start failures as an event, and throws others, such as an empty name.
-      try {
-        processes.start(name, args, env).once("error", onError).once("exit", onExit)
-      } catch (cause) {
-        onError(cause as Error)
-      }
-      return Effect.asVoid(stopProcesses)
-    })
+    yield* ChildExit.wait(name, () => processes.start(name, args, env), stopProcesses)
   }).pipe(Effect.scoped)
 
 /** Treats a closed terminal (SIGHUP) and Ctrl-\ (SIGQUIT) like SIGTERM, which stops the command. */

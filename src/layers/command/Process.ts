@@ -2,8 +2,8 @@
  * The process that a command runs in: its arguments, environment and streams.
  *
  * The default is the real process. A test can provide another value to run commands inside the test process,
- * several at once and in isolation. A test cannot replace signals or `process.exit` in this way. Only two
- * commands use those: `sealog serve` and `sealog lock`.
+ * several at once and in isolation. A test cannot replace signals or `process.exit` in this way. Only three
+ * commands use those: `sealog serve`, `sealog run` and `sealog lock`.
  * Proof: `test/e2e/InProcess.test.ts`.
  */
 import * as Context from "effect/Context"

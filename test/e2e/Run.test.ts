@@ -1,0 +1,119 @@
+/** `sealog run` passes keys, signals and the exit code between the store, its caller and a command. */
+import { spawnSync } from "node:child_process"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Process from "../support/ProcessSealog.ts"
+import { servedNode } from "../support/ServedNode.ts"
+
+const served = Effect.gen(function* () {
+  const at = ["--endpoint", (yield* servedNode).address]
+  const put = (name: string, value: string) =>
+    Process.succeed("kv", "put", `app/${name}`, value, ...at)
+  yield* put("DB/PASSWORD", "sécret\n")
+  return { at, put, run: ["run", ...at, "--prefix", "app/"] }
+})
+
+it.live("gives the command its variables, arguments and stdin, and returns its exit code", () =>
+  Effect.gen(function* () {
+    const { put, run } = yield* served
+    yield* put("KEPT", "sécret")
+    yield* put("PYTHONPATH", "lib")
+    const script = 'echo "$DB_PASSWORD$KEPT $PYTHONPATH $0"; cat; exit 7'
+    const { end } = yield* Process.start(
+      [...run, "--allow", "PYTHONPATH", "--", "sh", "-c", script, "--help"],
+      {
+        environment: { KEPT: "mine" },
+        input: "input"
+      }
+    )
+    const { code, stderr, stdout } = yield* end
+    expect([code, stdout]).toEqual([7, "sécret\nmine lib --help\ninput"])
+    expect(stderr).toContain("keep their values: KEPT;")
+    expect(stderr).not.toContain("sécret")
+  })
+)
+
+it.live("passes on each signal, and lets the command choose the exit code", () =>
+  Effect.gen(function* () {
+    const { run } = yield* served
+    const signals = ["SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const
+    const script = `for (const name of process.argv.slice(1)) process.on(name, () => console.log(name))
+      process.on("SIGTERM", () => process.exit(0)); setInterval(() => {}, 1000); console.log("ready")`
+    const running = yield* Process.start([...run, "--", process.execPath, "-e", script, ...signals])
+    for (const [index, signal] of [...signals, "SIGTERM" as const].entries()) {
+      yield* running.lines(index + 1)
+      running.kill(signal)
+    }
+    expect(yield* running.end).toMatchObject({ code: 0, stdout: `ready\n${signals.join("\n")}\n` })
+  })
+)
+
+/** Runs its arguments in a terminal, types Ctrl-C, sends SIGTERM, and prints the next line of output. */
+const terminal = `
+import os, pty, signal, sys
+pid, descriptor = pty.fork()
+if pid == 0: os.execv(sys.argv[1], sys.argv[1:])
+output = open(descriptor)
+while "ready" not in output.readline(): pass
+os.write(descriptor, bytes([3]))
+while "SIGINT" not in output.readline(): pass
+os.kill(pid, signal.SIGTERM)
+print(output.readline().strip())
+os.wait()`
+
+it.live("does not repeat a Ctrl-C that the terminal has sent to the command", (context) => {
+  context.skip(spawnSync("python3", ["--version"]).status !== 0, "python3 is not installed")
+  return Effect.gen(function* () {
+    const { run } = yield* served
+    const script = `process.on("SIGINT", () => console.log("SIGINT"))
+      process.on("SIGTERM", () => { console.log("SIGTERM"); process.exit() })
+      setInterval(() => {}, 1000); console.log("ready")`
+    const { end } = yield* Process.start([...run, "--", process.execPath, "-e", script], {
+      wrapper: ["python3", "-c", terminal]
+    })
+    expect(yield* end).toMatchObject({ code: 0, stdout: "SIGTERM\n" })
+  })
+})
+
+it.live("stops the command when it is killed itself", () =>
+  Effect.gen(function* () {
+    const { run } = yield* served
+    const running = yield* Process.start([...run, "--", "sh", "-c", "echo ready; exec sleep 1000"])
+    yield* running.firstLine
+    running.kill("SIGKILL")
+    // The command holds stdout open, so `end` waits for the command too.
+    expect((yield* running.end).signal).toBe("SIGKILL")
+  })
+)
+
+it.live("exits as a shell does if the command is killed or cannot start", () =>
+  Effect.gen(function* () {
+    const { run } = yield* served
+    const end = (...line: ReadonlyArray<string>) => Process.sealog(...run, "--", ...line)
+    expect((yield* end("sh", "-c", "kill $$")).code).toBe(143)
+    Process.assertRefused(yield* end("/no/such/program"), /CommandNotRun/, 127)
+    Process.assertRefused(yield* end(""), /CommandNotRun/, 127)
+    Process.assertRefused(yield* end(import.meta.dirname), /CommandNotRun/, 126)
+    Process.assertRefused(
+      yield* end("true", "x".repeat(8_000_000)),
+      /too large for this system/,
+      126
+    )
+  })
+)
+
+it.live("starts nothing unless one prefix has usable keys", () =>
+  Effect.gen(function* () {
+    const { at, put } = yield* served
+    yield* put("NODE_OPTIONS", "x")
+    for (const [flags, sentence] of [
+      [[], /--prefix/],
+      [["--prefix", ""], /not empty/],
+      [["--prefix", "app/DB/", "--prefix", "other/"], /--prefix/],
+      [["--prefix", "other/"], /PrefixEmpty/],
+      [["--prefix", "app/", "--override"], /VariableRefused/]
+    ] as const) {
+      Process.assertRefused(yield* Process.sealog("run", ...at, ...flags, "--", "true"), sentence)
+    }
+  })
+)

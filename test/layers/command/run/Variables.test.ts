@@ -1,0 +1,60 @@
+/** Which keys become environment variables. */
+import { expect, it } from "@effect/vitest"
+import * as Result from "effect/Result"
+import * as Variables from "../../../../src/layers/command/run/Variables.ts"
+
+const convert = (keys: Record<string, string | Buffer>, options?: Partial<Variables.Options>) =>
+  Variables.of(
+    Object.entries(keys).map(([name, value]) => ({
+      name: Buffer.from(name),
+      value: Buffer.from(value)
+    })),
+    { prefix: "app/", env: {}, override: false, allow: [], ...options }
+  ).pipe(
+    Result.mapError(({ message }) => message),
+    Result.merge
+  )
+
+it("replaces separators, and changes no value", () => {
+  const keys = { NODE_ENV: "", toString: "\ufeffé=\n", ["__proto__"]: "x", DB_PATH: "$HOME" }
+  expect(convert({ ...keys, "a/b.c-D": "1" })).toEqual({
+    env: { ...keys, a_b_c_D: "1" },
+    keptNames: []
+  })
+})
+
+it("replaces a variable only if a flag allows it", () => {
+  const keys = { A: "1", B: "2", C: "3" }
+  const env = { A: "", B: "b", C: "3" }
+  expect(convert(keys, { env })).toEqual({ env, keptNames: ["A", "B"] })
+  expect(convert(keys, { env, allow: ["A"] })).toEqual({
+    env: { ...env, A: "1" },
+    keptNames: ["B"]
+  })
+  expect(convert(keys, { env, override: true })).toEqual({ env: keys, keptNames: [] })
+})
+
+it.each(
+  "NODE_OPTIONS LD/PRELOAD DYLD_INSERT_LIBRARIES PATH BASH_ENV PYTHONPATH npm_config_node_options _JAVA_OPTIONS PERL5OPT HOME SEALOG_KEK_COMMAND".split(
+    " "
+  )
+)("sets %s only if it is allowed by name", (key) => {
+  const name = key.replace("/", "_")
+  expect(convert({ [key]: "x" }, { override: true, allow: ["ENV"] })).toContain(`--allow ${name}`)
+  expect(convert({ [key]: "x" }, { allow: [name] })).toMatchObject({ env: { [name]: "x" } })
+})
+
+it.each<[Record<string, string | Buffer>, RegExp]>([
+  [{ "": "secret" }, /does not name/],
+  [{ "1A": "secret" }, /does not name/],
+  [{ "A\n": "secret" }, /does not name/],
+  [{ "A=secret": "" }, /app\/A=… does not name/],
+  [{ "/A": "secret" }, /add the \/ to --prefix/],
+  [{ "A-B": "secret", "A/B": "secret" }, /app\/A\/B and the key app\/A-B both set A_B/],
+  [{ A: "secret\0" }, /NUL/],
+  [{ A: Buffer.from("secret\xff", "latin1") }, /UTF-8/],
+  [{ A: "secret".padEnd(128 * 1_024 - 2) }, /128 KiB/]
+])("refuses mistake %# in one line without the value", (keys, sentence) => {
+  expect(convert(keys)).toMatch(sentence)
+  expect(convert(keys)).not.toMatch(/secret|\n/)
+})
