@@ -69,32 +69,6 @@ tests:
             exp_annotations:
               summary: n1 failed to decrypt an envelope
               do: Data or keys are damaged. Read the node's log, and do not overwrite a good backup.
-  # The node saved a snapshot on day 0 and was restarted on day 1; the timer has failed since.
-  - interval: 1h
-    input_series:
-      - { series: 'sealog_snapshot_saved_timestamp_seconds{job="sealog",node="n1"}', values: 3600x24 0x216 }
-    alert_rule_test:
-      - { eval_time: 36h, alertname: SealogBackupOld }
-      - eval_time: 240h
-        alertname: SealogBackupOld
-        exp_alerts:
-          - exp_labels: { severity: warning, job: sealog }
-            exp_annotations:
-              summary: No snapshot was saved for two days
-              do: Check the timer that saves the snapshots.
-  # No backup timer has been set up. The alert must not fire on the first day.
-  - interval: 1h
-    input_series:
-      - { series: 'sealog_snapshot_saved_timestamp_seconds{job="sealog",node="n1"}', values: 0x72 }
-    alert_rule_test:
-      - { eval_time: 24h, alertname: SealogBackupOld }
-      - eval_time: 60h
-        alertname: SealogBackupOld
-        exp_alerts:
-          - exp_labels: { severity: warning, job: sealog }
-            exp_annotations:
-              summary: No snapshot was saved for two days
-              do: Check the timer that saves the snapshots.
   # All nodes are dead.
   - interval: 15s
     input_series:
@@ -110,3 +84,34 @@ tests:
             exp_annotations:
               summary: The cluster has no leader, so writes and linearizable reads wait
               do: Start nodes until a majority of the voters is running.
+      - { eval_time: 12m, alertname: SealogTargetsVanished }
+  # The targets vanish with their pods, one after the other.
+  - interval: 15s
+    input_series:
+      - { series: 'up{job="sealog",instance="n1"}', values: 1x8 stale }
+      - { series: 'up{job="sealog",instance="n2"}', values: 1x20 stale }
+    alert_rule_test:
+      - { eval_time: 6m, alertname: SealogTargetsVanished }
+      - eval_time: 7m
+        alertname: SealogTargetsVanished
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sealog }
+            exp_annotations:
+              summary: Prometheus finds no Sealog node to scrape
+              do: Check that the nodes exist, and that the scrape job is called `sealog`.
+  # The data of n1 pass 80 % of its quota. n2 has no quota.
+  - interval: 15s
+    input_series:
+      - { series: 'sealog_store_bytes{job="sealog",node="n1"}', values: 790x8 810x8 }
+      - { series: 'sealog_store_quota_bytes{job="sealog",node="n1"}', values: 1000x17 }
+      - { series: 'sealog_store_bytes{job="sealog",node="n2"}', values: 810x17 }
+      - { series: 'sealog_store_quota_bytes{job="sealog",node="n2"}', values: 0x17 }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: SealogQuotaNearlyReached }
+      - eval_time: 4m
+        alertname: SealogQuotaNearlyReached
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sealog, node: n1 }
+            exp_annotations:
+              summary: The data of n1 have reached 80 % of the quota
+              do: Delete keys, or raise --store-bytes-max on every member.

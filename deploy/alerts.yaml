@@ -19,6 +19,14 @@ groups:
         annotations:
           summary: The cluster has no leader, so writes and linearizable reads wait
           do: Start nodes until a majority of the voters is running.
+      - alert: SealogTargetsVanished
+        # With service discovery, a target vanishes with its pod, so `up` never becomes 0.
+        expr: absent(up{job="sealog"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus finds no Sealog node to scrape
+          do: Check that the nodes exist, and that the scrape job is called `sealog`.
       - alert: SealogDiskNearlyFull
         expr: sealog_free_bytes < ignoring (mark) 2 * sealog_free_bytes_mark{mark="refuse"}
         labels: { severity: critical }

@@ -48,12 +48,12 @@ spec:
       # A node stops within 30 s.
       terminationGracePeriodSeconds: 40
       # Spread the pods, so that losing a machine loses only one member.
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels: { app.kubernetes.io/name: sealog }
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app.kubernetes.io/name: sealog }
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000

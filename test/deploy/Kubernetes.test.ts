@@ -8,6 +8,7 @@ import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
+import { version } from "../../src/domain/Version.ts"
 import * as Hosts from "../machines/Hosts.ts"
 import { sealog } from "../support/ProcessSealog.ts"
 import * as KubernetesSchemas from "./KubernetesSchemas.ts"
@@ -57,8 +58,7 @@ describe("deploy/kubernetes.yaml", () => {
     expect(labels).toMatchObject(
       Manifest.ofKind("PodDisruptionBudget").spec!.selector!.matchLabels!
     )
-    const { containers, topologySpreadConstraints } = spec!.template.spec!
-    expect(labels).toMatchObject(topologySpreadConstraints![0]!.labelSelector!.matchLabels!)
+    const { containers } = spec!.template.spec!
     const { livenessProbe, ports, readinessProbe, startupProbe } = containers[0]!
     const probed = [livenessProbe, readinessProbe, startupProbe].map(
       (probe) => probe!.httpGet!.port
@@ -66,6 +66,18 @@ describe("deploy/kubernetes.yaml", () => {
     expect(ports!.map(({ name }) => name)).toEqual(expect.arrayContaining(probed))
     const ofService = service.spec!.ports!.map(({ name, port }) => ({ name, containerPort: port }))
     expect(ports).toEqual(ofService)
+  })
+
+  it("never puts two members on one machine", () => {
+    const { metadata, spec } = Manifest.ofKind("StatefulSet").spec!.template
+    expect(spec!.affinity?.podAntiAffinity?.requiredDuringSchedulingIgnoredDuringExecution).toEqual(
+      [{ topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: metadata!.labels } }]
+    )
+  })
+
+  it("names the image of this release", () => {
+    const { containers } = Manifest.ofKind("StatefulSet").spec!.template.spec!
+    expect(containers[0]!.image).toBe(`sealog:${version}`)
   })
 
   it("may run where Pod Security allows the level `restricted` only", () => {

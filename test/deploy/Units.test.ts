@@ -1,6 +1,6 @@
 /** systemd accepts the units in `deploy/`, rates them as safe, and allows the system calls of a node. */
 import { execFile, execFileSync } from "node:child_process"
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { basename, join } from "node:path"
 import { promisify } from "node:util"
@@ -13,6 +13,17 @@ const deploy = join(import.meta.dirname, "../../deploy")
 const units = ["sealog.service", "sealog-backup.service", "sealog-backup.timer"]
 const unit = join(deploy, units[0]!)
 const run = promisify(execFile)
+
+const manual = readFileSync(join(deploy, "../docs/operate/systemd.md"), "utf8")
+/** The manual's drop-ins for a key service, a token and `systemd-creds`. */
+const dropIns = Array.from(manual.matchAll(/^```ini\n([^`]+)/gm), ([, text]) => text!)
+
+/** The KEK variables that have a value. A later line overrides an earlier line. */
+const kekSourcesOf = (text: string): ReadonlyArray<string> => {
+  const lines = text.matchAll(/^Environment="?SEALOG_KEK_(\w+)=(.*)/gm)
+  const values = new Map(Array.from(lines, ([, name, value]) => [name!, value!]))
+  return [...values.keys()].filter((name) => values.get(name) !== "")
+}
 
 const isThere = (command: string) => {
   try {
@@ -66,8 +77,28 @@ describe("the units of deploy/", () => {
         const exposure = ["security", "--offline=true", "--threshold=20", copy]
         yield* Effect.promise(() => run("systemd-analyze", exposure))
       }
+      for (const dropIn of dropIns) {
+        for (const copy of copies.filter((path) => path.endsWith(".service"))) {
+          mkdirSync(`${copy}.d`, { recursive: true })
+          writeFileSync(`${copy}.d/kek.conf`, dropIn)
+        }
+        const { stderr } = yield* Effect.promise(() =>
+          run("systemd-analyze", ["verify", ...copies])
+        )
+        expect(stderr).toBe("")
+      }
     })
   )
+
+  it.each(units.slice(0, 2))("%s has exactly one source for the KEK with each drop-in", (name) => {
+    const text = readFileSync(join(deploy, name), "utf8")
+    expect(text).not.toMatch(/^ExecStart=.*--kek/m)
+    const sources = ["", ...dropIns].map((dropIn) => kekSourcesOf(text + dropIn))
+    expect(sources).toEqual([["FILE"], ["COMMAND"], ["PKCS11"], ["FILE"]])
+    // Without such a line, systemd does not start the unit once the KEK file is gone.
+    for (const dropIn of dropIns)
+      expect(dropIn).toMatch(/^(SetCredential|LoadCredentialEncrypted)=kek:/m)
+  })
 
   StraceProcess.itTraced("lets a node make every system call that it makes", () =>
     Effect.gen(function* () {

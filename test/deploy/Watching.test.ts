@@ -42,8 +42,11 @@ describe("what is watched", () => {
     for (const { annotations } of rules) expect(annotations.do).toMatch(/\.$/)
   })
 
-  it.for(["check", "test"])("passes promtool's own %s", (verb, context) => {
-    const file = verb === "check" ? "deploy/alerts.yaml" : "deploy/alerts.test.yaml"
+  it.for([
+    ["check", "deploy/alerts.yaml"],
+    ["test", "deploy/alerts.test.yaml"],
+    ["test", "deploy/alerts-backup.test.yaml"]
+  ] as const)("passes promtool's own %s of %s", ([verb, file], context) => {
     const { error, status, stderr, stdout } = spawnSync("promtool", [verb, "rules", file], {
       cwd: root,
       encoding: "utf8"

@@ -1,6 +1,6 @@
 /** Tests `sealog kek generate`. */
 import { spawnSync } from "node:child_process"
-import { existsSync, readFileSync, statSync } from "node:fs"
+import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -28,6 +28,21 @@ describe("sealog kek generate", () => {
       assertRefused(again, /never overwritten/)
       assertRefused(elsewhere, /could not be written/)
       assert.isTrue(readFileSync(out).equals(bytes))
+    })
+  )
+
+  it.live("says how to compile a pkcs11js that lacks its addon", () =>
+    Effect.gen(function* () {
+      const modules = yield* Process.temporaryDirectory
+      mkdirSync(join(modules, "pkcs11js"))
+      writeFileSync(join(modules, "pkcs11js/index.js"), 'require("./build/Release/pkcs11.node")')
+      const uri = `pkcs11:token=t;object=k?module-path=${modules}/none.so`
+      const { stderr } = spawnSync(
+        process.execPath,
+        [BuiltPrograms.pathOf("src/main.ts"), "kek", "generate", "--kek-pkcs11", uri],
+        { encoding: "utf8", env: { ...process.env, NODE_PATH: modules } }
+      )
+      assert.match(stderr, /is installed, but does not load.+npm rebuild pkcs11js/)
     })
   )
 
