@@ -7,3 +7,9 @@ it("the version is that of the package", () => {
   const manifest = readFileSync(join(import.meta.dirname, "../../package.json"), "utf8")
   expect(version).toBe(JSON.parse(manifest).version)
 })
+
+it("the manual names the version of Effect that the tests use", () => {
+  const read = (path: string) => readFileSync(join(import.meta.dirname, "../..", path), "utf8")
+  const { effect } = JSON.parse(read("package.json")).devDependencies
+  expect(read("docs/embed/start.md")).toContain(`The tests run with Effect ${effect}.`)
+})
