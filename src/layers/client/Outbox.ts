@@ -11,10 +11,12 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
+import type * as Tracer from "effect/Tracer"
 import { ConnectionLost, EndpointUnreachable, RequestDied } from "../../domain/api/Errors.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { TooManyProposals } from "../../domain/engine/Errors.ts"
+import * as TraceParent from "../decorators/TraceParent.ts"
 import { CallQueue, type QueuedCall } from "./CallQueue.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 
@@ -98,8 +100,8 @@ export const make = Effect.fnUntraced(function* <
   const isWaiting = yield* Latch.make(false)
   const framePermits = yield* Semaphore.make(framesMax)
   const queue = new CallQueue<C>()
-  /** The calls whose callers are still waiting. */
-  const pending = new Set<C>()
+  /** The calls whose callers are still waiting, each with its caller's span. */
+  const pending = new Map<C, Tracer.AnySpan | undefined>()
   let isClosed = false
   const wake = () => void isWaiting.openUnsafe()
 
@@ -139,7 +141,10 @@ export const make = Effect.fnUntraced(function* <
     return Effect.asVoid(Effect.forkIn(delayedRetry, scope))
   }
   const send = (frame: ReadonlyArray<C>) =>
-    ask(frame).pipe(
+    TraceParent.ofFrame(
+      frame.map((call) => pending.get(call)),
+      ask(frame)
+    ).pipe(
       // Turn a bug in the client into a failure, so that the callers do not wait forever.
       Effect.catchDefect((defect) =>
         Effect.fail(new RequestDied({ endpoint: "the cluster", cause: String(defect) }))
@@ -169,7 +174,7 @@ export const make = Effect.fnUntraced(function* <
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       isClosed = true
-      for (const call of pending) call.end(call.attemptCount === 0 ? notSent : unanswered)
+      for (const call of pending.keys()) call.end(call.attemptCount === 0 ? notSent : unanswered)
     })
   )
   return { queue, wake, call: makeCall({ queue, open: pending, wake, isClosed: () => isClosed }) }
@@ -182,7 +187,7 @@ const unanswered = new ConnectionLost(closed)
 
 interface CallContext<C extends QueuedCall> {
   readonly queue: CallQueue<C>
-  readonly open: Set<C>
+  readonly open: Map<C, Tracer.AnySpan | undefined>
   readonly wake: () => void
   readonly isClosed: () => boolean
 }
@@ -205,7 +210,7 @@ const makeCall =
         const [pendingCount, pendingBytes] = [queue.count, queue.bytes]
         return resume(Effect.fail(new TooManyProposals({ pendingCount, pendingBytes })))
       }
-      pending.add(call)
+      pending.set(call, TraceParent.current())
       queue.add(call)
       wake()
       return Effect.sync(() => {

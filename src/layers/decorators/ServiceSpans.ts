@@ -17,6 +17,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as References from "effect/References"
 import * as Tracer from "effect/Tracer"
@@ -31,6 +32,7 @@ import type { Replica } from "../../services/requests/Replica.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as AdminArguments from "./AdminArguments.ts"
 import * as ByteArguments from "./ByteArguments.ts"
+import * as TraceParent from "./TraceParent.ts"
 
 /** The attributes of a span: sizes, counts and fixed words. */
 export type Attributes = Readonly<Record<string, number | string>>
@@ -227,7 +229,10 @@ export const serverTracer: Layer.Layer<never> = Layer.effect(
     tracer === Tracer.nativeTracer
       ? tracer
       : Tracer.make({
-          span: (options) => concealEnd(tracer.span(options)),
+          span: (options) => {
+            const parent = Option.filter(options.parent, TraceParent.isWellFormed)
+            return concealEnd(tracer.span({ ...options, parent }))
+          },
           context: tracer.context
         })
   )

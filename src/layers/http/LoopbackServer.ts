@@ -17,7 +17,9 @@ import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServer from "effect/http/HttpServer"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as HttpTraceContext from "effect/http/HttpTraceContext"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -50,6 +52,16 @@ const hostCheck = (hostNames: ReadonlyArray<string>) =>
       ),
     { global: true }
   )
+
+/** Passes `traceparent` on to the nodes. This server exports no span, because a URL can name a key. */
+const callerTrace = HttpRouter.middleware(
+  (handler) =>
+    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) => {
+      const parent = HttpTraceContext.w3c(headers)
+      return Option.isSome(parent) ? Effect.withParentSpan(handler, parent.value) : handler
+    }),
+  { global: true }
+)
 
 const unreadable = HttpConnections.lastResponse("400 Bad Request", {
   error: "RequestInvalid",
@@ -103,7 +115,7 @@ export const serve = Effect.fnUntraced(function* <E, R>(
   const server = createServer(HttpConnections.timeouts)
   HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: false })
   explainUnreadable(server)
-  const serving = HttpRouter.serve(Layer.mergeAll(routes, hostCheck(hostNames)), {
+  const serving = HttpRouter.serve(Layer.mergeAll(routes, hostCheck(hostNames), callerTrace), {
     ...(middleware === undefined ? {} : { middleware }),
     // A name in a path may contain `;`, and its handler checks its length.
     routerConfig: { maxParamLength: maxHeaderSize, useSemicolonDelimiter: false },

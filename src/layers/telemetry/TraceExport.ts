@@ -3,8 +3,12 @@
  * a second span, which shows where the time was spent.
  *
  * Spans that cannot be sent are dropped, so an unreachable collector delays nothing. Proof:
- * `test/e2e/Traces.test.ts`.
+ * `test/e2e/Traces.test.ts`, `test/layers/telemetry/TraceExport.test.ts`.
  */
+
+import * as Cause from "effect/Cause"
+import * as ConfigProvider from "effect/ConfigProvider"
+import * as Effect from "effect/Effect"
 import * as FetchHttpClient from "effect/http/FetchHttpClient"
 import * as Layer from "effect/Layer"
 import * as OtlpSerialization from "effect/observability/OtlpSerialization"
@@ -12,16 +16,74 @@ import * as OtlpTracer from "effect/observability/OtlpTracer"
 import type { NodeName } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
 
-/** `endpoint` is the collector's base URL, without `/v1/traces`. */
-export const layer = (endpoint: string, nodeName: NodeName): Layer.Layer<never> =>
-  OtlpTracer.layer({
-    url: `${endpoint.replace(/\/+$/, "")}/v1/traces`,
-    resource: {
-      serviceName: "sealog",
-      serviceVersion: version,
-      attributes: { "service.instance.id": nodeName }
-    },
-    exportInterval: "1 second",
-    maxQueueSize: 8_192,
-    shutdownTimeout: "1 second"
-  }).pipe(Layer.provide([FetchHttpClient.layer, OtlpSerialization.layerJson]))
+type Variables = Readonly<Record<string, string | undefined>>
+
+const countDefaults: Variables = {
+  OTEL_BSP_SCHEDULE_DELAY: "1000",
+  OTEL_BSP_MAX_QUEUE_SIZE: "8192",
+  OTEL_BSP_MAX_EXPORT_BATCH_SIZE: "1000"
+}
+
+const serializations: ReadonlyMap<string, typeof OtlpSerialization.layerJson> = new Map([
+  ["http/json", OtlpSerialization.layerJson],
+  ["http/protobuf", OtlpSerialization.layerProtobuf]
+])
+
+/**
+ * Obeys the standard `OTEL_…` variables. `endpoint` is the collector's base URL, without `/v1/traces`, and
+ * overrides them. A platform may set these variables for all its programs, so a bad value never stops a node.
+ */
+export function layer(
+  endpoint: string | undefined,
+  nodeName: NodeName,
+  environment: Variables
+): Layer.Layer<never> {
+  const variables = variablesOf(endpoint, nodeName, environment)
+  const nameOf = (setting: string): string =>
+    `OTEL_EXPORTER_OTLP_${`OTEL_EXPORTER_OTLP_TRACES_${setting}` in variables ? "TRACES_" : ""}${setting}`
+  const url = variables[nameOf("ENDPOINT")]
+  if (url === undefined) return Layer.empty
+  if (!/^https?:$/.test(URL.parse(url)?.protocol ?? "")) return unusable(nameOf("ENDPOINT"))
+  const serialization = serializations.get(variables[nameOf("PROTOCOL")] ?? "http/json")
+  if (serialization === undefined) return unusable(nameOf("PROTOCOL"))
+  const badCount = Object.keys(countDefaults).find((name) => !(Number(variables[name]) >= 1))
+  if (badCount !== undefined) return unusable(badCount)
+  return OtlpTracer.layerFromConfig({ resource: { serviceVersion: version } }).pipe(
+    Layer.provide([
+      FetchHttpClient.layer,
+      serialization,
+      ConfigProvider.layer(ConfigProvider.fromEnvRecord(variables))
+    ]),
+    Layer.catchCause((cause) => unusable(/OTEL_[A-Z_]+/.exec(Cause.pretty(cause))?.[0]))
+  )
+}
+
+const variablesOf = (
+  endpoint: string | undefined,
+  nodeName: NodeName,
+  environment: Variables
+): Variables => ({
+  ...countDefaults,
+  OTEL_TRACES_EXPORTER: "otlp",
+  ...Object.fromEntries(Object.entries(environment).filter(([, value]) => Boolean(value))),
+  ...(endpoint !== undefined && {
+    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `${endpoint.replace(/\/+$/, "")}/v1/traces`
+  }),
+  // A later attribute replaces an earlier attribute of the same name.
+  OTEL_RESOURCE_ATTRIBUTES: [
+    `service.name=sealog,service.instance.id=${nodeName}`,
+    environment.OTEL_RESOURCE_ATTRIBUTES
+  ]
+    .filter(Boolean)
+    .join(","),
+  // Effect uses this time-out only at shutdown, which a collector must not delay.
+  OTEL_EXPORTER_OTLP_TRACES_TIMEOUT: "1000"
+})
+
+/** The warning omits the value, which can contain a password. */
+const unusable = (name = "an OTEL_… variable"): Layer.Layer<never> =>
+  Layer.effectDiscard(
+    Effect.logWarning(
+      `this node exports no traces: the value of ${name} is not supported. Correct it, and restart the node`
+    )
+  )

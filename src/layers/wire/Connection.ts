@@ -8,6 +8,7 @@
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -23,6 +24,7 @@ import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import * as TraceParent from "../decorators/TraceParent.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Dial from "../socket/Dial.ts"
 import * as IdleTimeout from "../socket/IdleTimeout.ts"
@@ -128,9 +130,10 @@ export const open = Effect.fnUntraced(function* (
   const context = yield* Effect.mapError(Layer.build(Layer.fresh(protocol)), ({ message }) =>
     unreachable(message)
   )
+  const propagating = TraceParent.propagating(Context.get(context, RpcClient.Protocol))
   const rpc = yield* RpcClient.make(SealogApi, { disableTracing: true }).pipe(
     Effect.map((client) => direct.over(client)),
-    Effect.provideContext(context)
+    Effect.provideContext(Context.add(context, RpcClient.Protocol, propagating))
   )
   yield* Deferred.await(connected).pipe((answer) =>
     RunningClock.timeoutOrElse(answer, {

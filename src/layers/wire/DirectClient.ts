@@ -15,6 +15,7 @@ import * as DirectMessage from "../../domain/api/DirectMessage.ts"
 import { FrameCollector } from "../../domain/api/FrameCollector.ts"
 import type * as Operations from "../../domain/api/Operations.ts"
 import { frameBytesMax, type SealogApi } from "../../domain/api/SealogApi.ts"
+import * as TraceParent from "../decorators/TraceParent.ts"
 import * as DirectReader from "./DirectReader.ts"
 import { DirectWatches } from "./DirectWatches.ts"
 
@@ -119,7 +120,9 @@ export class DirectClient {
   ): Served {
     return Effect.withFiber((fiber) => {
       // A direct message has no headers, and a forwarded request needs them.
-      if (this.isOffered && fiber.getRef(RpcClient.CurrentHeaders) === Headers.empty) {
+      const hasHeaders = fiber.getRef(RpcClient.CurrentHeaders) !== Headers.empty
+      // A direct message has no room for the caller's span either.
+      if (this.isOffered && !hasHeaders && TraceParent.current() === undefined) {
         return this.send(requestOf(this.nextId()))
       }
       return Effect.map(throughRpc(), (response) => {

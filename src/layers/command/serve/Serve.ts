@@ -103,9 +103,7 @@ export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
     Effect.logWarning(`${UnknownSettings.sentenceOf(name)}. This node ignores it`)
   )
   return yield* Effect.andThen(logWarnings, run(options, release)).pipe(
-    Effect.provide(
-      otlpEndpoint === undefined ? Layer.empty : TraceExport.layer(otlpEndpoint, nodeName)
-    ),
+    Effect.provide(TraceExport.layer(otlpEndpoint, nodeName, (yield* CommandProcess).env)),
     Effect.provide(certificate),
     Effect.provide(layer),
     Effect.provideService(References.MinimumLogLevel, "All")

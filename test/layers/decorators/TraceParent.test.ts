@@ -1,0 +1,25 @@
+/** A request carries the span of one of its own callers, or no span. */
+
+import * as Effect from "effect/Effect"
+import * as Tracer from "effect/Tracer"
+import { expect, it } from "vitest"
+import * as TraceParent from "../../../src/layers/decorators/TraceParent.ts"
+
+const spanOf = (spanId: string, sampled = true) =>
+  Tracer.externalSpan({ traceId: "1", spanId, sampled })
+const currentId = Effect.sync(() => TraceParent.current()?.spanId)
+
+it("sends no span of the default tracer", () => {
+  expect(Effect.runSync(Effect.withSpan(currentId, "call"))).toBeUndefined()
+})
+
+it("prefers a sampled caller, and never uses the span in which the client was created", () => {
+  const parentOf = (...spans: ReadonlyArray<Tracer.AnySpan | undefined>) =>
+    Effect.suspend(() => TraceParent.ofFrame(spans, currentId)).pipe(
+      Effect.withParentSpan(spanOf("creator")),
+      Effect.runSync
+    )
+  expect(parentOf(undefined, spanOf("a", false), spanOf("b"), spanOf("c"))).toBe("b")
+  expect(parentOf(undefined, spanOf("a", false))).toBe("a")
+  expect(parentOf(undefined)).toBeUndefined()
+})

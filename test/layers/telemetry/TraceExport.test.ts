@@ -1,0 +1,77 @@
+/** The export of spans obeys the standard `OTEL_…` variables. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import * as Tracer from "effect/Tracer"
+import { NodeName } from "../../../src/domain/Ids.ts"
+import * as TraceExport from "../../../src/layers/telemetry/TraceExport.ts"
+import * as TraceCollector from "../../support/TraceCollector.ts"
+
+/** Ends one span, and waits for the collector if the span is to be exported. */
+const exportSpan = Effect.fnUntraced(function* (
+  variables: Record<string, string>,
+  flagPath?: string
+) {
+  const { requests, url } = yield* TraceCollector.start
+  const warnings: Array<string> = []
+  const layer = TraceExport.layer(flagPath && url + flagPath, NodeName.make("n1"), {
+    OTEL_EXPORTER_OTLP_ENDPOINT: url,
+    OTEL_BSP_SCHEDULE_DELAY: "10",
+    ...variables
+  })
+  yield* Effect.gen(function* () {
+    // A body below 1 KiB is never compressed.
+    const { sampled } = yield* Effect.useSpan("x".repeat(1024), Effect.succeed)
+    if (!sampled || (yield* Tracer.Tracer) === Tracer.nativeTracer) return
+    while (requests.length === 0) yield* Effect.sleep(10)
+  }).pipe(
+    Effect.provide(layer),
+    Effect.provide(Logger.layer([Logger.make(({ message }) => warnings.push(String(message)))]))
+  )
+  return { request: requests[0], warnings }
+})
+
+it.live("the flag overrides the variable, and the node names itself", () =>
+  Effect.map(exportSpan({}, "/flag/"), ({ request }) => {
+    expect(request?.path).toBe("/flag/v1/traces")
+    expect(request?.body).toContain('"service.name","value":{"stringValue":"sealog"')
+    expect(request?.body).toContain('"service.instance.id","value":{"stringValue":"n1"')
+  })
+)
+
+it.live.each([
+  ["OTEL_SERVICE_NAME", "shop", /service\.name[^}]+shop/],
+  ["OTEL_RESOURCE_ATTRIBUTES", "zone=a,service.name=shop", /zone.+service\.name[^}]+shop/],
+  ["OTEL_EXPORTER_OTLP_HEADERS", "x-team=a%20b", /"x-team":"a b"/],
+  ["OTEL_EXPORTER_OTLP_COMPRESSION", "gzip", /"content-encoding":"gzip"/],
+  ["OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf", /application\/x-protobuf/]
+] as const)("obeys %s", ([name, value, expected]) =>
+  Effect.map(exportSpan({ [name]: value }), ({ request }) => {
+    expect(JSON.stringify(request)).toMatch(expected)
+  })
+)
+
+it.live.each([
+  ["OTEL_EXPORTER_OTLP_ENDPOINT", ""],
+  ["OTEL_SDK_DISABLED", "true"],
+  ["OTEL_TRACES_EXPORTER", "none"],
+  ["OTEL_TRACES_SAMPLER", "always_off"]
+] as const)("exports nothing with %s", ([name, value]) =>
+  Effect.map(exportSpan({ [name]: value }), (result) => {
+    expect(result).toEqual({ request: undefined, warnings: [] })
+  })
+)
+
+it.live.each([
+  ["OTEL_EXPORTER_OTLP_ENDPOINT", "localhost:4318"],
+  ["OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"],
+  ["OTEL_EXPORTER_OTLP_HEADERS", "authorization=secret%"],
+  ["OTEL_RESOURCE_ATTRIBUTES", "zone=%"],
+  ["OTEL_TRACES_SAMPLER", "xray"],
+  ["OTEL_BSP_SCHEDULE_DELAY", "0"]
+] as const)("warns, without the value, about %s", ([name, value]) =>
+  Effect.map(exportSpan({ [name]: value }), (result) => {
+    expect(result).toEqual({ request: undefined, warnings: [expect.stringContaining(name)] })
+    expect(result.warnings[0]).not.toContain(value)
+  })
+)
