@@ -10,6 +10,12 @@ interface Request {
   readonly body: string
 }
 
+interface Span {
+  readonly name: string
+  readonly traceId: string
+  readonly parentSpanId: string | undefined
+}
+
 export const start = Effect.gen(function* () {
   const requests: Array<Request> = []
   const server = createServer((request, response) => {
@@ -28,7 +34,7 @@ export const start = Effect.gen(function* () {
     ),
     () => Effect.sync(() => server.close().closeAllConnections())
   )
-  const spans = () =>
+  const spans = (): ReadonlyArray<Span> =>
     requests
       .flatMap(({ body }) => (JSON.parse(body) as OtlpTracer.TraceData).resourceSpans)
       .flatMap(({ scopeSpans }) => scopeSpans.flatMap((scope) => scope.spans))
