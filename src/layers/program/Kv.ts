@@ -59,6 +59,7 @@ const bytesOf = (input: Text.TextOrBytes) => Effect.fromResult(Text.bytesOf(inpu
 const stored = (key: Text.TextOrBytes, options: GetOptions | undefined) =>
   KvStore.use((store) => Effect.flatMap(bytesOf(key), (bytes) => store.get(bytes, options)))
 
+/** The errors of every put. */
 type PutFailure = KvWriteFailure | Errors.PutRefusal | Schema.SchemaError
 
 /** Stores a value that the cluster deletes later, as in `Kv.put("token", "ada", { ttl: "90 days" })`. */
@@ -177,6 +178,7 @@ const resolve = <Part>(parts: Parts<Part> | undefined) =>
       >
   )
 
+/** The outcome of a transaction, which can also fail with `E`. */
 type TxnResult<E = never> = Effect.Effect<
   KvTxn,
   | KvReadFailure
