@@ -58,3 +58,17 @@ export const hookedNode = Effect.map(interceptedStore, (node) => ({
   ...node,
   hooked: Context.get(node.context, KvStore)
 }))
+
+/** Runs `effect`, and repeats `tick`, which advances a test clock, until the effect ends. */
+export const whileTicking = Effect.fnUntraced(function* <A, E, R>(
+  effect: Effect.Effect<A, E, R>,
+  tick: Effect.Effect<void>
+) {
+  const fiber = yield* start(effect)
+  for (let ticks = 0; fiber.pollUnsafe() === undefined; ticks++) {
+    if (ticks === 20_000) return yield* Effect.die("the effect does not end")
+    for (let turn = 0; turn < 20; turn++) yield* Effect.yieldNow
+    yield* tick
+  }
+  return yield* Fiber.join(fiber)
+})

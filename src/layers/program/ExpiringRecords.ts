@@ -9,6 +9,10 @@
  * A caller gets its result only after the write is known to be applied. If the outcome of the write is
  * unknown, the whole batch fails and is not retried. So a step is applied at most once.
  *
+ * After conflicts, a process pauses between retries, and also between its next writes of that key. Without
+ * the second pause, the winner would keep the key busy and starve the other processes. Pauses are multiples
+ * of the time that a conflict took, so they suit any network.
+ *
  * Time never runs backwards for a record. A step receives the later of two times: this process's clock, and
  * the time of the record's last write.
  * Proof: `test/layers/program/ExpiringRecords.test.ts`.
@@ -20,9 +24,11 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberSet from "effect/FiberSet"
+import * as Random from "effect/Random"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
+import * as Backoff from "../../domain/Backoff.ts"
 import type { Operation } from "../../domain/kv/Txn.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -62,6 +68,11 @@ export interface Options<S> {
 
 export const attemptsMax = 64
 export const callsMax = 65_536
+
+/** The longest pause before a retry, as a multiple of the time that the conflict took. */
+const retryFactors: Backoff.Pauses = { min: 8, max: 16 }
+/** The longest pause between batches grows by `gain` times the time lost, and decays with each write. */
+const rest = { gain: 8, decay: 0.75 }
 
 const problems = {
   contended: `the update failed ${attemptsMax} times in a row, because other processes kept changing the same key; spread the load over more keys`,
@@ -110,9 +121,13 @@ export const make = Effect.fnUntraced(function* <S extends Expiring>({
     Result.getOrUndefined(codec.decode(bytes))?.state.expiresAtMillis
   yield* Effect.forkScoped(RecordSweep.run(keys.prefix, expiryOf))
 
-  const commit = makeCommit(yield* KvStore, yield* Clock.Clock, codec)
-  const join = yield* makeBatches((key, batch: ReadonlyArray<Call<S>>) =>
-    Effect.flatMap(Effect.fromResult(keys.encode(key)), (bytes) => commit(bytes, batch))
+  // Pauses must leave a call enough time for several attempts.
+  const restMillisMax = Math.min(timeoutMillis / 5, 2_000)
+  const commit = makeCommit(yield* KvStore, yield* Clock.Clock, codec, restMillisMax / 2)
+  const join = yield* makeBatches(
+    (key, batch: ReadonlyArray<Call<S>>) =>
+      Effect.flatMap(Effect.fromResult(keys.encode(key)), (bytes) => commit(bytes, batch)),
+    restMillisMax
   )
   return <A>(key: string, step: Step<S, A>) =>
     RunningClock.timeoutOrElse(join(key, step) as Effect.Effect<A, UpdateFailure>, {
@@ -133,14 +148,26 @@ export function millisOf(option: string, duration: Duration.Input): number {
 const unavailable = (reason: RecordUnavailable["reason"]) =>
   Effect.fail(new RecordUnavailable({ reason }))
 
+const pauseUpTo = (millis: number): Effect.Effect<void> =>
+  Effect.flatMap(Random.next, (random) => Effect.sleep(random * millis))
+
+interface Committed {
+  readonly results: ReadonlyArray<unknown>
+  /** The time that conflicting writes took. The field is absent if the batch changed nothing. */
+  readonly lostMillis?: number
+}
+
 /** Runs the steps of a batch and stores the new state. Returns one result for each call. */
 type Commit<Key, S> = (
   key: Key,
   batch: ReadonlyArray<Call<S>>
-) => Effect.Effect<ReadonlyArray<unknown>, UpdateFailure>
+) => Effect.Effect<Committed, UpdateFailure>
 
 /** Commits one batch at a time for each key. The calls that arrive meanwhile form the next batch. */
-const makeBatches = Effect.fnUntraced(function* <S>(commit: Commit<string, S>) {
+const makeBatches = Effect.fnUntraced(function* <S>(
+  commit: Commit<string, S>,
+  restMillisMax: number
+) {
   const waitingByKey = new Map<string, Array<Call<S>>>()
   const unsettled = new Set<Call<S>>()
   let isClosed = false
@@ -154,15 +181,22 @@ const makeBatches = Effect.fnUntraced(function* <S>(commit: Commit<string, S>) {
   const fork = yield* FiberSet.makeRuntime()
 
   const drain = Effect.fnUntraced(function* (key: string, waiting: Array<Call<S>>) {
+    let restMillis = 0
     while (waiting.length > 0) {
       // Take the batch before `commit` reads the record. If a call could join the batch after that read, the
       // call might miss a write that had finished before the call began.
       const batch = waiting.splice(0)
-      const results = yield* Effect.exit(commit(key, batch))
+      const exit = yield* Effect.exit(commit(key, batch))
       for (const [at, call] of batch.entries()) {
         unsettled.delete(call)
-        call.resume(Exit.map(results, (all) => all[at]))
+        call.resume(Exit.map(exit, ({ results }) => results[at]))
       }
+      const lostMillis = Exit.isSuccess(exit) ? exit.value.lostMillis : undefined
+      restMillis =
+        lostMillis === undefined
+          ? 0
+          : Math.min(rest.decay * restMillis + rest.gain * lostMillis, restMillisMax)
+      if (restMillis >= 1) yield* pauseUpTo(restMillis)
     }
     waitingByKey.delete(key)
   })
@@ -188,25 +222,34 @@ const makeBatches = Effect.fnUntraced(function* <S>(commit: Commit<string, S>) {
 const makeCommit = <S extends Expiring>(
   store: KvStore["Service"],
   clock: Clock.Clock,
-  codec: SchemaBytes.SchemaBytes<Stored<S>>
+  codec: SchemaBytes.SchemaBytes<Stored<S>>,
+  pauseMillisMax: number
 ): Commit<Uint8Array, S> =>
   Effect.fnUntraced(function* (key, batch) {
     let entry = yield* store.get(key)
+    let lostMillis = 0
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const stored = entry && (yield* Effect.fromResult(codec.decode(entry.value)))
       const nowMillis = Math.max(clock.currentTimeMillisUnsafe(), stored?.writtenAtMillis ?? 0)
       const before = unlessExpired(stored?.state, nowMillis)
       const { results, state } = runSteps(batch, before, nowMillis)
-      if (isDeepStrictEqual(state, before)) return results
+      if (isDeepStrictEqual(state, before)) return { results }
       const write: Operation =
         state === undefined
           ? { _tag: "Delete", key }
           : { _tag: "Put", key, value: codec.encode({ writtenAtMillis: nowMillis, state }) }
+      const startMillis = RunningClock.nowMillisUnsafe(clock)
       const { current, succeeded } = yield* KvSwap.attempt(store, entry, write)
-      if (succeeded) return results
-      // Another process wrote first. Retry at once with the value that the failed swap returned. This retry
-      // tends to win: it needs no read, whereas the other process must read before it writes again.
-      entry = current
+      if (succeeded) return { results, lostMillis }
+      const conflictMillis = RunningClock.nowMillisUnsafe(clock) - startMillis
+      lostMillis += conflictMillis
+      const pauseMillis = Math.min(
+        conflictMillis * Backoff.millis(attempt, retryFactors),
+        pauseMillisMax
+      )
+      // Every other retry is immediate. It needs no read, so it can overtake a process that writes nonstop.
+      if (attempt % 2 === 1 || pauseMillis < 1) entry = current
+      else entry = yield* Effect.andThen(pauseUpTo(pauseMillis), () => store.get(key))
     }
     return yield* unavailable("contended")
   })

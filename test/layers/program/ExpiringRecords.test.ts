@@ -5,13 +5,20 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Random from "effect/Random"
 import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import { ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
 import * as ExpiringRecords from "../../../src/layers/program/ExpiringRecords.ts"
 import { start } from "../../support/Fibers.ts"
-import { clockAt, hookedNode, inProgram, watched } from "../../support/LimitPrograms.ts"
+import {
+  clockAt,
+  hookedNode,
+  inProgram,
+  watched,
+  whileTicking
+} from "../../support/LimitPrograms.ts"
 import { text } from "../../support/NodeCalls.ts"
 
 const schema = Schema.Struct({ count: Schema.Int, expiresAtMillis: Schema.Number })
@@ -20,10 +27,10 @@ const setUp = Effect.gen(function* () {
   const node = yield* hookedNode
   const clock = yield* clockAt(0)
   /** Returns a function that counts in a record. By default, the record expires after a second. */
-  const program = (own: Clock.Clock = clock) =>
+  const program = (own: Clock.Clock = clock, store = node.hooked) =>
     inProgram(ExpiringRecords.make({ prefix: "r/", schema }), {
       clock: own,
-      store: node.hooked
+      store
     }).pipe(
       Effect.map(
         (update) =>
@@ -81,6 +88,38 @@ describe("updates", () => {
       expect(yield* Effect.flip(count("a"))).toMatchObject({ reason: "contended" })
       expect(attempts).toBe(ExpiringRecords.attemptsMax)
     })
+  )
+
+  it.effect("of 20 busy programs take at most 4 writes each, and starve no program", () =>
+    Effect.gen(function* () {
+      const { clock, program, store } = yield* setUp
+      const onClock = Effect.provideService(Clock.Clock, clock)
+      let [writeCount, callCount] = [0, 0]
+      const delayed = <A, E>(millis: number, call: Effect.Effect<A, E>) =>
+        Effect.andThen(onClock(Effect.sleep(millis)), call)
+      const slowStore: typeof store = {
+        ...store,
+        get: (key) => delayed(2, store.get(key)),
+        txn: (options) => {
+          writeCount += 1
+          return delayed(5, store.txn(options))
+        }
+      }
+      const callers = (yield* Effect.replicateEffect(program(clock, slowStore), 20)).map(
+        Effect.fnUntraced(function* (count) {
+          const results: Array<number> = []
+          while (callCount++ < 200) results.push(yield* onClock(count("a", 60_000)))
+          return results
+        })
+      )
+      const results = yield* whileTicking(
+        Effect.all(callers, { concurrency: "unbounded" }),
+        clock.adjust(1)
+      )
+      expect(new Set(results.flat()).size).toBe(200)
+      expect(writeCount).toBeLessThanOrEqual(4 * 200)
+      for (const own of results) expect(own.length).toBeGreaterThan(1)
+    }).pipe(Random.withSeed(1))
   )
 
   it.effect("time out even if uninterruptible, and are then left out of their batch", () =>
