@@ -79,4 +79,27 @@ describe("the client", () => {
     expect(node.status).toBe(1)
     expect(node.stderr).toContain("refused: lmdb")
   })
+
+  it("needs Effect's CircuitBreaker only to build its store, as does the main entry", () => {
+    const program = `
+      import { registerHooks } from "node:module"
+      registerHooks({
+        load: (url, context, next) => {
+          if (url.endsWith("/CircuitBreaker.js")) throw new Error("refused: " + url)
+          return next(url, context)
+        }
+      })
+      const Effect = await import("effect/Effect")
+      for (const entry of ["./src/client.ts", "./src/index.ts"]) {
+        const layer = (await import(entry)).SealogCircuitBreakerStore.layer()
+        await Effect.runPromise(Effect.provide(Effect.void, layer)).catch(({ message }) => console.log(message))
+      }`
+    const { status, stderr, stdout } = spawnSync(
+      process.execPath,
+      ["--input-type=module", "--eval", program],
+      { cwd: root, encoding: "utf8", timeout: hangMillis }
+    )
+    expect(status, stderr).toBe(0)
+    expect(stdout).toMatch(/^(SealogCircuitBreakerStore cannot load .*\n){2}$/)
+  })
 })

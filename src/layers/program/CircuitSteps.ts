@@ -8,7 +8,7 @@
  * store.
  */
 import * as Duration from "effect/Duration"
-import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
+import type * as CircuitBreaker from "effect/persistence/CircuitBreaker"
 import * as Schema from "effect/Schema"
 import type { Step } from "./ExpiringRecords.ts"
 
@@ -66,7 +66,7 @@ type Admitted =
 type Recorded = ReturnType<Step<Circuit, CircuitBreaker.Transition | undefined>>
 
 export const admit =
-  (call: Call): Step<Circuit, Admitted> =>
+  (call: Call, { CircuitHalfOpen, CircuitOpen }: typeof CircuitBreaker): Step<Circuit, Admitted> =>
   (stored, nowMillis) => {
     const { key } = call
     const circuit = stored ?? closed(call, nowMillis)
@@ -80,9 +80,9 @@ export const admit =
     }
     if (circuit._tag === "Open" && nowMillis < circuit.untilMillis) {
       const retryAfter = Duration.millis(circuit.untilMillis - nowMillis)
-      return [new CircuitBreaker.CircuitOpen({ key, retryAfter }), circuit]
+      return [new CircuitOpen({ key, retryAfter }), circuit]
     }
-    if (isProbing(circuit, nowMillis)) return [new CircuitBreaker.CircuitHalfOpen({ key }), circuit]
+    if (isProbing(circuit, nowMillis)) return [new CircuitHalfOpen({ key }), circuit]
     const { openings, openMillis } = circuit
     const generation = call.newGeneration
     const transition =

@@ -14,7 +14,7 @@ import { randomInt } from "node:crypto"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
+import type * as CircuitBreaker from "effect/persistence/CircuitBreaker"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as CircuitSteps from "./CircuitSteps.ts"
@@ -39,17 +39,39 @@ export interface Options {
  */
 export const layer = (
   options: Options = {}
-): Layer.Layer<CircuitBreaker.CircuitBreakerStore, never, KvStore> =>
-  Layer.fresh(
-    Layer.effect(CircuitBreaker.CircuitBreakerStore, make(OptionArguments.ofLayer(options)))
+): Layer.Layer<CircuitBreaker.CircuitBreakerStore, never, KvStore> => {
+  const checkedOptions = OptionArguments.ofLayer(options)
+  return Layer.fresh(
+    Layer.unwrap(
+      Effect.map(loadModule, (breakers) =>
+        Layer.effect(breakers.CircuitBreakerStore, make(breakers, checkedOptions))
+      )
+    )
   )
+}
 
-const make = Effect.fnUntraced(function* ({
-  idleTimeToLive = "1 hour",
-  prefix = "circuit-breaker/",
-  probeLease = "10 seconds",
-  timeout
-}: Options) {
+/**
+ * Effect may move or remove this experimental module. It is loaded on first use, so that such a change breaks
+ * only this layer. Proof: `test/package/Client.test.ts`.
+ */
+const loadModule: Effect.Effect<typeof CircuitBreaker> = Effect.promise(() =>
+  import("effect/persistence/CircuitBreaker").catch((cause: unknown) => {
+    throw new Error(
+      "SealogCircuitBreakerStore cannot load effect/persistence/CircuitBreaker; install a version of effect that has this module",
+      { cause }
+    )
+  })
+)
+
+const make = Effect.fnUntraced(function* (
+  breakers: typeof CircuitBreaker,
+  {
+    idleTimeToLive = "1 hour",
+    prefix = "circuit-breaker/",
+    probeLease = "10 seconds",
+    timeout
+  }: Options
+) {
   const idleMillis = ExpiringRecords.millisOf("idleTimeToLive", idleTimeToLive)
   const probeMillis = ExpiringRecords.millisOf("probeLease", probeLease)
   const logFailures = yield* FailureLog.make
@@ -68,7 +90,7 @@ const make = Effect.fnUntraced(function* ({
       // would reuse numbers. A call from an old generation could then appear to be current.
       const newGeneration = randomInt(2 ** 48 - 1)
       const step = stepOf({ key, idleMillis, probeMillis, newGeneration })
-      return Effect.mapError(updateRecord(key, step), storeError)
+      return Effect.mapError(updateRecord(key, step), (cause) => storeError(breakers, cause))
     })
 
   const keepProbing = (key: string, generation: number) =>
@@ -81,10 +103,10 @@ const make = Effect.fnUntraced(function* ({
       Effect.repeat({ while: (isProbe) => isProbe })
     )
 
-  return CircuitBreaker.CircuitBreakerStore.of({
+  return breakers.CircuitBreakerStore.of({
     admit: Effect.fnUntraced(function* (key) {
-      const answer = yield* update(key, CircuitSteps.admit)
-      if ("_tag" in answer) return yield* new CircuitBreaker.CircuitBreakerError({ reason: answer })
+      const answer = yield* update(key, (call) => CircuitSteps.admit(call, breakers))
+      if ("_tag" in answer) return yield* new breakers.CircuitBreakerError({ reason: answer })
       if (answer.probe) yield* Effect.forkScoped(keepProbing(key, answer.generation))
       return answer
     }),
@@ -93,9 +115,9 @@ const make = Effect.fnUntraced(function* ({
   })
 })
 
-const storeError = (cause: ExpiringRecords.UpdateFailure) =>
-  new CircuitBreaker.CircuitBreakerError({
-    reason: new CircuitBreaker.CircuitBreakerStoreError({
+const storeError = (breakers: typeof CircuitBreaker, cause: ExpiringRecords.UpdateFailure) =>
+  new breakers.CircuitBreakerError({
+    reason: new breakers.CircuitBreakerStoreError({
       message: `cannot read or update the state of a circuit breaker: ${cause.message}`,
       cause
     })
