@@ -6,15 +6,20 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Random from "effect/Random"
+import type * as Scope from "effect/Scope"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
 import type { Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { LeaseUnknown } from "../../domain/lease/Errors.ts"
+import { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { keyText } from "../../domain/state/Changes.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
+import type { Leases } from "../../services/requests/Leases.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import type { QueueContention } from "./QueueContention.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
 import { decodeJson, encodeJson, exists, makeEntries, putJson, remove } from "./Records.ts"
 
@@ -31,6 +36,12 @@ export interface Taken {
 interface FreeItem {
   readonly place: Place
   readonly placeKey: Uint8Array
+}
+
+interface Demand {
+  readonly count: number
+  readonly timesMax: number
+  readonly contention: QueueContention
 }
 
 /** The maximum number of items to take in one transaction. Each item needs three operations. */
@@ -139,15 +150,46 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   })
 })
 
+/**
+ * Runs a write under a lease that has room for its keys. Another lease is granted only if all are full, so
+ * the program keeps as many leases as it needed at its busiest time.
+ */
+const makeWithLease = Effect.fnUntraced(function* (ttlMillis: number) {
+  const context = yield* Effect.context<Leases | Scope.Scope>()
+  const makeSlot = Effect.provideContext(HeldLease.makeRenewed({ ttlMillis }), context)
+  const slots = new Set([yield* makeSlot])
+  return Effect.fnUntraced(function* <A, E>(
+    write: (lease: HeldLease.HeldLease) => Effect.Effect<A, E>
+  ) {
+    for (const slot of [...slots]) {
+      const result = yield* Effect.result(write(yield* slot))
+      const isFull = result._tag === "Failure" && result.failure instanceof LeaseFull
+      if (!isFull) return yield* Effect.fromResult(result)
+      // Later writes try the full lease last.
+      slots.delete(slot)
+      slots.add(slot)
+    }
+    const slot = yield* makeSlot
+    slots.add(slot)
+    return yield* write(yield* slot)
+  })
+})
+
 /** Takes up to `count` items. Every taken item reaches `onTaken`, even if the caller is interrupted. */
 export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
   const store = yield* KvStore
-  const currentLease = yield* HeldLease.makeRenewed({ ttlMillis: lockMillis })
+  const nowMillis = yield* RunningClock.now
+  const withLease = yield* makeWithLease(lockMillis)
   const findFree = yield* makeFindFree(keys)
 
   /** Takes all of the items atomically. Takes nothing if another program has already taken any of them. */
-  const take = Effect.fnUntraced(function* (queue: string, free: ReadonlyArray<FreeItem>) {
-    const lease = yield* currentLease
+  const take = Effect.fnUntraced(function* (
+    queue: string,
+    free: ReadonlyArray<FreeItem>,
+    lease: HeldLease.HeldLease
+  ) {
+    // A grant that waited through an outage returns a lost lease. Using it would waste an attempt.
+    if (lease.isLost()) return []
     const places = free.map(({ place }) => ({ ...place, attempts: place.attempts + 1 }))
     const marks = places.map(({ itemName }) => keys.taken(queue, itemName))
     const transaction = store.txn({
@@ -161,7 +203,7 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
     })
     // A transaction with an unknown outcome might still take the items. Give up the lease to free the items.
     const { results, revision, succeeded } = yield* Effect.tapError(transaction, (failure) =>
-      FailureMeaning.isOutcomeUnknown(failure) || failure instanceof LeaseUnknown
+      FailureMeaning.of(failure).write !== "none" || failure instanceof LeaseUnknown
         ? lease.giveUp
         : Effect.void
     )
@@ -176,16 +218,28 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
 
   return Effect.fnUntraced(function* (
     queue: string,
-    { count, timesMax }: { readonly count: number; readonly timesMax: number },
+    { contention, count: waitingCount, timesMax }: Demand,
     onTaken: (items: ReadonlyArray<Taken>) => void
   ) {
-    const scan = yield* findFree(queue, timesMax, Math.min(count, batchItemsMax))
-    if (scan.free.length === 0) return scan
-    yield* take(queue, scan.free).pipe(
-      Effect.catchTag("TxnReadTooLarge", () => take(queue, scan.free.slice(0, largeBatchItemsMax))),
-      Effect.map(onTaken),
+    const count = Math.min(waitingCount, batchItemsMax)
+    const windowItems = contention.windowOf(count)
+    const startMillis = nowMillis()
+    const scan = yield* findFree(queue, timesMax, windowItems)
+    const result = { ...scan, isScarce: scan.free.length < windowItems }
+    if (scan.free.length === 0) return result
+    const batch = contention.pick(scan.free, { count, random: yield* Random.next })
+    yield* withLease((lease) =>
+      Effect.catchTag(take(queue, batch, lease), "TxnReadTooLarge", () =>
+        take(queue, batch.slice(0, largeBatchItemsMax), lease)
+      )
+    ).pipe(
+      Effect.map((items) => {
+        if (items.length > 0) contention.recordWin()
+        else contention.recordLoss(nowMillis() - startMillis)
+        return onTaken(items)
+      }),
       Effect.uninterruptible
     )
-    return scan
+    return result
   })
 })

@@ -14,9 +14,12 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as PersistedQueue from "effect/persistence/PersistedQueue"
+import * as Random from "effect/Random"
 import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import * as Backoff from "../../domain/Backoff.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
@@ -24,6 +27,7 @@ import type { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as FailureLog from "../program/FailureLog.ts"
+import { QueueContention } from "./QueueContention.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
 import * as QueueRecords from "./QueueRecords.ts"
 import type { Taken } from "./QueueTaking.ts"
@@ -225,9 +229,38 @@ const makeAwaitChange = Effect.fnUntraced(function* (keys: Keys) {
   }
 })
 
+const outagePauses: Backoff.Pauses = { min: 100, max: 5_000 }
+
+/** These failures end a single call. A later call can succeed without any change to the program. */
+const outageTags: ReadonlySet<string> = new Set<FailureMeaning.Tag>([
+  "LeaseUnknown",
+  "SequenceForgotten",
+  "SessionUnknown",
+  "SpaceLow",
+  "TooManySessions"
+])
+
+/** Retries during an outage, for as long as the consumer waits. Effect's SQL and Redis stores do the same. */
+const makeOutlastOutage = Effect.map(FailureLog.make, (logFailures) =>
+  Effect.fnUntraced(function* <E extends { readonly _tag: string }>(step: Effect.Effect<void, E>) {
+    for (let retries = 0; ; retries++) {
+      const result = yield* Effect.result(step)
+      if (result._tag === "Success") return
+      const { failure } = result
+      const isOutage = FailureMeaning.isTemporary(failure) || outageTags.has(failure._tag)
+      if (!isOutage) return yield* Effect.fail(failure)
+      yield* Effect.ignore(logFailures("take a queue item yet", Effect.fail(failure)))
+      yield* Effect.sleep(
+        Backoff.millis(retries, outagePauses) * (yield* Random.nextBetween(0.5, 1))
+      )
+    }
+  })
+)
+
 /** The local consumers that wait on one queue. One consumer at a time fetches items for all of them. */
 interface Line {
   readonly turn: Semaphore.Semaphore
+  readonly contention: QueueContention
   waiting: number
   /** Items that have been taken from the store, but not yet handed to a consumer. */
   readonly items: Array<Taken>
@@ -238,19 +271,32 @@ const makeTake = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
   const takeSome = yield* QueueTaking.make(keys, lockMillis)
   const giveBack = yield* makeGiveBack(keys)
   const awaitChange = yield* makeAwaitChange(keys)
+  const outlastOutage = yield* makeOutlastOutage
   const lines = new Map<string, Line>()
   const lineOf = (queue: string) => {
-    const line = lines.get(queue) ?? { turn: Semaphore.makeUnsafe(1), waiting: 0, items: [] }
+    const line = lines.get(queue) ?? {
+      turn: Semaphore.makeUnsafe(1),
+      contention: new QueueContention(),
+      waiting: 0,
+      items: []
+    }
     lines.set(queue, line)
     return line
   }
+  /** Fetches items, or waits until another try is worthwhile. */
+  const fetchOrWait = Effect.fnUntraced(function* (line: Line, { maxAttempts, name }: TakeOptions) {
+    const { contention } = line
+    const demand = { contention, count: line.waiting, timesMax: maxAttempts }
+    const scan = yield* takeSome(name, demand, (items) => line.items.push(...items))
+    if (line.items.length > 0 || !scan.isScarce) return
+    if (scan.free.length === 0) yield* awaitChange(name, scan.revision, scan.millis)
+    // A new item wakes every idle program at once.
+    const pauseMillis = contention.pauseMillis(yield* Random.next)
+    if (pauseMillis > 0) yield* Effect.sleep(pauseMillis)
+  })
   /** Fetches items until at least one is available. */
-  const fill = Effect.fnUntraced(function* (line: Line, { maxAttempts, name }: TakeOptions) {
-    while (line.items.length === 0) {
-      const demand = { count: line.waiting, timesMax: maxAttempts }
-      const scan = yield* takeSome(name, demand, (items) => line.items.push(...items))
-      if (scan.free.length === 0) yield* awaitChange(name, scan.revision, scan.millis)
-    }
+  const fill = Effect.fnUntraced(function* (line: Line, options: TakeOptions) {
+    while (line.items.length === 0) yield* outlastOutage(fetchOrWait(line, options))
   })
 
   return Effect.fnUntraced(function* (options: TakeOptions) {
