@@ -15,6 +15,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { createInterface } from "node:readline"
 import * as RawFiles from "./RawFiles.ts"
+import * as StepCounts from "./StepCounts.ts"
 
 const names = ["n1", "n2", "n3"]
 const directory = mkdtempSync(join(tmpdir(), "workflow-"))
@@ -25,6 +26,8 @@ const interruptedSteps = new Set<string>()
 const steps = ["payment", "pause", "packing", "approval", "dispatch"]
 /** The index of the furthest step that has begun. The results of all earlier steps are stored. */
 let furthest = 0
+const lines: Array<string> = []
+/** The steps that ran again although their result was stored. This must never happen. */
 const repeatedSteps = new Set<string>()
 const finishedSteps = new Set<string>()
 const results = new Map<string, string>()
@@ -36,13 +39,15 @@ function start(name: string) {
     env,
     stdio: ["pipe", "pipe", "inherit"]
   })
-  runner.once("exit", (code) => onExit(name, code))
+  // Unlike "exit", "close" comes after the last line, so every line is counted.
+  runner.once("close", (code) => onExit(name, code))
   runners.set(name, runner)
   createInterface(runner.stdout!).on("line", (line) => onLine(name, line))
 }
 
 function onLine(name: string, line: string) {
   console.log(line)
+  lines.push(line)
   const [, step = ""] = / begins (\w+)$/.exec(line) ?? []
   const at = steps.indexOf(step)
   furthest = Math.max(furthest, at)
@@ -74,12 +79,14 @@ function onExit(name: string, code: number | null) {
   if (runners.size > 0) return
   const inSealog = RawFiles.search(directory, token)
   rmSync(directory, { recursive: true })
-  const isRight =
-    finishedSteps.size === 3 && repeatedSteps.size === 0 && new Set(results.values()).size === 1
-  console.log(
-    isRight ? "all steps are done, and none was repeated" : `repeated: ${[...repeatedSteps].join()}`
-  )
-  if (!isRight) process.exitCode = 1
+  const isDone =
+    finishedSteps.size === 3 &&
+    results.size === names.length &&
+    new Set(results.values()).size === 1
+  for (const line of StepCounts.report(lines)) console.log(line)
+  for (const step of repeatedSteps) console.log(`${step} ran again after its result was stored`)
+  console.log(isDone ? "all steps are done" : "the processes did not all receive the same result")
+  if (!isDone || repeatedSteps.size > 0) process.exitCode = 1
   else compare(inSealog)
 }
 

@@ -1,6 +1,8 @@
 /** Runs the multi-process and server examples as their header comments describe. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as StepCounts from "../../examples/workflow/StepCounts.ts"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import { heldAddress } from "../support/Ports.ts"
@@ -54,8 +56,9 @@ describe.concurrent("an example", () => {
     const lines = await run("workflow/main.ts", ...ports.map(String))
     const killed = lines.flatMap((line) => / is killed in its (\w+),/.exec(line)?.[1] ?? [])
     expect(killed).toEqual(["payment", "pause", "packing", "approval", "dispatch"])
-    expect(lines.slice(-4)).toEqual([
-      "all steps are done, and none was repeated",
+    expect(lines.slice(-8)).toEqual([
+      ...StepCounts.report(lines),
+      "all steps are done",
       "the payload has a secret token; the raw files are searched for it",
       "Effect's SQL storage: found in cluster.sqlite",
       expect.stringMatching(/^Sealog: not found in [1-9]\d+ files$/)

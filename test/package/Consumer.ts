@@ -187,7 +187,7 @@ export const examples: Readonly<Record<string, RegExp>> = {
   limits: /^\d+ calls passed; the limit of 30 held$/m,
   nightly: /^2027-01-03: paid 1 time, ada has 10303$/m,
   "own-parts": /^every entry above \d+ is sealed; 200 writes, none lost$/m,
-  workflow: /^all steps are done, and none was repeated$/m
+  workflow: /^all steps are done$/m
 }
 
 /** Those of the package that is installed there. */
