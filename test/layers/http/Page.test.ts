@@ -142,6 +142,25 @@ describe("the page", () => {
     }).pipe(Effect.scoped)
   )
 
+  it.live("says only what it knows about encryption, and nothing before a sign-in", () =>
+    Effect.gen(function* () {
+      const nodes = [member("n1", { role: "Leader", phase: 0, keys: [] })]
+      const { page, tell } = yield* opened(state({ areNamesSealed: false, nodes, phase: 0 }))
+      const noKeys = page.getByText("no data keys until encryption is enabled")
+      const button = page.getByRole("button", { name: "Encrypt everything…" })
+      yield* Effect.promise(() => Promise.all([noKeys.waitFor(), button.waitFor()]))
+      yield* tell(state({ areNamesSealed: true, isEncrypted: true }))
+      yield* Effect.promise(async () => {
+        await page.getByText("Key names sealed ✓").waitFor()
+        assert.isFalse(await button.isVisible())
+        await page.evaluate("localStorage.clear()")
+        await page.reload()
+        await page.locator("#health.bad").waitFor()
+        assert.isFalse(await noKeys.isVisible())
+      })
+    }).pipe(Effect.scoped)
+  )
+
   it.live("says how old it is when nothing new comes", () =>
     Effect.gen(function* () {
       const { page, tell } = yield* opened(state())
