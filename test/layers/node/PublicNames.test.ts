@@ -81,6 +81,7 @@ it("every argument has a name", () => {
     readonly get: [key: Uint8Array, options?: Public.KvReadOptions | undefined]
     readonly range: [options: Public.KvRangeOptions]
     readonly txn: [options: Public.KvTxnOptions & Public.KvWriteOptions]
+    readonly txnExpiring: [options: Public.KvExpiringTxnOptions]
     readonly openSession: [sessionId: Public.SessionId]
     readonly closeSession: [sessionId: Public.SessionId]
   }
