@@ -43,7 +43,7 @@ export class ExportWriteFailure extends Data.TaggedError("ExportWriteFailure")<{
 }
 
 /** The header announced an export without deadlines, and then a key had one. */
-class ExportOvertaken extends Data.TaggedError("ExportOvertaken") {
+export class ExportOvertaken extends Data.TaggedError("ExportOvertaken") {
   override get message() {
     return "the export is incomplete: the store got its first key with a deadline meanwhile; export again"
   }

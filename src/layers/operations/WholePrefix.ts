@@ -16,7 +16,7 @@ const problems = {
   changing: "the node did not serve its keys at one revision; try again"
 } as const
 
-class PrefixNotRead extends Data.TaggedError("PrefixNotRead")<{
+export class PrefixNotRead extends Data.TaggedError("PrefixNotRead")<{
   readonly reason: keyof typeof problems
 }> {
   override get message(): string {

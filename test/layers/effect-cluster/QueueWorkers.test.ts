@@ -94,7 +94,7 @@ it.effect("a program holds more items than fit under one lease", () =>
     })
     assert.deepStrictEqual((yield* takes).toSorted(), ids.toSorted())
     const span = { _tag: "Prefix", prefix: Buffer.from("queue/taken/") } as const
-    const { entries } = yield* store.range({ span, limit: 2_000, withLease: true })
+    const { entries } = yield* store.range({ span, limit: 2_000, withExpiry: true })
     assert.lengthOf(entries, ids.length)
     assert.strictEqual(new Set(entries.map(({ lease }) => lease)).size, 2)
   })
