@@ -1,5 +1,5 @@
 /**
- * `npm run -s simulate`: runs simulated clusters, in one of five modes.
+ * `npm run -s simulate`: runs simulated clusters, in one of six modes.
  *
  * - `--seeds N --seed S [--nodes 3|5] [--bug NAME] [--workers W] [--resume FILE]` runs the seeds S … S+N−1,
  *   each of them twice.
@@ -8,6 +8,7 @@
  *   named bug. With `--trial`, it checks whether a new seed catches the bug and records nothing.
  * - `--operators [--seeds N] --seed S [--bug NAME] [--workers W]` runs the shipped procedures under faults.
  * - `--damage`, with the same options, damages disks, which the members must find and repair.
+ * - `--expiry`, with the same options, lets keys expire under wrong clocks.
  *
  * A failing seed prints its violation, the command that replays it, and the fewest faults that still cause
  * that violation. Except with `--planted`, the last line is `seeds N, violations N, replay mismatches N,

@@ -17,6 +17,7 @@ const usual: ReadonlyArray<string> = [
   "test/*.test.ts",
   "test/{domain,known-bugs,layers,scripts}/**/*.test.ts",
   "test/simulation/{Deadlines,SomeSeeds,damage/Damage,invariants/*,operators/OperationClaims}.test.ts",
+  "test/simulation/expiry/Expiry.test.ts",
   "test/nemesis/{OneEpisode,export/Export}.test.ts",
   "test/security/StolenDirectory.test.ts",
   "test/examples/Cutover.test.ts",

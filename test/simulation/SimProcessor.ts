@@ -18,7 +18,9 @@ export class SimProcessor
   readonly executionMode = "async" as const
   readonly currentTimeMillis = Effect.sync(() => this.currentTimeMillisUnsafe())
   readonly currentTimeNanos = Effect.sync(() => this.currentTimeNanosUnsafe())
-  readonly monotonicTimeNanos = Effect.sync(() => this.currentTimeNanosUnsafe())
+  readonly monotonicTimeNanos = Effect.sync(() => this.monotonicTimeNanosUnsafe())
+  /** How far the wall clock is ahead of the monotonic clock. */
+  wallOffsetMillis = 0
   private readonly sim: Sim
   /** Called after each of its turns. */
   private readonly afterTurn: () => void
@@ -49,7 +51,7 @@ export class SimProcessor
 
   /** Sets the clock's rate, in seconds per simulated second. */
   drift(rate: number): void {
-    this.origin = { own: this.currentTimeMillisUnsafe(), simulated: this.simulatedMillis }
+    this.origin = { own: this.monotonicMillis, simulated: this.simulatedMillis }
     this.rate = rate
   }
 
@@ -99,6 +101,10 @@ export class SimProcessor
   }
 
   currentTimeMillisUnsafe(): number {
+    return this.monotonicMillis + this.wallOffsetMillis
+  }
+
+  private get monotonicMillis(): number {
     const { own, simulated } = this.origin
     return own + (this.simulatedMillis - simulated) * this.rate
   }
@@ -108,7 +114,7 @@ export class SimProcessor
   }
 
   monotonicTimeNanosUnsafe(): bigint {
-    return this.currentTimeNanosUnsafe()
+    return BigInt(Math.round(this.monotonicMillis * 1e6))
   }
 
   sleep(duration: Duration.Duration): Effect.Effect<void> {

@@ -59,9 +59,10 @@ function readOrThrow({ activeKey, groupId, stored }: Options): Result.Result<Con
     }
   }
   for (const { key, value } of rows.get("kv")!) {
-    const { createRevision, lease } = Result.getOrThrow(Value.decode(value))
+    const { createRevision, expiresAt, lease } = Result.getOrThrow(Value.decode(value))
     if (
-      file.reader.createRevisionOf?.(key) !== (lease === undefined ? createRevision : undefined)
+      file.reader.createRevisionOf?.(key) !==
+      ((lease ?? expiresAt) === undefined ? createRevision : undefined)
     ) {
       return Result.fail("a name and its row disagree about the revision that created the key")
     }

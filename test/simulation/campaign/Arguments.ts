@@ -26,6 +26,7 @@ export const flags = {
   planted: isSet("planted"),
   operators: isSet("operators"),
   damage: isSet("damage"),
+  expiry: isSet("expiry"),
   trial: isSet("trial"),
   bug: text("bug")
 }
@@ -38,11 +39,12 @@ export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>):
   if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
   const seeds = values.seeds === undefined ? undefined : wholeNumber("seeds", values.seeds, 1)
   const workers = wholeNumber("workers", values.workers ?? "1", 1)
-  if (values.operators || values.damage) {
-    const mode = values.operators ? "operators" : "damage"
-    const isBoth = values.operators && values.damage
+  const [mode, otherMode] = (["operators", "damage", "expiry"] as const).filter(
+    (name) => values[name]
+  )
+  if (mode !== undefined) {
     if (
-      isBoth ||
+      otherMode !== undefined ||
       nodes !== 3 ||
       values.planted ||
       values.trial ||

@@ -1,14 +1,17 @@
-/** Runs many seeds with operators or with damage, or tells the story of one. Proof: `Operators.test.ts`. */
+/**
+ * Runs many seeds with operators, damage or expiry, or tells the story of one. Proof: `Operators.test.ts`.
+ */
 import { join } from "node:path"
 import { pathToFileURL } from "node:url"
 import { LivingThread } from "../campaign/LivingThread.ts"
 import { findingsOf } from "../campaign/SimulateThread.ts"
 import * as PlantedDamageBugs from "../damage/PlantedDamageBugs.ts"
+import * as PlantedExpiryBugs from "../expiry/PlantedExpiryBugs.ts"
 import type { Finding } from "./OperatorWorker.ts"
 import * as PlantedFaults from "./PlantedFaults.ts"
 import { tasks } from "./Tasks.ts"
 
-export type Mode = "operators" | "damage"
+export type Mode = "operators" | "damage" | "expiry"
 
 export interface Options {
   readonly mode: Mode
@@ -22,7 +25,11 @@ export interface Options {
 const seedsPerBatch = 50
 
 export function threadOf(bug?: string, mode: Mode = "operators"): LivingThread<number, Finding> {
-  const { all } = mode === "damage" ? PlantedDamageBugs : PlantedFaults
+  const { all } = {
+    operators: PlantedFaults,
+    damage: PlantedDamageBugs,
+    expiry: PlantedExpiryBugs
+  }[mode]
   const edits = bug === undefined ? [] : all[bug]?.edits
   if (edits === undefined) throw new Error(`--bug must be one of ${Object.keys(all).join(", ")}`)
   return new LivingThread(pathToFileURL(join(import.meta.dirname, "OperatorWorker.ts")), {
@@ -68,7 +75,7 @@ export async function run({ bug, mode, seed, seeds, workers }: Options): Promise
   }
   const aimedCount = [...reached.keys()].filter((what) => what.includes(" at ")).length
   const names =
-    mode === "damage"
+    mode !== "operators"
       ? [...reached.keys()].filter((what) => !/ at \w*entry$/i.test(what)).sort()
       : [
           ...Object.keys(tasks),

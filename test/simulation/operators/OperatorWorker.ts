@@ -24,9 +24,12 @@ registerHooks({
     return module
   }
 })
-const { simulate } = await (workerData.mode === "damage"
-  ? import("../damage/DamageRun.ts")
-  : import("./OperatorRun.ts"))
+const runs = {
+  operators: () => import("./OperatorRun.ts"),
+  damage: () => import("../damage/DamageRun.ts"),
+  expiry: () => import("../expiry/ExpiryRun.ts")
+}
+const { simulate } = await runs[workerData.mode as keyof typeof runs]()
 for (const { file, from } of edits)
   throw new Error(`cannot plant the fault: ${file} lacks "${from}"`)
 

@@ -1,0 +1,39 @@
+/** Bugs in the expiry of keys, planted as in `PlantedFaults`. Proof: `PlantedExpiryBugs.test.ts`. */
+import type { Edit, PlantedFault } from "../operators/PlantedFaults.ts"
+
+const edit = (file: string, from: string, to: string): Edit => ({ file: `${file}.ts`, from, to })
+const store = "domain/apply/SealedValueStore"
+
+/** Nearly every seed finds each of them, so no seed is recorded. */
+export const all: Readonly<Record<string, Omit<PlantedFault, "seed">>> = {
+  leaderTrustsOwnClock: {
+    edits: [
+      edit("layers/expiry/ClusterClock", "voters.length === 1 && voters[0] === self", "true")
+    ],
+    violation: /^(early|deadline):/
+  },
+  overwriteLeavesRow: {
+    edits: [edit(store, "moveDeadline(key, before?.expiresAt,", "moveDeadline(key, undefined,")],
+    violation: /^index:/
+  },
+  rewriteDropsDeadline: {
+    edits: [edit(store, "seal({ ...header,", "seal({ ...header, expiresAt: undefined,")],
+    violation: /^index:/
+  },
+  applyReadsClock: {
+    edits: [
+      edit(store, "\nimport ", '\nimport { Clock } from "effect/Clock"\nimport '),
+      edit(store, "\nimport ", '\nimport { getCurrent } from "effect/Fiber"\nimport '),
+      edit(
+        store,
+        "const isDue =",
+        "if (getCurrent().getRef(Clock).currentTimeMillisUnsafe() < deadline.expiresAt) return false\nconst isDue ="
+      )
+    ],
+    violation: /^I6:/
+  },
+  noOverdueCheck: {
+    edits: [edit("layers/expiry/KeyExpiryLive", "wakeIf(isPossible &&", "wakeIf(false &&")],
+    violation: /^overdue:/
+  }
+}
