@@ -64,7 +64,10 @@ export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>
 ) {
   override get message() {
     if (this.keyOption === "expiresAt") {
-      return "expiresAt must be a whole number of milliseconds since 1970, at most 20 years from now"
+      return "expiresAt must be a whole number of milliseconds (not seconds) since 1970, at most 20 years before or after now"
+    }
+    if (this.keyOption === "ttl" && Number.isNaN(this.ttlMillis)) {
+      return 'the ttl of a key must be a number of milliseconds, or a duration such as "90 days"'
     }
     return `the ttl of a ${this.keyOption === undefined ? "lease" : "key"} must be ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds, ${Number.isNaN(this.ttlMillis) ? "but this ttl is not a duration" : `not ${this.ttlMillis / 1_000}`}`
   }

@@ -247,7 +247,9 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
     find,
     getText: async (key, input) => (await find(key, input))?.value,
     entries: (prefix) => Stream.toAsyncIterable(Stream.provideContext(Kv.entries(prefix), context)),
-    range: async (input) => {
+    range: async (input, ...others: ReadonlyArray<GetOptions | undefined>) => {
+      if (others[0]?.withExpiry)
+        throw OptionArguments.refusal("range takes all its options in one object")
       const call = OptionArguments.of("range", input, OptionArguments.promiseRange)
       const { continuation, limit = Limits.rangeEntriesMax } = call
       return run(

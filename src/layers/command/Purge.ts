@@ -22,7 +22,7 @@ const titles = {
 const progressTexts: Record<Purge.Progress["activity"], (count: number) => string> = {
   grace: (count) => `waiting ${count} s for retries and watchers`,
   results: (count) => `dropping the results that are kept for retries; sessions left: ${count}`,
-  history: (count) => `dropping the watch history; revisions left: ${count}`,
+  history: (count) => `dropping the watch history; revisions left: at most ${count}`,
   rewrite: (count) => `waiting for the running rewrite; rows left: about ${count}`
 }
 

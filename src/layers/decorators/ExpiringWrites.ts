@@ -44,8 +44,16 @@ export function expiryOf(options: LifetimeOptions | undefined): ExpiringPut["exp
     throw OptionArguments.refusal("a put takes only one of `ttl`, `expiresAt` and `lease`")
   }
   if (isAbsent(ttl)) return { expiresAt: expiresAt! }
+  // Effect would read NaN, or an unknown unit in an object, as no time at all.
+  if (Number.isNaN(ttl) || hasUnknownUnit(ttl)) return { ttlMillis: Number.NaN }
   const millis = Option.map(Duration.fromInput(ttl), Duration.toMillis)
   return { ttlMillis: Math.ceil(Option.getOrElse(millis, () => Number.NaN)) }
+}
+
+function hasUnknownUnit(ttl: Duration.Input): boolean {
+  if (typeof ttl !== "object" || Array.isArray(ttl) || Duration.isDuration(ttl)) return false
+  const units = Object.keys(ttl)
+  return units.length === 0 || units.some((unit) => Duration.toMillis({ [unit]: 1 }) === 0)
 }
 
 export function putOf(key: Uint8Array, value: Uint8Array, options: LifetimeOptions): AnyOperation {

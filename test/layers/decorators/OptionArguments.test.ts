@@ -192,6 +192,7 @@ describe("the promise client, called without types", () => {
         [wrong.put, (input) => client.put("a", "x", input)],
         [wrong.delete, (input) => client.delete("a", input)],
         [wrong.get, (input) => client.get("a", input)],
+        [[{ withExpiry: true }], (input) => Reflect.apply(client.range, client, [{}, input])],
         [wrong.txn, client.txn],
         [["\ud800", 7], client.get],
         [[...selections, 10, { key: "a" }, { offset: 1 }, { revision: 1 }], client.range],

@@ -264,3 +264,15 @@ it.effect("the quota refuses an expiring put, and keys expire on a full disk", (
     expect((yield* Effect.flip(put("b")))._tag).toBe("SpaceLow")
   }).pipe(inTime, memory(disk, { storeBytesMax: 100_000 }))
 })
+
+it.effect("a ttl that is not a duration is refused", () =>
+  Effect.gen(function* () {
+    for (const ttl of [Number.NaN, "90d", {}, { day: 1, seconds: 5 }]) {
+      expect((yield* Effect.flip(Kv.put("a", "v", { ttl: ttl as never }))).message).toContain(
+        '"90 days"'
+      )
+    }
+    yield* Kv.put("a", "v", { ttl: { hours: 1, seconds: 5 } })
+    expect(yield* find("a")).toMatchObject({ revision: 1, expiresAt: hour + 5_000 })
+  }).pipe(memory())
+)
