@@ -33,6 +33,7 @@ const turns: ReadonlyArray<() => Turn> = [
   () => ["nemesis", "--episodes", "1", "--cutover"],
   () => ["simulate", "--operators", "--seeds", "60", ...workers],
   () => ["simulate", "--damage", "--seeds", "60", ...workers],
+  () => ["simulate", "--expiry", "--seeds", "10", ...workers],
   () => ["fuzz", "--inputs", "500000"],
   () => [
     "simulate",

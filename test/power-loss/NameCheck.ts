@@ -10,6 +10,8 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { SidecarState } from "../../src/domain/encryption/SidecarState.ts"
 import * as Level from "../../src/domain/level/Level.ts"
+import type { StoredReader } from "../../src/domain/names/StoredRows.ts"
+import * as FormatVersion from "../../src/domain/state/FormatVersion.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
@@ -25,6 +27,18 @@ interface Image {
   readonly sidecar: SidecarState
   /** The state at the image's applied index. */
   readonly expected: Expected
+}
+
+/** A snapshot has verified and removed the checksums of its rows, so the format must not announce them. */
+function withoutChecksums({ get, range }: StoredReader): StoredReader {
+  const version = FormatVersion.stateVersionOf({ hasChecksums: false, isSealed: true })
+  return {
+    range,
+    get: (table, key, bytesMax) =>
+      table === "meta" && Buffer.compare(key, FormatVersion.key) === 0
+        ? FormatVersion.encode("state", groupId, version)
+        : get(table, key, bytesMax)
+  }
 }
 
 /** Returns the form of the file, or a sentence that says what is wrong. */
@@ -46,7 +60,7 @@ export const check = Effect.fnUntraced(function* ({ directory, expected, sidecar
     return Result.fail(isSealed ? "a sealed file shows a name" : "a plaintext file shows no name")
   }
   if (!isSealed) return Result.succeed<Form>("plaintext")
-  const { stored } = yield* store.snapshot
+  const stored = withoutChecksums((yield* store.snapshot).stored)
   const activeKey = keysOf(sidecar)(sidecar.active.storage)!
   return Result.map(
     WholeSealedFile.read({ groupId, stored, activeKey }),
