@@ -31,6 +31,7 @@ const started = Effect.fnUntraced(function* (environment: Readonly<Record<string
     ),
     (child) =>
       Effect.callback<void>((resume) => {
+        if ((child.exitCode ?? child.signalCode) !== null) return resume(Effect.void)
         child.once("exit", () => resume(Effect.void))
         child.kill("SIGINT")
       })
@@ -38,7 +39,8 @@ const started = Effect.fnUntraced(function* (environment: Readonly<Record<string
   const lines = createInterface(running.stdout)[Symbol.asyncIterator]()
   const address = Effect.promise(async () => {
     for (;;) {
-      const { value } = await lines.next()
+      const { done, value } = await lines.next()
+      if (done) throw new Error("npm start has ended without printing the address of the page")
       const [found] = /http:\S+\/open\/\S+/.exec(value ?? "") ?? []
       if (found !== undefined) return found
     }

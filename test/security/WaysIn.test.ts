@@ -124,7 +124,7 @@ const requiredRoles: Readonly<Partial<Record<Tag, Role | "call" | "members" | "o
   ...{ MemberList: "metrics", StatusSurvey: "metrics", CatchUp: "metrics", SnapshotSave: "backup" },
   ...{ KvGet: "read", KvRange: "read", Watch: "read", WatchKeep: "read" },
   ...{ KvCloseSession: "write", KvDelete: "write", KvOpenSession: "write", KvPut: "write" },
-  ...{ KvTxn: "write", LeaseGrant: "write", LeaseList: "write" },
+  ...{ KvTxn: "write", KvTxnExpiring: "write", LeaseGrant: "write", LeaseList: "write" },
   ...{ KvGetAll: "call", KvWriteAll: "call", AccessOpen: "operator", MemberAccept: "operator" },
   ...{ ReplicaPropose: "members", ReplicaProposeOnce: "members" },
   ...{ ReplicaOpenSession: "members", ReplicaCloseSession: "members", ReplicaRead: "members" }
@@ -263,7 +263,15 @@ describe("every operation", () => {
       const { asClient, grant } = yield* startServer
       grant("own", 1, "write", "own/")
       grant("other", 2, "write", "other/")
-      const keyOperations = ["KvDelete", "KvGet", "KvPut", "KvRange", "KvTxn", "Watch"]
+      const keyOperations = [
+        "KvTxnExpiring",
+        "KvDelete",
+        "KvGet",
+        "KvPut",
+        "KvRange",
+        "KvTxn",
+        "Watch"
+      ]
       const all = where((tag) => mayClient("write", tag))
       assert.deepStrictEqual(yield* allowed(yield* asClient(1)), all)
       assert.deepStrictEqual(

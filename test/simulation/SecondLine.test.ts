@@ -37,11 +37,11 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   snapshotLeavesFlag: { ...all, seeds: [25] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [45] },
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [5] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
   intakeBeforeNoop: { ...some, seeds: [33] },
-  proposalNotBoundToTerm: { ...some, seeds: [2] },
-  drainNotAwaited: { ...some, seeds: [10] },
+  proposalNotBoundToTerm: { ...some, seeds: [1] },
+  drainNotAwaited: { ...some, seeds: [6] },
   barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
   barrierOpensOnTimeOut: { ...some, seeds: [3] }
 }

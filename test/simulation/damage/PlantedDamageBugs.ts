@@ -15,7 +15,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   checksumOmitsKey: {
     edits: [edit("domain/names/RowChecksum", "input.set(key, 5)", "input.fill(0, 5)")],
     violation: /^(I6|I10):/,
-    seed: 200
+    seed: 275
   },
   limitsCountChecksums: {
     edits: [
@@ -48,7 +48,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       )
     ],
     violation: /^(falseAlarm|halt):/,
-    seed: 242
+    seed: 317
   },
   silenceAgrees: {
     edits: [edit("layers/integrity/IntegrityLive", ': "notChecked"', ': "clean"')],
@@ -83,7 +83,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   machineSwallowsDamage: {
     edits: [edit("domain/apply/SealedValueStore", "this.damage ??= error", "void error")],
     violation: /^(I6|I10):|mark differs$/,
-    seed: 552
+    seed: 612
   },
   unwrapFailureRebuilds: {
     edits: [

@@ -32,24 +32,24 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^refusal: UpgradeFinish/,
-    seed: 177
+    seed: 272
   },
   removalNotResumed: {
     edits: [{ file: "layers/encryption/SlotChange.ts", from: "exposure.isPresent()", to: "false" }],
     violation: /^unfinished: a removed KEK/,
-    seed: 22
+    seed: 42
   },
   fingerprintGoesBack: {
     edits: [
       { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
     ],
     violation: /^fingerprint/,
-    seed: 194
+    seed: 224
   },
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
     violation: /was replaced, although/,
-    seed: 123
+    seed: 363
   },
   learnerNotResumed: {
     edits: [
@@ -67,7 +67,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "domain/members/Administration.ts", from: "newcomer.learner !== true &&", to: "" }
     ],
     violation: /was to stay a learner/,
-    seed: 173
+    seed: 203
   },
   removalWithoutProbe: {
     edits: [
@@ -78,7 +78,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: MemberRemove/,
-    seed: 58
+    seed: 93
   },
   compromisedKeysNotMarked: {
     edits: [
@@ -89,7 +89,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^unfinished: .*removed as compromised/,
-    seed: 18
+    seed: 53
   },
   purgeKeepsSmallResults: {
     edits: [
@@ -132,7 +132,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsLogTail: {
     edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],
     violation: /^erasure: .* holds /,
-    seed: 1_000_010
+    seed: 1000050
   },
   purgeSkipsLearner: {
     edits: [
@@ -143,7 +143,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^erasure: .*n4 still has its old/,
-    seed: 1_000_010
+    seed: 1000030
   },
   statusHidesPurge: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
@@ -153,7 +153,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   statusHidesEncryption: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
     violation: /^status: it passes/,
-    seed: 81
+    seed: 131
   },
   scrubWithoutCatchUp: {
     edits: [
@@ -164,6 +164,6 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: ScrubMember/,
-    seed: 676
+    seed: 986
   }
 }
