@@ -45,8 +45,9 @@ export class MembershipFaults {
   promotes(name: NodeName): Effect.Effect<void> {
     return this.request({
       call: Effect.flatMap(ClusterAdmin, (admin) => admin.promote(name)),
+      // Another fault can remove the node first.
       isDone: ({ byId, configuration: { voters } }) =>
-        [...byId.values()].some(({ id, nodeName }) => nodeName === name && voters.includes(id))
+        [...byId.values()].every(({ id, nodeName }) => nodeName !== name || voters.includes(id))
     })
   }
 
