@@ -78,6 +78,7 @@ const run = Effect.fnUntraced(function* (keyCount: number) {
   do {
     rates.push(yield* round)
     peakMebibytes = Math.max(peakMebibytes, retainedMebibytes())
+    console.log(`${rates.at(-1)} other puts/s, against ${before} before the sweep`)
   } while ((yield* probe).hasDeadlines)
   const sweepSeconds = Math.round((Date.now() - minute) / 1_000)
   const after = yield* round

@@ -31,8 +31,11 @@ import * as ClusterClock from "./ClusterClock.ts"
 
 /** The least time between two entries of the sweep, unless they are full. */
 const pauseMillis = 250
-/** While others write, the sweep rests this many times as long as its last entry took. */
-const restFactor = 3
+/**
+ * While others write, the sweep rests this many times as long as its last entry took. The rest must also
+ * cover the later write of the state to disk.
+ */
+const restFactor = 8
 const restMillisMax = 2_000
 const never = Number.POSITIVE_INFINITY
 
