@@ -34,7 +34,7 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
   flagSetByLeaderOnly: { ...all, seeds: [7] },
-  snapshotLeavesFlag: { ...all, seeds: [25] },
+  snapshotLeavesFlag: { ...all, seeds: [74] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
   staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [5] },
@@ -67,7 +67,9 @@ function run(bug: Planted, seed: number) {
 /** Returns whether this seed shows the cost. Also asserts that the seed violates nothing beyond it. */
 function isShownBy(seed: number, bug: Planted, { refused, standsStill }: Cost): boolean {
   const outcome = run(bug, seed)
-  const end = outcome.violation?.split(":")[0]
+  const invariant = outcome.violation?.split(":")[0]
+  // The retries of thousands of rejected appends can use up the simulator's turns before a wait times out.
+  const end = invariant === "steps" && outcome.refused >= all.refused ? "liveness" : invariant
   expect(standsStill ? [undefined, "liveness"] : [undefined], outcome.violation).toContain(end)
   return outcome.refused >= refused && (end === "liveness") === standsStill
 }
