@@ -14,7 +14,6 @@ import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
 import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
-import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import { RpcDrain } from "./Drain.ts"
 
@@ -22,32 +21,19 @@ export interface RequestMetadata {
   readonly headers: Headers.Headers
 }
 
-/** The minimum interval between checks of whether this node was removed from the cluster. */
-const cacheMillis = 250
-
 /**
  * Rejects clients if this node was removed from the cluster. A removed node no longer receives the log, so it
  * would keep serving clients whose access was revoked. The node's operator can still read the node's data.
  */
 const makeUnlessRemoved = Effect.gen(function* () {
   const status = yield* NodeStatus
-  const nowMillis = yield* MonotonicClock.now
-  let checkedAt = Number.NEGATIVE_INFINITY
-  let removal: NotLeader | undefined
-  const refresh = () => {
-    if (nowMillis() - checkedAt < cacheMillis) return
-    checkedAt = nowMillis()
-    const unready = unreadyOf(status)
-    removal =
-      unready?.reason === "Removed"
-        ? new NotLeader({ leader: undefined, detail: unready.detail })
-        : undefined
-  }
   return <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NotLeader, R> =>
     Effect.flatMap(RequestCaller, (caller): Effect.Effect<A, E | NotLeader, R> => {
       if (caller._tag !== "Client") return request
-      refresh()
-      return removal === undefined ? request : Effect.fail(removal)
+      const unready = unreadyOf(status)
+      return unready?.reason === "Removed"
+        ? Effect.fail(new NotLeader({ leader: undefined, detail: unready.detail }))
+        : request
     })
 })
 

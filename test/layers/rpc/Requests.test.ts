@@ -1,0 +1,31 @@
+/** SPEC §21: a node that reports its removal serves no further client. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Headers from "effect/http/Headers"
+import type { Pin } from "../../../src/domain/Ids.ts"
+import * as Drain from "../../../src/layers/rpc/Drain.ts"
+import * as Requests from "../../../src/layers/rpc/Requests.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
+
+it.effect("a removal applies to the very next request", () => {
+  let isRemoved = false
+  const status = NodeStatus.of({
+    read: () => ({ clusterId: "c".repeat(32), memberId: 1, nodeName: "n1" }) as never,
+    unready: () => (isRemoved ? { reason: "Removed", detail: "it was removed" } : undefined)
+  })
+  return Effect.gen(function* () {
+    const { serve } = yield* Requests.make
+    const request = serve({ headers: Headers.empty }, Effect.succeed("served"))
+    expect(yield* request).toBe("served")
+    isRemoved = true
+    expect(yield* Effect.flip(request)).toMatchObject({
+      _tag: "NotLeader",
+      detail: "it was removed"
+    })
+  }).pipe(
+    Effect.provide(Drain.layer),
+    Effect.provideService(NodeStatus, status),
+    Effect.provideService(RequestCaller, { _tag: "Client", pin: "a".repeat(64) as Pin })
+  )
+})
