@@ -2,7 +2,9 @@
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Headers from "effect/http/Headers"
+import * as Layer from "effect/Layer"
 import type { Pin } from "../../../src/domain/Ids.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as Drain from "../../../src/layers/rpc/Drain.ts"
 import * as Requests from "../../../src/layers/rpc/Requests.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
@@ -24,7 +26,7 @@ it.effect("a removal applies to the very next request", () => {
       detail: "it was removed"
     })
   }).pipe(
-    Effect.provide(Drain.layer),
+    Effect.provide(Layer.provide(Drain.layer, NodeConfigLive.layer())),
     Effect.provideService(NodeStatus, status),
     Effect.provideService(RequestCaller, { _tag: "Client", pin: "a".repeat(64) as Pin })
   )
