@@ -139,6 +139,14 @@ const makeRound = Effect.fnUntraced(function* ({ clock, index, isAwaited, keysMa
   const pace = yield* DeletePace.make
   const monotonicMillis = yield* MonotonicClock.now
 
+  const report = Effect.fnUntraced(function* (fault: ExpiryFault.Reason | undefined) {
+    if (fault !== undefined && fault !== counters.expiryFault) {
+      yield* Effect.logWarning(
+        `this node has a problem with the expiry of keys: ${ExpiryFault.details[fault]}`
+      )
+    }
+    counters.expiryFault = fault
+  })
   const sweep = Effect.gen(function* () {
     for (let lastIndex = applied.position.index; engine.intake()._tag === "Open"; ) {
       const dueMillis = clock.agreedMillis()
@@ -153,19 +161,14 @@ const makeRound = Effect.fnUntraced(function* ({ clock, index, isAwaited, keysMa
       lastIndex = applied.position.index
       const restMillis = Math.min(restFactor * (monotonicMillis() - startMillis), restMillisMax)
       yield* hasOtherWrites ? Effect.sleep(restMillis) : Effect.yieldNow
+      yield* report(clock.fault())
     }
   }).pipe(Effect.catch((cause) => Effect.logDebug("cannot delete expired keys now", cause)))
 
   return Effect.gen(function* () {
     const nextEntry = engine.appliedBeyond(applied.position.index)
     const expiresAt = engine.halted() === undefined ? index.first() : never
-    const fault = keysMax === 0 ? "off" : expiresAt === never ? undefined : clock.fault()
-    if (fault !== undefined && fault !== counters.expiryFault) {
-      yield* Effect.logWarning(
-        `this node has a problem with the expiry of keys: ${ExpiryFault.details[fault]}`
-      )
-    }
-    counters.expiryFault = fault
+    yield* report(keysMax === 0 ? "off" : expiresAt === never ? undefined : clock.fault())
     if (keysMax === 0) return yield* Effect.never
     if (expiresAt === never) return yield* Effect.andThen(nextEntry, Effect.sleep(pauseMillis))
     const waitMillis = expiresAt - (clock.agreedMillis() ?? expiresAt)

@@ -14,10 +14,10 @@ import { text } from "../../support/NodeCalls.ts"
 const day = 86_400_000
 const pass = (millis: number) => inTime(Effect.sleep(millis))
 
-const setUp = Effect.gen(function* () {
+const setUp = Effect.fnUntraced(function* (settings: { expiryKeysMax?: number } = {}) {
   const offsets: Record<string, number> = {}
   const clockOffsetOf = (name: string) => 100 * day + (offsets[name] ?? 0)
-  const fronted = yield* elected({ level: 12, clockOffsetOf })
+  const fronted = yield* elected({ level: 12, clockOffsetOf, settings })
   const { at, cluster } = fronted
   return {
     ...fronted,
@@ -38,7 +38,7 @@ it.effect.each([
   ["follower", day]
 ] as const)("one wrong clock changes nothing: %j", ([role, offset]) =>
   Effect.gen(function* () {
-    const { faultOf, followers, holders, leader, offsets, on } = yield* setUp
+    const { faultOf, followers, holders, leader, offsets, on } = yield* setUp()
     const wrong = role === "leader" ? leader : followers[0]
     yield* on(wrong, Kv.put("before", "v", { ttl: 15_000 }))
     offsets[wrong] = offset
@@ -55,7 +55,7 @@ it.effect.each([
 
 it.effect("without an agreeing majority, nothing is deleted and no call sees an overdue key", () =>
   Effect.gen(function* () {
-    const { cluster, faultOf, followers, holders, leader, offsets, on } = yield* setUp
+    const { cluster, faultOf, followers, holders, leader, offsets, on } = yield* setUp()
     yield* on(
       leader,
       Effect.all([Kv.put("token", "v", { ttl: "1 hour" }), Kv.put("a", "v"), Kv.put("b", "v")])
@@ -113,7 +113,7 @@ it.effect("without an agreeing majority, nothing is deleted and no call sees an 
 
 it.effect("a read waits for the sweep after all clocks jump, and the key never returns", () =>
   Effect.gen(function* () {
-    const { followers, offsets, on } = yield* setUp
+    const { followers, offsets, on } = yield* setUp()
     yield* on(followers[0], Kv.put("token", "v", { ttl: "1 hour" }))
     yield* pass(3_000)
     for (const offset of [day, 0]) {
@@ -125,12 +125,30 @@ it.effect("a read waits for the sweep after all clocks jump, and the key never r
 
 it.effect("a new leader keeps the deadline, with one member down", () =>
   Effect.gen(function* () {
-    const { crash, holders, leader, on } = yield* setUp
+    const { crash, holders, leader, on } = yield* setUp()
     yield* on(leader, Kv.put("token", "v", { ttl: 8_000 }))
     yield* crash(leader)
     yield* pass(7_000)
     expect(holders("token")).toHaveLength(2)
     yield* pass(2_000)
     expect(holders("token")).toEqual([])
+  })
+)
+
+it.effect("the leader reports its clock during a long sweep", () =>
+  Effect.gen(function* () {
+    const { cluster, faultOf, holders, leader, offsets, on } = yield* setUp({ expiryKeysMax: 1 })
+    const keys = Array.from({ length: 100 }, (_, at) => `key ${100 + at}`)
+    const onSuccess = keys.map((key) => KvOperation.put(key, "v", { ttl: 1_000 }))
+    yield* on(leader, Kv.txn({ onSuccess }))
+    cluster.network.fate = () => [200]
+    yield* pass(3_000)
+    expect(holders(keys[0]!)).toEqual([])
+    // The clock drifts, because a jump would end the sweep.
+    for (const offset of [1_500, 3_000]) {
+      offsets[leader] = offset
+      yield* pass(12_000)
+    }
+    expect([faultOf(leader), holders(keys.at(-1)!).length]).toEqual(["clockWrong", 3])
   })
 )
