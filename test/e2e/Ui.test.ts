@@ -4,6 +4,7 @@
  * leaves the picture of the README.
  */
 import { execFileSync, spawn } from "node:child_process"
+import { once } from "node:events"
 import { join } from "node:path"
 import { createInterface } from "node:readline"
 import { assert, describe, it } from "@effect/vitest"
@@ -37,10 +38,15 @@ const started = Effect.fnUntraced(function* (environment: Readonly<Record<string
       })
   )
   const lines = createInterface(running.stdout)[Symbol.asyncIterator]()
+  const ended = once(running, "exit")
   const address = Effect.promise(async () => {
-    for (;;) {
+    for (let output = ""; ; ) {
       const { done, value } = await lines.next()
-      if (done) throw new Error("npm start has ended without printing the address of the page")
+      if (done) {
+        const [code, signal] = await ended
+        throw new Error(`npm start ended with ${signal ?? code}, and printed no address:${output}`)
+      }
+      output += `\n${value}`
       const [found] = /http:\S+\/open\/\S+/.exec(value ?? "") ?? []
       if (found !== undefined) return found
     }
