@@ -52,4 +52,23 @@ describe("a member that was removed", () => {
       yield* back.firstLine
     })
   )
+
+  it.live("has answered its own removal as the leader, and can be killed at once", () =>
+    Effect.gen(function* () {
+      const { names, ...cluster } = yield* ProcessCluster.start()
+      const at = (name: (typeof names)[number]) => ["--endpoint", cluster.placeOf(name).listen]
+      for (const [place, name] of names.slice(0, 2).entries()) {
+        for (const line of [
+          ["leader", "transfer", name],
+          ["member", "remove", name]
+        ]) {
+          const { code, stderr } = yield* sealog(...line, ...at(name))
+          assert.strictEqual(code, 0, stderr)
+        }
+        yield* cluster.end(name, "SIGKILL")
+        const put = yield* sealog("kv", "put", "k", "v", ...at(names[place + 1]!))
+        assert.strictEqual(put.code, 0, put.stderr)
+      }
+    })
+  )
 })

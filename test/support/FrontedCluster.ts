@@ -13,6 +13,7 @@ import * as SpaceHandOver from "../../src/layers/administration/SpaceHandOver.ts
 import * as MemberConnectionMemory from "../../src/layers/front/MemberConnectionMemory.ts"
 import { MemoryMembers } from "../../src/layers/front/MemoryMembers.ts"
 import * as NodeFront from "../../src/layers/front/NodeFront.ts"
+import type { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
 import type { AuditSurvey } from "../../src/services/cleanup/AuditSurvey.ts"
 import type { ClusterScrub } from "../../src/services/cleanup/ClusterScrub.ts"
 import type { KeyRetirement } from "../../src/services/cleanup/KeyRetirement.ts"
@@ -47,6 +48,7 @@ export const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
 /** The services that a node's clients call. */
 export type FrontServices =
   | AuditSurvey
+  | ClusterAdmin
   | ClusterScrub
   | IntegritySurvey
   | KeyRetirement

@@ -90,9 +90,18 @@ export class LastVoter extends Schema.TaggedError<LastVoter>()("LastVoter", {
 /** The removal is refused, because fewer than a majority of the remaining voters can be reached. */
 export class QuorumWouldBeLost extends Schema.TaggedError<QuorumWouldBeLost>()(
   "QuorumWouldBeLost",
-  { nodeName: NodeName, voterCount: Schema.Int, reachableCount: Schema.Int }
+  {
+    nodeName: NodeName,
+    voterCount: Schema.Int,
+    reachableCount: Schema.Int,
+    /** True if enough voters answer, but the member leads and its successor did not take over. */
+    isLeader: Schema.optionalKey(Schema.Boolean)
+  }
 ) {
   override get message() {
+    if (this.isLeader === true) {
+      return `cannot remove ${this.nodeName}: it is the leader, and no other voter took over. First run \`sealog leader transfer\` with the name of another voter`
+    }
     return `cannot remove ${this.nodeName}: only ${this.reachableCount} of the ${this.voterCount} remaining voters can be reached, which is not a majority. First restart or remove the voters that are down`
   }
 }

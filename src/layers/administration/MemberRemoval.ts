@@ -2,8 +2,10 @@
  * Removes a member, on the leader (SPEC §15).
  *
  * A majority of the remaining voters must answer a heartbeat that was sent after the request arrived. An open
- * connection is not enough, because a frozen node keeps its connections.
- * Proof: `test/layers/administration/ClusterAdmin.test.ts`, `test/simulation/operators/`.
+ * connection is not enough, because a frozen node keeps its connections. After the answer, the operator may
+ * delete the node at once, so the other voters must not need it to learn of its removal.
+ * Proof: `test/layers/administration/MemberRemoval.test.ts`, `ClusterAdmin.test.ts`,
+ * `test/simulation/operators/`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -11,6 +13,7 @@ import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { NodeName, Term } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as Administration from "../../domain/members/Administration.ts"
+import { QuorumWouldBeLost } from "../../domain/members/Errors.ts"
 import type { Member } from "../../domain/members/Member.ts"
 import { AdminLock, type Turn } from "../../services/administration/AdminLock.ts"
 import type { RemoveRequest } from "../../services/administration/ClusterAdmin.ts"
@@ -35,6 +38,7 @@ export const make = Effect.gen(function* () {
   const leading = yield* LeadingTerm.make
   const awaitLatestConfiguration = yield* LatestConfiguration.makeApplied
   const probe = yield* makeProbe(facts)
+  const handOver = yield* makeHandOver
   const exposure = yield* makeExposure(facts)
 
   const answers = (member: Member) =>
@@ -59,6 +63,10 @@ export const make = Effect.gen(function* () {
     if (absentId !== undefined && (member.id !== absentId || hasAnswered(absentId))) {
       return { id: member.id, isThere: true }
     }
+    const { members, self } = facts()
+    if (member.id === self && members.configuration.voters.length % 2 === 0) {
+      return yield* handOver({ ...facts(), isReachable: hasAnswered }, nodeName)
+    }
     const removeInTurn = ({ keep }: Turn) =>
       Effect.flatMap(decide, ({ change }) => propose(change, { term, keep }))
     yield* isCompromised && exposure.isPossible()
@@ -68,6 +76,26 @@ export const make = Effect.gen(function* () {
     return { id: member.id }
   })
   return (request: RemoveRequest) => afterOthers(remove(request))
+})
+
+/**
+ * Leaves this leader's removal to a successor, to which `NotLeader` sends the request. Otherwise only the
+ * removed node might know of the commit. The others would still need a majority of the old voters, and with
+ * an even number of them, that is one vote more than the probe has found.
+ */
+const makeHandOver = Effect.gen(function* () {
+  const engine = yield* RaftEngine
+  const leading = yield* LeadingTerm.make
+  return Effect.fnUntraced(function* (facts: Administration.Facts, nodeName: NodeName) {
+    const { isReachable, matchOf, members, self } = facts
+    const others = members.configuration.voters.filter((id) => id !== self)
+    const reachable = others.filter(isReachable)
+    const [successor] = reachable.toSorted((a, b) => (matchOf(b) ?? 0) - (matchOf(a) ?? 0))
+    if (successor !== undefined) yield* Effect.ignore(engine.transferLeadership(successor))
+    yield* leading
+    const counts = { voterCount: others.length, reachableCount: reachable.length }
+    return yield* new QuorumWouldBeLost({ nodeName, ...counts, isLeader: true })
+  })
 })
 
 /**

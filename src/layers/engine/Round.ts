@@ -19,6 +19,7 @@ import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { KeyId, LogIndex } from "../../domain/Ids.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
+import * as MembershipChange from "../../domain/raft/MembershipChange.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
 import type { Ready } from "../../domain/raft/Ready.ts"
@@ -91,8 +92,8 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     if (moments.isAsked) yield* moments.run
     if (!raft.hasReady()) return driver.timelines.idled()
     const ready = yield* attempt(() => turn.portion(() => raft.ready()))
-    // If only the commit index has changed, this round writes nothing to the log. The new commit index is
-    // stored with the next write.
+    // If only the commit index has changed, this round usually writes nothing to the log. The new commit
+    // index is stored with the next write.
     const termBefore = hardState.term
     hardState = ready.hardState ?? hardState
     driver.timelines.roundStarted(hardState, turn.nowMillis())
@@ -101,13 +102,17 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
       yield* install(ready.snapshot, hardState)
       mark.clear(...Mark.reasons)
     }
+    // The commit index of a removal is stored before anything reveals it. After a crash, this node could
+    // otherwise need the vote of a member that the operator has already deleted.
+    const commitsRemoval = ready.committedEntries.some(isRemoval)
+    if (commitsRemoval) yield* write(logWrite)
+    const mustSync = ready.mustSync && !commitsRemoval
     const { durable, rest } = split(ready)
     // The leader can send entries to its followers before it has written them to its own disk. That is safe,
     // because the leader counts itself towards the quorum only after that write (Raft thesis §10.2.1).
-    const early =
-      ready.mustSync && hardState.term === termBefore ? ready.messages.filter(isAppend) : []
+    const early = mustSync && hardState.term === termBefore ? ready.messages.filter(isAppend) : []
     if (early.length > 0) transport.send(early)
-    yield* ready.mustSync ? together(write(logWrite), apply(durable)) : apply(durable)
+    yield* mustSync ? together(write(logWrite), apply(durable)) : apply(durable)
     driver.persisted(ready)
     send(early.length > 0 ? ready.messages.filter((message) => !isAppend(message)) : ready.messages)
     yield* apply(rest)
@@ -132,6 +137,10 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
 })
 
 const isAppend = ({ _tag }: Message): boolean => _tag === "Append"
+
+const isRemoval = ({ data, kind }: Entry): boolean =>
+  kind === "membership" &&
+  MembershipChange.decode(data)?.steps.some(({ action }) => action === "remove") === true
 
 /**
  * Splits the committed entries into those that are durable already and those that this round writes.

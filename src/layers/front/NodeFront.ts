@@ -50,6 +50,7 @@ import * as KvStoreFront from "./KvStoreFront.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
 import * as MemberKeyStatuses from "./MemberKeyStatuses.ts"
 import * as OtherCopies from "./OtherCopies.ts"
+import * as OwnRemoval from "./OwnRemoval.ts"
 import * as ReplicaFront from "./ReplicaFront.ts"
 import * as Routes from "./Routes.ts"
 
@@ -128,6 +129,7 @@ const makeClusterAdmin = Effect.gen(function* () {
   const admin = yield* ClusterAdmin
   const { leader } = yield* Routes.make
   const withStatuses = yield* MemberKeyStatuses.make
+  const confirmIfOwn = yield* OwnRemoval.make
   const ownLevel = yield* LevelLimit
   /**
    * Checks that `raiseLevel` reached the highest level that this node supports. A leader on an earlier
@@ -146,12 +148,16 @@ const makeClusterAdmin = Effect.gen(function* () {
     readMembers: admin.readMembers,
     add: (request) => leader("MemberAdd", payloadOf(request), admin.add(request)),
     promote: (nodeName) => leader("MemberPromote", { nodeName }, admin.promote(nodeName)),
-    remove: (nodeName) => leader("MemberRemove", { nodeName }, admin.remove(nodeName)),
+    remove: (nodeName) =>
+      confirmIfOwn(nodeName, leader("MemberRemove", { nodeName }, admin.remove(nodeName))),
     removeWith: (request) =>
-      leader(
-        "MemberRemove",
-        request,
-        admin.removeWith?.(request) ?? admin.remove(request.nodeName)
+      confirmIfOwn(
+        request.nodeName,
+        leader(
+          "MemberRemove",
+          request,
+          admin.removeWith?.(request) ?? admin.remove(request.nodeName)
+        )
       ),
     raiseLevel: Effect.tap(
       leader("UpgradeFinish", undefined, withStatuses(admin.raiseLevel)),

@@ -289,16 +289,16 @@ describe("a leader that changes its cluster", () => {
 })
 
 describe("a leader that is not connected to a voter", () => {
-  it.effect("removes a member once the remaining voter has reconnected", () =>
+  it.effect("hands its own removal over once the remaining voter has reconnected", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         leader.disconnected.add(2)
-        const removing = yield* start(admin.remove(name(1)))
+        yield* start(admin.remove(name(1)))
         yield* TestClock.adjust(2_000)
-        assert.strictEqual(leader.changes, 0)
+        assert.deepStrictEqual([leader.changes, leader.transferred], [0, []])
         leader.disconnected.clear()
         yield* TestClock.adjust(100)
-        assert.deepStrictEqual(yield* Fiber.join(removing), { id: 1 as MemberId })
+        assert.deepStrictEqual([leader.changes, leader.transferred], [0, [2 as MemberId]])
       })
     )
   )
