@@ -135,7 +135,6 @@ export const judgedOf = Effect.fnUntraced(function* <A extends Finished, E>(
   const violations = [...verdict.violations, ...(finished?.complaints ?? []), ...stuck]
   const undecided = [
     ...(verdict.isUndecided ? ["the history is too much work for the checker"] : []),
-    ...Witnessed.tooLittle(witnessed),
     ...(finished?.undecided ?? [])
   ]
   const isKept =

@@ -78,11 +78,9 @@ export const begin = (): Notes => ({ watched: [], leased: [], turns: [], healed:
 
 export const nothing: Witnessed = begin()
 
-/** Returns a reason to be undecided if the witnesses ran but recorded too few leases or turns. */
-export const tooLittle = ({ healed, leased, turns }: Witnessed): ReadonlyArray<string> =>
-  healed === undefined || (leased.length >= leasesMin && turns.length >= turnsMin)
-    ? []
-    : [`only ${leased.length} leases and ${turns.length} turns at the lock`]
+/** Whether the witnesses have recorded enough leases and turns for a verdict. */
+export const isEnough = ({ leased, turns }: Witnessed): boolean =>
+  leased.length >= leasesMin && turns.length >= turnsMin
 
 const leasesMin = 1
 const turnsMin = 2

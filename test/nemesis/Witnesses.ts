@@ -21,10 +21,11 @@ import type { Cluster } from "./Founding.ts"
 import * as Healing from "./Healing.ts"
 import * as LeaseHolders from "./LeaseHolders.ts"
 import * as LockHolders from "./LockHolders.ts"
+import { until } from "./Operator.ts"
 import type { Recorder } from "./Recorder.ts"
 import * as ServiceClient from "./ServiceClient.ts"
 import * as Watchers from "./Watchers.ts"
-import { type Leased, leasePrefix, type Notes, type Witnessed } from "./Witnessed.ts"
+import { isEnough, type Leased, leasePrefix, type Notes, type Witnessed } from "./Witnessed.ts"
 
 export interface Options extends Pick<Cluster, "nodes" | "operator" | "isUpgraded"> {
   readonly recorder: Recorder
@@ -57,6 +58,9 @@ const start = Effect.fnUntraced(function* (options: Options) {
   const leasesEnd = yield* Deferred.make<NonNullable<Witnessed["healed"]>, Healing.NotHealed>()
   const witnesses: Witnesses = {
     healed: Effect.gen(function* () {
+      yield* until(Effect.sync(() => isEnough(witnessed))).pipe(
+        Healing.within("the holders get no lease or no turns at the lock")
+      )
       const [at, term] = [performance.now(), yield* newestTerm(options)]
       yield* Fiber.interrupt(holders)
       const exit = yield* Fiber.await(holders)
