@@ -363,6 +363,8 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
   detail: Schema.optionalKey(Schema.String),
   /** True if the key service might only be away, so that another attempt is safe and can succeed. */
   isTemporary: Schema.optionalKey(Schema.Boolean),
+  /** What to do, if the usual advice for the `reason` does not fit. */
+  advice: Schema.optionalKey(Schema.String),
   /** The node that looked for the KEK. */
   nodeName: Schema.optionalKey(NodeName)
 }) {
@@ -383,7 +385,7 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
       mistyped: "compare that group with your written copy of the key"
     }
     const detailText = this.detail === undefined ? "" : `${this.detail}; `
-    return `cannot load the key-encryption key${ofNode(this)} from ${this.source} (${this.reason}): ${detailText}${advice[this.reason]}`
+    return `cannot load the key-encryption key${ofNode(this)} from ${this.source} (${this.reason}): ${detailText}${this.advice ?? advice[this.reason]}`
   }
 }
 

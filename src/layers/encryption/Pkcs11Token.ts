@@ -13,7 +13,7 @@ import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
 import * as SecretFile from "./SecretFile.ts"
 
-type Unusable = Pick<KekUnavailable, "reason" | "detail" | "isTemporary">
+type Unusable = Pick<KekUnavailable, "reason" | "detail" | "advice" | "isTemporary">
 type Handle = Buffer
 interface Attribute {
   readonly type: number
@@ -77,8 +77,14 @@ const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
     ? Effect.succeed("")
     : SecretFile.read<string, never>(path, pinBytesMax, decodePin).pipe(
         Effect.mapBoth({
-          onFailure: ({ detail, reason }): Unusable =>
-            unusable(reason, `cannot use the PIN in ${path}${detail ? ` (${detail})` : ""}`),
+          onFailure: ({ detail, reason }): Unusable => ({
+            reason,
+            detail: `cannot use the PIN in ${path}${detail ? ` (${detail})` : ""}`,
+            advice:
+              reason === "tooOpen"
+                ? `${SecretFile.cures.tooOpen}. If they might have read the PIN, change the PIN`
+                : "`pin-source` must name a file that holds the PIN, and that this user can read"
+          }),
           onSuccess: ({ value }) => value
         })
       )
@@ -124,6 +130,7 @@ const withSession = <A>(
             return Result.fail<Unusable>({
               reason: "missing",
               detail: `found no token ${token ?? "at all"}`,
+              advice: "check that the token is connected, and that this user may access it",
               isTemporary: true
             })
           const flags = constants.CKF_SERIAL_SESSION! | constants.CKF_RW_SESSION!

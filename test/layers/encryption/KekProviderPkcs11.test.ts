@@ -97,9 +97,10 @@ describe("the KEK from a PKCS#11 token", () => {
       yield* Effect.promise(() => writeFile(open, "1234", { mode: 0o644 }))
       for (const [change, detail] of [
         [{ pinFile: wrongPin }, /CKR_PIN_INCORRECT.*can lock the token; fix that problem/],
-        [{ pinFile: open }, /PIN in/],
-        [{ pinFile: empty }, /\(unreadable\).*PIN in .*the file is empty/],
-        [{ token: "none" }, /no token none/],
+        [{ pinFile: open }, /PIN in .*change the PIN$/],
+        [{ pinFile: join(directory, "none") }, /\(missing\).*`pin-source` must name/],
+        [{ pinFile: empty }, /\(unreadable\).*PIN in .*the file is empty.*holds the PIN/],
+        [{ token: "none" }, /no token none; check that the token/],
         [{ object: "none" }, /no key named none/],
         [{ module: "/no/such.so" }, /such\.so/]
       ] as const) {
