@@ -48,6 +48,11 @@ export function layer(
   if (serialization === undefined) return unusable(nameOf("PROTOCOL"))
   const badCount = Object.keys(countDefaults).find((name) => !(Number(variables[name]) >= 1))
   if (badCount !== undefined) return unusable(badCount)
+  // Effect would drop such an item without a word.
+  const badList = [nameOf("HEADERS"), "OTEL_RESOURCE_ATTRIBUTES"].find((name) =>
+    variables[name]?.split(",").some((item) => item.trim() !== "" && !item.includes("="))
+  )
+  if (badList !== undefined) return unusable(badList)
   return OtlpTracer.layerFromConfig({ resource: { serviceVersion: version } }).pipe(
     Layer.provide([
       FetchHttpClient.layer,

@@ -66,7 +66,9 @@ it.live.each([
   ["OTEL_EXPORTER_OTLP_ENDPOINT", "localhost:4318"],
   ["OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"],
   ["OTEL_EXPORTER_OTLP_HEADERS", "authorization=secret%"],
+  ["OTEL_EXPORTER_OTLP_HEADERS", "x-team=a,authorization: secret"],
   ["OTEL_RESOURCE_ATTRIBUTES", "zone=%"],
+  ["OTEL_RESOURCE_ATTRIBUTES", "zone:a"],
   ["OTEL_TRACES_SAMPLER", "xray"],
   ["OTEL_BSP_SCHEDULE_DELAY", "0"]
 ] as const)("warns, without the value, about %s", ([name, value]) =>
