@@ -34,16 +34,16 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
   flagSetByLeaderOnly: { ...all, seeds: [7] },
-  snapshotLeavesFlag: { ...all, seeds: [74] },
+  snapshotLeavesFlag: { ...all, seeds: [25] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [5] },
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [118] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
-  intakeBeforeNoop: { ...some, seeds: [33] },
+  intakeBeforeNoop: { ...some, seeds: [4] },
   proposalNotBoundToTerm: { ...some, seeds: [1] },
-  drainNotAwaited: { ...some, seeds: [6] },
+  drainNotAwaited: { ...some, seeds: [1] },
   barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
-  barrierOpensOnTimeOut: { ...some, seeds: [3] }
+  barrierOpensOnTimeOut: { ...some, seeds: [1] }
 }
 
 /** Returns the run's violation, if any, and the number of appends that the guard rejected. */
@@ -69,7 +69,9 @@ function isShownBy(seed: number, bug: Planted, { refused, standsStill }: Cost): 
   const outcome = run(bug, seed)
   const invariant = outcome.violation?.split(":")[0]
   // The retries of thousands of rejected appends can use up the simulator's turns before a wait times out.
-  const end = invariant === "steps" && outcome.refused >= all.refused ? "liveness" : invariant
+  // No lease can end during a stall either.
+  const isStall = /^(steps:|lease: not within)/.test(outcome.violation ?? "")
+  const end = isStall && outcome.refused >= all.refused ? "liveness" : invariant
   expect(standsStill ? [undefined, "liveness"] : [undefined], outcome.violation).toContain(end)
   return outcome.refused >= refused && (end === "liveness") === standsStill
 }

@@ -15,7 +15,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   checksumOmitsKey: {
     edits: [edit("domain/names/RowChecksum", "input.set(key, 5)", "input.fill(0, 5)")],
     violation: /^(I6|I10):/,
-    seed: 275
+    seed: 290
   },
   limitsCountChecksums: {
     edits: [
@@ -36,7 +36,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   writtenRowsCompared: {
     edits: [edit("domain/integrity/Comparison", "!written.has(key)", "true")],
     violation: /^(falseAlarm|halt):/,
-    seed: 24
+    seed: 39
   },
   leaderAlwaysWins: {
     edits: [
@@ -61,7 +61,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       edit("domain/snapshot/SnapshotChunks", "reading !== undefined", "false")
     ],
     violation: /^I6:/,
-    seed: 35
+    seed: 65
   },
   rebuildLosesTail: {
     edits: [edit("layers/storage/LogPrefix", "(hasConflict ?", "(hasConflict || hasMark() ?")],
@@ -83,7 +83,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   machineSwallowsDamage: {
     edits: [edit("domain/apply/SealedValueStore", "this.damage ??= error", "void error")],
     violation: /^(I6|I10):|mark differs$/,
-    seed: 612
+    seed: 702
   },
   unwrapFailureRebuilds: {
     edits: [

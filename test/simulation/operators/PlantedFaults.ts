@@ -32,24 +32,24 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^refusal: UpgradeFinish/,
-    seed: 272
+    seed: 492
   },
   removalNotResumed: {
     edits: [{ file: "layers/encryption/SlotChange.ts", from: "exposure.isPresent()", to: "false" }],
     violation: /^unfinished: a removed KEK/,
-    seed: 42
+    seed: 82
   },
   fingerprintGoesBack: {
     edits: [
       { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
     ],
     violation: /^fingerprint/,
-    seed: 224
+    seed: 344
   },
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
     violation: /was replaced, although/,
-    seed: 363
+    seed: 388
   },
   learnerNotResumed: {
     edits: [
@@ -67,7 +67,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "domain/members/Administration.ts", from: "newcomer.learner !== true &&", to: "" }
     ],
     violation: /was to stay a learner/,
-    seed: 203
+    seed: 223
   },
   removalWithoutProbe: {
     edits: [
@@ -78,7 +78,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: MemberRemove/,
-    seed: 93
+    seed: 168
   },
   compromisedKeysNotMarked: {
     edits: [
@@ -132,7 +132,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsLogTail: {
     edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],
     violation: /^erasure: .* holds /,
-    seed: 1000050
+    seed: 1_000_060
   },
   purgeSkipsLearner: {
     edits: [
@@ -143,7 +143,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^erasure: .*n4 still has its old/,
-    seed: 1000030
+    seed: 1_000_040
   },
   statusHidesPurge: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
@@ -153,7 +153,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   statusHidesEncryption: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
     violation: /^status: it passes/,
-    seed: 131
+    seed: 196
   },
   scrubWithoutCatchUp: {
     edits: [
@@ -164,6 +164,6 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: ScrubMember/,
-    seed: 986
+    seed: 736
   }
 }
