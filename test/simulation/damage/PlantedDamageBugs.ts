@@ -48,7 +48,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       )
     ],
     violation: /^(falseAlarm|halt):/,
-    seed: 317
+    seed: 332
   },
   silenceAgrees: {
     edits: [edit("layers/integrity/IntegrityLive", ': "notChecked"', ': "clean"')],
@@ -83,7 +83,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   machineSwallowsDamage: {
     edits: [edit("domain/apply/SealedValueStore", "this.damage ??= error", "void error")],
     violation: /^(I6|I10):|mark differs$/,
-    seed: 702
+    seed: 882
   },
   unwrapFailureRebuilds: {
     edits: [

@@ -32,24 +32,24 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^refusal: UpgradeFinish/,
-    seed: 492
+    seed: 532
   },
   removalNotResumed: {
     edits: [{ file: "layers/encryption/SlotChange.ts", from: "exposure.isPresent()", to: "false" }],
     violation: /^unfinished: a removed KEK/,
-    seed: 82
+    seed: 142
   },
   fingerprintGoesBack: {
     edits: [
       { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
     ],
     violation: /^fingerprint/,
-    seed: 344
+    seed: 399
   },
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
     violation: /was replaced, although/,
-    seed: 388
+    seed: 1_033
   },
   learnerNotResumed: {
     edits: [
@@ -67,7 +67,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "domain/members/Administration.ts", from: "newcomer.learner !== true &&", to: "" }
     ],
     violation: /was to stay a learner/,
-    seed: 223
+    seed: 273
   },
   removalWithoutProbe: {
     edits: [
@@ -89,7 +89,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^unfinished: .*removed as compromised/,
-    seed: 53
+    seed: 83
   },
   purgeKeepsSmallResults: {
     edits: [
@@ -132,7 +132,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsLogTail: {
     edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],
     violation: /^erasure: .* holds /,
-    seed: 1_000_060
+    seed: 1_000_095
   },
   purgeSkipsLearner: {
     edits: [
@@ -143,7 +143,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^erasure: .*n4 still has its old/,
-    seed: 1_000_040
+    seed: 1_000_045
   },
   statusHidesPurge: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
@@ -153,7 +153,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   statusHidesEncryption: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
     violation: /^status: it passes/,
-    seed: 196
+    seed: 226
   },
   scrubWithoutCatchUp: {
     edits: [
