@@ -7,6 +7,8 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as Result from "effect/Result"
+import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import { type LeaseId, NodeName } from "../../../src/domain/Ids.ts"
 import { SnapshotChunks } from "../../../src/domain/snapshot/SnapshotChunks.ts"
 import { SnapshotFileWriter } from "../../../src/domain/snapshot/SnapshotFile.ts"
@@ -176,11 +178,15 @@ describe.each([11, 12])("at level %i", (level) => {
 const uncheckedBackup = Effect.gen(function* () {
   const {
     level,
-    of,
+    of: flushed,
     revision,
     sidecar: { clusterId }
   } = (yield* SnapshotSource.open(groupId, { isForFile: true }))!
-  const chunks = new SnapshotChunks((yield* StateStore).reader, of)
+  const { reader } = yield* StateStore
+  // The rows come from the live state, where a background entry may have followed the last flush.
+  const { applied } = Result.getOrThrow(ReplicatedState.load(reader, groupId))!
+  const of = { ...flushed, ceiling: applied.index }
+  const chunks = new SnapshotChunks(reader, of)
   const place = { level, clusterId, savedAtMillis: 0, index: of.ceiling, revision }
   const writer = new SnapshotFileWriter(
     { ...place, slot: undefined, origin: { proofs: [] } },
