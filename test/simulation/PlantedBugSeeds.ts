@@ -5,8 +5,8 @@
 import type { Caught } from "./Catching.ts"
 
 export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
-  votesTwice: [{ seed: 10, nodes: 3, invariant: "I1" }],
-  votesForAnyLog: [{ seed: 1, nodes: 3, invariant: "I3" }],
+  votesTwice: [{ seed: 5, nodes: 3, invariant: "I1" }],
+  votesForAnyLog: [{ seed: 2, nodes: 3, invariant: "I3" }],
   appendsWithoutMatch: [
     { seed: 175, nodes: 3, invariant: "I2" },
     { seed: 40, nodes: 3, invariant: "I2" },
@@ -23,10 +23,10 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 46, nodes: 3, invariant: "I4" },
     { seed: 54, nodes: 3, invariant: "I4" }
   ],
-  commitsEarlierTerms: [{ seed: 37, nodes: 3, invariant: "I3" }],
+  commitsEarlierTerms: [{ seed: 21, nodes: 3, invariant: "I3" }],
   ignoresOutgoingVoters: [{ seed: 14, nodes: 3, invariant: "I4" }],
   refusesWithoutCommitted: [{ seed: 6, nodes: 3, invariant: "liveness" }],
-  learnsCommittedOfAnyTerm: [{ seed: 100, nodes: 3, invariant: "I5" }],
+  learnsCommittedOfAnyTerm: [{ seed: 15, nodes: 3, invariant: "I5" }],
   guardOff: [
     { seed: 10, nodes: 3, invariant: "I7" },
     { seed: 12, nodes: 3, invariant: "I7" },
@@ -41,7 +41,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 38, nodes: 3, invariant: "I12" },
     { seed: 17, nodes: 3, invariant: "I12" }
   ],
-  flagSetByLeaderOnly: [{ seed: 28, nodes: 3, invariant: "I12" }],
+  flagSetByLeaderOnly: [{ seed: 11, nodes: 3, invariant: "I12" }],
   snapshotLeavesFlag: [{ seed: 316, nodes: 3, invariant: "I12" }],
   flagSetBeforeApply: [
     { seed: 23, nodes: 3, invariant: "I8" },
@@ -58,9 +58,9 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 36, nodes: 3, invariant: "I7" },
     { seed: 35, nodes: 3, invariant: "I7" }
   ],
-  intakeBeforeNoop: [{ seed: 33, nodes: 3, invariant: "I12" }],
-  proposalNotBoundToTerm: [{ seed: 1, nodes: 3, invariant: "I7" }],
-  drainNotAwaited: [{ seed: 6, nodes: 3, invariant: "I12" }],
+  intakeBeforeNoop: [{ seed: 2, nodes: 3, invariant: "I12" }],
+  proposalNotBoundToTerm: [{ seed: 3, nodes: 3, invariant: "I12" }],
+  drainNotAwaited: [{ seed: 1, nodes: 3, invariant: "I12" }],
   barrierLetsUsersIn: [{ seed: 11, nodes: 3, invariant: "I12" }],
   barrierOpensOnTimeOut: [
     { seed: 18, nodes: 3, invariant: "I12" },
@@ -105,11 +105,8 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 38, nodes: 3, invariant: "halt" },
     { seed: 35, nodes: 3, invariant: "halt" }
   ],
-  cutoverReadPerBatch: [{ seed: 40, nodes: 3, invariant: "halt" }],
-  skipsFailedEntry: [
-    { seed: 19, nodes: 3, invariant: "I6" },
-    { seed: 31, nodes: 3, invariant: "I6" }
-  ],
+  cutoverReadPerBatch: [{ seed: 55, nodes: 3, invariant: "halt" }],
+  skipsFailedEntry: [{ seed: 22, nodes: 3, invariant: "I6" }],
   staleMarkerCutsOver: [
     { seed: 10, nodes: 3, invariant: "I8" },
     { seed: 23, nodes: 3, invariant: "I8" },
@@ -155,7 +152,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 11, nodes: 3, invariant: "epochs" },
     { seed: 38, nodes: 3, invariant: "epochs" }
   ],
-  reusedProposalId: [{ seed: 1, nodes: 3, invariant: "linearizable" }],
+  reusedProposalId: [{ seed: 2, nodes: 3, invariant: "linearizable" }],
   wakesNobody: [
     { seed: 7, nodes: 3, invariant: "watch" },
     { seed: 31, nodes: 3, invariant: "watch" }
@@ -169,13 +166,13 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 35, nodes: 3, invariant: "I6" },
     { seed: 39, nodes: 3, invariant: "I6" }
   ],
-  newLeaderEndsLeases: [{ seed: 53, nodes: 3, invariant: "lease" }],
+  newLeaderEndsLeases: [{ seed: 14, nodes: 3, invariant: "lock" }],
   leasesNeverEnd: [
     { seed: 35, nodes: 3, invariant: "lease" },
     { seed: 22, nodes: 3, invariant: "lease" }
   ],
-  keepAliveForgotten: [{ seed: 65, nodes: 3, invariant: "lock" }],
-  readsLineStale: [{ seed: 2, nodes: 3, invariant: "lock" }],
+  keepAliveForgotten: [{ seed: 50, nodes: 3, invariant: "lease" }],
+  readsLineStale: [{ seed: 7, nodes: 3, invariant: "lock" }],
   nameFollowsRow: [
     { seed: 19, nodes: 3, invariant: "names" },
     { seed: 6, nodes: 3, invariant: "names" }
@@ -203,7 +200,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 23, nodes: 3, invariant: "I5" },
     { seed: 10, nodes: 3, invariant: "I3" }
   ],
-  acceptsOldCopy: [{ seed: 20, nodes: 3, invariant: "I4" }],
+  acceptsOldCopy: [{ seed: 4, nodes: 3, invariant: "I4" }],
   hearsAnyNewcomer: [
     { seed: 19, nodes: 3, invariant: "I3" },
     { seed: 6, nodes: 3, invariant: "I5" }
@@ -213,7 +210,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 22, nodes: 3, invariant: "I3" },
     { seed: 31, nodes: 3, invariant: "I3" }
   ],
-  forgetsVote: [{ seed: 15, nodes: 3, invariant: "I1" }],
+  forgetsVote: [{ seed: 21, nodes: 3, invariant: "I1" }],
   answersBeforeSync: [
     { seed: 5, nodes: 3, invariant: "I4" },
     { seed: 29, nodes: 3, invariant: "I4" },

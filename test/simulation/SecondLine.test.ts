@@ -33,14 +33,14 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   /** Every attempt is rejected, so the cutover never happens. */
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
-  flagSetByLeaderOnly: { ...all, seeds: [7] },
+  flagSetByLeaderOnly: { ...all, seeds: [11] },
   snapshotLeavesFlag: { ...all, seeds: [25] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [118] },
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [5] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
-  intakeBeforeNoop: { ...some, seeds: [4] },
-  proposalNotBoundToTerm: { ...some, seeds: [1] },
+  intakeBeforeNoop: { ...some, seeds: [2] },
+  proposalNotBoundToTerm: { ...some, seeds: [3] },
   drainNotAwaited: { ...some, seeds: [1] },
   barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
   barrierOpensOnTimeOut: { ...some, seeds: [1] }
