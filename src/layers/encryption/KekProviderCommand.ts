@@ -111,6 +111,12 @@ const decodeKek = (content: Buffer): Result.Result<KeyEncryptionKey, Unusable> =
 export const layer = (options: Options): Layer.Layer<KekProvider> => {
   const { timeoutMillis = defaultTimeoutMillis } = options
   const source = "--kek-command"
+  if (options.command.trim() === "") {
+    const advice = "pass a command that prints the KEK"
+    const problem = { detail: "the command is empty", advice, isTemporary: false }
+    const load = Effect.fail(new KekUnavailable({ source, reason: "wrongSize", ...problem }))
+    return Layer.succeed(KekProvider, { source, load })
+  }
   const timedOut: Unusable = {
     reason: "unreachable",
     detail: `no answer in ${timeoutMillis} ms`,

@@ -55,6 +55,8 @@ describe("the KEK from a command", () => {
     ["exit 2", true],
     ["false | cat", true],
     ["exit 77", false],
+    ["", false],
+    [" ", false],
     ["no-such-tool 2>/dev/null", false],
     ["echo short", false]
   ] as const)("says whether the failure of %j is temporary", ([command, isTemporary]) =>
