@@ -203,6 +203,32 @@ describe("an encrypted cluster of the third release", () => {
   )
 })
 
+describe("an upgraded leader of two voters", () => {
+  it.live("leaves its removal to a member of the third release, and can be killed", (context) =>
+    Effect.gen(function* () {
+      if (thirdBefore === undefined)
+        return context.skip(`no history here, reason: ${thirdReleased} is not in it`)
+      const cluster = yield* ProcessCluster.start({ program: thirdBefore })
+      const old = yield* cluster.leader
+      const [upgraded, spare] = cluster.names.filter((name) => name !== old)
+      const at = (name: string) => ["--endpoint", cluster.placeOf(name).listen]
+      yield* cluster.end(upgraded!, "SIGTERM")
+      yield* cluster.restart(upgraded!, now)
+      for (const line of [
+        ["kv", "put", "before", "1"],
+        ["leader", "transfer", upgraded!],
+        ["member", "remove", spare!],
+        ["member", "remove", upgraded!]
+      ]) {
+        yield* Process.succeed(...line, ...at(upgraded!))
+      }
+      for (const name of [upgraded!, spare!]) yield* cluster.end(name, "SIGKILL")
+      yield* Process.succeed("kv", "put", "after", "2", ...at(old))
+      assert.strictEqual((yield* Process.sealog("kv", "get", "before", ...at(old))).stdout, "1\n")
+    })
+  )
+})
+
 describe("sealog upgrade finish", () => {
   it.live("has nothing to do in a new cluster, whoever is asked: its members have their pins", () =>
     Effect.gen(function* () {
