@@ -4,7 +4,7 @@
  * No copy is stored. Instead, a read-only transaction stays open on that version of the state until the scope
  * closes. The snapshot holds only changes that are flushed to disk, so it can be older than the state in
  * memory.
- * Proof: `test/layers/engine/SnapshotTransfer.test.ts`.
+ * Proof: `test/layers/engine/SnapshotTransfer.test.ts`, `test/layers/runtime/TimeSlice.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -21,6 +21,7 @@ import type { SnapshotOf } from "../../domain/snapshot/SnapshotStream.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import * as TimeSlice from "../runtime/TimeSlice.ts"
 
 export interface SnapshotSource {
   readonly of: SnapshotOf
@@ -94,11 +95,17 @@ export const open = (
     return { of, snapshot, revision, level: members.level, sidecar, bytes }
   })
 
-/** Converts the chunks to a stream that builds each chunk on demand, in its own Effect. */
-const streamOf = (chunks: SnapshotChunks): Stream.Stream<Uint8Array, StateDamaged> =>
-  Stream.unfold(chunks, () =>
-    Effect.map(
-      Effect.suspend(() => Effect.fromResult(CopyCheck.attempt(() => chunks.next()))),
-      (piece) => (piece === undefined ? undefined : ([piece, chunks] as const))
+/**
+ * Converts the chunks to a stream that builds each chunk on demand. The stream yields the thread by itself,
+ * because a socket with a fast reader never makes the sender wait.
+ */
+const streamOf = (chunks: SnapshotChunks): Stream.Stream<Uint8Array, StateDamaged> => {
+  const next = Effect.fnUntraced(function* (turn: TimeSlice.TimeSlice) {
+    yield* turn.pause
+    const piece = yield* Effect.fromResult(
+      CopyCheck.attempt(() => turn.portion(() => chunks.next()))
     )
-  )
+    return piece === undefined ? undefined : ([piece, turn] as const)
+  })
+  return Stream.unwrap(Effect.map(TimeSlice.make, (turn) => Stream.unfold(turn, next)))
+}

@@ -3,12 +3,17 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
 import * as TimeSlice from "../../../src/layers/runtime/TimeSlice.ts"
+import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import * as StateStoreMemory from "../../../src/layers/storage/StateStoreMemory.ts"
 import { Applier } from "../../../src/services/engine/Applier.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { entriesOf, put, ready } from "../../support/NodeCalls.ts"
+import { fill, groupId, openSource, stateAt } from "../../support/SnapshotStates.ts"
 
 /** Each look at it takes so long. */
 const slowClock = Effect.map(Clock.Clock, (clock) => {
@@ -86,4 +91,33 @@ describe("work in portions", () => {
       expect(positions.size, "ten entries at a time").toBeGreaterThanOrEqual(5)
     })
   })
+})
+
+describe("the sender of a snapshot", () => {
+  const disk = new MemoryDisk()
+  const stores = Layer.provide(
+    StateStoreMemory.layer({ disk }),
+    LogEnvironmentMemory.layer({ disk, groupId })
+  )
+
+  it.live("lets the event loop run, even if its socket takes every chunk at once", () =>
+    Effect.gen(function* () {
+      const { clock, slow } = yield* slowClock
+      slow.millisPerLook = TimeSlice.workMillisMax
+      yield* fill(stateAt(9, 3), { count: 700, valueBytes: 2_000 })
+      const { bytes } = (yield* openSource)!
+      let turns = 0
+      const turnsAtChunk: Array<number> = []
+      // After a write that completes at once, Node emits `drain` within the same turn of the event loop.
+      const write = () =>
+        Effect.callback<void>((resume) => {
+          turnsAtChunk.push(turns)
+          setImmediate(() => turns++)
+          process.nextTick(resume, Effect.void)
+        })
+      yield* Effect.provideService(Stream.runForEach(bytes, write), Clock.Clock, clock)
+      expect(turnsAtChunk.length).toBeGreaterThan(5)
+      expect(turnsAtChunk).toEqual([...turnsAtChunk.keys()])
+    }).pipe(Effect.provide(stores))
+  )
 })
