@@ -6,7 +6,7 @@ import type { Caught } from "./Catching.ts"
 
 export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
   votesTwice: [{ seed: 5, nodes: 3, invariant: "I1" }],
-  votesForAnyLog: [{ seed: 2, nodes: 3, invariant: "I3" }],
+  votesForAnyLog: [{ seed: 5, nodes: 3, invariant: "I3" }],
   appendsWithoutMatch: [
     { seed: 175, nodes: 3, invariant: "I2" },
     { seed: 40, nodes: 3, invariant: "I2" },
@@ -105,8 +105,8 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 38, nodes: 3, invariant: "halt" },
     { seed: 35, nodes: 3, invariant: "halt" }
   ],
-  cutoverReadPerBatch: [{ seed: 55, nodes: 3, invariant: "halt" }],
-  skipsFailedEntry: [{ seed: 22, nodes: 3, invariant: "I6" }],
+  cutoverReadPerBatch: [{ seed: 41, nodes: 3, invariant: "halt" }],
+  skipsFailedEntry: [{ seed: 25, nodes: 3, invariant: "I6" }],
   staleMarkerCutsOver: [
     { seed: 10, nodes: 3, invariant: "I8" },
     { seed: 23, nodes: 3, invariant: "I8" },
@@ -152,7 +152,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 11, nodes: 3, invariant: "epochs" },
     { seed: 38, nodes: 3, invariant: "epochs" }
   ],
-  reusedProposalId: [{ seed: 2, nodes: 3, invariant: "linearizable" }],
+  reusedProposalId: [{ seed: 4, nodes: 3, invariant: "linearizable" }],
   wakesNobody: [
     { seed: 7, nodes: 3, invariant: "watch" },
     { seed: 31, nodes: 3, invariant: "watch" }
@@ -166,12 +166,12 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 35, nodes: 3, invariant: "I6" },
     { seed: 39, nodes: 3, invariant: "I6" }
   ],
-  newLeaderEndsLeases: [{ seed: 14, nodes: 3, invariant: "lock" }],
+  newLeaderEndsLeases: [{ seed: 25, nodes: 3, invariant: "lock" }],
   leasesNeverEnd: [
     { seed: 35, nodes: 3, invariant: "lease" },
     { seed: 22, nodes: 3, invariant: "lease" }
   ],
-  keepAliveForgotten: [{ seed: 50, nodes: 3, invariant: "lease" }],
+  keepAliveForgotten: [{ seed: 129, nodes: 3, invariant: "lock" }],
   readsLineStale: [{ seed: 7, nodes: 3, invariant: "lock" }],
   nameFollowsRow: [
     { seed: 19, nodes: 3, invariant: "names" },
@@ -189,7 +189,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 19, nodes: 3, invariant: "names" },
     { seed: 6, nodes: 3, invariant: "names" }
   ],
-  sweepEndsAtOnce: [{ seed: 6, nodes: 3, invariant: "names" }],
+  sweepEndsAtOnce: [{ seed: 7, nodes: 3, invariant: "names" }],
   hearsAnyKey: [
     { seed: 23, nodes: 3, invariant: "I5" },
     { seed: 10, nodes: 3, invariant: "I3" },
@@ -246,7 +246,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 23, nodes: 3, invariant: "I6" },
     { seed: 12, nodes: 3, invariant: "I6" }
   ],
-  readsBeforeApplied: [{ seed: 4, nodes: 3, invariant: "I10" }],
+  readsBeforeApplied: [{ seed: 2, nodes: 3, invariant: "I10" }],
   servesStaleReads: [
     { seed: 5, nodes: 3, invariant: "I10" },
     { seed: 23, nodes: 3, invariant: "I10" },

@@ -132,7 +132,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsLogTail: {
     edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],
     violation: /^erasure: .* holds /,
-    seed: 1_000_095
+    seed: 1_000_100
   },
   purgeSkipsLearner: {
     edits: [
