@@ -36,6 +36,9 @@ const start = Effect.gen(function* () {
     ],
     { concurrency: 2 }
   )
+  // Wait for the learner's snapshot. A later one would keep some secrets out of the learner's log.
+  yield* succeed("kv", "put", "joined", "1")
+  yield* ProcessCluster.get(learner, "joined")
   const holder = new KekHolder(kek, DeletedSecrets.all)
   const searchBackup = (name: string) =>
     Effect.map(succeed("snapshot", "save", "--out", fileOf(name)), () =>
