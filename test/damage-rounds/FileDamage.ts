@@ -90,3 +90,17 @@ export function inflict(path: string, kind: Kind, { below }: SeededNumbers): str
     closeSync(descriptor)
   }
 }
+
+/** Flips a bit in the entry of `table` in the list of tables. No process may write to the file meanwhile. */
+export function inflictOnEntry(path: string, table: string, field: "name" | "root"): void {
+  const file = readFileSync(path)
+  const pageBytes = file.readUInt32LE(meta.pageBytes)
+  const list = pagesInUse(file, pageBytes).find(
+    ({ what }) => what === "leaf of the list of tables"
+  )!
+  const name = file.indexOf(`${table}\0`, list.number * pageBytes + list.gap[1])
+  const at = field === "name" ? name + table.length - 1 : name + table.length + 1 + rootAt + 3
+  const descriptor = openSync(path, "r+")
+  writeSync(descriptor, Buffer.of(file[at]! ^ 1), 0, 1, at)
+  closeSync(descriptor)
+}

@@ -12,6 +12,7 @@ import { behind, keyBytesMax, type Row, type StateReader } from "../state/StateT
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import { Findings } from "./Finding.ts"
 import * as RowCheck from "./RowCheck.ts"
+import { hasCorruptionCode } from "./StateDamage.ts"
 
 /** What a node needs to open its rows, apart from the state itself. */
 export type Opening = Pick<Reading, "counters" | "groupId" | "keys">
@@ -44,7 +45,7 @@ export function unlessDamaged<A>(read: () => A): A | undefined {
   try {
     return read()
   } catch (error) {
-    if (error instanceof RecordCorrupted) return undefined
+    if (error instanceof RecordCorrupted || hasCorruptionCode(error)) return undefined
     throw error
   }
 }

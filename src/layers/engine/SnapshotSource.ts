@@ -13,6 +13,7 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { SidecarState } from "../../domain/encryption/SidecarState.ts"
 import type { GroupId, Revision } from "../../domain/Ids.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
+import { isDamageIn } from "../../domain/integrity/StateDamage.ts"
 import type { Snapshot } from "../../domain/raft/Snapshot.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { StateDamaged } from "../../domain/snapshot/Errors.ts"
@@ -71,7 +72,10 @@ export const open = (
       return isTrusted ? Effect.void : Effect.fail(new StateDamaged({ detail }))
     })
     yield* requireTrusted
-    const { reader, rowCountOf } = yield* Effect.flatMap(StateStore, (store) => store.snapshot)
+    const { reader, rowCountOf } = yield* Effect.tapDefect(
+      (yield* StateStore).snapshot,
+      (defect) => (isDamageIn(defect) ? setMark() : Effect.void)
+    )
     const state = yield* Effect.tapError(
       Effect.fromResult(ReplicatedState.load(reader, groupId)),
       setMark

@@ -10,6 +10,7 @@ import { NodeStopped } from "../../domain/engine/Errors.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import * as PageDigests from "../../domain/integrity/PageDigests.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
+import { isDamageIn } from "../../domain/integrity/StateDamage.ts"
 import * as StateScan from "../../domain/integrity/StateScan.ts"
 import * as KvMachine from "../../domain/kv/KvMachine.ts"
 import * as Position from "../../domain/raft/Position.ts"
@@ -36,6 +37,8 @@ const restFactor = 19
 const restMillisMax = 1_000
 /** A member takes part in this many comparisons at once, and forgets the one that was idle the longest. */
 const comparisonsMax = 16
+
+const damagedMetadata = { problem: "damaged", table: "metadata", key: StateScan.noKey } as const
 
 /** Has its own counters, so that the metrics of decryption show only the work for clients. */
 const makeOpening = Effect.gen(function* () {
@@ -97,7 +100,7 @@ const makeScans = Effect.gen(function* () {
     }
     const isThorough = callerCount > 0 || Mark.isConvicted(mark.current())
     if (scan.findings.count === 0 && isThorough && !(yield* canBeCopied)) {
-      scan.findings.add({ problem: "damaged", table: "metadata", key: StateScan.noKey })
+      scan.findings.add(damagedMetadata)
       mark.set("scan")
     }
     const { count: findingCount, listed: findings } = scan.findings
@@ -107,7 +110,18 @@ const makeScans = Effect.gen(function* () {
     return { rowCount: scan.seenCount, findingCount, findings, hasChecksums } satisfies Scanned
   }).pipe(Effect.ensuring(Effect.sync(() => delete counters.passes.scan)))
 
-  const scanSlowly = turn.withPermit(run)
+  // Counting the rows and opening a view also read the file, so they can meet damage too.
+  const scanSlowly = Effect.catchDefect(turn.withPermit(run), (defect): Effect.Effect<Scanned> => {
+    if (!isDamageIn(defect)) return Effect.die(defect)
+    mark.set("scan")
+    const hasChecksums = store.hasChecksums()
+    return Effect.succeed({
+      rowCount: 0,
+      findingCount: 1,
+      findings: [damagedMetadata],
+      hasChecksums
+    })
+  })
   const scanNow = Effect.acquireUseRelease(
     Effect.sync(() => callerCount++),
     () => scanSlowly,
