@@ -26,7 +26,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
   commitsEarlierTerms: [{ seed: 21, nodes: 3, invariant: "I3" }],
   ignoresOutgoingVoters: [{ seed: 14, nodes: 3, invariant: "I4" }],
   refusesWithoutCommitted: [{ seed: 6, nodes: 3, invariant: "liveness" }],
-  learnsCommittedOfAnyTerm: [{ seed: 15, nodes: 3, invariant: "I5" }],
+  learnsCommittedOfAnyTerm: [{ seed: 84, nodes: 3, invariant: "I5" }],
   guardOff: [
     { seed: 10, nodes: 3, invariant: "I7" },
     { seed: 12, nodes: 3, invariant: "I7" },
@@ -41,7 +41,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 38, nodes: 3, invariant: "I12" },
     { seed: 17, nodes: 3, invariant: "I12" }
   ],
-  flagSetByLeaderOnly: [{ seed: 11, nodes: 3, invariant: "I12" }],
+  flagSetByLeaderOnly: [{ seed: 6, nodes: 3, invariant: "I12" }],
   snapshotLeavesFlag: [{ seed: 316, nodes: 3, invariant: "I12" }],
   flagSetBeforeApply: [
     { seed: 23, nodes: 3, invariant: "I8" },
@@ -61,7 +61,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
   intakeBeforeNoop: [{ seed: 2, nodes: 3, invariant: "I12" }],
   proposalNotBoundToTerm: [{ seed: 3, nodes: 3, invariant: "I12" }],
   drainNotAwaited: [{ seed: 1, nodes: 3, invariant: "I12" }],
-  barrierLetsUsersIn: [{ seed: 11, nodes: 3, invariant: "I12" }],
+  barrierLetsUsersIn: [{ seed: 2, nodes: 3, invariant: "I12" }],
   barrierOpensOnTimeOut: [
     { seed: 18, nodes: 3, invariant: "I12" },
     { seed: 10, nodes: 3, invariant: "I12" }
@@ -172,7 +172,7 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 22, nodes: 3, invariant: "lease" }
   ],
   keepAliveForgotten: [{ seed: 129, nodes: 3, invariant: "lock" }],
-  readsLineStale: [{ seed: 7, nodes: 3, invariant: "lock" }],
+  readsLineStale: [{ seed: 14, nodes: 3, invariant: "lock" }],
   nameFollowsRow: [
     { seed: 19, nodes: 3, invariant: "names" },
     { seed: 6, nodes: 3, invariant: "names" }

@@ -33,7 +33,7 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   /** Every attempt is rejected, so the cutover never happens. */
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
-  flagSetByLeaderOnly: { ...all, seeds: [11] },
+  flagSetByLeaderOnly: { ...all, seeds: [7] },
   snapshotLeavesFlag: { ...all, seeds: [54] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */

@@ -21,7 +21,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   kekCheckedInMemory: {
     edits: [{ file: "layers/encryption/KeystoreLive.ts", from: "proveFromSource:", to: "unused:" }],
     violation: /^restart: .* removes the KEK/,
-    seed: 47
+    seed: 52
   },
   levelRisesUnreported: {
     edits: [
@@ -44,12 +44,12 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
     ],
     violation: /^fingerprint/,
-    seed: 399
+    seed: 414
   },
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
     violation: /was replaced, although/,
-    seed: 1_033
+    seed: 1_058
   },
   learnerNotResumed: {
     edits: [
@@ -67,7 +67,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "domain/members/Administration.ts", from: "newcomer.learner !== true &&", to: "" }
     ],
     violation: /was to stay a learner/,
-    seed: 273
+    seed: 323
   },
   removalWithoutProbe: {
     edits: [
@@ -89,7 +89,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^unfinished: .*removed as compromised/,
-    seed: 83
+    seed: 108
   },
   purgeKeepsSmallResults: {
     edits: [
@@ -143,7 +143,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^erasure: .*n4 still has its old/,
-    seed: 1_000_045
+    seed: 1_000_050
   },
   statusHidesPurge: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
