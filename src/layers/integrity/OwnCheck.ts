@@ -35,6 +35,8 @@ const sliceMillis = 4
 const restFactor = 19
 /** A slice can be long because the process was paused. */
 const restMillisMax = 1_000
+/** A node is idle once it has neither applied an entry nor served a read for this long. */
+const idleMillis = 250
 /** A member takes part in this many comparisons at once, and forgets the one that was idle the longest. */
 const comparisonsMax = 16
 
@@ -71,8 +73,9 @@ const makeScans = Effect.gen(function* () {
   const nowMillis = yield* MonotonicClock.now
   const opening = yield* makeOpening
   const turn = yield* Semaphore.make(1)
-  /** While a caller waits, the running scan uses half of the thread. */
+  /** While a caller waits, the running scan uses half of the thread, or all of it on an idle node. */
   let callerCount = 0
+  const workCount = (): number => counters.entriesApplied + counters.reads
 
   /** A copy also verifies the counts of rows. That needs one view throughout, so a slow scan omits it. */
   const canBeCopied = Effect.isSuccess(
@@ -84,6 +87,7 @@ const makeScans = Effect.gen(function* () {
     const wasMarked = mark.current() !== undefined
     const scan = new StateScan.StateScan(opening)
     const { rowCount } = store.sizeOf(...RowCheck.tables)
+    let work = { count: workCount(), atMillis: nowMillis() }
     for (;;) {
       const startedAt = nowMillis()
       // A new view has an empty cache, so the scan reads the nodes of the name tree from the file.
@@ -95,8 +99,12 @@ const makeScans = Effect.gen(function* () {
       yield* Effect.scoped(slice)
       if (scan.isComplete) break
       counters.passes.scan = { seenCount: scan.seenCount, rowCount }
+      if (workCount() !== work.count) work = { count: workCount(), atMillis: nowMillis() }
+      const isIdle = nowMillis() - work.atMillis > idleMillis
       const restMillis = (nowMillis() - startedAt) * (callerCount > 0 ? 1 : restFactor)
-      yield* Effect.sleep(Math.min(restMillis, restMillisMax))
+      yield* callerCount > 0 && isIdle
+        ? Effect.yieldNow
+        : Effect.sleep(Math.min(restMillis, restMillisMax))
     }
     const isThorough = callerCount > 0 || Mark.isConvicted(mark.current())
     if (scan.findings.count === 0 && isThorough && !(yield* canBeCopied)) {

@@ -1,6 +1,6 @@
 /** Reads and writes the raw rows of one state environment, in the form that they have on disk (SPEC §8). */
 
-import type { RangeOptions, Transaction } from "lmdb"
+import type { GetOptions, RangeOptions, Transaction } from "lmdb"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
@@ -17,6 +17,11 @@ import {
 import { rowCountOf, type TableDatabase } from "./LmdbEnvironment.ts"
 
 export type Databases = Readonly<Record<StoredTable, TableDatabase>>
+
+/** The types of lmdb-js omit the options of this method. */
+interface ViewReader {
+  getBinaryFast(key: Uint8Array, options?: GetOptions): Buffer | undefined
+}
 
 /**
  * Issues the writes in one turn of the event loop, so that they form one LMDB transaction. LMDB does not copy
@@ -121,11 +126,10 @@ export const readerOfTables = (
       assertKey(key)
       const database = databases[table]
       try {
-        if (bytesMax === undefined || transaction !== undefined) return database.get(key, options)
         // Copy the value, because the next read overwrites this buffer. The buffer is larger than the value,
         // but lmdb-js sets `view.length` to the value's length.
-        const view = database.getBinaryFast(key)
-        return view && Uint8Array.prototype.slice.call(view, 0, Math.min(bytesMax, view.length))
+        const view = (database as ViewReader).getBinaryFast(key, options)
+        return view && Buffer.from(view.subarray(0, Math.min(bytesMax ?? view.length, view.length)))
       } catch (error) {
         throw failureOf(error, table)
       }
