@@ -15,10 +15,14 @@ const bytesUnder = (folder: string): number =>
     .map((name) => lstatSync(join(folder, name), { throwIfNoEntry: false })?.blocks ?? 0)
     .reduce((sum, blocks) => sum + 512 * blocks, 0)
 
-export const residentBytesOf = (pid: number): number => {
-  const status = readFileSync(`/proc/${pid}/status`, "utf8")
-  return 1_024 * Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1])
-}
+const memoryBytesOf = (pid: number, field: RegExp): number =>
+  1_024 * Number(field.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1])
+
+export const residentBytesOf = (pid: number): number => memoryBytesOf(pid, /^VmRSS:\s+(\d+) kB$/m)
+
+/** The resident memory without mapped files. */
+export const anonymousBytesOf = (pid: number): number =>
+  memoryBytesOf(pid, /^RssAnon:\s+(\d+) kB$/m)
 
 /** `directory` is the node's data directory. */
 export const of = (directory: string, pid: number): Footprint => ({

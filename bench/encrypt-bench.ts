@@ -1,0 +1,177 @@
+/**
+ * `npm run -s encrypt-bench -- --keys 200000`: measures `sealog encryption enable` on three processes, while
+ * a client writes.
+ *
+ * Each run founds a plaintext cluster, and fills it with values of 1 KiB. The benchmark fails if a write
+ * fails, or if the audit is not clean.
+ */
+import { join } from "node:path"
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Cluster from "../scripts/processes/Cluster.ts"
+import * as NodeProcess from "../scripts/processes/NodeProcess.ts"
+import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
+import * as ScriptCommand from "../scripts/ScriptCommand.ts"
+import * as Endpoint from "../src/domain/Endpoint.ts"
+import type { KvStore } from "../src/services/requests/KvStore.ts"
+import * as Footprint from "./cluster/Footprint.ts"
+import { names, storeAt } from "./cluster/SealogCluster.ts"
+import { Latencies } from "./Latencies.ts"
+
+const value = Buffer.alloc(1024, 0x5a)
+const loadedAtOnce = 100
+const sampleMillis = 50
+const roundMillis = 3_000
+
+/** Each caller begins a put at most once in `periodMillis`. */
+const writers = {
+  none: { callerCount: 0, periodMillis: 0 },
+  slow: { callerCount: 1, periodMillis: 100 },
+  light: { callerCount: 8, periodMillis: 80 },
+  saturating: { callerCount: 64, periodMillis: 0 }
+}
+type Writer = keyof typeof writers
+
+interface Run {
+  readonly keyCount: number
+  readonly writer: Writer
+  readonly program: string | undefined
+  readonly isChecked: boolean
+}
+
+/** Prints one line for each step. Mutable. */
+class Steps {
+  puts = new Latencies()
+  private name: string | undefined
+  private peakBytes = 0
+
+  /** Ends the current step, unless it has this name. */
+  enter(name: string | undefined): void {
+    if (name === this.name) return
+    if (this.name !== undefined) {
+      const seconds = this.puts.seconds().toFixed(1).padStart(6)
+      const peak = `peak ${Math.round(this.peakBytes / 2 ** 20)} MiB`
+      console.log(`  ${this.name.padEnd(8)}${seconds} s, ${peak}; puts: ${this.puts.summary()}`)
+    }
+    this.name = name
+    this.puts = new Latencies()
+    this.peakBytes = 0
+  }
+
+  sample(pids: ReadonlyArray<number>): void {
+    this.peakBytes = Math.max(this.peakBytes, ...pids.map(Footprint.anonymousBytesOf))
+  }
+}
+
+const fill = (store: KvStore["Service"], keyCount: number) =>
+  Effect.forEach(
+    Array.from({ length: Math.ceil(keyCount / loadedAtOnce) }, (_, lot) => lot * loadedAtOnce),
+    (from) => {
+      const onSuccess = Array.from({ length: loadedAtOnce }, (_, at) => ({
+        _tag: "Put" as const,
+        key: Buffer.from(`user/${String(from + at).padStart(9, "0")}`),
+        value
+      }))
+      return store.txn({ compares: [], onSuccess, onFailure: [] })
+    },
+    { concurrency: 8, discard: true }
+  )
+
+/** Ends only if a put fails. */
+function write(store: KvStore["Service"], writer: Writer, steps: Steps) {
+  const { callerCount, periodMillis } = writers[writer]
+  let count = 0
+  const put = Effect.gen(function* () {
+    const startMillis = performance.now()
+    yield* store.put(Buffer.from(`other/${count++ % 1_000}`), value)
+    const millis = performance.now() - startMillis
+    steps.puts.add(millis)
+    if (millis < periodMillis) yield* Effect.sleep(periodMillis - millis)
+  })
+  const callers = Array.from({ length: callerCount }, (_, at) =>
+    Effect.delay(Effect.forever(put), (at * periodMillis) / callerCount)
+  )
+  return Effect.andThen(Effect.all(callers, { concurrency: "unbounded" }), Effect.never)
+}
+
+const stepIn = (stderr: string): string =>
+  [...stderr.matchAll(/^\[[456]\/6\] (\w+)/gm)].at(-1)?.[1] ?? "cutover"
+
+const run = Effect.fnUntraced(function* ({ isChecked, keyCount, program, writer }: Run) {
+  console.log(`${program ?? "this build"}, ${keyCount} keys, writer: ${writer}`)
+  const directory = yield* TemporaryDirectory.make("encrypt-bench")
+  const kekFile = join(directory, "kek")
+  yield* NodeProcess.run("kek", "generate", "--out", kekFile)
+  const cluster = yield* Cluster.start({ directory, names, kekFile, program })
+  const endpoint = cluster.endpointOf(yield* cluster.leader)
+  const store = yield* storeAt(endpoint)
+  const steps = new Steps()
+  const pids = [...cluster.nodes.values()].map(({ pid }) => pid)
+  const sample = Effect.sync(() => steps.sample(pids))
+  yield* Effect.forkScoped(Effect.forever(Effect.delay(sample, sampleMillis)))
+  const sealog = Effect.fnUntraced(function* (words: ReadonlyArray<string>, stepOf = stepIn) {
+    const flags = ["--endpoint", Endpoint.format(endpoint)]
+    const child = yield* NodeProcess.start([...words, ...flags], { program })
+    while (child.ended() === undefined) {
+      steps.enter(stepOf(child.stderr()))
+      yield* Effect.sleep(sampleMillis)
+    }
+    steps.enter(undefined)
+    const { code, stderr, stdout } = yield* child.end
+    if (code !== 0) return yield* child.failure(`${stderr}${stdout}`)
+  })
+  steps.enter("fill")
+  yield* fill(store, keyCount)
+  steps.enter(undefined)
+  const encrypt = Effect.gen(function* () {
+    for (const name of writer === "none" ? [] : [undefined, "before"]) {
+      steps.enter(name)
+      yield* Effect.sleep(roundMillis)
+    }
+    const startMillis = performance.now()
+    yield* sealog(["encryption", "enable", "--yes"])
+    const millis = performance.now() - startMillis
+    const perKey = `${Math.round((1_000 * millis) / keyCount)} µs a key`
+    console.log(`  enable took ${(millis / 1_000).toFixed(1)} s, ${perKey}; the audit is clean`)
+    if (writer !== "none") {
+      steps.enter("after")
+      yield* Effect.sleep(roundMillis)
+      steps.enter(undefined)
+    }
+    if (isChecked) yield* sealog(["check"], () => "check")
+  })
+  yield* Effect.raceFirst(encrypt, write(store, writer, steps))
+}, Effect.scoped)
+
+const command = Command.make(
+  "encrypt-bench",
+  {
+    keys: Flag.Int("keys").pipe(
+      Flag.atLeast(0),
+      Flag.withDescription("May be repeated. Default: 20000, 200000 and 1000000")
+    ),
+    writer: Flag.Literals("writer", ["none", "slow", "light", "saturating"]).pipe(
+      Flag.withDefault("slow"),
+      Flag.withDescription("slow: 10 puts a second; light: 100; saturating: 64 callers")
+    ),
+    beside: Flag.String("beside").pipe(
+      Flag.optional,
+      Flag.withDescription("The dist/main.js of another build, which repeats each run")
+    ),
+    isChecked: Flag.Boolean("check").pipe(
+      Flag.withDefault(false),
+      Flag.withDescription("Measure `sealog check` afterwards")
+    )
+  },
+  Effect.fnUntraced(function* ({ beside, keys, ...options }) {
+    for (const keyCount of keys.length > 0 ? keys : [20_000, 200_000, 1_000_000]) {
+      for (const program of [undefined, ...Option.toArray(beside)]) {
+        yield* run({ ...options, keyCount, program })
+      }
+    }
+  })
+)
+
+ScriptCommand.runMain(command)
