@@ -102,6 +102,8 @@ export class Counters {
   }
   /** The number of callers that timed out. Their requests are also counted in `proposals`. */
   proposalTimeouts = 0
+  /** The reads of the state for clients, and the followers' requests for a read index. */
+  reads = 0
   /** The number of requests per batch, for each batch that became a log entry. */
   readonly batchRequests = new Histogram([1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024])
   /** The duration of each durable write of entries or hard state. */

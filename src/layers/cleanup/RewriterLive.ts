@@ -30,17 +30,14 @@ import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelUpgrade from "../administration/LevelUpgrade.ts"
+import * as BackgroundPace from "../runtime/BackgroundPace.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 /** The maximum size of one step of a rewrite. A replica applies a step of this size in a few milliseconds. */
 const rowsMax = 1_024
 const bytesMax = 256 * Limits.kibibyte
-/**
- * The fraction of the node's time that the rewrite may use. The fraction is `sealing` while the rewrite
- * encrypts rows, and `passing` while the rewrite only skips rows that are already encrypted.
- */
-const share = { sealing: 0.1, passing: 0.5 }
-const pauseMillis = { min: 10, max: 1_000 }
+/** Clients add rows that are encrypted already. The rewrite must pass such rows faster than they arrive. */
+const passing: BackgroundPace.Rest = { factorMax: 1 }
 const checkIntervalMillis = 1_000
 
 const make = Effect.gen(function* () {
@@ -131,7 +128,7 @@ const makeRunSteps = Effect.gen(function* () {
   const barrier = yield* QuiescenceBarrier
   const engine = yield* RaftEngine
   const space = yield* FreeSpace
-  const nowMillis = yield* MonotonicClock.now
+  const { beginStep } = yield* BackgroundPace.make
 
   /** Returns the next command to propose, or `undefined` if the rewrite is finished or must wait. */
   const next = (): RewriteCommand | undefined => {
@@ -152,7 +149,7 @@ const makeRunSteps = Effect.gen(function* () {
     const reservedBytes = stepCount * bytesMax
     const refusal = space.reserve(reservedBytes)
     if (refusal !== undefined) return Effect.fail(refusal)
-    const startedAt = nowMillis()
+    const rest = beginStep()
     const propose = coordinator.reseal(command, { term: intake.term })
     return Effect.all(
       Array.from({ length: stepCount }, () => propose),
@@ -164,9 +161,7 @@ const makeRunSteps = Effect.gen(function* () {
           isSealing = outcomes.some(
             (outcome) => outcome._tag === "Applied" && outcome.sealedCount > 0
           )
-          const delayMillis =
-            (nowMillis() - startedAt) * (1 / (isSealing ? share.sealing : share.passing) - 1)
-          return Effect.sleep(Math.min(pauseMillis.max, Math.max(pauseMillis.min, delayMillis)))
+          return isSealing ? rest() : rest(passing)
         })
       ),
       Effect.as(true)

@@ -50,6 +50,7 @@ export class RaftEngineReceived {
     const isBare = message._tag === "InstallSnapshot"
     const problem = isBare ? "bareSnapshot" : raft.problemOf(message)
     if (problem === undefined) {
+      if (message._tag === "ReadIndex") telemetry.counters.reads += 1
       telemetry.counters.receivedMessages[raft.step(message)] += 1
       return
     }

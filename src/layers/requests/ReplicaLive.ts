@@ -28,6 +28,7 @@ import {
   type ReplicaWriteFailure
 } from "../../services/requests/Replica.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
 /**
@@ -39,6 +40,7 @@ export const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const mark = yield* DamageMark
   const engine = yield* RaftEngine
+  const { counters } = yield* Telemetry
   const { readTimeoutMillis: timeoutMillis } = yield* NodeConfig
 
   const awaitReadIndex = RunningClock.timeoutOrElse(engine.readIndex, {
@@ -48,6 +50,7 @@ export const make = Effect.gen(function* () {
   /** Reads this node's current applied state, without asking a quorum. */
   const view = <A>(read: (applied: AppliedState["Service"]) => A) =>
     Effect.suspend((): Effect.Effect<A, NodeStopped | ValueCorrupted | Malformed> => {
+      counters.reads += 1
       const intake = engine.intake()
       return intake._tag === "Shut" && intake.reason instanceof NodeStopped
         ? Effect.fail(intake.reason)
@@ -141,5 +144,5 @@ function answerOf<A>(
 export const layer: Layer.Layer<
   Replica,
   never,
-  AppliedState | Coordinator | DamageMark | NodeConfig | RaftEngine
+  AppliedState | Coordinator | DamageMark | NodeConfig | RaftEngine | Telemetry
 > = Layer.effect(Replica, make)

@@ -41,6 +41,20 @@ describe("a rewrite", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
+  it.effect("never sleeps on an idle node", () =>
+    Effect.gen(function* () {
+      yield* ready
+      for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v".repeat(100_000))
+      yield* enableStorage
+      yield* rewrite
+      for (let turn = 0; (yield* progress)?.endedIndex === 0; turn++) {
+        expect(turn).toBeLessThan(1_000)
+        yield* Effect.yieldNow
+      }
+      expect(yield* progress).toMatchObject({ seenCount: 20 })
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
+
   it.effect("ends while others write all the time, and every node logs that", () => {
     const lines = new LogLines()
     return Effect.gen(function* () {
@@ -72,7 +86,7 @@ describe("a rewrite", () => {
         for (const [key, value] of values) yield* put(key, value)
         yield* enableStorage
         yield* rewrite
-        while ((yield* progress)?.seenCount === 0) yield* TestClock.adjust("1 milli")
+        while ((yield* progress)?.seenCount === 0) yield* Effect.yieldNow
         expect((yield* progress)?.endedIndex).toBe(0)
       }).pipe(Effect.provide(memoryNode({ disk })))
       disk.crash({ keptCommits: 0 })
