@@ -65,7 +65,7 @@ const patienceMillis = 500
 /** The interval between pings, if the client has several endpoints and can switch to another node. */
 export const pingMillis = 1_000
 
-const clientClosed = new EndpointUnreachable({
+export const clientClosed: EndpointUnreachable = new EndpointUnreachable({
   endpoint: "the cluster",
   cause: "this client was closed"
 })

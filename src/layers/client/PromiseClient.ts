@@ -2,12 +2,14 @@
  * A client for programs that do not use Effect. Its promises reject with the same typed errors as the Effect
  * client.
  *
- * Every promise settles, and a closed client does not keep its process alive. Proof:
- * `test/layers/client/PromiseClient.test.ts`.
+ * Every promise settles, and a closed client does not keep its process alive, unless a function still holds a
+ * lock. Proof: `test/layers/client/PromiseClient.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
@@ -40,7 +42,9 @@ import * as SealogWatch from "../program/SealogWatch.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientTransport } from "./ClientTransport.ts"
+import * as Endpoints from "./Endpoints.ts"
 import * as PromiseLeases from "./PromiseLeases.ts"
+import * as PromiseLocks from "./PromiseLocks.ts"
 import * as SealogClient from "./SealogClient.ts"
 
 /** A key or a value. Strings are encoded as UTF-8. */
@@ -135,7 +139,8 @@ export interface Client extends AsyncDisposable {
   readonly watch: (options?: WatchOptions & CallOptions) => AsyncIterable<ChangeSet>
   /**
    * Runs `use` while holding the named lock. Callers get the lock in order of arrival. If the lock is lost,
-   * the `signal` passed to `use` is aborted and the promise rejects.
+   * the `signal` passed to `use` is aborted and the promise rejects. The option `signal` and `close` have the
+   * same effect, but the lock stays held until `use` has settled.
    */
   readonly withLock: <A>(
     name: string,
@@ -144,7 +149,10 @@ export interface Client extends AsyncDisposable {
   ) => Promise<A>
   /** Reads the status of the node that this client is connected to. */
   readonly status: (options?: CallOptions) => Promise<NodeStatus>
-  /** Closes the client, and rejects its pending calls. */
+  /**
+   * Closes the client, and rejects its pending calls. First aborts the functions that hold a lock, and waits
+   * for them for 10 seconds, or for `deadline` if that is shorter. A function that takes longer keeps its lock.
+   */
   readonly close: () => Promise<void>
 }
 
@@ -188,6 +196,9 @@ export interface ConnectedClient extends SubscribingClient {
   ) => Promise<{ readonly acquired: true; readonly value: A } | { readonly acquired: false }>
 }
 
+/** How long `close` waits for the functions that hold a lock. */
+const closeMillisMax = 10_000
+
 /**
  * Connects to a cluster, for programs that do not use Effect. Rejects if no node can be reached.
  *
@@ -209,14 +220,30 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
     Effect.onError(build, (cause) => Scope.close(scope, Exit.failCause(cause)))
   )
   const store = Context.get(context, KvStore)
-  const { changes } = Context.get(context, Watch)
   const locks = Context.get(context, Locks)
-  const { way } = Context.get(context, ClientTransport)
+  const { deadlineMillis, way } = Context.get(context, ClientTransport)
   const status = Effect.mapError(Calls.make(way)("AdminStatus"), ClientFailure.ofQuestion)
+  const holders = PromiseLocks.make(refusal)
+  const leaseScope = Scope.forkUnsafe(scope)
+  // If a function outlasts `close`, the connection stays open, but only to renew that function's lock.
+  const overdue = Latch.makeUnsafe(false)
+  const refuseCalls = Effect.andThen(overdue.open, Scope.close(leaseScope, Exit.void))
   const run = <A, E>(call: Effect.Effect<A, E>, { signal }: CallOptions = {}): Promise<A> =>
-    Effect.runPromise(call, signal === undefined ? {} : { signal })
+    Effect.runPromise<A, unknown>(
+      overdue.isOpen() ? refusal : call,
+      signal === undefined ? {} : { signal }
+    )
+  const iterate = <A, E>(stream: Stream.Stream<A, E>): AsyncIterable<A> =>
+    Stream.toAsyncIterable(Stream.interruptWhen(stream, Effect.andThen(overdue.await, refusal)))
+  const { changes } = Context.get(context, Watch)
+  const shutDown = Effect.gen(function* () {
+    const end = Effect.runFork(Effect.andThen(holders.close, Scope.close(scope, Exit.void)))
+    const waitMillis = Math.min(deadlineMillis, closeMillisMax)
+    const isSettled = Option.isSome(yield* Effect.timeoutOption(holders.close, waitMillis))
+    yield* isSettled ? Fiber.join(end) : refuseCalls
+  })
   let closing: Promise<void> | undefined
-  const close = () => (closing ??= Effect.runPromise(Scope.close(scope, Exit.void)))
+  const close = () => (closing ??= Effect.runPromise(shutDown))
   const find: ConnectedClient["find"] = async (key, input) => {
     const call = OptionArguments.of("get", input, OptionArguments.get)
     return run(Effect.provideContext(Kv.find(key, readOptionsOf(call)), context), call)
@@ -246,7 +273,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
     },
     find,
     getText: async (key, input) => (await find(key, input))?.value,
-    entries: (prefix) => Stream.toAsyncIterable(Stream.provideContext(Kv.entries(prefix), context)),
+    entries: (prefix) => iterate(Stream.provideContext(Kv.entries(prefix), context)),
     range: async (input, ...others: ReadonlyArray<GetOptions | undefined>) => {
       if (others[0]?.withExpiry)
         throw OptionArguments.refusal("range takes all its options in one object")
@@ -268,7 +295,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
       const selection = OptionArguments.of("watch", input, OptionArguments.promiseWatch)
       const sets = changes(watchOf(selection))
       const { signal } = selection
-      return Stream.toAsyncIterable(signal ? Stream.interruptWhen(sets, failOnAbort(signal)) : sets)
+      return iterate(signal ? Stream.interruptWhen(sets, failOnAbort(signal)) : sets)
     },
     subscribe: async (input) => {
       const selection = OptionArguments.of("subscribe", input, OptionArguments.promiseWatch)
@@ -278,35 +305,27 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
       // made in between.
       const start = Effect.provideContext(Effect.scoped(SealogWatch.subscribe(watch)), context)
       const { firstRevision: from } = await run(start, selection)
-      return { firstRevision: from, changes: Stream.toAsyncIterable(changes({ ...watch, from })) }
+      return { firstRevision: from, changes: iterate(changes({ ...watch, from })) }
     },
     withLock: async (name, use, input) => {
       const call = OptionArguments.of("withLock", input, OptionArguments.promiseLock)
-      return run(locks.withLock(name, toEffect(use)), call)
+      return run(holders.call(name, use, locks.withLock), call)
     },
     withLockIfAvailable: async (name, use, input) => {
       const call = OptionArguments.of("withLockIfAvailable", input, OptionArguments.promiseLock)
-      const result = await run(locks.withLockIfAvailable!(name, toEffect(use)), call)
+      const result = await run(holders.call(name, use, locks.withLockIfAvailable!), call)
       return Option.isSome(result) ? { acquired: true, value: result.value } : { acquired: false }
     },
-    leases: PromiseLeases.make(Context.get(context, Leases), scope, run),
+    leases: PromiseLeases.make(Context.get(context, Leases), leaseScope, run),
     status: (call) => run(status, call),
     close,
     [Symbol.asyncDispose]: close
   }
 }
 
-/**
- * Wraps the user's function. If that function throws, the promise of `withLock` rejects with the same error.
- */
-function toEffect<A>(
-  use: (held: Held, signal: AbortSignal) => Promise<A>
-): (held: Held) => Effect.Effect<A> {
-  if (typeof use !== "function") {
-    throw OptionArguments.refusal("withLock takes a name, a function, and then its options")
-  }
-  return (held) => Effect.promise((signal) => use(held, signal))
-}
+const refusal: Effect.Effect<never, Error> = Effect.failSync(() =>
+  ClientFailure.ofQuestion(Endpoints.clientClosed)
+)
 
 const readOptionsOf = ({ stale, withExpiry }: GetOptions): Kv.GetOptions => ({ stale, withExpiry })
 

@@ -129,6 +129,76 @@ describe("a client of promises", () => {
     })
   )
 
+  describe.each(["withLock", "withLockIfAvailable"] as const)("%s", (method) => {
+    /** Starts a function that ignores its signal, and runs until `finish`. */
+    const hold = async (client: ConnectedClient, signal?: AbortSignal) => {
+      const [begun, end] = [Promise.withResolvers<AbortSignal>(), Promise.withResolvers<void>()]
+      const use = (_: unknown, own: AbortSignal) => {
+        begun.resolve(own)
+        return end.promise
+      }
+      const outcome = tagOf(client[method]("job", use, { signal }))
+      return { outcome, signal: await begun.promise, finish: end.resolve }
+    }
+    const isFree = async (client: ConnectedClient) =>
+      (await client.withLockIfAvailable("job", async () => {})).acquired
+
+    it.live("keeps the lock after an abort, until the function has settled", () =>
+      withClient(async (client) => {
+        const caller = new AbortController()
+        const { finish, outcome, signal } = await hold(client, caller.signal)
+        caller.abort()
+        expect(await outcome).not.toBe("done")
+        expect([signal.aborted, await isFree(client)]).toEqual([true, false])
+        finish()
+        await client.withLock("job", async () => {})
+      })
+    )
+
+    it.live("lets the function finish while the client closes, and starts no waiter", () =>
+      withClient(async (other, address) => {
+        const client = await connect({ endpoints: [address] })
+        const { finish, outcome, signal } = await hold(client)
+        const waiter = tagOf(client.withLock("job", () => other.put("waiter", "ran")))
+        const closing = client.close()
+        expect([await outcome, await waiter]).toEqual(["LockLost", "NotLeader"])
+        expect([signal.aborted, await isFree(other)]).toEqual([true, false])
+        await client.put("last", "write")
+        finish()
+        await closing
+        expect([await isFree(other), await other.get("waiter")]).toEqual([true, undefined])
+      })
+    )
+
+    it.live("keeps only the lock of a function that outlasts `close`", () =>
+      withClient(async (client, address) => {
+        await using other = await connect({ endpoints: [address] })
+        const { finish } = await hold(client)
+        await using lease = await client.leases.keep("1 minute")
+        const watch = tagOf(client.watch({ key: "a" })[Symbol.asyncIterator]().next())
+        await client.close()
+        expect([await watch, await tagOf(client.get("a"))]).toEqual(["NotLeader", "NotLeader"])
+        expect([lease.signal.aborted, await isFree(other)]).toEqual([true, false])
+        finish()
+        await other.withLock("job", async () => {})
+      })
+    )
+  })
+
+  it.live("aborts a function that has lost its lock, and rejects without waiting for it", () =>
+    withClient(async (client) => {
+      let own: AbortSignal | undefined
+      const call = client.withLock("job", async (_, signal) => {
+        own = signal
+        for (const { leaseId } of await client.leases.list()) await client.leases.revoke(leaseId)
+        // The next lock finds that the shared lease has ended.
+        await client.withLock("other", async () => {})
+        await new Promise(() => {})
+      })
+      expect([await tagOf(call), own?.aborted]).toEqual(["LockLost", true])
+    })
+  )
+
   it.live("rejects with the typed errors, and when it is told to stop waiting", () =>
     withClient(async (client) => {
       assert.strictEqual(await tagOf(client.put("", "v")), "KeyEmpty")

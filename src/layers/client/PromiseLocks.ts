@@ -1,0 +1,71 @@
+/**
+ * The locks of the promise client (SPEC §23). A promise cannot be interrupted. So a function that has begun
+ * keeps its lock until it settles, even if its caller has stopped waiting.
+ *
+ * Proof: `test/layers/client/PromiseClient.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import { LockLost } from "../../domain/lease/Errors.ts"
+import type { Held } from "../../services/locks/Locks.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
+
+export interface PromiseLocks {
+  /** Runs `use` under `withLock`, a method of `Locks`. If `use` throws, the call dies with the same error. */
+  readonly call: <A, B>(
+    name: string,
+    use: (held: Held, signal: AbortSignal) => Promise<A>,
+    withLock: (name: string, use: (held: Held) => Effect.Effect<A>) => Effect.Effect<B, Error>
+  ) => Effect.Effect<B, Error>
+  /** Fails every call, and waits until each running function has settled or has lost its lock. */
+  readonly close: Effect.Effect<void>
+}
+
+/** `refusal` fails the calls whose function has not begun when the client closes. */
+export function make(refusal: Effect.Effect<never, Error>): PromiseLocks {
+  const closing = Latch.makeUnsafe(false)
+  const fibers = new Set<Fiber.Fiber<unknown, unknown>>()
+
+  const call: PromiseLocks["call"] = (name, use, withLock) => {
+    if (typeof use !== "function") {
+      throw OptionArguments.refusal("withLock takes a name, a function, and then its options")
+    }
+    if (closing.isOpen()) return refusal
+    const controller = new AbortController()
+    const abort = Effect.sync(() => controller.abort())
+    let hasBegun = false
+    const locked = withLock(name, (held) =>
+      Effect.suspend(() => {
+        // The caller is about to interrupt this fiber.
+        if (closing.isOpen()) return Effect.never
+        hasBegun = true
+        const settled = Effect.promise(() => use(held, controller.signal))
+        return Effect.onInterrupt(settled, () => abort)
+      })
+    )
+    const start = Effect.sync(() => {
+      const fiber = Effect.runFork(locked)
+      fibers.add(fiber)
+      fiber.addObserver(() => fibers.delete(fiber))
+      return fiber
+    })
+    const failOnClose = Effect.flatMap(closing.await, () =>
+      hasBegun ? Effect.fail(new LockLost({ name })) : refusal
+    )
+    return Effect.acquireUseRelease(
+      start,
+      (fiber) => Effect.raceFirst(Fiber.join(fiber), failOnClose),
+      (fiber) =>
+        Effect.sync(() => {
+          if (!hasBegun) fiber.interruptUnsafe()
+          else if (fiber.pollUnsafe() === undefined) controller.abort()
+        })
+    )
+  }
+  const close = Effect.suspend(() => {
+    closing.openUnsafe()
+    return Effect.asVoid(Fiber.awaitAll([...fibers]))
+  })
+  return { call, close }
+}
