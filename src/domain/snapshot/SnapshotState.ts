@@ -103,6 +103,7 @@ export function begun(
     // If the old cluster required an access file even from local users, so does the restored cluster.
     // Dropping the old clients must not remove that requirement.
     isClosed: Members.isClosedAt(old.members, newLevel),
+    isSealedFromStart: old.members.isSealedFromStart,
     ...(keepsAccess
       ? { access: old.members.access, clusterKeyId: old.members.clusterKeyId }
       : { clusterKeyId: keys?.storage.id ?? (0 as KeyId) })

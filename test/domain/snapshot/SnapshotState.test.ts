@@ -74,3 +74,16 @@ it.each([true, false])("is closed if the old cluster was (keepsAccess: %s)", (ke
   }
   expect(isClosedAfter({ level: Level.accessStaysClosed, isClosed: true })).toBe(true)
 })
+
+it.each([true, false])("inherits `isSealedFromStart`: %s", (isSealedFromStart) => {
+  const old = stateAt(9, 2)
+  old.members = { ...old.members, level: Level.accessStaysClosed, isSealedFromStart }
+  const life = {
+    clusterId: other,
+    member,
+    keys: undefined,
+    level: Level.newest,
+    keepsAccess: false
+  }
+  expect(SnapshotState.begun(old, life).members).toMatchObject({ isSealedFromStart })
+})
