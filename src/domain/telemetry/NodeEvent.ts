@@ -442,6 +442,10 @@ const routineTags: ReadonlySet<NodeEventTag> = new Set<NodeEventTag>([
   "CutoverStarted",
   "CutoverDrained",
   "MarkerAppended",
+  // The procedure that causes these three events reports them to its caller.
+  "CutoverEnded",
+  "RewriteEnded",
+  "Scrubbed",
   "Draining",
   "Stopping"
 ])

@@ -182,14 +182,11 @@ describe("an event in the log", () => {
       "AdmissionWaiting",
       "CandidacyResumed",
       "CertificateRenewed",
-      "CutoverEnded",
       "DamageCleared",
       "DekRotated",
       "DescriptorsEnough",
       "KekReadableByGroup",
       "PeerReached",
-      "RewriteEnded",
-      "Scrubbed",
       "SpaceAboveMark"
     ])
   })
