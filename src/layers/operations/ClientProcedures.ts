@@ -39,7 +39,7 @@ export const encryptEverything: Procedure<
   EncryptEverything.Event,
   EncryptEverything.Failure,
   ClientTransport
-> = inProgram(EncryptEverything.make)
+> = inProgram(EncryptEverything.makeForProgram)
 
 /**
  * Replaces the KEK that the nodes start with, like `sealog encryption rotate-kek`. First add a slot for the

@@ -73,10 +73,26 @@ export type Event = Procedure.Step<StepName> | StepDone | RewriteWait.Progress |
  */
 export type Failure = Effect.Error<ReturnType<typeof encrypt>>
 
+/** The procedure of an operator. It fails if a member is down. */
 export const make = (client: Client): Procedure.Procedure<Result, Event, Failure> =>
-  Procedure.make((report: Procedure.Report<Event>) => encrypt(client, report))
+  Procedure.make((report: Procedure.Report<Event>) => encrypt(client, report, true))
 
-const encrypt = Effect.fnUntraced(function* (client: Client, report: Procedure.Report<Event>) {
+/**
+ * The procedure of a program, which may run it at every start. If only the scrub and the audit are left, a
+ * member that is down ends the scrub instead of failing it. The audit then names that member.
+ */
+export const makeForProgram = (client: Client): Procedure.Procedure<Result, Event, Failure> =>
+  Procedure.make((report: Procedure.Report<Event>) =>
+    Effect.flatMap(untilKnown(client, client.encryptionStatus), ({ cutoverIndex, rewrite }) =>
+      encrypt(client, report, cutoverIndex === 0 || !hasEnded(rewrite))
+    )
+  )
+
+const encrypt = Effect.fnUntraced(function* (
+  client: Client,
+  report: Procedure.Report<Event>,
+  needsEveryMember: boolean
+) {
   const runStep = <Name extends StepName, E>(step: Name, work: Effect.Effect<Outcomes[Name], E>) =>
     report({ _tag: "Step", step }).pipe(
       Effect.andThen(work),
@@ -89,11 +105,12 @@ const encrypt = Effect.fnUntraced(function* (client: Client, report: Procedure.R
   const dryRun = yield* runStep("dryRun", rehearse(client))
   const cutover = yield* runStep("cutover", untilKnown(client, client.enableRaftEnvelope))
   const rewrite = yield* runStep("rewrite", rewriteOnce(client, report))
-  let scrub = yield* runStep("scrub", RollingScrub.run(client, { again: false }, report))
+  const runScrub = needsEveryMember ? RollingScrub.run : RollingScrub.runWhileAllAnswer
+  let scrub = yield* runStep("scrub", runScrub(client, { again: false }, report))
   let audit = yield* runStep("audit", EncryptionAudit.run(client))
   const only = scrubbedTooEarly(scrub, audit)
   if (only.size > 0) {
-    const second = yield* runStep("scrub", RollingScrub.run(client, { again: true, only }, report))
+    const second = yield* runStep("scrub", runScrub(client, { again: true, only }, report))
     const members = scrub.members.map(
       (member) => second.members.find(({ memberId }) => memberId === member.memberId) ?? member
     )
@@ -103,6 +120,9 @@ const encrypt = Effect.fnUntraced(function* (client: Client, report: Procedure.R
   const isClean = EncryptionAudit.isClean(audit)
   const result: Result = { isClean, storageEnvelope, dryRun, cutover, rewrite, scrub, audit }
   if (storageEnvelope.waitsFor === undefined) return result
+  if (audit.members.some(({ unanswered }) => unanswered !== undefined)) {
+    return { ...result, waitsFor: storageEnvelope.waitsFor } as Result
+  }
   // The members may have caught up since the first step. Repeating that step changes nothing.
   const { waitsFor } = yield* Effect.orElseSucceed(
     client.enableStorageEnvelope,

@@ -64,7 +64,8 @@ const onOwnNode = <A, E>(
 /**
  * Encrypts the log, the values and the names of keys while the node serves, and then audits every member,
  * like `sealog encryption enable --yes`. Check `isClean` in the result. Encryption cannot be undone. You can
- * interrupt the procedure and run it again.
+ * interrupt the procedure and run it again, also at every start of every member. Once the data is encrypted,
+ * a member that is down only makes `isClean` false, and `auditReasons(result.audit)` names that member.
  *
  * @example
  * ```ts
@@ -80,7 +81,11 @@ export const encryptEverything = (
   OwnNode
 > =>
   Stream.suspend(() =>
-    onOwnNode(EncryptEverything.make, Level.sealedNames, checked("encryptEverything", options))
+    onOwnNode(
+      EncryptEverything.makeForProgram,
+      Level.sealedNames,
+      checked("encryptEverything", options)
+    )
   )
 
 /**

@@ -25,6 +25,8 @@ export interface Options {
    * only members whose files are newer. A member that lacks space fails the scrub after the others are done.
    */
   readonly through?: LogIndex
+  /** If false, a member that does not answer fails the scrub at once. Default: true. */
+  readonly awaitsAnswer?: boolean
 }
 
 /** What happened to the files of one member. */
@@ -127,10 +129,25 @@ export const run = Effect.fnUntraced(function* (
   return result
 })
 
+/** Like `run`, but ends as soon as a member does not answer. The result lists the members that were done. */
+export const runWhileAllAnswer: typeof run = (client, options, report) =>
+  Effect.suspend(() => {
+    const members: Array<MemberResult> = []
+    const scrub = run(client, { ...options, awaitsAnswer: false }, (event) => {
+      if (event._tag === "MemberScrubbed") members.push(event.member)
+      return report(event)
+    })
+    return Effect.catchTag(scrub, "ScrubHeldUp", (failure) =>
+      failure.nodes.some(({ reason }) => reason === "silent")
+        ? Effect.succeed({ cutoverIndex: failure.cutoverIndex, members })
+        : Effect.fail(failure)
+    )
+  })
+
 const scrubMember = Effect.fnUntraced(function* (
   client: Client,
   { id: memberId, isClean, neededBytes, nodeName }: Planned,
-  { again, through }: Options,
+  { again, awaitsAnswer, through }: Options,
   report: Report<Event>
 ) {
   yield* report({ _tag: "MemberScrubStarted", nodeName, isNeeded: again || !isClean, neededBytes })
@@ -139,7 +156,7 @@ const scrubMember = Effect.fnUntraced(function* (
     client,
     client.scrubMember(memberId, again, through),
     report,
-    nodeName
+    { awaitsAnswer, nodeName }
   )
   const files = { log: outcome.logIndex, state: outcome.stateIndex }
   if (through !== undefined && !isRenewed(files, through)) return yield* outdated([nodeName])
@@ -153,8 +170,12 @@ const scrubMember = Effect.fnUntraced(function* (
  * Fetches the scrub plan. If the node's release is too old for this request, fails with the reason
  * `outdated`.
  */
-const fetchPlan = (client: Client, { again, through }: Options, report: Report<Event>) =>
-  ScrubWait.run(client, client.scrubPlan(again, through), report).pipe(
+const fetchPlan = (
+  client: Client,
+  { again, awaitsAnswer, through }: Options,
+  report: Report<Event>
+) =>
+  ScrubWait.run(client, client.scrubPlan(again, through), report, { awaitsAnswer }).pipe(
     Effect.catchTag("RequestDied", (failure) =>
       Connection.isUnknownRequest(failure)
         ? Effect.flatMap(client.status, ({ nodeName }) => Effect.fail(outdated([nodeName])))

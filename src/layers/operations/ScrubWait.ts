@@ -55,6 +55,11 @@ const waitMillisMax = 3_600_000
 const pauseMillis = 500
 const lookMillis = 1_000
 
+interface Options {
+  readonly awaitsAnswer: boolean | undefined
+  readonly nodeName?: NodeName
+}
+
 /**
  * Sends `request` until it succeeds or fails for good. If the request scrubs a member, `nodeName` names that
  * member, and its status shows what the request waits for.
@@ -63,7 +68,7 @@ export const run = Effect.fnUntraced(function* <A, E extends { readonly _tag: st
   client: Client,
   request: Effect.Effect<A, E>,
   report: Report<Event>,
-  nodeName?: NodeName
+  { awaitsAnswer = true, nodeName }: Options
 ): Effect.fn.Return<A, E> {
   const now = yield* RunningClock.now
   const reportChange = changesOf(report)
@@ -80,7 +85,9 @@ export const run = Effect.fnUntraced(function* <A, E extends { readonly _tag: st
     const result = yield* Effect.result(untilKnown(client, watched))
     if (Result.isSuccess(result)) return result.success
     const wait = waitOf(result.failure)
-    if (wait === undefined) return yield* Effect.fail(result.failure)
+    if (wait === undefined || (wait.waitsFor === "answer" && !awaitsAnswer)) {
+      return yield* Effect.fail(result.failure)
+    }
     yield* reportChange(wait)
     const progress = yield* progressOf(client, wait)
     if (progress !== last.progress) last = { progress, atMillis: now() }

@@ -7,9 +7,11 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as Stream from "effect/Stream"
 import { randomWord, Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import {
+  auditReasons,
   EncryptionAdmin,
   KekProvider,
   KekProviderNone,
@@ -125,6 +127,61 @@ describe("encryptEverything", () => {
       expect(isClean).toBe(true)
       expect(audit.members.map((member) => member.audit?.sealsNames)).toEqual([true, true, true])
     }).pipe(Effect.provide([kek(), quiet]), inTime)
+  )
+
+  const startMembers = Effect.fnUntraced(function* (count: number) {
+    const names = Array.from({ length: count }, (_, at) => NodeName.make(`n${at + 1}`))
+    const cluster = new MemoryCluster(names)
+    const members = yield* Effect.forEach(
+      names,
+      (nodeName) => Layer.build(Member.layerKvMemory({ cluster, nodeName })),
+      { concurrency: "unbounded" }
+    )
+    yield* Effect.provide(Kv.put("a", "1"), members[0]!)
+    return { cluster, members }
+  })
+
+  it.effect.each([3, 5, 7])("runs on %i members at once, and again at the next start", (count) =>
+    Effect.gen(function* () {
+      const { members } = yield* startMembers(count)
+      const start = Effect.forEach(members, (member) => Effect.provide(encrypt, member), {
+        concurrency: "unbounded"
+      })
+      for (const { audit, isClean } of [...(yield* start), ...(yield* start)]) {
+        expect([isClean, auditReasons(audit)]).toEqual([true, []])
+      }
+    }).pipe(Effect.provide([kek(), quiet]), inTime)
+  )
+
+  it.effect.each(["rewrite", "scrub", "audit"])(
+    "tolerates a member that is down only after the rewrite: stopped before %s",
+    (step) =>
+      Effect.gen(function* () {
+        const { cluster, members } = yield* startMembers(3)
+        const withRole = (role: string) =>
+          members.find((member) => Context.get(member, NodeStatus).read().role === role)!
+        const procedure = NodeProcedures.encryptEverything({ raiseLevel: true })
+        yield* procedure.pipe(
+          Stream.takeUntil((event) => event._tag === "Step" && event.step === step),
+          Stream.runDrain,
+          Effect.provide(members[0]!)
+        )
+        const down = Context.get(withRole("Follower"), NodeStatus).read().nodeName
+        cluster.isolate(down)
+        const tags: Array<string> = []
+        const again = runProcedure(procedure, ({ _tag }) =>
+          Effect.sync(() => void tags.push(_tag))
+        ).pipe(Effect.provide(withRole("Leader")))
+        if (step === "rewrite") expect((yield* Effect.flip(again))._tag).toBe("ScrubHeldUp")
+        else {
+          const { audit, isClean } = yield* again
+          expect(isClean).toBe(false)
+          expect(auditReasons(audit).join()).toContain(`${down}: not audited`)
+          expect(tags).not.toContain("ScrubWaiting")
+        }
+        cluster.heal()
+        expect((yield* again).isClean).toBe(true)
+      }).pipe(Effect.provide([kek(), quiet]), inTime)
   )
 
   it.effect("raises the level only if asked, and otherwise changes nothing", () =>
@@ -269,5 +326,7 @@ it.live("a backup of an embedded node restores, and overwrites no file", () =>
     )
     yield* runProcedure(restoreSnapshot({ from: to, directory: join(parent, "second"), nodeName }))
     expect(yield* Effect.provide(byMachine.getText("a"), nodeAt("second"))).toBe("1")
+    const { unfinished = [] } = yield* Effect.provide(NodeStatus.status, nodeAt("second"))
+    expect(unfinished, "it never held plaintext").toEqual([])
   }).pipe(Effect.provide([kek(), machine, quiet]))
 )
