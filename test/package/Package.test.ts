@@ -9,7 +9,9 @@ import { once } from "node:events"
 import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { basename, dirname, join } from "node:path"
+import * as Effect from "effect/Effect"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as Manual from "../support/Manual.ts"
 import * as Consumer from "./Consumer.ts"
@@ -79,9 +81,14 @@ console.log(JSON.stringify(result))
 `
 
 /** As it is printed. */
-const readmeProgram = /^```ts\n(.*?)^```$/ms.exec(
-  readFileSync(join(root, "README.md"), "utf8")
-)![1]!
+const [readmeProgram, memberLines] = Array.from(
+  readFileSync(join(root, "README.md"), "utf8").matchAll(/^```ts\n(.*?)^```$/gms),
+  ([, text]) => text
+) as [string, string]
+/** With the two changes that the README describes. */
+const readmeMember = readmeProgram
+  .replace("Kv, ", "Kv, Member, ")
+  .replace(/(.*\n){3}$/, () => memberLines)
 
 /** The programs of docs/embed, and the lines that it says they print: one without any is not run. */
 const page = Manual.folder("embed")
@@ -119,10 +126,15 @@ beforeAll(async () => {
   writeFileSync(join(consumer, "package.json"), JSON.stringify({ type: "module" }))
   writeFileSync(join(consumer, "program.js"), program)
   writeFileSync(join(consumer, "readme.ts"), readmeProgram)
+  writeFileSync(join(consumer, "readme-member.ts"), readmeMember)
   for (const program of pagePrograms) {
     writeFileSync(join(consumer, program.name), program.text)
   }
-  Consumer.writeProject(consumer, ["readme.ts", ...pagePrograms.map(({ name }) => name)])
+  Consumer.writeProject(consumer, [
+    "readme.ts",
+    "readme-member.ts",
+    ...pagePrograms.map(({ name }) => name)
+  ])
 })
 
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -340,8 +352,43 @@ describe("the package in use", () => {
     const runReadme = () => run(cwd, process.execPath, join(consumer, "readme.ts"))
     const first = await runReadme()
     expect(first.code, first.stderr).toBe(0)
-    expect(first.stdout).toMatch(/^hello: encrypted above index \d+, clean: true$/m)
-    expect((await runReadme()).stdout).toContain(/^hello.*$/m.exec(first.stdout)![0])
+    expect(first.stdout + first.stderr).toMatch(/^hello: encrypted above index \d+, clean: true\n$/)
+    expect((await runReadme()).stdout).toBe(first.stdout)
+  })
+
+  it("runs its README's program on three members, and again on two", async ({ signal }) => {
+    const cwd = mkdtempSync(join(consumer, "members-"))
+    const ports = await Effect.runPromise(keptPorts(3))
+    writeFileSync(join(cwd, "kek"), Buffer.alloc(32, 1), { mode: 0o600 })
+    const text = readmeMember.replace(/:727(\d)/g, (_, digit) => `:${ports[digit - 1]}`)
+    writeFileSync(join(cwd, "main.ts"), text)
+    /** Returns what each member prints after `clean:`, or all its output if it exits. */
+    const start = async (...names: ReadonlyArray<string>) => {
+      const members = names.map((name) =>
+        spawn(process.execPath, ["main.ts", name], { cwd, signal })
+      )
+      const exits = members.map((member) => once(member, "close"))
+      const verdicts = members.map(
+        (member) =>
+          new Promise<string>((resolve) => {
+            let output = ""
+            const read = (chunk: Buffer) => {
+              output += chunk
+              const line = /^hello: encrypted above index \d+, clean: (\w+)\n/m.exec(output)
+              if (line !== null) resolve(line[1]!)
+            }
+            member.stdout.on("data", read)
+            member.stderr.on("data", read)
+            member.on("close", () => resolve(output))
+          })
+      )
+      const results = await Promise.all(verdicts)
+      for (const member of members) member.kill()
+      await Promise.all(exits)
+      return results
+    }
+    expect(await start("n1", "n2", "n3")).toEqual(["true", "true", "true"])
+    expect(await start("n1", "n2")).toEqual(["false", "false"])
   })
 
   it.each(embedding)("runs what docs/embed shows: $printed.0", async ({ name, printed }) => {
