@@ -35,14 +35,7 @@ const turns: ReadonlyArray<() => Turn> = [
   () => ["simulate", "--damage", "--seeds", "60", ...workers],
   () => ["simulate", "--expiry", "--seeds", "10", ...workers],
   () => ["fuzz", "--inputs", "500000"],
-  () => [
-    "simulate",
-    "--planted",
-    "--trial",
-    ...workers,
-    "--bug",
-    pickRandom(Object.keys(PlantedBugs.all))
-  ]
+  () => ["simulate", "--planted", "--bug", pickRandom(Object.keys(PlantedBugs.all))]
 ]
 
 const pickRandom = (names: ReadonlyArray<string>): string => names[randomInt(names.length)]!

@@ -3,9 +3,9 @@
  *
  * - `--seeds N --seed S [--nodes 3|5] [--bug NAME] [--workers W] [--resume FILE]` runs the seeds S … S+N−1,
  *   each of them twice.
- * - `--seed S [--only 3,7]` replays one seed, or some of its faults, and prints the faults it injected.
- * - `--planted [--bug NAME] [--workers W]` finds and records three seeds for each planted bug, or for the
- *   named bug. With `--trial`, it checks whether a new seed catches the bug and records nothing.
+ * - `--seed S [--schedule N] [--only 3,7]` replays one seed, or some of its faults, and prints the faults it
+ *   injected.
+ * - `--planted [--bug NAME] [--workers W]` reports a run that catches each planted bug, or the named bug.
  * - `--operators [--seeds N] --seed S [--bug NAME] [--workers W]` runs the shipped procedures under faults.
  * - `--damage`, with the same options, damages disks, which the members must find and repair.
  * - `--expiry`, with the same options, lets keys expire under wrong clocks.

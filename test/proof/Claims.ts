@@ -109,7 +109,7 @@ export const all: ReadonlyArray<Claim> = [
     coverage: /faults [1-9]\d* kinds, unreached \d+$/m,
     control: {
       bug: "a log that accepts plaintext after the cutover",
-      line: ["simulate", "--planted", "--trial", "--bug", "guardOff"],
+      line: ["simulate", "--planted", "--bug", "guardOff"],
       finding: /^planted 1, caught 1$/m
     }
   },

@@ -10,56 +10,52 @@ import * as Planted from "./Planted.ts"
 import { breaks } from "./PlantedBugBreaks.ts"
 import * as PlantedBugs from "./PlantedBugs.ts"
 import * as Program from "./Program.ts"
+import * as Search from "./Search.ts"
 import { simulate } from "./Simulation.ts"
 
-export interface Seed {
-  readonly seed: number
+export interface Seed extends Search.Run {
   readonly nodes: number
 }
 
-export interface Caught extends Seed {
-  /** The invariant that the run violated. */
-  readonly invariant: string
+/** Without a `seed`, the search starts with the bug's own program. */
+export interface Task extends Partial<Search.Programs> {
+  readonly bug: string
+  readonly nodes: number
 }
 
-/** A seed that catches a bug, and the number of scheduler turns needed to show that. */
-export interface Measured extends Caught {
-  readonly steps: number
-}
+/** Returns a run that catches the bug, or `undefined` if the bug survives. */
+export const search = ({ bug, nodes, ...programs }: Task): Promise<Search.Run | undefined> =>
+  Search.find({ seed: PlantedBugs.all[bug]!.seed, ...programs }, (run) =>
+    isCaughtBy(bug, { ...run, nodes })
+  )
 
 /** Returns the seed's program, narrowed to what the bug needs if the bug defines a narrowing. */
-export const programOf = ({ program }: Planted.Planted, { nodes, seed }: Seed): Program.Program => {
-  const drawn = Program.drawn(seed, nodes)
+export const programOf = (
+  { program }: Planted.Planted,
+  { nodes, schedule, seed }: Seed
+): Program.Program => {
+  const drawn = { ...Program.drawn(seed, nodes), schedule }
   return program === undefined ? drawn : program(drawn)
 }
 
-/** Returns `undefined` if the seed does not reveal the bug, or also fails without the bug. */
-export function caughtBy(bug: string, { nodes, seed }: Seed): Measured | undefined {
+function isCaughtBy(bug: string, seed: Seed): boolean {
   const planted = PlantedBugs.named(bug)
-  const program = programOf(planted, { nodes, seed })
-  const { invariant, steps } = outcomeOf(program, planted)
+  const program = programOf(planted, seed)
+  const { invariant } = outcomeOf(program, planted)
   const brokenInvariants: ReadonlyArray<string> = breaks[bug] ?? []
-  if (invariant === undefined || !brokenInvariants.includes(invariant)) return undefined
-  const baseline = cachedOutcomeOf(program, Planted.none)
-  if (baseline.invariant !== undefined) return undefined
+  if (invariant === undefined || !brokenInvariants.includes(invariant)) return false
+  if (cachedOutcomeOf(program, Planted.none).invariant !== undefined) return false
   const besides = planted.besides && cachedOutcomeOf(program, planted.besides)
   // A liveness violation has too many possible causes to disqualify the seed.
-  if (besides?.invariant !== undefined && besides.invariant !== "liveness") return undefined
-  return { seed, nodes, invariant, steps: steps + baseline.steps + (besides?.steps ?? 0) }
+  return besides?.invariant === undefined || besides.invariant === "liveness"
 }
-
-/** Returns the number of scheduler turns that this seed takes without a bug. */
-export const soundStepsOf = ({ nodes, seed }: Seed): number =>
-  cachedOutcomeOf(Program.drawn(seed, nodes), Planted.none).steps
 
 interface Outcome {
   readonly invariant: string | undefined
-  readonly steps: number
 }
 
 function outcomeOf(program: Program.Program, planted: Planted.Planted): Outcome {
-  const { steps, violation } = simulate(program, planted)
-  return { invariant: violation?.split(":")[0], steps }
+  return { invariant: simulate(program, planted).violation?.split(":")[0] }
 }
 
 /** Cached outcomes, keyed by the planted bug and then by the program as JSON. */

@@ -42,6 +42,11 @@ export interface Planted {
   readonly isUnsynced: boolean
 }
 
+export interface Bug extends Planted {
+  /** A program that reveals the bug under many schedules. The search starts with it. */
+  readonly seed: number
+}
+
 export const none: Planted = {
   makeCore: ({ make }) => make(),
   stores: NodeMemory.stores,

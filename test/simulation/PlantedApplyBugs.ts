@@ -225,50 +225,62 @@ const auditTrustsRewrite = swapped(() => {
 
 const applyBugs = {
   /** The reader compares with `>=` instead of `>`, so it treats the marker as sealed. */
-  readsMarkerAsSealed: patchPayloadOf(
-    (payloadOf) =>
-      function (entry, sidecar) {
-        const isOwn = Command.isEnableRaftEnvelope(bodyOf(entry))
-        const isSealed = sidecar.raftEnvelopeCutoverIndex === 0 && isOwn
-        return payloadOf.call(
-          this,
-          isSealed ? decryptEntry(this, entry, bodyOf(entry)) : entry,
-          sidecar
-        )
-      }
-  ),
+  readsMarkerAsSealed: {
+    ...patchPayloadOf(
+      (payloadOf) =>
+        function (entry, sidecar) {
+          const isOwn = Command.isEnableRaftEnvelope(bodyOf(entry))
+          const isSealed = sidecar.raftEnvelopeCutoverIndex === 0 && isOwn
+          return payloadOf.call(
+            this,
+            isSealed ? decryptEntry(this, entry, bodyOf(entry)) : entry,
+            sidecar
+          )
+        }
+    ),
+    seed: 38
+  },
   /** A cutover index of 0 is read as "everything is sealed". */
-  zeroMeansAll: patchPayloadOf(
-    (payloadOf) =>
-      function (entry, sidecar) {
-        const isNone = sidecar.raftEnvelopeCutoverIndex === 0
-        return payloadOf.call(
-          this,
-          isNone ? decryptEntry(this, entry, bodyOf(entry)) : entry,
-          sidecar
-        )
-      }
-  ),
-  unwrapsWholeEntry: patchPayloadOf(
-    (payloadOf) =>
-      function (entry, sidecar) {
-        const isSealed = Sidecar.isEntrySealed(sidecar, entry.index)
-        return payloadOf.call(
-          this,
-          isSealed ? decryptEntry(this, entry, entry.data) : entry,
-          sidecar
-        )
-      }
-  ),
+  zeroMeansAll: {
+    ...patchPayloadOf(
+      (payloadOf) =>
+        function (entry, sidecar) {
+          const isNone = sidecar.raftEnvelopeCutoverIndex === 0
+          return payloadOf.call(
+            this,
+            isNone ? decryptEntry(this, entry, bodyOf(entry)) : entry,
+            sidecar
+          )
+        }
+    ),
+    seed: 29
+  },
+  unwrapsWholeEntry: {
+    ...patchPayloadOf(
+      (payloadOf) =>
+        function (entry, sidecar) {
+          const isSealed = Sidecar.isEntrySealed(sidecar, entry.index)
+          return payloadOf.call(
+            this,
+            isSealed ? decryptEntry(this, entry, entry.data) : entry,
+            sidecar
+          )
+        }
+    ),
+    seed: 38
+  },
   /** A marker takes effect only from the next state commit on, instead of from the next entry. */
-  cutoverReadPerBatch: patchPayloadOf(
-    (payloadOf) =>
-      function (entry) {
-        return payloadOf.call(this, entry, this.state.sidecar)
-      }
-  ),
+  cutoverReadPerBatch: {
+    ...patchPayloadOf(
+      (payloadOf) =>
+        function (entry) {
+          return payloadOf.call(this, entry, this.state.sidecar)
+        }
+    ),
+    seed: 41
+  },
   /** A member that cannot decrypt an entry does not halt. */
-  skipsFailedEntry: { ...both(withoutKey, skipsFailures), besides: withoutKey },
+  skipsFailedEntry: { ...both(withoutKey, skipsFailures), besides: withoutKey, seed: 25 },
   /** A marker cuts over even though its data key has been rotated out. */
   staleMarkerCutsOver: {
     ...patched<ApplyCommand & Method>(
@@ -281,15 +293,19 @@ const applyBugs = {
           return original.call(this, entry, isMarker ? { ...command, raftKeyId } : command, state)
         } as ApplyCommand & Method
     ),
-    program: PlantedPrograms.rotationRacesMarker
+    program: PlantedPrograms.rotationRacesMarker,
+    seed: 10
   },
   /** A node that installs a snapshot does not learn that the log is sealed. */
-  snapshotWithoutCutover: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader, ...view }) => ({
-      ...view,
-      reader: withoutCutover(reader)
-    }))
-  })),
+  snapshotWithoutCutover: {
+    ...inState((store) => ({
+      snapshot: Effect.map(store.snapshot, ({ reader, ...view }) => ({
+        ...view,
+        reader: withoutCutover(reader)
+      }))
+    })),
+    seed: 20
+  },
   /** A rewrite counts as finished as soon as it starts, so a key is retired while values still use it. */
   rewriteEndsAtOnce: {
     ...together(
@@ -309,7 +325,8 @@ const applyBugs = {
           } as Method
       )
     ),
-    program: PlantedPrograms.calm
+    program: PlantedPrograms.calm,
+    seed: 8
   },
   /** A lagging member reports that it has applied the current KEK slots. */
   kekPlacedTooEarly: {
@@ -325,10 +342,14 @@ const applyBugs = {
         }
       }))
     ]),
-    program: (drawn) => ({ ...PlantedPrograms.calm(drawn), losesPowerAtNewKek: true })
+    program: (drawn) => ({ ...PlantedPrograms.calm(drawn), losesPowerAtNewKek: true }),
+    seed: 5
   },
   /** A value is sealed before it is committed, with the nonce of a revision that it may not get. */
-  sealsBeforeCommitted: together(noncesOfCounters, both(sealedAtPropose, openedAtApply))
-} satisfies Readonly<Record<string, Planted.Planted>>
+  sealsBeforeCommitted: {
+    ...together(noncesOfCounters, both(sealedAtPropose, openedAtApply)),
+    seed: 11
+  }
+} satisfies Readonly<Record<string, Planted.Bug>>
 
-export const all: Readonly<Record<string, Planted.Planted>> = applyBugs
+export const all: Readonly<Record<string, Planted.Bug>> = applyBugs

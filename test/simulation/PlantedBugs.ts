@@ -2,7 +2,7 @@
  * Test-only bugs that the simulator must detect. Bugs in the Raft core use the core's own switches. Bugs
  * around the core and in the stores replace the affected part.
  *
- * `PlantedBugSeeds.ts` lists the seeds that catch each bug. Proof: `PlantedBugs.test.ts`.
+ * Proof: `PlantedBugs.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -117,32 +117,32 @@ const commanding = (change: (command: Command.Command) => Command.Command): Plan
  * - `countsItselfUnpersisted`: the driver persists each `Ready` before it handles any other input.
  * - `snapshotLosesTail`: a leader sends such a snapshot only if an old rejection reaches it late.
  */
-const core: ReadonlyArray<PlantedBug> = [
-  "votesTwice",
-  "votesForAnyLog",
-  "appendsWithoutMatch",
-  "cutsBehindAppend",
-  "readsWithoutQuorum",
-  "countsLearners"
-]
-
-export const all: Readonly<Record<string, Planted.Planted>> = {
-  ...Object.fromEntries(core.map((bug) => [bug, inCore(bug)])),
+export const all: Readonly<Record<string, Planted.Bug>> = {
+  votesTwice: { ...inCore("votesTwice"), seed: 5 },
+  votesForAnyLog: { ...inCore("votesForAnyLog"), seed: 5 },
+  appendsWithoutMatch: { ...inCore("appendsWithoutMatch"), seed: 175 },
+  cutsBehindAppend: { ...inCore("cutsBehindAppend"), seed: 5 },
+  readsWithoutQuorum: { ...inCore("readsWithoutQuorum"), seed: 106 },
+  countsLearners: { ...inCore("countsLearners"), seed: 70 },
   commitsEarlierTerms: {
     ...inCore("commitsEarlierTerms"),
-    program: PlantedPrograms.leadersFallWithTails
+    program: PlantedPrograms.leadersFallWithTails,
+    seed: 21
   },
   ignoresOutgoingVoters: {
     ...inCore("ignoresOutgoingVoters"),
-    program: PlantedPrograms.votersAreReplaced
+    program: PlantedPrograms.votersAreReplaced,
+    seed: 14
   },
   refusesWithoutCommitted: {
     ...inCore("refusesWithoutCommitted"),
-    program: PlantedPrograms.votersAreReplacedUnheard
+    program: PlantedPrograms.votersAreReplacedUnheard,
+    seed: 6
   },
   learnsCommittedOfAnyTerm: {
     ...inCore("learnsCommittedOfAnyTerm"),
-    program: PlantedPrograms.tailCampaigns
+    program: PlantedPrograms.tailCampaigns,
+    seed: 84
   },
   ...PlantedCutoverBugs.all,
   ...PlantedGateBugs.all,
@@ -152,41 +152,48 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   ...PlantedWatchBugs.all,
   ...PlantedNameBugs.all,
   /** A member accepts any caller that claims to be a member, whatever key it presents. */
-  hearsAnyKey: patched<Deliver & Method>(
-    MemoryNetwork,
-    "deliver",
-    (original) =>
-      function (this: MemoryNetwork, message: Message) {
-        return original.call(this, message)
-      } as Deliver & Method
-  ),
+  hearsAnyKey: {
+    ...patched<Deliver & Method>(
+      MemoryNetwork,
+      "deliver",
+      (original) =>
+        function (this: MemoryNetwork, message: Message) {
+          return original.call(this, message)
+        } as Deliver & Method
+    ),
+    seed: 23
+  },
   /** A member does not check which cluster a caller belongs to. */
-  hearsAnyCluster: patched<Deliver & Method>(
-    MemoryNetwork,
-    "deliver",
-    (original) =>
-      function (this: MemoryNetwork, message: Message, caller = this.callerOf(message.from)) {
-        return original.call(this, message, caller && { ...caller, clusterId })
-      } as Deliver & Method
-  ),
+  hearsAnyCluster: {
+    ...patched<Deliver & Method>(
+      MemoryNetwork,
+      "deliver",
+      (original) =>
+        function (this: MemoryNetwork, message: Message, caller = this.callerOf(message.from)) {
+          return original.call(this, message, caller && { ...caller, clusterId })
+        } as Deliver & Method
+    ),
+    seed: 29
+  },
   /** A member forgets how often the directories of others were opened, so it accepts an old copy. */
-  acceptsOldCopy: both(
-    patched<Method>(MemoryNetwork, "seenOf", () => (() => undefined) as Method),
-    // The copy's own guard is a second defence.
-    patched<Method>(RaftEngineReceived, "isRolledBack", () => (() => false) as Method)
-  ),
+  acceptsOldCopy: {
+    ...both(
+      patched<Method>(MemoryNetwork, "seenOf", () => (() => undefined) as Method),
+      // The copy's own guard is a second defence.
+      patched<Method>(RaftEngineReceived, "isRolledBack", () => (() => false) as Method)
+    ),
+    seed: 4
+  },
   /** A member accepts a caller that claims to have joined recently, although no member has signed for it. */
-  hearsAnyNewcomer: patched<Method>(
-    MemoryNetwork,
-    "signersOf",
-    () => (() => ({ has: () => true })) as Method
-  ),
+  hearsAnyNewcomer: {
+    ...patched<Method>(MemoryNetwork, "signersOf", () => (() => ({ has: () => true })) as Method),
+    seed: 19
+  },
   /** A member accepts a newcomer for its signatures alone, although other members report its removal. */
-  followsRemovedNewcomer: patched<Method>(
-    MemoryNetwork,
-    "isConfirmed",
-    () => (() => true) as Method
-  ),
+  followsRemovedNewcomer: {
+    ...patched<Method>(MemoryNetwork, "isConfirmed", () => (() => true) as Method),
+    seed: 30
+  },
   /** The hard state is persisted without the vote. */
   forgetsVote: {
     ...inLog((store) => ({
@@ -196,14 +203,18 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
           hardState: write.hardState && { ...write.hardState, vote: undefined }
         })
     })),
-    program: PlantedPrograms.voterFalls
+    program: PlantedPrograms.voterFalls,
+    seed: 21
   },
   /** A write is reported as durable although a crash can still lose it. */
-  answersBeforeSync: { ...Planted.none, isUnsynced: true },
+  answersBeforeSync: { ...Planted.none, isUnsynced: true, seed: 5 },
   /** A failed log write is treated as successful. */
-  swallowsWriteErrors: inLog((store) => ({
-    persist: (write) => Effect.ignore(store.persist(write))
-  })),
+  swallowsWriteErrors: {
+    ...inLog((store) => ({
+      persist: (write) => Effect.ignore(store.persist(write))
+    })),
+    seed: 67
+  },
   /** A failed state commit is treated as successful, and later commits build on the gap. */
   swallowsStateErrors: {
     ...patched<Commit & Method>(
@@ -214,58 +225,82 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
           if (original.call(this, changes) !== undefined) this.nextStateFault = undefined
         } as Commit & Method
     ),
-    program: PlantedPrograms.stateCommitsFail
+    program: PlantedPrograms.stateCommitsFail,
+    seed: 5
   },
   /** The log is compacted beyond what the state has applied. */
-  compactsTooFar: inLog((store) => ({
-    compact: (compaction) =>
-      store.compact({ ...compaction, through: store.reader.lastIndex() as LogIndex })
-  })),
+  compactsTooFar: {
+    ...inLog((store) => ({
+      compact: (compaction) =>
+        store.compact({ ...compaction, through: store.reader.lastIndex() as LogIndex })
+    })),
+    seed: 1
+  },
   /** A member sends messages before the data that they acknowledge is durable. */
-  sendsBeforePersisting: inReady(({ messages }, { send }) => {
-    for (const message of messages) if (message._tag !== "InstallSnapshot") send(message)
-    return {}
-  }, true),
-  appliesOutOfOrder: inReady(({ committedEntries }) => ({
-    committedEntries: swapFirstTwo(committedEntries)
-  })),
-  leavesOutEntry: inReady(({ committedEntries }) => ({
-    committedEntries: withGaps(committedEntries)
-  })),
+  sendsBeforePersisting: {
+    ...inReady(({ messages }, { send }) => {
+      for (const message of messages) if (message._tag !== "InstallSnapshot") send(message)
+      return {}
+    }, true),
+    seed: 5
+  },
+  appliesOutOfOrder: {
+    ...inReady(({ committedEntries }) => ({
+      committedEntries: swapFirstTwo(committedEntries)
+    })),
+    seed: 23
+  },
+  leavesOutEntry: {
+    ...inReady(({ committedEntries }) => ({
+      committedEntries: withGaps(committedEntries)
+    })),
+    seed: 5
+  },
   /** A read does not wait until its index is applied. */
-  readsBeforeApplied: inReady(
-    ({ readStates }) => ({
-      readStates: readStates.map((read) => ({ ...read, index: 0 as LogIndex }))
-    }),
-    true
-  ),
+  readsBeforeApplied: {
+    ...inReady(
+      ({ readStates }) => ({
+        readStates: readStates.map((read) => ({ ...read, index: 0 as LogIndex }))
+      }),
+      true
+    ),
+    seed: 2
+  },
   /** A linearizable read is served from the local state. */
-  servesStaleReads: { ...Planted.none, isStale: true },
+  servesStaleReads: { ...Planted.none, isStale: true, seed: 5 },
   /** Readers do not detect damaged records on disk. */
   ignoresChecksums: {
     ...Planted.none,
     isDamageUnseen: true,
-    program: PlantedPrograms.newestAreDamaged
+    program: PlantedPrograms.newestAreDamaged,
+    seed: 49
   },
-  appliesRetriedTwice: proposing((request) => ({ ...request, session: undefined })),
+  appliesRetriedTwice: { ...proposing((request) => ({ ...request, session: undefined })), seed: 1 },
   /** A transaction ignores its comparisons and always writes. */
-  ignoresCompares: commanding((command) =>
-    command._tag === "Txn" ? { ...command, compares: [] } : command
-  ),
-  deletesAnotherKey: commanding((command) =>
-    command._tag === "Delete" ? { ...command, key: Buffer.from("another") } : command
-  ),
+  ignoresCompares: {
+    ...commanding((command) => (command._tag === "Txn" ? { ...command, compares: [] } : command)),
+    seed: 5
+  },
+  deletesAnotherKey: {
+    ...commanding((command) =>
+      command._tag === "Delete" ? { ...command, key: Buffer.from("another") } : command
+    ),
+    seed: 4
+  },
   /** A node that installs a snapshot does not learn which writes of sessions were applied. */
-  snapshotWithoutSessions: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader, rowCountOf, stored }) => ({
-      stored,
-      rowCountOf: (table) => (table === "sessions" ? 0 : rowCountOf(table)),
-      reader: {
-        ...reader,
-        range: (table, range) => (table === "sessions" ? [] : reader.range(table, range))
-      }
-    }))
-  }))
+  snapshotWithoutSessions: {
+    ...inState((store) => ({
+      snapshot: Effect.map(store.snapshot, ({ reader, rowCountOf, stored }) => ({
+        stored,
+        rowCountOf: (table) => (table === "sessions" ? 0 : rowCountOf(table)),
+        reader: {
+          ...reader,
+          range: (table, range) => (table === "sessions" ? [] : reader.range(table, range))
+        }
+      }))
+    })),
+    seed: 21
+  }
 }
 
 /** No bug, if none is named. */

@@ -210,103 +210,133 @@ const inAnyTerm = patched<Propose & Method>(
 )
 
 /** The bugs that are planted together with the disabled guard. */
-export const secondLine: Readonly<Record<string, Planted.Planted>> = {
+export const secondLine: Readonly<Record<string, Planted.Bug>> = {
   /** The writer compares with `>=` instead of `>`, so it seals the marker like the entries after it. */
-  sealsMarkerItself: behindGuard(
-    proposingMarker((propose, marker) => propose({ ...marker, toBeSealed: true }))
-  ),
-  flagUnsetAtStart: behindGuard(flagUnsetAtStart),
-  flagSetByLeaderOnly: behindGuard(
-    flagSetIf((_, { engine }) => engine === undefined || engine.status().role === "Leader")
-  ),
-  snapshotLeavesFlag: behindGuard(flagSetIf((cause) => cause !== "snapshotInstalled")),
-  flagSetBeforeApply: behindGuard(
-    withFlag((flag) =>
-      proposingMarker((propose, marker, name) => {
-        flag(name).set("cutoverProgram")
-        return propose(marker)
-      })
+  sealsMarkerItself: {
+    ...behindGuard(proposingMarker((propose, marker) => propose({ ...marker, toBeSealed: true }))),
+    seed: 38
+  },
+  flagUnsetAtStart: { ...behindGuard(flagUnsetAtStart), seed: 38 },
+  flagSetByLeaderOnly: {
+    ...behindGuard(
+      flagSetIf((_, { engine }) => engine === undefined || engine.status().role === "Leader")
     ),
-    PlantedPrograms.markerIsTruncated
-  ),
-  staleMarkerSetsFlag: behindGuard(
-    withFlag((flag) =>
-      proposingMarker((propose, marker, name) =>
-        propose({
-          ...marker,
-          onEvent: (event) => {
-            const isApplied = event._tag === "Applied" && event.outcome._tag === "Encryption"
-            if (isApplied) flag(name).set("cutoverProgram")
-            marker.onEvent(event)
-          }
+    seed: 6
+  },
+  snapshotLeavesFlag: {
+    ...behindGuard(flagSetIf((cause) => cause !== "snapshotInstalled")),
+    seed: 316
+  },
+  flagSetBeforeApply: {
+    ...behindGuard(
+      withFlag((flag) =>
+        proposingMarker((propose, marker, name) => {
+          flag(name).set("cutoverProgram")
+          return propose(marker)
         })
+      ),
+      PlantedPrograms.markerIsTruncated
+    ),
+    seed: 23
+  },
+  staleMarkerSetsFlag: {
+    ...behindGuard(
+      withFlag((flag) =>
+        proposingMarker((propose, marker, name) =>
+          propose({
+            ...marker,
+            onEvent: (event) => {
+              const isApplied = event._tag === "Applied" && event.outcome._tag === "Encryption"
+              if (isApplied) flag(name).set("cutoverProgram")
+              marker.onEvent(event)
+            }
+          })
+        )
+      ),
+      PlantedPrograms.rotationRacesMarker
+    ),
+    seed: 10
+  },
+  secondMarkerLetIn: {
+    ...behindGuard(
+      proposingMarker((propose, marker) =>
+        Effect.tap(propose(marker), () => Effect.exit(propose({ ...marker, onEvent: () => {} })))
       )
     ),
-    PlantedPrograms.rotationRacesMarker
-  ),
-  secondMarkerLetIn: behindGuard(
-    proposingMarker((propose, marker) =>
-      Effect.tap(propose(marker), () => Effect.exit(propose({ ...marker, onEvent: () => {} })))
-    )
-  ),
-  intakeBeforeNoop: behindGuard(
-    patched(
-      Leadership,
-      "isReady",
-      () =>
-        function (this: Leadership) {
-          return this.isLeader
-        } as Method
-    )
-  ),
+    seed: 38
+  },
+  intakeBeforeNoop: {
+    ...behindGuard(
+      patched(
+        Leadership,
+        "isReady",
+        () =>
+          function (this: Leadership) {
+            return this.isLeader
+          } as Method
+      )
+    ),
+    seed: 2
+  },
   proposalNotBoundToTerm: {
     ...together(both(guardOff, delayedBatches), inAnyTerm),
     alone: both(inAnyTerm, delayedBatches),
-    program: PlantedPrograms.leadershipGoesRound
+    program: PlantedPrograms.leadershipGoesRound,
+    seed: 3
   },
-  drainNotAwaited: behindGuard(
-    barrierOf(() => ({ drained: Effect.void })),
-    PlantedPrograms.slowDisks
-  ),
-  barrierLetsUsersIn: behindGuard(
-    barrierOf((barrier) => ({
-      letIn: (request) => {
-        const { isClosed } = barrier.state()
-        if (!isClosed || request.source !== "user") return barrier.letIn(request)
-        barrier.open()
-        barrier.letIn(request)
-        barrier.close()
-        return true
-      }
-    }))
-  ),
+  drainNotAwaited: {
+    ...behindGuard(
+      barrierOf(() => ({ drained: Effect.void })),
+      PlantedPrograms.slowDisks
+    ),
+    seed: 1
+  },
+  barrierLetsUsersIn: {
+    ...behindGuard(
+      barrierOf((barrier) => ({
+        letIn: (request) => {
+          const { isClosed } = barrier.state()
+          if (!isClosed || request.source !== "user") return barrier.letIn(request)
+          barrier.open()
+          barrier.letIn(request)
+          barrier.close()
+          return true
+        }
+      }))
+    ),
+    seed: 2
+  },
   barrierOpensOnTimeOut: {
     ...together(both(guardOff, callersHaveNoTime), openedOnTimeOut),
     alone: both(openedOnTimeOut, callersHaveNoTime),
-    program: PlantedPrograms.slowDisks
+    program: PlantedPrograms.slowDisks,
+    seed: 18
   }
 }
 
 const cutoverBugs = {
   /** Only the second line remains: administrative entries pass the barrier and are written in plaintext. */
-  guardOff,
+  guardOff: { ...guardOff, seed: 10 },
   ...secondLine,
   /** The marker waits for the barrier, which waits for the marker. */
-  barrierGatesMarker: swapped(() => {
-    const node: { barrier?: QuiescenceBarrier["Service"] } = {}
-    return [
-      seen(QuiescenceBarrier, (barrier) => {
-        node.barrier = barrier
-      }),
-      swap(RaftEngine, (engine) => ({
-        ...engine,
-        propose: (proposal) =>
-          isMarker(proposal)
-            ? Effect.andThen(node.barrier!.opened, engine.propose(proposal))
-            : engine.propose(proposal)
-      }))
-    ]
-  }),
+  barrierGatesMarker: {
+    ...swapped(() => {
+      const node: { barrier?: QuiescenceBarrier["Service"] } = {}
+      return [
+        seen(QuiescenceBarrier, (barrier) => {
+          node.barrier = barrier
+        }),
+        swap(RaftEngine, (engine) => ({
+          ...engine,
+          propose: (proposal) =>
+            isMarker(proposal)
+              ? Effect.andThen(node.barrier!.opened, engine.propose(proposal))
+              : engine.propose(proposal)
+        }))
+      ]
+    }),
+    seed: 19
+  },
   /** A cutover ends when it sees its node not leading, but misses a re-election in a later term. */
   releaseNotBoundToTerm: {
     ...swapped(() => [
@@ -320,7 +350,8 @@ const cutoverBugs = {
         }
       }))
     ]),
-    program: PlantedPrograms.markerIsTruncated
+    program: PlantedPrograms.markerIsTruncated,
+    seed: 9
   },
   /** A marker that was truncated with the log's tail counts forever, so the node accepts no proposals. */
   truncatedMarkerCounts: {
@@ -344,26 +375,30 @@ const cutoverBugs = {
           } as Method
       )
     ),
-    program: PlantedPrograms.markerIsTruncated
+    program: PlantedPrograms.markerIsTruncated,
+    seed: 1
   },
   /**
    * The guard knows of a marker only while the marker is still in the log. After compaction it rejects
    * entries that must be sealed. A leader that has also lost its wrap flag writes plaintext.
    */
-  compactedMarkerForgotten: together(
-    flagUnsetAtStart,
-    both(
-      patched(AppendGuard, "applied", () => (() => {}) as Method),
-      patched(
-        AppendGuard,
-        "markerCounts",
-        () =>
-          function (this: OpenGuard) {
-            return this.markers.length > 0
-          } as Method
+  compactedMarkerForgotten: {
+    ...together(
+      flagUnsetAtStart,
+      both(
+        patched(AppendGuard, "applied", () => (() => {}) as Method),
+        patched(
+          AppendGuard,
+          "markerCounts",
+          () =>
+            function (this: OpenGuard) {
+              return this.markers.length > 0
+            } as Method
+        )
       )
-    )
-  )
-} satisfies Readonly<Record<string, Planted.Planted>>
+    ),
+    seed: 17
+  }
+} satisfies Readonly<Record<string, Planted.Bug>>
 
-export const all: Readonly<Record<string, Planted.Planted>> = cutoverBugs
+export const all: Readonly<Record<string, Planted.Bug>> = cutoverBugs

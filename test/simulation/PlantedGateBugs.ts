@@ -29,15 +29,22 @@ const learnersLeftOut = swapped(() => {
   ]
 })
 
-export const all: Readonly<Record<string, Planted.Planted>> = {
-  gateLeavesLearnersOut: { ...learnersLeftOut, program: PlantedPrograms.learnerHasWrongKek },
+export const all: Readonly<Record<string, Planted.Bug>> = {
+  gateLeavesLearnersOut: {
+    ...learnersLeftOut,
+    program: PlantedPrograms.learnerHasWrongKek,
+    seed: 35
+  },
   /** A node that lacks a key invents its proof, and the proof is accepted. */
-  gateTakesAnyProof: swapped(() => [
-    swap(Keystore, (keystore) => ({
-      ...keystore,
-      prove: (_, keys) =>
-        Effect.succeed(keys.map(({ id }) => ({ keyId: id, proof: Buffer.alloc(32) }))),
-      proven: (_, keys) => Effect.succeed(new Set(keys.map(({ id }) => id)))
-    }))
-  ])
+  gateTakesAnyProof: {
+    ...swapped(() => [
+      swap(Keystore, (keystore) => ({
+        ...keystore,
+        prove: (_, keys) =>
+          Effect.succeed(keys.map(({ id }) => ({ keyId: id, proof: Buffer.alloc(32) }))),
+        proven: (_, keys) => Effect.succeed(new Set(keys.map(({ id }) => id)))
+      }))
+    ]),
+    seed: 107
+  }
 }

@@ -100,14 +100,18 @@ export const noncesOfCounters = both(counterNonces, both(countsEntries, countsOp
 
 const nonceBugs = {
   /** These nonces are unique within a cluster, but not across its copies. */
-  noncesOfCounters: { ...noncesOfCounters, program: PlantedPrograms.clusterIsCopied },
+  noncesOfCounters: { ...noncesOfCounters, program: PlantedPrograms.clusterIsCopied, seed: 23 },
   /** The nonce depends only on the position, so two copies of a cluster reuse it. */
   nonceWithoutContent: {
     ...patchNonceOf((original) => (aad) => original(aad, nothing)),
-    program: PlantedPrograms.clusterIsCopied
+    program: PlantedPrograms.clusterIsCopied,
+    seed: 23
   },
   /** The nonce depends only on the plaintext, so equal values at different positions share it. */
-  nonceWithoutPlace: patchNonceOf((original) => (_, plaintext) => original(nothing, plaintext))
-} satisfies Readonly<Record<string, Planted.Planted>>
+  nonceWithoutPlace: {
+    ...patchNonceOf((original) => (_, plaintext) => original(nothing, plaintext)),
+    seed: 12
+  }
+} satisfies Readonly<Record<string, Planted.Bug>>
 
-export const all: Readonly<Record<string, Planted.Planted>> = nonceBugs
+export const all: Readonly<Record<string, Planted.Bug>> = nonceBugs

@@ -129,13 +129,14 @@ const equalIds = patched<Propose & Method>(
 
 const writerBugs = {
   /** An epoch is used before it is on disk. */
-  epochNotDurable: together(anyOpening, epochNotWritten),
+  epochNotDurable: { ...together(anyOpening, epochNotWritten), seed: 23 },
   /** A node with an old copy of its disk reuses the epoch of another opening. */
-  equalEpochAccepted: together(oldDisk, anyOpening),
+  equalEpochAccepted: { ...together(oldDisk, anyOpening), seed: 23 },
   reusedProposalId: {
     ...both(equalIds, answeredById),
-    program: PlantedPrograms.leadersAreCutOff
+    program: PlantedPrograms.leadersAreCutOff,
+    seed: 4
   }
-} satisfies Readonly<Record<string, Planted.Planted>>
+} satisfies Readonly<Record<string, Planted.Bug>>
 
-export const all: Readonly<Record<string, Planted.Planted>> = writerBugs
+export const all: Readonly<Record<string, Planted.Bug>> = writerBugs

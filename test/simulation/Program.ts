@@ -114,6 +114,8 @@ export interface Pace {
 
 export interface Program {
   readonly seed: number
+  /** Selects the choices that are drawn during the run, such as the order of fibres. Defaults to 0. */
+  readonly schedule?: number
   readonly founders: number
   readonly spares: number
   /** In `safety` mode all nodes recover at the end. In `liveness` mode only a quorum does. */

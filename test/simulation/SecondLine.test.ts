@@ -6,16 +6,14 @@
  */
 import { describe, expect, it } from "vitest"
 import { AppendGuard } from "../../src/domain/engine/AppendGuard.ts"
-import { isSearching } from "../support/SeedSearch.ts"
 import * as Catching from "./Catching.ts"
 import type { Planted } from "./Planted.ts"
 import * as PlantedCutoverBugs from "./PlantedCutoverBugs.ts"
 import { both, type Method, patched } from "./PlantedServices.ts"
+import * as Search from "./Search.ts"
 import { simulate } from "./Simulation.ts"
 
 const nodes = 3
-/** The number of seeds to search when no recorded seed shows a bug's cost. */
-const seedsMax = 1_000
 
 interface Cost {
   /** The minimum number of rejected appends in a run that shows the cost. */
@@ -28,26 +26,26 @@ const some: Cost = { refused: 1, standsStill: false }
 /** With a wrong flag, the guard rejects every wrongly sealed or plaintext entry until the flag is fixed. */
 const all: Cost = { refused: 1_000, standsStill: true }
 
-/** The cost of each bug, with seeds that show it, shortest simulation first. */
-const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<number> }>> = {
+/** The cost of each bug, with a program that shows it under many schedules. */
+const costs: Readonly<Record<string, Cost & { readonly seed: number }>> = {
   /** Every attempt is rejected, so the cutover never happens. */
-  sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
-  flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
-  flagSetByLeaderOnly: { ...all, seeds: [7] },
-  snapshotLeavesFlag: { ...all, seeds: [54] },
-  flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
+  sealsMarkerItself: { refused: 50, standsStill: true, seed: 6 },
+  flagUnsetAtStart: { ...all, seed: 17 },
+  flagSetByLeaderOnly: { ...all, seed: 7 },
+  snapshotLeavesFlag: { ...all, seed: 54 },
+  flagSetBeforeApply: { ...all, seed: 3 },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [5] },
-  secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
-  intakeBeforeNoop: { ...some, seeds: [2] },
-  proposalNotBoundToTerm: { ...some, seeds: [3] },
-  drainNotAwaited: { ...some, seeds: [1] },
-  barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
-  barrierOpensOnTimeOut: { ...some, seeds: [1] }
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seed: 5 },
+  secondMarkerLetIn: { ...some, seed: 6 },
+  intakeBeforeNoop: { ...some, seed: 2 },
+  proposalNotBoundToTerm: { ...some, seed: 3 },
+  drainNotAwaited: { ...some, seed: 1 },
+  barrierLetsUsersIn: { ...some, seed: 17 },
+  barrierOpensOnTimeOut: { ...some, seed: 1 }
 }
 
 /** Returns the run's violation, if any, and the number of appends that the guard rejected. */
-function run(bug: Planted, seed: number) {
+function run(bug: Planted, seed: Search.Run) {
   let refused = 0
   type Admits = (proposal: unknown) => boolean
   const count = patched<Admits & Method>(
@@ -60,12 +58,12 @@ function run(bug: Planted, seed: number) {
         return isAdmitted
       } as Admits & Method
   )
-  const { violation } = simulate(Catching.programOf(bug, { seed, nodes }), both(bug, count))
+  const { violation } = simulate(Catching.programOf(bug, { ...seed, nodes }), both(bug, count))
   return { violation, refused }
 }
 
 /** Returns whether this seed shows the cost. Also asserts that the seed violates nothing beyond it. */
-function isShownBy(seed: number, bug: Planted, { refused, standsStill }: Cost): boolean {
+function isShownBy(seed: Search.Run, bug: Planted, { refused, standsStill }: Cost): boolean {
   const outcome = run(bug, seed)
   const invariant = outcome.violation?.split(":")[0]
   // The retries of thousands of rejected appends can use up the simulator's turns before a wait times out.
@@ -77,17 +75,12 @@ function isShownBy(seed: number, bug: Planted, { refused, standsStill }: Cost): 
 }
 
 describe("with the guard on, a broken rule of the second line takes nothing but availability", () => {
-  it.for(Object.entries(PlantedCutoverBugs.secondLine))("%s", ([name, planted], context) => {
+  it.for(Object.entries(PlantedCutoverBugs.secondLine))("%s", async ([name, planted]) => {
     const { alone, program } = planted
     const bug = { ...alone!, ...(program && { program }) }
     const cost = costs[name]!
-    if (cost.seeds.some((seed) => isShownBy(seed, bug, cost))) return
-    const command = `npm test -- test/simulation/SecondLine.test.ts -t ${name}`
-    context.skip(!isSearching, `no recorded seed shows its cost any more; run ${command}`)
-    const others = Array.from({ length: seedsMax }, (_, at) => 1 + at)
-    const matchingSeed = others.find((seed) => isShownBy(seed, bug, cost))
-    expect(matchingSeed, `no seed shows what ${name} costs`).toBeDefined()
-    console.log(`${name}: seed ${matchingSeed} shows its cost now; record it in SecondLine.test.ts`)
+    const match = await Search.find(cost, (seed) => isShownBy(seed, bug, cost))
+    expect(match, `no run shows what ${name} costs`).toBeDefined()
   })
 
   it("and it is said of each what", () => {

@@ -187,6 +187,7 @@ describe("what makes no sense", () => {
     ["--workers 0 --seeds 1", /--workers must be/],
     ["--only 3,x", /--only must be none, or positions of faults/],
     ["--only 3 --seeds 2", /--only is for one seed alone/],
+    ["--schedule 3 --seeds 2", /--schedule is for one seed alone/],
     ["--resume f", /--resume goes with --seeds/],
     ["--resume f --seeds 2 --planted", /--resume goes with --seeds/],
     ["--bug none", /none is no planted bug/],
@@ -201,9 +202,9 @@ describe("what makes no sense", () => {
   })
 
   it("is nothing else", () => {
-    expect(Arguments.of({ seed: "4", only: "0,3" })).toEqual({
+    expect(Arguments.of({ seed: "4", schedule: "2", only: "0,3" })).toEqual({
       _tag: "Replay",
-      options: { seed: 4, nodes: 3, bug: undefined, only: [0, 3] }
+      options: { seed: 4, schedule: 2, nodes: 3, bug: undefined, only: [0, 3] }
     })
     expect(Arguments.of({ only: "none" })).toMatchObject({ options: { seed: 1, only: [] } })
     expect(Arguments.of({ planted: true, bug })).toMatchObject({

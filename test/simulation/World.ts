@@ -75,7 +75,11 @@ export class World {
   constructor(program: Program, planted: Planted) {
     this.program = program
     this.planted = planted
-    const sim = new Sim(program.seed, program.pace.preemptedOnceIn)
+    // The large factor keeps the schedules of neighbouring seeds apart.
+    const sim = new Sim(
+      program.seed + (program.schedule ?? 0) * 1_000_003,
+      program.pace.preemptedOnceIn
+    )
     this.sim = sim
     this.outside = new SimProcessor(sim, () => {})
     this.findings = new Findings(() => sim.halt())

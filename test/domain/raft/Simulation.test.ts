@@ -8,7 +8,6 @@
 import { describe, expect, it } from "vitest"
 import { InvariantViolated } from "../../../src/domain/Invariant.ts"
 import type { PlantedBug } from "../../../src/domain/raft/PlantedBug.ts"
-import { isSearching } from "../../support/SeedSearch.ts"
 import { SafetyViolated } from "./support/SafetyChecks.ts"
 import type { DriverBug } from "./support/SimulatedMember.ts"
 import { type Outcome, type Plan, run } from "./support/Simulation.ts"
@@ -58,7 +57,7 @@ describe("the checks notice a planted bug", () => {
   const seedsMax = 2000
 
   /** Seeds that are known to detect a bug that few seeds detect. They are tried first. */
-  const recorded: Readonly<Partial<Record<PlantedBug, ReadonlyArray<number>>>> = {
+  const promising: Readonly<Partial<Record<PlantedBug, ReadonlyArray<number>>>> = {
     commitsEarlierTerms: [196, 431, 855],
     snapshotLosesTail: [1531, 2618]
   }
@@ -93,20 +92,10 @@ describe("the checks notice a planted bug", () => {
     ["readsWithoutQuorum", { voters: 3, spares: 0 }, /may read at/],
     ["learnsCommittedOfAnyTerm", { voters: 3, spares: 0 }, /another entry|hold it|in the log|lacks/]
   ]
-  it.for(inCore)("in the core: %s", ([plantedBug, cluster, broken], context) => {
+  it.for(inCore)("in the core: %s", ([plantedBug, cluster, broken]) => {
     const plan = { ...cluster, steps: 4000, bugs: { plantedBug } }
-    const seeds = recorded[plantedBug]
-    if (seeds === undefined) {
-      expect(firstViolation(plan)?.message).toMatch(broken)
-      return
-    }
-    const known = firstViolation(plan, seeds)
-    const command = "npm test -- test/domain/raft/Simulation.test.ts"
-    const reason = `no recorded seed notices it any more; search others with ${command}`
-    context.skip(known === undefined && !isSearching, reason)
-    const violation = known ?? firstViolation(plan)
+    const violation = firstViolation(plan, promising[plantedBug] ?? []) ?? firstViolation(plan)
     expect(violation?.message).toMatch(broken)
-    if (known === undefined) console.warn(`${plantedBug}: record seed ${violation?.seed} here`)
   })
 
   const inDriver: Array<[DriverBug, RegExp]> = [

@@ -19,6 +19,7 @@ const isSet = (name: string) => Flag.Boolean(name).pipe(Flag.withDefault(false))
 export const flags = {
   seeds: text("seeds"),
   seed: text("seed"),
+  schedule: text("schedule"),
   nodes: text("nodes"),
   workers: text("workers"),
   resume: text("resume"),
@@ -27,7 +28,6 @@ export const flags = {
   operators: isSet("operators"),
   damage: isSet("damage"),
   expiry: isSet("expiry"),
-  trial: isSet("trial"),
   bug: text("bug")
 }
 
@@ -39,6 +39,10 @@ export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>):
   if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
   const seeds = values.seeds === undefined ? undefined : wholeNumber("seeds", values.seeds, 1)
   const workers = wholeNumber("workers", values.workers ?? "1", 1)
+  const schedule = wholeNumber("schedule", values.schedule ?? "0", 0)
+  const isReplay = !values.planted && seeds === undefined
+  if (values.schedule !== undefined && !isReplay)
+    throw new Error("--schedule is for one seed alone")
   const [mode, otherMode] = (["operators", "damage", "expiry"] as const).filter(
     (name) => values[name]
   )
@@ -47,30 +51,27 @@ export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>):
       otherMode !== undefined ||
       nodes !== 3 ||
       values.planted ||
-      values.trial ||
       (stateFile ?? values.only) !== undefined
     ) {
-      throw new Error(`--${mode} goes only with --seed, --seeds, --workers and --bug`)
+      throw new Error(`--${mode} goes only with --seed, --schedule, --seeds, --workers and --bug`)
     }
-    return { _tag: "Operators", options: { mode, seed, seeds, workers, bug } }
+    return { _tag: "Operators", options: { mode, seed, schedule, seeds, workers, bug } }
   }
   // Throws if there is no such bug.
   PlantedBugs.named(bug)
-  const isReplay = !values.planted && seeds === undefined
   if (values.only !== undefined && !isReplay) throw new Error("--only is for one seed alone")
   if (stateFile !== undefined && (isReplay || values.planted)) {
     throw new Error("--resume goes with --seeds, and not with --planted")
   }
-  const { trial: isTrial = false } = values
-  if (isTrial && !values.planted) throw new Error("--trial goes with --planted")
   if (values.planted) {
     const seedsMax = seeds ?? 2_000
-    return { _tag: "Planting", options: { seed, nodes, workers, bug, seedsMax, isTrial } }
+    const start = values.seed === undefined ? {} : { seed }
+    return { _tag: "Planting", options: { ...start, nodes, workers, bug, seedsMax } }
   }
   if (seeds !== undefined) {
     return { _tag: "Campaign", options: { seed, seeds, nodes, workers, bug, stateFile } }
   }
-  return { _tag: "Replay", options: { seed, nodes, bug, only: positionsOf(values.only) } }
+  return { _tag: "Replay", options: { seed, schedule, nodes, bug, only: positionsOf(values.only) } }
 }
 
 const positionsOf = (only: string | undefined): ReadonlyArray<number> | undefined =>

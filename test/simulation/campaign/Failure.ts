@@ -3,13 +3,14 @@
  * it. Proof: `test/simulation/SimulateCommand.test.ts`.
  */
 import * as Program from "../Program.ts"
+import * as Search from "../Search.ts"
 import * as Seed from "./Seed.ts"
 
 /** Returns the command that runs exactly this seed. An empty list of faults is written as `none`. */
-export function commandOf({ bug, nodes, only, seed }: Seed.Asked): string {
+export function commandOf({ bug, nodes, only, ...run }: Seed.Asked): string {
   const planted = bug === undefined ? "" : ` --bug ${bug}`
   const faults = only && ` --only ${only.length === 0 ? "none" : only}`
-  return `npm run -s simulate -- --seed ${seed} --nodes ${nodes}${planted}${faults ?? ""}`
+  return `npm run -s simulate -- ${Search.flagsOf(run)} --nodes ${nodes}${planted}${faults ?? ""}`
 }
 
 /** Returns one text for a replay mismatch and one for a violation, where they occurred. */

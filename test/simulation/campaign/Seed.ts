@@ -7,6 +7,7 @@ import { type Report, simulate } from "../Simulation.ts"
 
 export interface Asked {
   readonly seed: number
+  readonly schedule?: number
   readonly nodes: number
   /** The bug to plant. The program is narrowed to what the bug needs. */
   readonly bug?: string | undefined
@@ -25,8 +26,8 @@ export interface Finding extends Omit<Report, "reached"> {
 }
 
 /** Returns the program with all of its faults, ignoring `only`. */
-export const programOf = ({ bug, nodes, seed }: Asked): Program.Program =>
-  Catching.programOf(PlantedBugs.named(bug), { seed, nodes })
+export const programOf = ({ bug, nodes, schedule = 0, seed }: Asked): Program.Program =>
+  Catching.programOf(PlantedBugs.named(bug), { seed, schedule, nodes })
 
 export function findingOf(request: Asked): Finding {
   const planted = PlantedBugs.named(request.bug)

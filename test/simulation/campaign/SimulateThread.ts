@@ -15,13 +15,13 @@ export class SimulateThread extends LivingThread<number, Finding> {
 }
 
 /** Runs each seed on the next free thread. Returns the findings sorted by seed. */
-export async function findingsOf<Found extends { readonly seed: number }>(
-  seeds: ReadonlyArray<number>,
-  threads: ReadonlyArray<LivingThread<number, Found>>
+export async function findingsOf<Task, Found extends { readonly seed: number }>(
+  seeds: ReadonlyArray<Task>,
+  threads: ReadonlyArray<LivingThread<Task, Found>>
 ): Promise<ReadonlyArray<Found>> {
   const findings: Array<Found> = []
   let next = 0
-  const work = async (thread: LivingThread<number, Found>) => {
+  const work = async (thread: LivingThread<Task, Found>) => {
     for (let at = next++; at < seeds.length; at = next++) {
       findings.push(await thread.answer(seeds[at]!))
     }

@@ -13,6 +13,7 @@ import * as SmallNameNodes from "../../support/SmallNameNodes.ts"
 import * as OperatorRun from "../operators/OperatorRun.ts"
 import * as Planted from "../Planted.ts"
 import { patched } from "../PlantedServices.ts"
+import type { Run } from "../Search.ts"
 import { World } from "../World.ts"
 import { busyKeys, quietKeys, Scene } from "./Scene.ts"
 import { type Name, stories, turns } from "./Stories.ts"
@@ -27,7 +28,7 @@ const catchingMachine = patched<SealedValueStore["get"]>(
     }
 )
 
-function worldOf(seed: number, story: Name): World {
+function worldOf({ schedule, seed }: Run, story: Name): World {
   const { below } = seededNumbers(seed ^ 0xda3a6e)
   const isMixed = story === "mixedFormats"
   const founding = {
@@ -46,14 +47,14 @@ function worldOf(seed: number, story: Name): World {
   const rebuild = { intervalMillis: 0, retryMillis: 1_000, waitMillis: 2_000 }
   const founders = below(5) === 0 ? 5 : 3
   return new World(
-    { ...OperatorRun.programOf(seed), founders, founding, rebuild },
+    { ...OperatorRun.programOf({ seed, schedule }), founders, founding, rebuild },
     { ...Planted.none, settings }
   )
 }
 
-export function simulate(seed: number): OperatorRun.Report {
+export function simulate({ schedule, seed }: Run): OperatorRun.Report {
   const story = turns[seed % turns.length]!
-  const world = worldOf(seed, story)
+  const world = worldOf({ seed, schedule }, story)
   const restoreSizes = SmallNameNodes.use({ nodeBytesMax: 256, sweepCount: 2 })
   try {
     const { during } = seed % 2 === 0 ? catchingMachine : Planted.none

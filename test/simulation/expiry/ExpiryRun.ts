@@ -10,6 +10,7 @@ import { Scene } from "../damage/Scene.ts"
 import * as OperatorRun from "../operators/OperatorRun.ts"
 import { tasks } from "../operators/Tasks.ts"
 import * as Planted from "../Planted.ts"
+import type { Run } from "../Search.ts"
 import { World } from "../World.ts"
 import * as Callers from "./Callers.ts"
 import { Lifetimes, livesOn } from "./Lifetimes.ts"
@@ -46,10 +47,10 @@ const episodes: ReadonlyArray<Episode> = [
 const allBack: Episode = (clocks, names, { world }) =>
   clocks.shift(names, -world.pick([4_000, day])!)
 
-export function simulate(seed: number): OperatorRun.Report {
+export function simulate({ schedule, seed }: Run): OperatorRun.Report {
   const world = new World(
     {
-      ...OperatorRun.programOf(seed),
+      ...OperatorRun.programOf({ seed, schedule }),
       founders: seed % 5 === 0 ? 5 : 3,
       founding: { isSealed: seed % 2 === 0, level: Level.newest, levelLimit: Level.newest },
       rebuild: { intervalMillis: 0, retryMillis: 1_000, waitMillis: 2_000 }

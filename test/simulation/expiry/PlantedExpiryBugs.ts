@@ -4,8 +4,7 @@ import type { Edit, PlantedFault } from "../operators/PlantedFaults.ts"
 const edit = (file: string, from: string, to: string): Edit => ({ file: `${file}.ts`, from, to })
 const store = "domain/apply/SealedValueStore"
 
-/** Nearly every seed finds each of them, so no seed is recorded. */
-export const all: Readonly<Record<string, Omit<PlantedFault, "seed">>> = {
+export const all: Readonly<Record<string, PlantedFault>> = {
   leaderTrustsOwnClock: {
     edits: [
       edit("layers/expiry/ClusterClock", "voters.length === 1 && voters[0] === self", "true")

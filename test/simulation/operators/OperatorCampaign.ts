@@ -7,15 +7,15 @@ import { LivingThread } from "../campaign/LivingThread.ts"
 import { findingsOf } from "../campaign/SimulateThread.ts"
 import * as PlantedDamageBugs from "../damage/PlantedDamageBugs.ts"
 import * as PlantedExpiryBugs from "../expiry/PlantedExpiryBugs.ts"
+import * as Search from "../Search.ts"
 import type { Finding } from "./OperatorWorker.ts"
 import * as PlantedFaults from "./PlantedFaults.ts"
 import { tasks } from "./Tasks.ts"
 
 export type Mode = "operators" | "damage" | "expiry"
 
-export interface Options {
+export interface Options extends Search.Run {
   readonly mode: Mode
-  readonly seed: number
   /** Without a count, one seed runs, and prints everything that happened. */
   readonly seeds: number | undefined
   readonly workers: number
@@ -24,12 +24,17 @@ export interface Options {
 
 const seedsPerBatch = 50
 
-export function threadOf(bug?: string, mode: Mode = "operators"): LivingThread<number, Finding> {
-  const { all } = {
-    operators: PlantedFaults,
-    damage: PlantedDamageBugs,
-    expiry: PlantedExpiryBugs
-  }[mode]
+export const plantedIn: Readonly<Record<Mode, typeof PlantedFaults.all>> = {
+  operators: PlantedFaults.all,
+  damage: PlantedDamageBugs.all,
+  expiry: PlantedExpiryBugs.all
+}
+
+/** A bare seed runs with schedule 0. */
+export type Thread = LivingThread<number | Search.Run, Finding>
+
+export function threadOf(bug?: string, mode: Mode = "operators"): Thread {
+  const all = plantedIn[mode]
   const edits = bug === undefined ? [] : all[bug]?.edits
   if (edits === undefined) throw new Error(`--bug must be one of ${Object.keys(all).join(", ")}`)
   return new LivingThread(pathToFileURL(join(import.meta.dirname, "OperatorWorker.ts")), {
@@ -40,17 +45,24 @@ export function threadOf(bug?: string, mode: Mode = "operators"): LivingThread<n
 
 /** Returns `undefined` if the seed has found nothing. */
 export function failureOf(
-  { isMismatch, seed, violation }: Finding,
+  { isMismatch, schedule, seed, violation }: Finding,
   bug?: string,
   mode: Mode = "operators"
 ): string | undefined {
   if (violation === undefined && !isMismatch) return undefined
-  const command = `npm run -s simulate -- --${mode} --seed ${seed}${bug ? ` --bug ${bug}` : ""}`
+  const command = `npm run -s simulate -- --${mode} ${Search.flagsOf({ seed, schedule })}${bug ? ` --bug ${bug}` : ""}`
   return `seed ${seed}: ${violation ?? "not the same twice"}\n  again: ${command}`
 }
 
 /** Returns false if any seed failed. */
-export async function run({ bug, mode, seed, seeds, workers }: Options): Promise<boolean> {
+export async function run({
+  bug,
+  mode,
+  schedule,
+  seed,
+  seeds,
+  workers
+}: Options): Promise<boolean> {
   const threads = Array.from({ length: workers }, () => threadOf(bug, mode))
   const reached = new Map<string, number>()
   let [count, violations, mismatches] = [0, 0, 0]
@@ -58,7 +70,7 @@ export async function run({ bug, mode, seed, seeds, workers }: Options): Promise
     while (count < (seeds ?? 1)) {
       const length = Math.min((seeds ?? 1) - count, seedsPerBatch)
       for (const finding of await findingsOf(
-        Array.from({ length }, (_, at) => seed + count + at),
+        Array.from({ length }, (_, at) => ({ seed: seed + count + at, schedule })),
         threads
       )) {
         if (seeds === undefined) console.log(finding.log.join("\n"))

@@ -15,6 +15,7 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { isDefinite } from "../ClusterCalls.ts"
 import * as Planted from "../Planted.ts"
 import * as Program from "../Program.ts"
+import type { Run } from "../Search.ts"
 import type { Observer } from "../SimulatedRpc.ts"
 import { World } from "../World.ts"
 import { ClaimsHold } from "./ClaimsHold.ts"
@@ -41,7 +42,7 @@ const stepsMax = 3_000_000
 /** An operator gives up on a command after this time. */
 const taskMillisMax = 20_000
 
-export function programOf(seed: number): Program.Program {
+export function programOf({ schedule, seed }: Run): Program.Program {
   const { below } = seededNumbers(seed ^ 0x09e7)
   const { pace } = Program.drawn(seed, 3)
   const theme = themeOf(seed)
@@ -50,6 +51,7 @@ export function programOf(seed: number): Program.Program {
   const isSealed = !theme.includes("encrypt") || below(Erasure.isSeed(seed) ? 2 : 4) === 0
   return {
     seed,
+    schedule,
     founders: 3,
     spares: 1,
     mode: "safety",
@@ -60,8 +62,8 @@ export function programOf(seed: number): Program.Program {
   }
 }
 
-export function simulate(seed: number): Report {
-  const world = new World(programOf(seed), Planted.none)
+export function simulate({ schedule, seed }: Run): Report {
+  const world = new World(programOf({ seed, schedule }), Planted.none)
   return reportOf(world, run(world))
 }
 

@@ -1,11 +1,11 @@
 /** The thread of a campaign with operators. It loads the product from its sources, with a planted fault. */
 import { registerHooks } from "node:module"
 import { parentPort, workerData } from "node:worker_threads"
+import type { Run } from "../Search.ts"
 import type { Report } from "./OperatorRun.ts"
 import type { Edit } from "./PlantedFaults.ts"
 
-export interface Finding extends Report {
-  readonly seed: number
+export interface Finding extends Report, Run {
   readonly isMismatch: boolean
 }
 
@@ -33,8 +33,12 @@ const { simulate } = await runs[workerData.mode as keyof typeof runs]()
 for (const { file, from } of edits)
   throw new Error(`cannot plant the fault: ${file} lacks "${from}"`)
 
-parentPort?.on("message", (seed: number) => {
-  const report = simulate(seed)
-  const isMismatch = seed % replayedOnceIn === 0 && simulate(seed).traceHash !== report.traceHash
-  parentPort?.postMessage({ ...report, seed, isMismatch } satisfies Finding)
+parentPort?.on("message", (task: number | Run) => {
+  const run = typeof task === "number" ? { seed: task, schedule: 0 } : task
+  const report = simulate(run)
+  const isMismatch =
+    run.schedule === 0 &&
+    run.seed % replayedOnceIn === 0 &&
+    simulate(run).traceHash !== report.traceHash
+  parentPort?.postMessage({ ...report, ...run, isMismatch } satisfies Finding)
 })

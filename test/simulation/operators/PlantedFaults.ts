@@ -13,8 +13,8 @@ export interface Edit {
 export interface PlantedFault {
   readonly edits: ReadonlyArray<Edit>
   readonly violation: RegExp
-  /** A seed that finds the fault. If it no longer does, the test tries the next seeds of the same theme. */
-  readonly seed: number
+  /** A program that reveals the fault under many schedules. Leave it out if nearly every program does. */
+  readonly seed?: number
 }
 
 export const all: Readonly<Record<string, PlantedFault>> = {
