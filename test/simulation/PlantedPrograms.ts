@@ -77,25 +77,32 @@ export const administrationRacesMarker = narrow({
 })
 
 /**
- * Cuts all links, so that every node campaigns. Two candidates then ask the third node for its vote, and that
- * node loses power between the two requests.
+ * Two nodes restart in the same term and cannot reach each other. Both ask the third node for its vote, and
+ * that node loses power between the two requests. Its log is behind, and the first winner falls before it can
+ * change that, so only the stored vote stops the second candidate.
  */
 export const voterFalls = narrow({
   keeps: [],
   pace: () => ({ horizonMillis: 2_500, preVote: false, writeMillis: Array(7).fill(0) }),
   adds: (numbers) =>
-    [100, 700, 1_300, 1_900].flatMap((atMillis) => [
-      { atMillis, fault: { kind: "delay", upTo: 20 + numbers.below(40), millis: 500 } },
-      { atMillis, fault: { kind: "oneWay", from: 1, to: 2, millis: 450 } },
-      { atMillis, fault: { kind: "oneWay", from: 2, to: 1, millis: 450 } },
-      { atMillis, fault: { kind: "partition", node: 3, millis: 300 } },
-      ...every(25, 200, numbers, () => ({
-        kind: "crash",
-        node: 3,
-        kept: 1,
-        back: numbers.below(4)
-      })).map((crash) => ({ ...crash, atMillis: atMillis + 300 + crash.atMillis }))
-    ])
+    [500, 1_300, 2_100].flatMap((atMillis) => {
+      const crash = (node: number, back = 0): Fault => ({ kind: "crash", node, kept: 1, back })
+      const split: ReadonlyArray<Fault> = [
+        { kind: "oneWay", from: 1, to: 2, millis: 300 },
+        { kind: "oneWay", from: 2, to: 1, millis: 300 },
+        crash(1),
+        crash(2),
+        { kind: "leadersFall", count: 1, pauseMillis: 0, at: "write", back: 200 }
+      ]
+      return [
+        { atMillis: atMillis - 250, fault: crash(3, 260) },
+        ...split.map((fault) => ({ atMillis, fault })),
+        ...every(20, 200, numbers, () => crash(3)).map((timed) => ({
+          ...timed,
+          atMillis: atMillis + 80 + timed.atMillis
+        }))
+      ]
+    })
 })
 
 /** The leader that appends a marker is partitioned away with it, and leads again later. */

@@ -83,7 +83,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   machineSwallowsDamage: {
     edits: [edit("domain/apply/SealedValueStore", "this.damage ??= error", "void error")],
     violation: /^(I6|I10):|mark differs$/,
-    seed: 1_602
+    seed: 26
   },
   unwrapFailureRebuilds: {
     edits: [

@@ -81,7 +81,7 @@ export class Scene {
   }
 
   /** Some writes of a busy key have a condition, so that each member decides on a stored value. */
-  write(key: string): Effect.Effect<void> {
+  write(key: string, hasCondition = false): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { findings, sim, watch } = this.world
       const number = watch.reads.next(key)
@@ -97,7 +97,9 @@ export class Scene {
         value: Buffer.of(0)
       } as const
       const compares =
-        number > 1 && busyKeys.includes(key) && sim.numbers.below(2) === 0 ? [exists] : []
+        hasCondition || (number > 1 && busyKeys.includes(key) && sim.numbers.below(2) === 0)
+          ? [exists]
+          : []
       const exit = yield* Effect.exit(this.store.txn({ compares, onSuccess: [put], onFailure: [] }))
       if (Exit.isFailure(exit))
         return watch.reads.ended(key, number, isDefinite(exit.cause) ? "failed" : "open")

@@ -255,6 +255,14 @@ const strayRow = Effect.fnUntraced(function* (scene: Scene) {
   yield* scene.ask(name, (client) => client.saveSnapshot(() => Effect.void))
 })
 
+/** A condition reads a follower's damaged value before a scan finds it. */
+const damagedCondition = Effect.fnUntraced(function* (scene: Scene) {
+  const rows = yield* overwrite(scene, quietKeys[0]!)
+  const [, victim] = rolesOf(scene)
+  scene.damage.flip(victim, "body", rows.find(({ name }) => name === victim)!.key)
+  yield* scene.write(quietKeys[0]!, true)
+})
+
 export const stories = {
   oneMember: flipsOn("one"),
   mostMembers: flipsOn("most"),
@@ -266,7 +274,8 @@ export const stories = {
   rolledBackVolume,
   undecryptableEntry,
   otherNonce,
-  strayRow
+  strayRow,
+  damagedCondition
 } satisfies Record<string, (scene: Scene) => Effect.Effect<void>>
 
 export type Name = keyof typeof stories
@@ -274,5 +283,5 @@ export type Name = keyof typeof stories
 /** Seeds take these in turn. The stories with the most choices come more often. */
 export const turns: ReadonlyArray<Name> = [
   ...(Object.keys(stories) as ReadonlyArray<Name>),
-  ...(["oneMember", "mostMembers", "oneMember", "staleRows"] as const)
+  ...(["mostMembers", "oneMember", "staleRows"] as const)
 ]

@@ -20,6 +20,7 @@ import type { Observer } from "../SimulatedRpc.ts"
 import { World } from "../World.ts"
 import { ClaimsHold } from "./ClaimsHold.ts"
 import { ClusterHistory, keysInUse, namesOf, slotsOf, votersOf } from "./ClusterHistory.ts"
+import * as Directed from "./Directed.ts"
 import * as Ending from "./Ending.ts"
 import * as Erasure from "./Erasure.ts"
 import { claims as operationClaims } from "./OperationClaims.ts"
@@ -58,7 +59,7 @@ export function programOf({ schedule, seed }: Run): Program.Program {
     pace: { ...pace, preVote: true, messageBytesMax: 1 << 20 },
     faults: [],
     isCopied: false,
-    founding: { isSealed, level, levelLimit }
+    founding: Directed.situationOf(seed)?.founding ?? { isSealed, level, levelLimit }
   }
 }
 
@@ -122,11 +123,14 @@ export const found: (world: World) => Effect.Effect<Stage> = Effect.fnUntraced(f
 
 const run = Effect.fnUntraced(function* (world: World) {
   const stage = yield* found(world)
+  const situation = Directed.situationOf(world.program.seed)
+  stage.faults.isOver = situation !== undefined
   if (world.program.seed % 4 === 1) yield* Effect.forkChild(checker(stage))
   const first = Erasure.isSeed(world.program.seed) ? yield* Erasure.prepare(stage) : operator(stage)
   const writing = yield* Effect.forkChild(writer(world))
   yield* Effect.sleep(200)
-  yield* Effect.all([first, operator(stage)], { concurrency: 2 })
+  if (situation !== undefined) yield* Effect.scoped(situation.play(stage))
+  else yield* Effect.all([first, operator(stage)], { concurrency: 2 })
   stage.faults.isOver = true
   while (world.calmAtMillis > world.sim.currentTimeMillisUnsafe())
     yield* world.sleepUntil(world.calmAtMillis)

@@ -2,6 +2,7 @@
  * Faults of the procedures that the runs with operators must find. A thread plants one by editing the source
  * text as it loads, so the product needs no switch. An edit that no longer applies fails the run.
  */
+import * as Directed from "./Directed.ts"
 
 export interface Edit {
   /** A path under `src`. */
@@ -32,7 +33,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^refusal: UpgradeFinish/,
-    seed: 532
+    seed: Directed.seedOf("upgradeStopsHalfway")
   },
   removalNotResumed: {
     edits: [{ file: "layers/encryption/SlotChange.ts", from: "exposure.isPresent()", to: "false" }],
@@ -44,12 +45,12 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
     ],
     violation: /^fingerprint/,
-    seed: 414
+    seed: Directed.seedOf("lateRenewal")
   },
   connectedMemberReplaced: {
     edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
     violation: /was replaced, although/,
-    seed: 1_058
+    seed: Directed.seedOf("replaceBehindCut")
   },
   learnerNotResumed: {
     edits: [
@@ -164,6 +165,6 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       }
     ],
     violation: /^success: ScrubMember/,
-    seed: 736
+    seed: Directed.seedOf("scrubBeforeRewrite")
   }
 }

@@ -1,0 +1,103 @@
+/**
+ * Situations that random tasks and faults seldom produce. Each has a seed of its own, and takes the place of
+ * the two operators. Proof: `Operators.test.ts`, `PlantedFaults.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { NodeName } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
+import * as Procedure from "../../../src/layers/operations/Procedure.ts"
+import { untilKnown } from "../../../src/layers/operations/ProcedureClient.ts"
+import * as RenewKey from "../../../src/layers/operations/RenewKey.ts"
+import * as ReplaceMember from "../../../src/layers/operations/ReplaceMember.ts"
+import type { Program } from "../Program.ts"
+import { namesOf } from "./ClusterHistory.ts"
+import type { Stage } from "./Tasks.ts"
+
+export interface Situation {
+  readonly founding: NonNullable<Program["founding"]>
+  readonly play: (stage: Stage) => Effect.Effect<void, unknown, Scope.Scope>
+}
+
+const sealed = { isSealed: true, level: Level.newest, levelLimit: Level.newest }
+
+const followersOf = ({ history, world }: Stage) =>
+  namesOf(history.now).filter((name) => name !== world.cluster.leader()) as [NodeName, NodeName]
+
+const connect = ({ claims, world }: Stage, name: string) =>
+  world.rpc.connect([name], claims.observer)
+
+/** The operator's node cannot reach the member that is to be replaced, but the leader can. */
+const replaceBehindCut: Situation = {
+  founding: sealed,
+  play: Effect.fnUntraced(function* (stage) {
+    const [entry, name] = followersOf(stage)
+    stage.faults.cut(entry, name, 8_000)
+    yield* Effect.sleep(1_500)
+    yield* Effect.ignore(Procedure.run(ReplaceMember.make(yield* connect(stage, entry), name)))
+    stage.world.findings.expect(
+      namesOf(stage.history.now).includes(name),
+      "success",
+      () => `${name} was replaced, although the leader reached it all the time`
+    )
+  })
+}
+
+/** A member loses power after the first of several rises of the level. */
+const upgradeStopsHalfway: Situation = {
+  founding: { ...sealed, level: Level.commonToPinned },
+  play: Effect.fnUntraced(function* (stage) {
+    const { faults, history, world } = stage
+    const [entry, victim] = followersOf(stage)
+    const { level } = history.now.members
+    history.listeners.push((before, after) => {
+      if (before.members.level === level && after.members.level > level)
+        world.sim.afterTurn(() => faults.strike("crash", victim, 6_000))
+    })
+    yield* Effect.ignore((yield* connect(stage, entry)).finishUpgrade)
+  })
+}
+
+/** A request to renew the cluster key arrives after a later renewal. */
+const lateRenewal: Situation = {
+  founding: sealed,
+  play: Effect.fnUntraced(function* (stage) {
+    const client = yield* connect(stage, followersOf(stage)[0])
+    yield* RenewKey.run(client)
+    const keyId = stage.history.now.sidecar.active.storage
+    yield* RenewKey.run(client)
+    yield* Effect.ignore(client.call("AccessRenewKey", { keyId }))
+  })
+}
+
+/** A member is asked to scrub its files before it has applied the rewrite. */
+const scrubBeforeRewrite: Situation = {
+  founding: { ...sealed, isSealed: false },
+  play: Effect.fnUntraced(function* (stage) {
+    const { history, world } = stage
+    const [entry, laggard] = followersOf(stage)
+    const client = yield* connect(stage, entry)
+    yield* untilKnown(client, client.enableStorageEnvelope)
+    yield* untilKnown(client, client.enableRaftEnvelope)
+    yield* Effect.sleep(1_000)
+    const memberId = world.cluster.memberId(laggard)
+    world.endsAfter(2_000, world.network.isolate(memberId))
+    yield* untilKnown(client, client.rewrite)
+    yield* world.until(() => Boolean(history.now.resealing?.endedIndex), "the rewrite ends")
+    yield* Effect.ignore(
+      (yield* connect(stage, laggard)).call("ScrubMember", { memberId, again: true })
+    )
+  })
+}
+
+const situations = { replaceBehindCut, upgradeStopsHalfway, lateRenewal, scrubBeforeRewrite }
+
+const firstSeed = 2_000_000
+
+export const seeds: ReadonlyArray<number> = Object.keys(situations).map((_, at) => firstSeed + at)
+
+export const seedOf = (name: keyof typeof situations): number =>
+  firstSeed + Object.keys(situations).indexOf(name)
+
+export const situationOf = (seed: number): Situation | undefined =>
+  Object.values(situations)[seed - firstSeed]
