@@ -81,7 +81,8 @@ const scrubBeforeRewrite: Situation = {
     yield* untilKnown(client, client.enableRaftEnvelope)
     yield* Effect.sleep(1_000)
     const memberId = world.cluster.memberId(laggard)
-    world.endsAfter(2_000, world.network.isolate(memberId))
+    world.network.lateMillis.set(memberId, 800)
+    world.endsAfter(2_000, () => world.network.lateMillis.delete(memberId))
     yield* untilKnown(client, client.rewrite)
     yield* world.until(() => Boolean(history.now.resealing?.endedIndex), "the rewrite ends")
     yield* Effect.ignore(
