@@ -2,6 +2,7 @@
  * The public names of every entry point, with the members of namespaces, are those in `exports.txt`. So no
  * export is added by accident, and none is lost. `--update` adds names to the list, but removes none.
  */
+import { spawnSync } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { basename, join } from "node:path"
 import {
@@ -49,4 +50,15 @@ it("the exports are those of the committed list", async ({ onTestFinished }) => 
     "removed exports"
   ).toEqual([])
   await expect(`${lines.toSorted().join("\n")}\n`).toMatchFileSnapshot(listPath)
+})
+
+it("the list has every export of version 1.1.0", ({ skip }) => {
+  const commit = "a5a18446"
+  const { status, stdout } = spawnSync("git", ["show", `${commit}:test/package/exports.txt`], {
+    cwd: root,
+    encoding: "utf8"
+  })
+  skip(status !== 0, `no history here, reason: ${commit} is not in it`)
+  const listed = new Set(readFileSync(listPath, "utf8").split("\n"))
+  expect(stdout.split("\n").filter((line) => !listed.has(line))).toEqual([])
 })

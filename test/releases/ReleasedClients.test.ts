@@ -1,4 +1,4 @@
-/** SPEC §9: clients and nodes of the last release work with those of this one, which has the direct path. */
+/** SPEC §9: clients and nodes of earlier releases work with those of this one. */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -9,11 +9,13 @@ import type { Revision } from "../../src/domain/Ids.ts"
 import { fresh } from "../support/ProcessSealog.ts"
 import { servedNode } from "../support/ServedNode.ts"
 
-const commit = "0986e36b"
-const program = await ReleasedPrograms.commandOf(commit)
-const missing = `no history here, reason: ${commit} is not in it`
+/** The last release without the direct path, and version 1.1.0. */
+const commits = ["0986e36b", "a5a18446"]
 
-describe(`the release ${commit}`, () => {
+describe.each(commits)("the release %s", async (commit) => {
+  const program = await ReleasedPrograms.commandOf(commit)
+  const missing = `no history here, reason: ${commit} is not in it`
+
   it.live("serves a client of this release, frame after frame", (context) =>
     Effect.gen(function* () {
       if (program === undefined) return context.skip(missing)
@@ -33,7 +35,7 @@ describe(`the release ${commit}`, () => {
     })
   )
 
-  it.live("is served by a node of this release, whose offer it ignores", (context) =>
+  it.live("is served by a node of this release", (context) =>
     Effect.gen(function* () {
       if (program === undefined) return context.skip(missing)
       const { address } = yield* servedNode

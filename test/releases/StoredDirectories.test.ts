@@ -293,7 +293,29 @@ it.live.each(["state", "log"])(
     }).pipe(Effect.provide(silence))
 )
 
-it.live.each(["0986e36", "7b7109e"] as const)(
+it.live.each(["directory", "backup"])("the deadlines in a %s of a5a1844 are kept", (source) =>
+  Effect.gen(function* () {
+    const stored = yield* unpacked("a5a1844")
+    const directory = join(stored, source === "backup" ? "restored" : "lone/phase2")
+    const place = { directory, nodeName: NodeName.make("lone-2") }
+    const read = (key: string) =>
+      KvStore.use((store) => store.get(Buffer.from(key), { withExpiry: true }))
+    yield* Effect.gen(function* () {
+      if (source === "backup")
+        yield* runProcedure(restoreSnapshot({ ...place, from: join(stored, "cluster.snapshot") }))
+      const entries = yield* Effect.provide(
+        Effect.forEach(["token/before", "token/after"], read),
+        Sealog.layerKv({ ...place, settings })
+      )
+      expect(entries).toMatchObject([
+        { expiresAt: 2_366_841_600_000 },
+        { expiresAt: 2_366_841_600_001 }
+      ])
+    }).pipe(Effect.provide([KekProviderFile.layer({ path: join(stored, "kek") }), silence]))
+  })
+)
+
+it.live.each(["0986e36", "7b7109e", "a5a1844"] as const)(
   "the backup that %s has saved is authentic, and restores whole",
   (release) =>
     Effect.gen(function* () {
@@ -308,7 +330,7 @@ it.live.each(["0986e36", "7b7109e"] as const)(
     })
 )
 
-it.live.each(["e4d73ba", "cb64c79", "0986e36"] as const)(
+it.live.each(["e4d73ba", "cb64c79", "0986e36", "a5a1844"] as const)(
   "a program encrypts all that %s has stored in plaintext",
   (release) =>
     Effect.gen(function* () {
@@ -323,7 +345,7 @@ it.live.each(["e4d73ba", "cb64c79", "0986e36"] as const)(
         expect(isClean).toBe(true)
         expect(yield* everything).toEqual(exported(stored, "lone-phase0"))
       }).pipe(
-        Effect.provide(Sealog.layerKv({ directory, nodeName: NodeName.make("lone-0") })),
+        Effect.provide(Sealog.layerKv({ directory, nodeName: NodeName.make("lone-0"), settings })),
         Effect.provide([KekProviderFile.layer({ path: join(stored, "kek") }), silence])
       )
       expect(scanner.searchDirectory(directory)).toEqual([])

@@ -27,6 +27,8 @@
  *     7b7109e             level 12: row checksums, a finished purge, a raised revision, keys with deadlines
  *                         in 2020 and 2039, and `cluster.snapshot`. `earlier-state` is the state of
  *                         `lone/phase2` just after the purge. Its log has all later entries, and one `Expire`
+ *     a5a1844             version 1.1.0, at level 12: like `0986e36`, but each store was purged, and has two
+ *                         keys with deadlines in 2045
  *
  * `e7b9fa7.snapshot` is a snapshot that release `e7b9fa7` saved of `lone/phase2` from `50f7301`.
  */
@@ -51,14 +53,16 @@ export const releases = [
   "bd3df9e",
   "fd1b96c",
   "0986e36",
-  "7b7109e"
+  "7b7109e",
+  "a5a1844"
 ] as const
 
 /** The releases whose directories are at a level that seals names. */
 export const sealingNames: ReadonlyArray<(typeof releases)[number]> = [
   "fd1b96c",
   "0986e36",
-  "7b7109e"
+  "7b7109e",
+  "a5a1844"
 ]
 
 /** Removed when the scope closes. */

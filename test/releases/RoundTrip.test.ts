@@ -1,0 +1,51 @@
+/** Data moves between version 1.1.0 and this release in both directions: as an export, a backup or a directory. */
+import { join } from "node:path"
+import { assert, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
+import { succeed } from "../support/ProcessSealog.ts"
+import { exported, unpacked } from "./StoredDirectories.ts"
+
+const commit = "a5a18446"
+const program = await ReleasedPrograms.commandOf(commit)
+
+const released = (...line: ReadonlyArray<string>) =>
+  Effect.map(NodeProcess.runReleased(program!, ...line), (ended) =>
+    assert.strictEqual(ended.code, 0, ended.stderr)
+  )
+
+it.live(
+  "an export of 1.1.0 is imported, and 1.1.0 reads it back from every kind of file",
+  (context) =>
+    Effect.gen(function* () {
+      if (program === undefined)
+        return context.skip(`no history here, reason: ${commit} is not in it`)
+      const stored = yield* unpacked("a5a1844")
+      const { all, fileOf, kek } = yield* ProcessCluster.setUp(3)
+      const [own, restored, imported] = [all[0]!, all[1]!, all[2]!]
+      const at = ProcessCluster.socketOf
+      const node = yield* ProcessCluster.serveAt(own, kek)
+      yield* succeed("kv", "import", join(stored, "cluster.jsonl"), ...at(own))
+      yield* succeed("kv", "export", "--out", fileOf("export"), ...at(own))
+      yield* succeed("snapshot", "save", "--out", fileOf("backup"), ...at(own))
+      node.kill("SIGTERM")
+      yield* node.end
+
+      const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
+      yield* released("snapshot", "restore", fileOf("backup"), ...into, ...kek)
+      for (const place of all) {
+        yield* ProcessCluster.serveAt(place, kek, { program })
+        if (place === imported) yield* released("kv", "import", fileOf("export"), ...at(place))
+        yield* released(
+          "kv",
+          "export",
+          "--out",
+          join(stored, `${place.nodeName}.jsonl`),
+          ...at(place)
+        )
+        expect(exported(stored, place.nodeName)).toEqual(exported(stored, "cluster"))
+      }
+    })
+)
