@@ -95,6 +95,7 @@ export const elected = Effect.fnUntraced(function* (options: Partial<TestCluster
   return {
     cluster,
     leader,
+    members,
     followers: founders.filter((name) => name !== leader) as [string, string],
     serve,
     /** Runs the effect as a client of that node. */

@@ -10,7 +10,7 @@
  * A message is `0 ‖ length(LEB128) ‖ kind(1) ‖ id(4) ‖ body`, with sizes in bytes. The client chooses the id
  * of a request, and the response repeats it. The bodies are:
  * - 1, writes: a `KvFrame` of writes.
- * - 2, gets: `stale(1)`, then a `KvFrame` of keys.
+ * - 2, gets: `flags(1)`, then a `KvFrame` of keys. Flag 1 is `stale`, and flag 2 is `withExpiry`.
  * - 3, cancellation: empty. The client no longer waits for the response.
  * - 4, answers: a `KvFrame` of answers.
  * - 5, refusal: a `KvFrame` with one failure. None of the calls was started.
@@ -28,7 +28,12 @@ import * as KvFrame from "./KvFrame.ts"
 
 export type Request = { readonly id: number } & (
   | { readonly _tag: "Writes"; readonly writes: ReadonlyArray<KvFrame.Write> }
-  | { readonly _tag: "Gets"; readonly keys: ReadonlyArray<Uint8Array>; readonly stale: boolean }
+  | {
+      readonly _tag: "Gets"
+      readonly keys: ReadonlyArray<Uint8Array>
+      readonly stale: boolean
+      readonly withExpiry?: boolean
+    }
   | { readonly _tag: "Cancellation" }
 )
 
@@ -69,6 +74,7 @@ const kinds = {
   Changes: 7,
   Acknowledgement: 8
 } as const
+const getFlags = { stale: 1, withExpiry: 2, all: 3 } as const
 const headerBytes = 5
 const none = new Uint8Array(0)
 
@@ -85,7 +91,8 @@ export function encode(message: DirectMessage): Buffer {
     .u8(kinds[message._tag])
     .u32("ids" in message ? ids.length : message.id)
   for (const id of ids) writer.u32(id)
-  if (message._tag === "Gets") writer.u8(message.stale ? 1 : 0)
+  if (message._tag === "Gets")
+    writer.u8((message.stale ? getFlags.stale : 0) | (message.withExpiry ? getFlags.withExpiry : 0))
   return writer.bytes(body).done()
 }
 
@@ -122,7 +129,7 @@ export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
     )
   }
   const id = reader.u32()
-  const stale = kind === kinds.Gets && reader.choice(0, 1, "unknownFlag") === 1
+  const flags = kind === kinds.Gets ? reader.choice(0, getFlags.all, "unknownFlag") : 0
   if (reader.isRefused || kind === kinds.Cancellation) {
     return reader.end({ _tag: "Cancellation", id })
   }
@@ -131,7 +138,13 @@ export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
     case kinds.Writes:
       return Result.map(KvFrame.decodeWrites(body), (writes) => ({ _tag: "Writes", id, writes }))
     case kinds.Gets:
-      return Result.map(KvFrame.decodeKeys(body), (keys) => ({ _tag: "Gets", id, keys, stale }))
+      return Result.map(KvFrame.decodeKeys(body), (keys) => ({
+        _tag: "Gets",
+        id,
+        keys,
+        stale: (flags & getFlags.stale) !== 0,
+        ...((flags & getFlags.withExpiry) !== 0 && { withExpiry: true })
+      }))
     case kinds.Answers:
       return Result.map(KvFrame.decodeAnswers(body), (answers) => ({
         _tag: "Answers",

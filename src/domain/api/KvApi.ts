@@ -178,6 +178,9 @@ const Answers = framed({ encode: KvFrame.encodeAnswers, decode: KvFrame.decodeAn
 /** True if the node accepts a `DirectMessage` on this connection. Earlier releases lack this field. */
 const hasDirectPath = Schema.optionalKey(Schema.Boolean)
 
+/** True if a frame may hold writes with an expiry, or set `withExpiry`. Earlier releases lack this field. */
+const hasLifetimes = Schema.optionalKey(Schema.Boolean)
+
 /** The failures that reject a whole `KvFrame`. None of the calls in the frame was started. */
 const FrameFailure = Schema.Union([NotLeader, NodeStopped, TooManyProposals])
 
@@ -265,7 +268,7 @@ export class KvApi extends RpcGroup.make(
   /** Returns one answer for each write, in order. Earlier releases do not support this request. */
   Rpc.make("KvWriteAll", {
     payload: { writes: Writes },
-    success: Schema.Struct({ answers: Answers, hasDirectPath }),
+    success: Schema.Struct({ answers: Answers, hasDirectPath, hasLifetimes }),
     error: FrameFailure
   }),
   /**
@@ -273,8 +276,8 @@ export class KvApi extends RpcGroup.make(
    * leader, once for all the keys.
    */
   Rpc.make("KvGetAll", {
-    payload: { keys: Keys, stale: Schema.Boolean },
-    success: Schema.Struct({ answers: Answers, hasDirectPath }),
+    payload: { keys: Keys, stale: Schema.Boolean, withExpiry: Schema.optionalKey(Schema.Boolean) },
+    success: Schema.Struct({ answers: Answers, hasDirectPath, hasLifetimes }),
     error: FrameFailure
   })
 ) {}

@@ -10,10 +10,14 @@
  * In the layouts below, the numbers in parentheses are sizes in bytes. Every frame starts with `version(1)`,
  * and the version is 1. The rest depends on the kind of frame:
  * - writes: `count(2)`, then `length(4) ‖ request` for each write. The request is encoded as in a payload
- *   (`log/Request`), and is a put, a delete or a transaction without gets.
+ *   (`log/Request`), and is a put, a delete or a transaction without gets. One byte follows the request
+ *   for each of its puts with an expiry: 0 if the put holds a deadline, and 1 if it holds a time to live.
  * - gets: `count(2)`, then `keyLength(2) ‖ key` for each get.
  * - answers: `count(2)`, then `kind(1) ‖ length(4) ‖ body` for each call. Kind 0 is a result, and kind 1 is a
  *   failure as JSON. Kind 2 marks a get that was skipped because the response was full.
+ *
+ * With `withExpiry`, a value that was found follows its lifetime: `0 ‖ 0`, `0 ‖ 1 ‖ leaseId(16)` or
+ * `0 ‖ 2 ‖ expiresAt(8)`. No result of the state machine starts with 0.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -21,13 +25,19 @@ import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as Expiry from "../expiry/Expiry.ts"
 import { AccessDenied } from "../grants/Errors.ts"
+import type { LeaseId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Command from "../kv/Command.ts"
 import { ValueCorrupted } from "../kv/Errors.ts"
+import * as KvResult from "../kv/Result.ts"
 import * as Txn from "../kv/Txn.ts"
+import type { Lifetime } from "../kv/Value.ts"
 import * as Limits from "../Limits.ts"
+import { LeaseTimeOutOfRange } from "../lease/Errors.ts"
 import * as Request from "../log/Request.ts"
+import type { StoredValue } from "../machine/ValueStore.ts"
 import { SequenceForgotten, SequenceOutOfRange, SessionUnknown } from "../session/Errors.ts"
+import { UpgradeUnfinished } from "../watch/Errors.ts"
 import { RequestDied } from "./Errors.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
@@ -35,6 +45,10 @@ import { proposeFailures } from "./ProposeFailures.ts"
 export interface Write extends Request.Request {
   readonly command: Command.Put | Command.Delete | Txn.Txn
 }
+
+/** Encodes a write. A time to live takes the place of the deadline, until the leader admits the write. */
+export const contentOf = (command: Write["command"]): Uint8Array =>
+  Command.encode(command._tag === "Txn" ? Expiry.resolve(command, 0) : command)
 
 /**
  * The failures of one call in a frame. Size errors cannot occur here, because the sender checks sizes and the
@@ -47,7 +61,10 @@ export const CallFailure = Schema.Union([
   SequenceOutOfRange,
   ValueCorrupted,
   AccessDenied,
-  RequestDied
+  RequestDied,
+  // Only a write with an expiry gets these, and no earlier release puts such a write in a frame.
+  LeaseTimeOutOfRange,
+  UpgradeUnfinished
 ])
 export type CallFailure = typeof CallFailure.Type
 
@@ -69,12 +86,14 @@ const headerBytes = 3
 const resultTags = {
   written: 1,
   deleted: 2,
+  found: 3,
   txnDone: 6,
   txnReadTooLarge: 7,
   leaseUnknown: 8,
   leaseFull: 9
 } as const
 const kinds = { result: 0, failure: 1, later: 2 } as const
+const lifetimeKinds = { none: 0, lease: 1, deadline: 2 } as const
 
 /**
  * Returns true if the command may go in a frame of writes. The command must be a write with a small result,
@@ -104,11 +123,13 @@ export function isAnswerTo({ _tag }: Write["command"], result: Uint8Array): bool
 
 export function encodeWrites(writes: ReadonlyArray<Write>): Buffer {
   let size = headerBytes
-  for (const write of writes) size += 4 + Request.bytesOf(write)
+  for (const write of writes)
+    size += 4 + Request.bytesOf(write) + Expiry.listIn(write.command).length
   const writer = startFrame(size, writes.length)
   for (const write of writes) {
     writer.u32(Request.bytesOf(write))
     Request.write(writer, write)
+    for (const expiry of Expiry.listIn(write.command)) writer.u8("ttlMillis" in expiry ? 1 : 0)
   }
   return writer.done()
 }
@@ -130,11 +151,61 @@ export function decodeWrites(bytes: Uint8Array): Decoded<ReadonlyArray<Write>> {
     const isOnce = session === undefined || Request.isSequence(session.sequence)
     contentBytes += request.content.length
     if (!isWrite || !isOnce || contentBytes > contentBytesMax) return reader.refused("outOfRange")
-    // The leader must check the level and the clocks first, so a deadline travels only in `KvTxnExpiring`.
-    if (Expiry.isIn(command)) return reader.refused("unknownTag")
-    writes.push({ ...request, command })
+    writes.push({
+      ...request,
+      command: command._tag === "Txn" ? readExpiries(reader, command) : command
+    })
   }
   return reader.end(writes)
+}
+
+const readExpiries = (reader: ByteReader, txn: Txn.Txn): Txn.Txn =>
+  Expiry.replace(txn, (put) =>
+    reader.choice(0, 1, "unknownFlag") === 1 ? { ttlMillis: Txn.deadlineOf(put) } : put.expiry
+  )
+
+/** Adds the key's lifetime to the result of a get that found the key. */
+export function withLifetime(result: Uint8Array, { expiresAt, lease }: Lifetime): Uint8Array {
+  if (result[0] !== resultTags.found) return result
+  const start = (kind: number, bytes: number) =>
+    ByteWriter.allocate(2 + bytes + result.length)
+      .u8(0)
+      .u8(kind)
+  if (expiresAt !== undefined)
+    return start(lifetimeKinds.deadline, 8).u64(expiresAt).bytes(result).done()
+  if (lease !== undefined) return start(lifetimeKinds.lease, 16).hex128(lease).bytes(result).done()
+  return start(lifetimeKinds.none, 0).bytes(result).done()
+}
+
+/** Encodes the result of a get, with the key's lifetime if that is known. */
+export function encodeFound(found: StoredValue | undefined): Uint8Array {
+  if (found === undefined) return KvResult.encode({ _tag: "NotFound" })
+  const result = KvResult.encode({ _tag: "Found", found })
+  const { expiresAt, lease } = found
+  return lease === undefined
+    ? result
+    : withLifetime(result, { expiresAt, lease: lease ?? undefined })
+}
+
+/** Decodes the result of a get, with or without a lifetime. The value is a view of `bytes`. */
+export function decodeFound(bytes: Uint8Array): Decoded<StoredValue | undefined> {
+  const reader = new ByteReader("result of a get", bytes)
+  const lifetime = bytes[0] === 0 ? readLifetime(reader) : undefined
+  if (reader.isRefused) return reader.end(undefined)
+  return Result.flatMap(KvResult.decode(reader.rest()), (result) => {
+    if (result._tag === "Found") return Result.succeed(Object.assign(result.found, lifetime))
+    return result._tag === "NotFound" && lifetime === undefined
+      ? Result.succeed(undefined)
+      : reader.refused("unknownTag")
+  })
+}
+
+function readLifetime(reader: ByteReader): Pick<StoredValue, "expiresAt" | "lease"> {
+  reader.u8()
+  const kind = reader.choice(lifetimeKinds.none, lifetimeKinds.deadline, "unknownTag")
+  if (kind === lifetimeKinds.deadline)
+    return { lease: null, expiresAt: reader.within("u64", 0, Limits.deadlineMax) }
+  return { lease: kind === lifetimeKinds.lease ? (reader.hex128() as LeaseId) : null }
 }
 
 export function encodeKeys(keys: ReadonlyArray<Uint8Array>): Buffer {

@@ -59,18 +59,28 @@ export const isAbsentFrom = <T extends Branches>(txn: T): txn is T & Branches<Op
 
 export const isIn = (command: Command): boolean => command._tag === "Txn" && !isAbsentFrom(command)
 
-/** Replaces each time to live with a deadline. */
-export function resolve(txn: Txn, nowMillis: number): Txn {
-  const resolveOne = (operation: AnyOperation): AnyOperation =>
-    isExpiring(operation) && "ttlMillis" in operation.expiry
-      ? { ...operation, expiry: { expiresAt: nowMillis + operation.expiry.ttlMillis } }
-      : operation
+/** Returns the expiries of the command's puts, those of `onSuccess` first. */
+export const listIn = (command: Command): ReadonlyArray<Expiry> =>
+  command._tag === "Txn"
+    ? [...command.onSuccess, ...command.onFailure].filter(isExpiring).map(({ expiry }) => expiry)
+    : []
+
+/** Replaces each expiry, in the order of {@link listIn}. */
+export function replace(txn: Txn, expiryOf: (put: ExpiringPut) => Expiry): Txn {
+  const replaceOne = (operation: AnyOperation): AnyOperation =>
+    isExpiring(operation) ? { ...operation, expiry: expiryOf(operation) } : operation
   return {
     ...txn,
-    onSuccess: txn.onSuccess.map(resolveOne),
-    onFailure: txn.onFailure.map(resolveOne)
+    onSuccess: txn.onSuccess.map(replaceOne),
+    onFailure: txn.onFailure.map(replaceOne)
   }
 }
+
+/** Replaces each time to live with a deadline. */
+export const resolve = (txn: Txn, nowMillis: number): Txn =>
+  replace(txn, ({ expiry }) =>
+    "ttlMillis" in expiry ? { expiresAt: nowMillis + expiry.ttlMillis } : expiry
+  )
 
 /** Returns the keys whose existence shows in the result of a write. */
 export function keysSeenBy(command: Put | Delete | Txn): ReadonlyArray<Uint8Array> {

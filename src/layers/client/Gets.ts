@@ -26,16 +26,20 @@ export interface Options {
   /** How long one `get` call is retried. It is tried at least once. */
   readonly deadlineMillis: number
   readonly stale: boolean
+  readonly withExpiry?: boolean
 }
 
 /** Returns a function that sends a `get` for one key, and yields the state machine's encoded result. */
-export const make = Effect.fnUntraced(function* (way: Sender, { deadlineMillis, stale }: Options) {
+export const make = Effect.fnUntraced(function* (
+  way: Sender,
+  { deadlineMillis, ...options }: Options
+) {
   const nowMillis = yield* RunningClock.now
   const outbox = yield* Outbox.make<GetFailure, Get>({
     ask: (frame) => {
       const keys = frame.map(({ key }) => key)
       return way.ask("never", (node) =>
-        Effect.flatMap(FramedCalls.getAll(node, keys, stale), Outbox.orFailure)
+        Effect.flatMap(FramedCalls.getAll(node, keys, options), Outbox.orFailure)
       )
     },
     settle: (get, answer) => {

@@ -7,14 +7,16 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
+import * as Result from "effect/Result"
+import * as KvFrame from "../../domain/api/KvFrame.ts"
+import { NotLeader } from "../../domain/engine/Errors.ts"
 import * as Command from "../../domain/kv/Command.ts"
-import { ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { KvStore, type Room } from "../../services/requests/KvStore.ts"
+import { unlessRefused } from "../decorators/WriteMethods.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as ReadPayloads from "../wire/ReadPayloads.ts"
 import * as Calls from "./Calls.ts"
@@ -28,13 +30,18 @@ const make = Effect.gen(function* () {
   const { deadlineMillis, way, leaderWay = way } = yield* ClientTransport
   const call = Calls.make(way)
   const writes = yield* KeyWrites.make(leaderWay, { deadlineMillis, isPatient: true })
-  const getLatest = yield* Gets.make(leaderWay, { deadlineMillis, stale: false })
-  const getStale = yield* Gets.make(way, { deadlineMillis, stale: true })
+  const makeGets = (withExpiry: boolean) =>
+    Effect.all({
+      latest: Gets.make(leaderWay, { deadlineMillis, stale: false, withExpiry }),
+      stale: Gets.make(way, { deadlineMillis, stale: true, withExpiry })
+    })
+  const plainGets = yield* makeGets(false)
+  const getsWithExpiry = yield* makeGets(true)
   /** Runs a read. It changes nothing, so it is retried after any temporary failure. */
   const retryRead = <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>
     Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofQuestion)
   const range: KvStore["Service"]["range"] = (options) =>
-    KeyWrites.unlessRefused(Command.rangeRefusalOf({ continuation: undefined, ...options }), () => {
+    unlessRefused(Command.rangeRefusalOf({ continuation: undefined, ...options }), () => {
       const page = retryRead(call("KvRange", ReadPayloads.ofRange(options)))
       return inRoom(options.room, Limits.answerBytesMax, page, ({ entries }) =>
         entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
@@ -42,25 +49,14 @@ const make = Effect.gen(function* () {
     })
 
   return KvStore.of({
-    put: (key, value, options) => Effect.mapError(writes.put(key, value, options), toWriteFailure),
-    delete: (key, options) => Effect.mapError(writes.delete(key, options), toWriteFailure),
+    put: (key, value, options) =>
+      Effect.mapError(writes.put(key, value, options), ClientFailure.ofWrite),
+    delete: (key, options) => Effect.mapError(writes.delete(key, options), ClientFailure.ofWrite),
     get: (key, { room, stale, withExpiry } = {}) =>
-      KeyWrites.unlessRefused(Txn.keyRefusalOf(key), (): ReturnType<KvStore["Service"]["get"]> => {
-        // The answers in a frame have a stored format, which has no field for a lease or a deadline.
-        const lookup: ReturnType<KvStore["Service"]["get"]> =
-          withExpiry === true
-            ? Effect.map(
-                retryRead(call("KvGet", ReadPayloads.ofGet(key, { stale, withExpiry }))),
-                ({ found }) => found && copyOf(found)
-              )
-            : (stale === true ? getStale : getLatest)(key).pipe(
-                Effect.flatMap(KeyWrites.answered("Found", "NotFound")),
-                Effect.mapBoth({
-                  onSuccess: (result) =>
-                    result._tag === "Found" ? copyOf(result.found) : undefined,
-                  onFailure: toGetFailure
-                })
-              )
+      unlessRefused(Txn.keyRefusalOf(key), (): ReturnType<KvStore["Service"]["get"]> => {
+        const gets = withExpiry === true ? getsWithExpiry : plainGets
+        const answer = (stale === true ? gets.stale : gets.latest)(key)
+        const lookup = Effect.mapError(Effect.flatMap(answer, decodeFound), toGetFailure)
         return inRoom(room, Limits.valueBytesMax, lookup, (value) => value?.value.length ?? 0)
       }),
     range,
@@ -68,7 +64,7 @@ const make = Effect.gen(function* () {
       const { compares, onFailure, onSuccess } = options
       const txn = { _tag: "Txn", compares, onSuccess, onFailure } as const
       return Txn.isReadOnly(txn)
-        ? KeyWrites.unlessRefused(Command.txnRefusalOf(txn), () =>
+        ? unlessRefused(Command.txnRefusalOf(txn), () =>
             retryRead(call("KvTxn", { compares, onSuccess, onFailure }))
           )
         : Effect.mapError(writes.txn(options), ClientFailure.ofWrite)
@@ -103,20 +99,11 @@ const copyOf = (stored: StoredValue): StoredValue => ({
   value: new Uint8Array(stored.value)
 })
 
-interface Failure {
-  readonly _tag: string
-  readonly message: string
-}
-
-/**
- * Translates the failure of a put or a deletion. Neither operation reads a value, so `ValueCorrupted` should
- * never occur. If it does, it is reported as `LeaderLost`: the outcome is unknown.
- */
-const toWriteFailure = <F extends Failure>(failure: F) => {
-  const translated = ClientFailure.ofWrite(failure)
-  return translated instanceof ValueCorrupted
-    ? new LeaderLost({ leader: 0, cause: translated.message })
-    : (translated as Exclude<typeof translated, ValueCorrupted>)
+function decodeFound(bytes: Uint8Array): Effect.Effect<StoredValue | undefined, Gets.GetFailure> {
+  const found = KvFrame.decodeFound(bytes)
+  return Result.isFailure(found)
+    ? KeyWrites.mismatch
+    : Effect.succeed(found.success && copyOf(found.success))
 }
 
 /**
@@ -129,6 +116,8 @@ const toGetFailure = (failure: Gets.GetFailure) => {
     case "SequenceForgotten":
     case "SequenceOutOfRange":
     case "SessionUnknown":
+    case "LeaseTimeOutOfRange":
+    case "UpgradeUnfinished":
       return new NotLeader({ leader: undefined, detail: translated.message })
     default:
       return translated

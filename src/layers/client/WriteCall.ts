@@ -12,9 +12,7 @@
 import { WriteOutcomeUnknown } from "../../domain/api/Errors.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
-import * as Expiry from "../../domain/expiry/Expiry.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import * as Command from "../../domain/kv/Command.ts"
 import type { SessionSequence } from "../../domain/log/Request.ts"
 import type { QueuedCall } from "./CallQueue.ts"
 import type { SessionWindow } from "./SessionWindow.ts"
@@ -74,9 +72,7 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     answer: (answer: Uint8Array | F | WriteOutcomeUnknown) => void
   ) {
     this.command = command
-    // A write with an expiry is never sent in a frame, so its content only gives its size.
-    const isExpiring = command._tag === "Txn" && Expiry.isIn(command)
-    this.content = Command.encode(isExpiring ? Expiry.resolve(command, 0) : command)
+    this.content = KvFrame.contentOf(command)
     this.isAlone = !KvFrame.isSmall(command)
     this.session = session
     this.startedAt = now

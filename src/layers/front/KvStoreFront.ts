@@ -98,7 +98,7 @@ const make = Effect.gen(function* () {
       getAll: (keys, options) =>
         Effect.flatMap(here("KvGetAll", together.getAll(keys, options)), (answers) =>
           answers.some(OtherCopies.isDamage)
-            ? OtherCopies.completeFrame(askOthers, { keys, stale: options.stale === true }, answers)
+            ? OtherCopies.completeFrame(askOthers, ReadPayloads.ofGetAll(keys, options), answers)
             : Effect.succeed(answers)
         ),
       writeAll: (writes, judge) =>

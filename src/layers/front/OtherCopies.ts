@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
+import type { PayloadOf } from "../../domain/api/Operations.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { LogIndex, MemberId, Revision } from "../../domain/Ids.ts"
 import { ValueCorrupted } from "../../domain/kv/Errors.ts"
@@ -84,7 +85,7 @@ export const onDamage = <A, E, F>(
 /** Replaces a frame's damaged answers. If the frame overflows, the client requests its last keys again. */
 export const completeFrame = Effect.fnUntraced(function* (
   askOthers: AskOthers,
-  { keys, stale }: { readonly keys: ReadonlyArray<Uint8Array>; readonly stale: boolean },
+  { keys, ...options }: PayloadOf<"KvGetAll">,
   own: ReadonlyArray<KvFrame.Answer>
 ): Effect.fn.Return<ReadonlyArray<KvFrame.Answer>> {
   const answers = [...own]
@@ -94,7 +95,7 @@ export const completeFrame = Effect.fnUntraced(function* (
     const results = yield* FramedCalls.getAll(
       member,
       places.map((place) => keys[place]!),
-      stale
+      options
     )
     for (const [at, place] of places.entries()) {
       const result = results[at]
@@ -102,7 +103,7 @@ export const completeFrame = Effect.fnUntraced(function* (
     }
     if (answers.some(isDamage)) return yield* damage
   })
-  yield* Effect.catch(askOthers(damage, fill, { stale }), () => Effect.void)
+  yield* Effect.catch(askOthers(damage, fill, options), () => Effect.void)
   let bytes = 0
   return answers.map((answer, place) => {
     bytes += answer instanceof Uint8Array ? answer.length : 0

@@ -121,7 +121,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
    * again.
    */
   const getAll = Effect.fnUntraced(
-    function* (keys: ReadonlyArray<Uint8Array>, { room, ...freshness }: ReadOptions) {
+    function* (keys: ReadonlyArray<Uint8Array>, { room, withExpiry, ...freshness }: ReadOptions) {
       if (freshness.stale !== true) yield* ready(freshness)
       const bytesMax = Math.min(keys.length * Limits.valueBytesMax, KvFrame.resultBytesMax)
       if (room !== undefined) yield* room.take(bytesMax)
@@ -130,7 +130,8 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
         yield* thread.run((isOver) =>
           view((applied) =>
             gets.readSome(
-              (key) => (meetsOverdue(() => [key]) ? awaitsSweep : readOne(applied, key)),
+              (key) =>
+                meetsOverdue(() => [key]) ? awaitsSweep : readOne(applied, key, withExpiry),
               isOver
             )
           )
@@ -282,9 +283,10 @@ class FrameGets {
 }
 
 /** Reads one of the keys of a multi-key read. If the value is damaged, only this key gets an error. */
-function readOne(applied: Applied, key: Uint8Array): KvFrame.Answer {
+function readOne(applied: Applied, key: Uint8Array, withExpiry = false): KvFrame.Answer {
   try {
-    return applied.read(Command.encode({ _tag: "Get", key }))
+    const result = applied.read(Command.encode({ _tag: "Get", key }))
+    return withExpiry ? KvFrame.withLifetime(result, applied.lifetimeOf(key)) : result
   } catch (error) {
     if (error instanceof ValueCorrupted) return error
     throw error

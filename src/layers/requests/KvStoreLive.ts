@@ -7,24 +7,20 @@
 
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Result from "effect/Result"
 import { RequestDied } from "../../domain/api/Errors.ts"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
-import { LeaderNotReady } from "../../domain/engine/Errors.ts"
+import { LeaderNotReady, type SpaceLow } from "../../domain/engine/Errors.ts"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
 import * as Owner from "../../domain/grants/Owner.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Command from "../../domain/kv/Command.ts"
-import { TxnReadTooLarge } from "../../domain/kv/Errors.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
 import * as RevisionCommand from "../../domain/kv/RevisionCommand.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
-import type { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
-import * as LeaseErrors from "../../domain/lease/Errors.ts"
 import * as Level from "../../domain/level/Level.ts"
-import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
+import type { SessionId } from "../../domain/log/Request.ts"
 import { TooManySessions } from "../../domain/session/Errors.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
@@ -35,14 +31,11 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { awaitsSweep, KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
-import type { ReadOptions, WriteOptions } from "../../services/requests/KvStore.ts"
-import {
-  type KvReadFailure,
-  KvStore,
-  type KvWriteFailure
-} from "../../services/requests/KvStore.ts"
+import type { ExpiryFailure } from "../../services/requests/KvStore.ts"
+import { KvStore, type KvWriteFailure } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import * as WriteMethods from "../decorators/WriteMethods.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as DeletePace from "./DeletePace.ts"
 import * as KvReads from "./KvReads.ts"
@@ -56,49 +49,31 @@ const make = Effect.gen(function* () {
   const reads = yield* KvReads.make(replica)
   const inRoomForSession = yield* makeInRoomForSession
   const { request, writeAll } = yield* makeWrites
-  const withDeadlines = yield* makeWithDeadlines(replica.caughtUp)
-  const transact = (txn: Txn.Txn, { atLeast, session }: ReadOptions & WriteOptions) => {
-    const result: Effect.Effect<KvResult.KvResult, KvReadFailure | KvWriteFailure> = Txn.isReadOnly(
-      txn
-    )
-      ? reads.txn(txn, { atLeast })
-      : request(txn, session)
-    return Effect.flatMap(result, doneOf)
-  }
+  const hasExpiry = () => applied.members.level >= Level.expiry
+  // A follower checks the level too, because a leader of an earlier release does not know the request.
+  const requireExpiry = Effect.filterOrFail(
+    replica.caughtUp,
+    hasExpiry,
+    () => new UpgradeUnfinished({ expiry: "level" })
+  )
+  const { unlessRefused } = WriteMethods
 
   return KvStore.of({
-    put: (key, value, options) =>
-      unlessRefused(Command.putRefusalOf({ key, value }), () =>
-        Effect.map(
-          request({ _tag: "Put", key, value, lease: options?.lease }, options?.session),
-          (result) => {
-            invariant(result._tag === "Written", "the result of a put must be Written")
-            return { revision: result.revision }
-          }
-        )
-      ),
-    delete: (key, options) =>
-      unlessRefused(Txn.keyRefusalOf(key), () =>
-        Effect.map(request({ _tag: "Delete", key }, options?.session), (result) => {
-          invariant(result._tag === "Deleted", "the result of a delete must be Deleted")
-          return { revision: result.revision, deleted: result.deleted }
-        })
-      ),
+    ...WriteMethods.make({
+      write: (command, session): ReturnType<typeof request> => {
+        const write = { command, content: KvFrame.contentOf(command), session }
+        return hasExpiry() || !Expiry.isIn(command)
+          ? request(write)
+          : Effect.flatMap(requireExpiry, () => request(write))
+      },
+      read: (txn, options) => reads.txn({ _tag: "Txn", ...txn }, options),
+      mismatch: Effect.sync(() => invariant(false, "a result must match its write") as never)
+    }),
     get: (key, options) => unlessRefused(Txn.keyRefusalOf(key), () => reads.get(key, options)),
     range: (options) => {
       const { continuation, limit, span } = options
       return unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () =>
         reads.range(options)
-      )
-    },
-    txn: ({ atLeast, compares, onFailure, onSuccess, session }) => {
-      const txn: Txn.Txn = { _tag: "Txn", compares, onSuccess, onFailure }
-      return unlessRefused(Command.txnRefusalOf(txn), () => transact(txn, { atLeast, session }))
-    },
-    txnExpiring: ({ compares, onFailure, onSuccess, session }) => {
-      const txn: Txn.Txn = { _tag: "Txn", compares, onSuccess, onFailure }
-      return unlessRefused(Command.txnRefusalOf(txn) ?? Expiry.refusalIn(txn), () =>
-        Effect.flatMap(withDeadlines(txn), (resolved) => transact(resolved, { session }))
       )
     },
     openSession: (sessionId) => inRoomForSession(sessionId, coordinator.openSession(sessionId)),
@@ -122,23 +97,23 @@ const make = Effect.gen(function* () {
 })
 
 /** Builds the step in which the leader turns each time to live into a deadline (SPEC §28). */
-const makeWithDeadlines = Effect.fnUntraced(function* <E>(caughtUp: Effect.Effect<void, E>) {
+const makeWithDeadlines = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const { agreedMillis } = yield* KeyExpiry
-  return Effect.fnUntraced(function* (txn: Txn.Txn) {
-    // A follower checks the level too, because a leader of an earlier release does not know the request.
-    if (applied.members.level < Level.expiry) yield* caughtUp
-    if (applied.members.level < Level.expiry)
-      return yield* new UpgradeUnfinished({ expiry: "level" })
+  return (write: KvFrame.Write): Admission => {
+    const { command: txn, session } = write
+    if (txn._tag !== "Txn" || !Expiry.isIn(txn)) return write
     const intake = engine.intake()
-    if (intake._tag === "Shut") return yield* intake.reason
+    if (intake._tag === "Shut") return intake.reason
+    if (applied.members.level < Level.expiry) return new UpgradeUnfinished({ expiry: "level" })
     const nowMillis = agreedMillis()
-    if (nowMillis === undefined)
-      return yield* new LeaderNotReady({ awaits: "noop", expiry: "clocks" })
+    if (nowMillis === undefined) return new LeaderNotReady({ awaits: "noop", expiry: "clocks" })
     const refusal = Expiry.refusalIn(txn, nowMillis)
-    return refusal === undefined ? Expiry.resolve(txn, nowMillis) : yield* refusal
-  })
+    if (refusal !== undefined) return refusal
+    const command = Expiry.resolve(txn, nowMillis)
+    return { command, content: Command.encode(command), session }
+  }
 })
 
 /** Builds the check that holds back a write whose result would show an overdue key (SPEC §28). */
@@ -158,15 +133,17 @@ const makeHoldOf = Effect.gen(function* () {
   }
 })
 
-/** Builds the calls that propose writes. */
-const makeWrites = Effect.gen(function* () {
+/** The write to propose, or else the result or the failure that the caller gets without a proposal. */
+type Admission = KvFrame.Write | Uint8Array | ProposeRejection | SpaceLow | ExpiryFailure
+
+const isAdmitted = (admission: Admission): admission is KvFrame.Write => "content" in admission
+
+/** Builds the step that every write passes before it is proposed. Each write is admitted or refused alone. */
+const makeAdmit = Effect.gen(function* () {
   const applied = yield* AppliedState
-  const coordinator = yield* Coordinator
-  const pace = yield* DeletePace.make
   const inQuota = yield* StoreQuota.make
   const holdOf = yield* makeHoldOf
-  const proposeAll = (writes: ReadonlyArray<KvFrame.Write>) =>
-    coordinator.proposeAll(writes, ({ command }) => DeletePace.keyCountOf(command) > 0)
+  const withDeadlines = yield* makeWithDeadlines
   /**
    * Returns `LeaseUnknown` if a command uses a lease before the cluster's level supports leases. Such a
    * command must not be proposed, because it would halt a member that runs an earlier release.
@@ -174,47 +151,60 @@ const makeWrites = Effect.gen(function* () {
   const missingLeaseIn = (command: Command.Command) => {
     const leaseId =
       applied.members.level < Level.watchesAndLeases ? Command.leaseOf(command) : undefined
-    return leaseId && ({ _tag: "LeaseUnknown", leaseId } as const)
+    return leaseId && KvResult.encode({ _tag: "LeaseUnknown", leaseId })
+  }
+  return <A, E>(
+    writes: ReadonlyArray<KvFrame.Write>,
+    propose: (admissions: ReadonlyArray<Admission>) => Effect.Effect<A, E>
+  ): Effect.Effect<A, E> =>
+    inQuota(writes, (overQuota) =>
+      propose(
+        writes.map(
+          (write, at) =>
+            missingLeaseIn(write.command) ??
+            overQuota[at] ??
+            holdOf(write.command) ??
+            withDeadlines(write)
+        )
+      )
+    )
+})
+
+/** Builds the calls that propose writes. A frame waits for further frames, and a single write must not. */
+const makeWrites = Effect.gen(function* () {
+  const coordinator = yield* Coordinator
+  const pace = yield* DeletePace.make
+  const admit = yield* makeAdmit
+  const proposeAll = (writes: ReadonlyArray<KvFrame.Write>) =>
+    coordinator.proposeAll(writes, ({ command }) => DeletePace.keyCountOf(command) > 0)
+  const proposeOne = (
+    admission: Admission
+  ): Effect.Effect<Uint8Array, KvWriteFailure | ExpiryFailure> => {
+    if (admission instanceof Uint8Array) return Effect.succeed(admission)
+    if (!isAdmitted(admission)) return Effect.fail(admission)
+    const { command, content, session } = admission
+    const answerBytesMax = command._tag === "Txn" ? Txn.answerBytesMax(command) : 0
+    const keyCount = DeletePace.keyCountOf(command)
+    const proposal: Effect.Effect<Uint8Array, KvWriteFailure> =
+      session === undefined
+        ? coordinator.propose(content, answerBytesMax, keyCount > 0)
+        : coordinator.proposeOnce(content, session, answerBytesMax, keyCount > 0)
+    return pace.run(keyCount, proposal)
   }
   return {
-    request: (
-      command: KvFrame.Write["command"],
-      session: SessionSequence | undefined
-    ): Effect.Effect<KvResult.KvResult, KvWriteFailure> => {
-      const missingLease = missingLeaseIn(command)
-      if (missingLease !== undefined) return failOnLeaseRefusal(missingLease)
-      const hold = holdOf(command)
-      if (hold !== undefined) return Effect.fail(hold)
-      const bytes = Command.encode(command)
-      const answerBytesMax = command._tag === "Txn" ? Txn.answerBytesMax(command) : 0
-      const keyCount = DeletePace.keyCountOf(command)
-      const proposal: Effect.Effect<Uint8Array, KvWriteFailure> =
-        session === undefined
-          ? coordinator.propose(bytes, answerBytesMax, keyCount > 0)
-          : coordinator.proposeOnce(bytes, session, answerBytesMax, keyCount > 0)
-      const result = inQuota([{ command, content: bytes, session }], ([refusal]) =>
-        refusal === undefined ? pace.run(keyCount, proposal) : Effect.fail(refusal)
-      )
-      return Effect.flatMap(result, (answer) => failOnLeaseRefusal(decodeResult(answer)))
-    },
+    request: (write: KvFrame.Write) => admit([write], ([admission]) => proposeOne(admission!)),
     writeAll: (
       writes: ReadonlyArray<KvFrame.Write>
     ): Effect.Effect<ReadonlyArray<KvFrame.Answer>> =>
       Effect.suspend(() =>
-        inQuota(writes, (overQuota) => {
-          const refusals = writes.map(({ command }, at) => overQuota[at] ?? holdOf(command))
-          const missing = writes.map(({ command }) => missingLeaseIn(command))
-          const proposals = writes.filter((_, at) => (missing[at] ?? refusals[at]) === undefined)
-          return Effect.map(pace.runAll(proposals, proposeAll), (outcomes) => {
+        admit(writes, (admissions) =>
+          Effect.map(pace.runAll(admissions.filter(isAdmitted), proposeAll), (outcomes) => {
             let next = 0
-            return writes.map((write, at) => {
-              const missingLease = missing[at]
-              return missingLease === undefined
-                ? (refusals[at] ?? answerTo(write, outcomes[next++]!))
-                : KvResult.encode(missingLease)
-            })
+            return admissions.map((admission) =>
+              isAdmitted(admission) ? answerTo(admission, outcomes[next++]!) : admission
+            )
           })
-        })
+        )
       )
   }
 })
@@ -268,34 +258,5 @@ const makeInRoomForSession = Effect.gen(function* () {
     )
   })
 })
-
-const decodeResult = (bytes: Uint8Array): KvResult.KvResult =>
-  Result.getOrThrow(KvResult.decode(bytes))
-
-/** Fails if the write was refused with `LeaseUnknown` or `LeaseFull`. Such a write has changed nothing. */
-const failOnLeaseRefusal = (
-  result: KvResult.KvResult
-): Effect.Effect<KvResult.KvResult, LeaseUnknown | LeaseFull> =>
-  result._tag === "LeaseUnknown" || result._tag === "LeaseFull"
-    ? Effect.fail(LeaseErrors.refusalOf(result))
-    : Effect.succeed(result)
-
-function doneOf(
-  result: KvResult.KvResult
-): Effect.Effect<Omit<KvResult.TxnDone, "_tag">, TxnReadTooLarge> {
-  if (result._tag === "TxnReadTooLarge") {
-    return Effect.fail(new TxnReadTooLarge({ bytesMax: Limits.answerBytesMax }))
-  }
-  invariant(result._tag === "TxnDone", "the result of a transaction must be TxnDone")
-  const { results, revision, succeeded } = result
-  return Effect.succeed({ succeeded, revision, results })
-}
-
-/** Runs `andThen` if there is no refusal. A refused call fails without proposing or reading anything. */
-const unlessRefused = <Refusal, A, E>(
-  refusal: Refusal | undefined,
-  andThen: () => Effect.Effect<A, E>
-): Effect.Effect<A, E | Refusal> =>
-  refusal === undefined ? Effect.suspend(andThen) : Effect.fail(refusal)
 
 export const layer = Layer.effect(KvStore, make)

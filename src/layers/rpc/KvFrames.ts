@@ -101,7 +101,7 @@ function ownedBy(
 
 export const get = (
   { together }: KvStore["Service"],
-  { keys, stale }: { readonly keys: ReadonlyArray<Uint8Array>; readonly stale: boolean }
+  { keys, stale, withExpiry }: PayloadOf<"KvGetAll">
 ): Served =>
   Effect.withFiber((fiber) => {
     if (together === undefined) return unknownRequest("KvGetAll")
@@ -111,7 +111,9 @@ export const get = (
     const allowedKeys = allowedPlaces.map((place) => keys[place]!)
     const { read: room } = fiber.getRef(ResponseBudget)
     const read =
-      allowedKeys.length === 0 ? Effect.succeed([]) : together.getAll(allowedKeys, { stale, room })
+      allowedKeys.length === 0
+        ? Effect.succeed([])
+        : together.getAll(allowedKeys, { stale, room, withExpiry })
     return read.pipe(
       Effect.catch((failure) => Effect.succeed(allowedKeys.map(() => failure))),
       Effect.map((results) => {

@@ -60,8 +60,8 @@ export const layer = KvApi.toLayer(
         Effect.flatMap(ownSessionId(sessionId), (id) => serve(request, store.openSession(id))),
       KvCloseSession: ({ sessionId }, request) =>
         Effect.flatMap(ownSessionId(sessionId), (id) => serve(request, store.closeSession(id))),
-      KvWriteAll: (payload, request) => withOffer(frames.KvWriteAll(payload, request)),
-      KvGetAll: (payload, request) => withOffer(frames.KvGetAll(payload, request))
+      KvWriteAll: (payload, request) => withOffers(store, frames.KvWriteAll(payload, request)),
+      KvGetAll: (payload, request) => withOffers(store, frames.KvGetAll(payload, request))
     })
   })
 )
@@ -82,12 +82,14 @@ function transact<Payload extends ExpiringTxnOptions, A, E>(
       )
 }
 
-/** Offers the direct path in the response to a frame, if the connection has that path. */
-const withOffer = <A, E>(response: Effect.Effect<A, E>) =>
+/** Adds to the response to a frame what later frames on this connection may use. */
+const withOffers = <A, E>({ txnExpiring }: KvStore["Service"], response: Effect.Effect<A, E>) =>
   Effect.flatMap(DirectServer.Current, (connection) =>
-    connection === undefined
-      ? response
-      : Effect.map(response, (answers) => ({ ...answers, hasDirectPath: true }))
+    Effect.map(response, (answers) => ({
+      ...answers,
+      ...(connection && { hasDirectPath: true }),
+      ...(txnExpiring && { hasLifetimes: true })
+    }))
   )
 
 const withoutSessionLimit = <A, E>(write: Effect.Effect<A, E>) =>

@@ -63,7 +63,7 @@ export class DirectClient {
     const KvGetAll = (payload: Operations.PayloadOf<"KvGetAll">) =>
       this.route(
         () => rpc.KvGetAll(payload),
-        (id) => ({ _tag: "Gets", id, keys: payload.keys, stale: payload.stale })
+        (id) => ({ _tag: "Gets", id, ...payload })
       )
     const Watch = (payload: Operations.PayloadOf<"Watch">) =>
       this.watches.watch((directId) => rpc.Watch({ ...payload, directId }))

@@ -4,7 +4,10 @@
  *
  * This fallback never causes a write to be applied twice. The fallback runs only if the node responds with
  * `Unknown request tag`, which means that the node started none of the calls.
- * Proof: `test/layers/wire/FramedCalls.test.ts`.
+ *
+ * A frame carries lifetimes only after the node has offered that. Until then, all its calls go one by one,
+ * which keeps their order.
+ * Proof: `test/layers/wire/FramedCalls.test.ts`, `test/layers/client/MessageCounts.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
@@ -12,48 +15,59 @@ import * as KvFrame from "../../domain/api/KvFrame.ts"
 import type { FailureOf, SuccessOf } from "../../domain/api/Operations.ts"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
+import { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
+import type { ReadOptions } from "../../services/requests/KvStore.ts"
 import * as Connection from "./Connection.ts"
+import * as ReadPayloads from "./ReadPayloads.ts"
 
-/**
- * The connections whose node has answered that it does not support frames. On a new connection, the client
- * tries frames again.
- */
-const withoutFrames = new WeakSet<Connection.Rpc>()
+/** What the node of each connection supports, according to its response to the first frame. */
+const support = new WeakMap<Connection.Rpc, "noFrames" | "frames" | "lifetimes">()
+
+type Answers = Effect.Effect<
+  ReadonlyArray<KvFrame.Answer>,
+  FailureOf<"KvWriteAll"> | RpcClientError
+>
 
 const isUnknown = (defect: unknown): boolean =>
   Connection.saysUnknownRequest(String(defect instanceof Error ? defect.message : defect))
 
 /** Runs `framed`, or falls back to `single` if the node does not support frames. */
-const framedOr = <E>(
+const framedOr = (
   node: Connection.Rpc,
-  framed: Effect.Effect<{ readonly answers: ReadonlyArray<KvFrame.Answer> }, E>,
-  single: Effect.Effect<ReadonlyArray<KvFrame.Answer>, RpcClientError>
-): Effect.Effect<ReadonlyArray<KvFrame.Answer>, E | RpcClientError> =>
-  Effect.suspend(() =>
-    withoutFrames.has(node)
-      ? single
-      : Effect.catchDefect(
-          Effect.map(framed, ({ answers }) => answers),
-          (defect) => {
-            if (!isUnknown(defect)) return Effect.die(defect)
-            withoutFrames.add(node)
-            return single
-          }
-        )
-  )
+  framed: Effect.Effect<SuccessOf<"KvWriteAll">, Effect.Error<Answers>>,
+  single: Answers = Effect.succeed([])
+): Answers =>
+  support.get(node) === "noFrames"
+    ? single
+    : Effect.catchDefect(
+        Effect.map(framed, ({ answers, hasLifetimes }) => {
+          if (!support.has(node)) support.set(node, hasLifetimes === true ? "lifetimes" : "frames")
+          return answers
+        }),
+        (defect) => {
+          if (!isUnknown(defect)) return Effect.die(defect)
+          support.set(node, "noFrames")
+          return single
+        }
+      )
 
 /** Converts the result of a call that is sent without a frame to the format that answers have in a frame. */
 const toFrameAnswer = <A, E>(
   call: Effect.Effect<A, E>,
   resultOf: (answer: A) => KvResult.KvResult
 ): Effect.Effect<KvFrame.Answer, RpcClientError> =>
-  call.pipe(
-    Effect.map((answer) => KvResult.encode(resultOf(answer))),
-    Effect.catch((failure) =>
-      isAnswer(failure) ? Effect.succeed(failure) : Effect.fail(failure as RpcClientError)
-    )
+  Effect.catch(
+    Effect.map(call, (answer) => KvResult.encode(resultOf(answer))),
+    toFailedAnswer
   )
+
+function toFailedAnswer(failure: unknown): Effect.Effect<KvFrame.Answer, RpcClientError> {
+  // A follower passes the answer on in a frame, where the refusal of a lease is a result.
+  if (failure instanceof LeaseUnknown || failure instanceof LeaseFull)
+    return Effect.succeed(KvResult.encode(failure))
+  return isAnswer(failure) ? Effect.succeed(failure) : Effect.fail(failure as RpcClientError)
+}
 
 const isAnswer = (failure: unknown): failure is KvFrame.CallFailure =>
   (failure as { readonly _tag: string })._tag !== "RpcClientError"
@@ -107,20 +121,32 @@ const sendEach = <A>(
  * Sends the writes. If the effect fails, the outcome of every write is unknown. If a write can have a large
  * result, send that write alone.
  */
-export const writeAll = (node: Connection.Rpc, writes: ReadonlyArray<KvFrame.Write>) => {
-  const oneByOne = sendEach(writes, (write) => writeOne(node, write))
-  return writes.every(({ command }) => KvFrame.isSmall(command) && !Expiry.isIn(command))
-    ? framedOr(node, node.KvWriteAll({ writes }), oneByOne)
-    : oneByOne
-}
+export const writeAll = (node: Connection.Rpc, writes: ReadonlyArray<KvFrame.Write>): Answers =>
+  Effect.suspend(() => {
+    const oneByOne = sendEach(writes, (write) => writeOne(node, write))
+    if (!writes.every(({ command }) => KvFrame.isSmall(command))) return oneByOne
+    if (support.get(node) === "lifetimes" || !writes.some(({ command }) => Expiry.isIn(command)))
+      return framedOr(node, node.KvWriteAll({ writes }), oneByOne)
+    if (support.has(node)) return oneByOne
+    // An empty frame asks for the offer. The writes do not wait for it, or later writes could overtake them.
+    const inquiry = Effect.ignore(framedOr(node, node.KvWriteAll({ writes: [] })))
+    return Effect.zipWith(oneByOne, inquiry, (answers) => answers, { concurrent: true })
+  })
 
-export const getAll = (node: Connection.Rpc, keys: ReadonlyArray<Uint8Array>, stale: boolean) =>
-  framedOr(
-    node,
-    node.KvGetAll({ keys, stale }),
-    sendEach(keys, (key) =>
-      toFrameAnswer(node.KvGet({ key, stale }), ({ found }) =>
-        found === undefined ? { _tag: "NotFound" } : { _tag: "Found", found }
+export const getAll = (
+  node: Connection.Rpc,
+  keys: ReadonlyArray<Uint8Array>,
+  options: ReadOptions
+): Answers =>
+  Effect.suspend(() => {
+    const oneByOne = sendEach(keys, (key) =>
+      node.KvGet(ReadPayloads.ofGet(key, options)).pipe(
+        Effect.map(({ found }) => KvFrame.encodeFound(found)),
+        Effect.catch(toFailedAnswer)
       )
     )
-  )
+    if (support.get(node) === "lifetimes" || options.withExpiry !== true)
+      return framedOr(node, node.KvGetAll(ReadPayloads.ofGetAll(keys, options)), oneByOne)
+    if (support.has(node)) return oneByOne
+    return Effect.andThen(getAll(node, [], { stale: true }), getAll(node, keys, options))
+  })

@@ -11,6 +11,15 @@ export const ofGet = (
   ...(withExpiry === true && { withExpiry })
 })
 
+export const ofGetAll = (
+  keys: ReadonlyArray<Uint8Array>,
+  { stale, withExpiry }: ReadOptions
+): PayloadOf<"KvGetAll"> => ({
+  keys,
+  stale: stale === true,
+  ...(withExpiry === true && { withExpiry })
+})
+
 export function ofRange(options: RangeOptions): PayloadOf<"KvRange"> {
   const { continuation, limit, skipsDamaged, span, stale, viewId, withExpiry } = options
   return {

@@ -78,7 +78,7 @@ describe("a direct message", () => {
     "07ffffffff",
     "080000000200000001",
     "030000000100",
-    "020000000102010000",
+    "020000000104010000",
     "0500000001010000"
   ])("is refused if its bytes are '%s'", (text) =>
     expect(Result.isFailure(DirectMessage.decode(Buffer.from(text, "hex")))).toBe(true)

@@ -78,7 +78,7 @@ describe("calls of a node that knows no frames", () => {
       const way = yield* RpcEndpoints.make([at])
       yield* way.ask("never", (node) => node.KvPut({ key: bytes("k"), value: bytes("v") }))
       const [found, none] = yield* way.ask("always", (node) =>
-        FramedCalls.getAll(node, [bytes("k"), bytes("none")], false)
+        FramedCalls.getAll(node, [bytes("k"), bytes("none")], {})
       )
       expect(KvResult.decode(found as Uint8Array)).toMatchObject({
         success: { _tag: "Found", found: { revision: 1 } }

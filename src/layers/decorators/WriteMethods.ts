@@ -1,0 +1,126 @@
+/**
+ * Builds the four write methods of a `KvStore` from one function that runs a command (SPEC §7). A node and a
+ * client thus check the same limits, and decode results in the same way.
+ *
+ * Proof: `test/layers/requests/KvStore.test.ts`, `test/layers/client/KvStoreClient.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type * as KvFrame from "../../domain/api/KvFrame.ts"
+import * as Expiry from "../../domain/expiry/Expiry.ts"
+import * as Command from "../../domain/kv/Command.ts"
+import * as KvErrors from "../../domain/kv/Errors.ts"
+import * as KvResult from "../../domain/kv/Result.ts"
+import * as Txn from "../../domain/kv/Txn.ts"
+import * as Limits from "../../domain/Limits.ts"
+import * as LeaseErrors from "../../domain/lease/Errors.ts"
+import type {
+  ExpiringTxnOptions,
+  ExpiryFailure,
+  PutOptions,
+  ReadOptions,
+  TxnOptions,
+  WriteOptions
+} from "../../services/requests/KvStore.ts"
+
+type Tag = KvResult.KvResult["_tag"]
+type ResultOf<T extends Tag> = Extract<KvResult.KvResult, { readonly _tag: T }>
+type Fields<T extends Tag> = Omit<ResultOf<T>, "_tag">
+type Freshness = Pick<ReadOptions, "atLeast">
+
+export interface Options<E, F> {
+  /** Runs a write that is within the limits, and returns the state machine's encoded result. */
+  readonly write: (
+    command: KvFrame.Write["command"],
+    session: WriteOptions["session"]
+  ) => Effect.Effect<Uint8Array, E>
+  /** Runs a transaction that only reads. */
+  readonly read: (txn: TxnOptions, options: Freshness) => Effect.Effect<KvResult.KvResult, F>
+  /** The outcome of a call whose result belongs to another kind of call. */
+  readonly mismatch: Effect.Effect<never, NoInfer<E>>
+}
+
+/** The failures that a write can have even if it neither reads a value nor sets a deadline. */
+type PlainFailure<E> =
+  | Exclude<E, ExpiryFailure | KvErrors.ValueCorrupted>
+  | LeaseErrors.LeaseUnknown
+  | LeaseErrors.LeaseFull
+type TxnFailure<E> =
+  | PlainFailure<E>
+  | KvErrors.ValueCorrupted
+  | KvErrors.TxnRefusal
+  | KvErrors.TxnReadTooLarge
+
+export interface WriteMethods<E, F> {
+  readonly put: (
+    key: Uint8Array,
+    value: Uint8Array,
+    options?: PutOptions
+  ) => Effect.Effect<Fields<"Written">, PlainFailure<E> | KvErrors.PutRefusal>
+  readonly delete: (
+    key: Uint8Array,
+    options?: WriteOptions
+  ) => Effect.Effect<Fields<"Deleted">, PlainFailure<E> | KvErrors.KeyRefusal>
+  readonly txn: (
+    options: TxnOptions & WriteOptions & Freshness
+  ) => Effect.Effect<Fields<"TxnDone">, TxnFailure<E> | F>
+  readonly txnExpiring: (
+    options: ExpiringTxnOptions
+  ) => Effect.Effect<Fields<"TxnDone">, TxnFailure<E> | F | ExpiryFailure>
+}
+
+export function make<E, F>({ mismatch, read, write }: Options<E, F>): WriteMethods<E, F> {
+  const fieldsOf = (
+    tag: Tag,
+    result: KvResult.KvResult | undefined
+  ): Effect.Effect<object, unknown> => {
+    if (result?._tag === "LeaseUnknown" || result?._tag === "LeaseFull")
+      return Effect.fail(LeaseErrors.refusalOf(result))
+    if (result?._tag === "TxnReadTooLarge" && tag === "TxnDone")
+      return Effect.fail(new KvErrors.TxnReadTooLarge({ bytesMax: Limits.answerBytesMax }))
+    if (result?._tag !== tag) return mismatch
+    const { _tag, ...fields } = result
+    return Effect.succeed(fields)
+  }
+  /** The kind of command decides which failures can occur, and {@link WriteMethods} lists them. */
+  const run = <T extends Tag, Failure>(
+    tag: T,
+    command: KvFrame.Write["command"],
+    options: (WriteOptions & Freshness) | undefined
+  ) =>
+    unlessRefused(refusalOf(command), () =>
+      command._tag === "Txn" && Txn.isReadOnly(command)
+        ? Effect.flatMap(read(command as TxnOptions, { atLeast: options?.atLeast }), (result) =>
+            fieldsOf(tag, result)
+          )
+        : Effect.flatMap(write(command, options?.session), (bytes) =>
+            fieldsOf(tag, Result.getOrUndefined(KvResult.decode(bytes)))
+          )
+    ) as Effect.Effect<Fields<T>, Failure>
+  return {
+    put: (key, value, options) =>
+      run("Written", { _tag: "Put", key, value, lease: options?.lease }, options),
+    delete: (key, options) => run("Deleted", { _tag: "Delete", key }, options),
+    txn: (options) => run("TxnDone", txnOf(options), options),
+    txnExpiring: (options) => run("TxnDone", txnOf(options), options)
+  }
+}
+
+const txnOf = ({ compares, onFailure, onSuccess }: ExpiringTxnOptions): Txn.Txn => ({
+  _tag: "Txn",
+  compares,
+  onSuccess,
+  onFailure
+})
+
+const refusalOf = (
+  command: KvFrame.Write["command"]
+): KvErrors.Refusal | ExpiryFailure | undefined =>
+  Command.refusalOf(command) ?? (command._tag === "Txn" ? Expiry.refusalIn(command) : undefined)
+
+/** Runs `andThen` if there is no refusal. A refused call fails without proposing or reading anything. */
+export const unlessRefused = <Refusal, A, E>(
+  refusal: Refusal | undefined,
+  andThen: () => Effect.Effect<A, E>
+): Effect.Effect<A, E | Refusal> =>
+  refusal === undefined ? Effect.suspend(andThen) : Effect.fail(refusal)

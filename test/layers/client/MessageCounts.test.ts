@@ -1,0 +1,169 @@
+/** Counts the messages from a client to a follower, and from that follower to the leader (SPEC §9). */
+import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
+import type { LeaseId } from "../../../src/domain/Ids.ts"
+import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
+import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
+import * as Kv from "../../../src/layers/program/Kv.ts"
+import { KvCompare, KvOperation } from "../../../src/layers/program/KvParts.ts"
+import * as Handlers from "../../../src/layers/rpc/Handlers.ts"
+import type { Rpc } from "../../../src/layers/wire/Connection.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+import type { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { elected, inTime } from "../../support/FrontedCluster.ts"
+import { wayTo } from "../../support/WayToNode.ts"
+
+const day = 86_400_000
+const now = 20_000 * day
+const keys = Array.from({ length: 16 }, (_, at) => `k${at}`)
+
+type Call = Effect.Effect<unknown, unknown, KvStore>
+type Counts = Record<string, number>
+type Response = { readonly answers?: ReadonlyArray<KvFrame.Answer> } | undefined
+
+/** Counts the requests for keys. An earlier node makes no offer. */
+const counting = (node: Rpc, counts: Counts, isEarlier: boolean): Rpc =>
+  new Proxy(node, {
+    get: (_, tag: keyof Rpc) => (payload: never) =>
+      Effect.gen(function* () {
+        if (/^Kv(?!.*Session)/.test(tag)) counts[tag] = (counts[tag] ?? 0) + 1
+        const response = yield* (node[tag] as (payload: never) => Effect.Effect<Response>)(payload)
+        if (response?.answers === undefined) return response
+        // A socket would have to encode the answers.
+        KvFrame.encodeAnswers(response.answers)
+        return isEarlier ? { answers: response.answers } : response
+      })
+  })
+
+const setUp = Effect.fnUntraced(function* (earlier?: "follower" | "leader", level = 12) {
+  const offsets: Record<string, number> = {}
+  const fronted = yield* elected({ level, clockOffsetOf: (name) => now + (offsets[name] ?? 0) })
+  const {
+    at,
+    cluster,
+    followers: [follower],
+    leader,
+    members
+  } = fronted
+  const [sent, forwarded]: [Counts, Counts] = [{}, {}]
+  const { memberId } = Context.get(cluster.services(leader), NodeStatus).read()
+  members.join(memberId, counting(members.at(memberId)!, forwarded, earlier === "leader"))
+  const front = yield* at(follower, Effect.context<never>())
+  const services = Context.merge(cluster.services(follower), front) as Context.Context<unknown>
+  const node = yield* Effect.provideContext(Handlers.clientInProcess("client"), services)
+  const way = wayTo(counting(node, sent, earlier === "follower") as never)
+  const transport = Layer.succeed(ClientTransport, { way, deadlineMillis: 1 })
+  const client = yield* Layer.build(Layer.provide(KvStoreClient.layer, transport))
+  /** Makes the calls in one turn. Returns the result or the failure of each. */
+  const together = (calls: ReadonlyArray<Call>) =>
+    Effect.suspend(() => {
+      for (const counts of [sent, forwarded]) for (const tag in counts) delete counts[tag]
+      const outcomes = Effect.forEach(calls, Effect.catch(Effect.succeed), {
+        concurrency: "unbounded"
+      })
+      return inTime(Effect.provideContext(outcomes, client))
+    })
+  // A client that only ever sets lifetimes must learn of the offer too.
+  yield* together([Kv.put("first", "v", { ttl: day })])
+  yield* together([Kv.put("first", "v", { ttl: day })])
+  const splitClocks = () => Object.assign(offsets, { [leader]: day / 4, [follower]: day / 2 })
+  return { client, forwarded, sent, splitClocks, together }
+})
+
+const write = { KvWriteAll: 1 }
+const read = { KvGetAll: 1 }
+
+it.effect("everyday calls of one turn share their messages", () =>
+  Effect.gen(function* () {
+    const { forwarded, sent, together } = yield* setUp()
+    const calls: Record<string, readonly [Counts, (key: string) => Call]> = {
+      "put with a ttl": [write, (key) => Kv.put(key, "v", { ttl: day })],
+      "put with a deadline": [write, (key) => Kv.put(key, "v", { expiresAt: now + day })],
+      "one put with a ttl": [
+        write,
+        (key) => Kv.put(key, "v", { ttl: key === "k7" ? day : undefined })
+      ],
+      put: [write, (key) => Kv.put(key, "v")],
+      txn: [
+        write,
+        (key) =>
+          Kv.txn({
+            compares: [KvCompare.exists(key)],
+            onSuccess: [KvOperation.put(key, "w", { ttl: day })]
+          })
+      ],
+      get: [read, (key) => Kv.get(key)],
+      "get with its expiry": [read, (key) => Kv.find(key, { withExpiry: true })],
+      "stale get with its expiry": [read, (key) => Kv.find(key, { stale: true, withExpiry: true })],
+      delete: [write, (key) => Kv.delete(key)]
+    }
+    for (const [name, [counts, call]] of Object.entries(calls)) {
+      const outcomes = yield* together(keys.map(call))
+      expect(
+        outcomes.filter((outcome) => outcome instanceof Error),
+        name
+      ).toEqual([])
+      expect([sent, forwarded], name).toEqual([counts, counts === read ? {} : write])
+    }
+  })
+)
+
+const written = { revision: expect.any(Number) }
+const oneByOne = { KvPut: 3, KvTxnExpiring: 4 }
+
+it.effect.each([
+  [undefined, write, write, read],
+  ["leader", write, oneByOne, read],
+  ["follower", oneByOne, oneByOne, { KvGet: 4 }]
+] as const)(
+  "writes keep their order and deadlines, and fail alone (earlier node: %s)",
+  ([earlier, ...counts]) =>
+    Effect.gen(function* () {
+      const { forwarded, sent, together } = yield* setUp(earlier)
+      const outcomes = yield* together([
+        Kv.put("a", "1"),
+        Kv.put("a", "2", { ttl: day }),
+        Kv.put("b", "1", { ttl: day }),
+        Kv.put("b", "2"),
+        Kv.put("c", "1", { expiresAt: now + day }),
+        Kv.put("d", "in seconds", { expiresAt: now / 1_000 }),
+        Kv.put("d", "1", { lease: "ab".repeat(16) as LeaseId })
+      ])
+      expect(outcomes).toMatchObject([
+        ...Array(5).fill(written),
+        { _tag: "LeaseTimeOutOfRange" },
+        { _tag: "LeaseUnknown" }
+      ])
+      expect([sent, forwarded]).toEqual(counts.slice(0, 2))
+      const [a, b, c, d] = yield* together(
+        [..."abcd"].map((key) => Kv.find(key, { withExpiry: true }))
+      )
+      expect([a, b, c, d]).toMatchObject([
+        { expiresAt: expect.closeTo(now + day, -5) },
+        { lease: null },
+        { expiresAt: now + day },
+        undefined
+      ])
+      expect(b).not.toHaveProperty("expiresAt")
+      expect(sent).toEqual(counts[2])
+    })
+)
+
+it.effect.each([
+  [11, "level"],
+  [12, "clocks"]
+] as const)("a put that cannot get its deadline fails alone: level %s", ([level, expiry]) =>
+  Effect.gen(function* () {
+    const { sent, splitClocks, together } = yield* setUp(undefined, level)
+    yield* together([Kv.put("a", "v")])
+    splitClocks()
+    yield* inTime(Effect.sleep(5_000))
+    const puts = [Kv.put("a", "v"), Kv.put("b", "v", { ttl: day }), Kv.put("c", "v")]
+    expect(yield* together(puts)).toMatchObject([written, { expiry }, written])
+    expect(sent).toEqual(write)
+    expect(yield* together([Kv.get("b")])).toEqual([undefined])
+  })
+)
