@@ -1,11 +1,11 @@
 /**
- * `npm run -s expiry-bench -- --keys 1000000`: measures the memory of a node whose keys all expire in one
- * minute, and how much their deletion slows down other puts.
+ * `npm run -s expiry-bench -- --keys 1000000`: measures calls while that many keys are due.
  *
- * The node is encrypted, and runs in this process. The minute lies a day ahead, and the benchmark sets the
- * process's clock forward to it. 64 callers put values of 1 KiB before, during and after the sweep.
+ * The node is encrypted, and runs in this process. The deadline lies a day ahead, and the benchmark sets the
+ * process's clock past it. The phases follow each other: 64 callers that put values of 1 KiB, light callers,
+ * and the same callers beside a range over the keys that are left.
  */
-import { hash } from "node:crypto"
+import { hash, randomInt } from "node:crypto"
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import * as Command from "effect/cli/Command"
@@ -14,6 +14,7 @@ import * as Effect from "effect/Effect"
 import * as References from "effect/References"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import { KvSpan } from "../src/layers/program/KvParts.ts"
+import { Latencies } from "./Latencies.ts"
 import * as Node from "./Node.ts"
 
 const tokenValue = Buffer.alloc(100, 0x5a)
@@ -31,13 +32,35 @@ function retainedMebibytes(): number {
   return Math.round((external + heapUsed) / 2 ** 20)
 }
 
+/** Repeats a call until it is interrupted, and then prints its latencies. A failure ends the benchmark. */
+const measure = (
+  name: string,
+  call: Effect.Effect<unknown, unknown>,
+  callerCount: number,
+  pauseMillis = 0
+) =>
+  Effect.suspend(() => {
+    const latencies = new Latencies()
+    const timed = Effect.gen(function* () {
+      // The latency counts from the end of the pause, so that it includes a blocked thread.
+      const startMillis = performance.now() + pauseMillis
+      if (pauseMillis > 0) yield* Effect.sleep(pauseMillis)
+      yield* Effect.orDie(call)
+      latencies.add(performance.now() - startMillis)
+    })
+    return Effect.ensuring(
+      Effect.replicateEffect(Effect.forever(timed), callerCount, { concurrency: "unbounded" }),
+      Effect.sync(() => console.log(`  ${name}: ${latencies.summary()}`))
+    )
+  })
+
 const run = Effect.fnUntraced(function* (keyCount: number) {
   const { kv } = yield* Effect.provideService(
     Node.open("sealed"),
     References.MinimumLogLevel,
     "Error"
   )
-  const minute = Date.now() + 86_400_000
+  const expiresAt = Date.now() + 86_400_000
   const keyOf = (at: number) => Buffer.from(`token/${hash("md5", `${at}`)}`)
   const store = (from: number) =>
     kv.txnExpiring!({
@@ -46,7 +69,7 @@ const run = Effect.fnUntraced(function* (keyCount: number) {
         _tag: "ExpiringPut",
         key: keyOf(from + at),
         value: tokenValue,
-        expiry: { expiresAt: minute + Math.floor((60_000 * (from + at)) / keyCount) }
+        expiry: { expiresAt }
       })),
       onFailure: []
     })
@@ -61,39 +84,29 @@ const run = Effect.fnUntraced(function* (keyCount: number) {
 
   let putCount = 0
   const put = Effect.suspend(() => kv.put(Buffer.from(`other/${putCount++ % 10_000}`), otherValue))
-  for (let caller = 0; caller < 64; caller++) yield* Effect.forkScoped(Effect.forever(put))
-  const round = Effect.gen(function* () {
-    const [countBefore, startMillis] = [putCount, performance.now()]
-    yield* Effect.sleep(roundMillis)
-    return Math.round((1_000 * (putCount - countBefore)) / (performance.now() - startMillis))
-  })
-  const before = yield* Effect.andThen(round, round)
-
-  const [realNow, shiftMillis] = [Date.now, minute - Date.now()]
-  Date.now = () => realNow() + shiftMillis
-  const rates: Array<number> = []
-  let peakMebibytes = 0
-  // A page reports whether any deadline is left, without meeting an expired key.
-  const probe = kv.range({ span: KvSpan.prefix("other/"), limit: 1, withExpiry: true })
-  do {
-    rates.push(yield* round)
-    peakMebibytes = Math.max(peakMebibytes, retainedMebibytes())
-    console.log(`${rates.at(-1)} other puts/s, against ${before} before the sweep`)
-  } while ((yield* probe).hasDeadlines)
-  const sweepSeconds = Math.round((Date.now() - minute) / 1_000)
-  const after = yield* round
-  const { entries } = yield* kv.range({ span: KvSpan.prefix("token/"), limit: 1 })
-  if (entries.length > 0) return yield* Effect.die(new Error("an expired key is left"))
-
-  const ratioOf = (rate: number) =>
-    `${Math.round(rate)} (${((2 * rate) / (before + after)).toFixed(2)})`
-  // The sweep ends within the last round.
-  const whole = rates.slice(0, -1)
-  console.log(`the sweep ended within ${sweepSeconds} s, with at most ${peakMebibytes} MiB`)
-  console.log(`other puts/s: ${before} before, ${after} after`)
-  console.log(
-    `during the sweep: mean ${ratioOf(whole.reduce((a, b) => a + b) / whole.length)}, slowest round ${ratioOf(Math.min(...whole))}`
+  const get = Effect.suspend(() => kv.get(keyOf(randomInt(keyCount)))).pipe(
+    Effect.filterOrFail((found) => found === undefined)
   )
+  const saturating = measure("puts of 64 callers", put, 64)
+  const lightPuts = measure("unrelated puts", put, 1, 10)
+  const light = Effect.raceFirst(lightPuts, measure("gets of expired keys", get, 1, 10))
+  console.log("before the deadline (the first round warms up):")
+  for (const calls of [saturating, saturating, lightPuts])
+    yield* Effect.timeoutOption(calls, roundMillis)
+
+  const [realNow, shiftMillis] = [Date.now, expiresAt + 60_000 - Date.now()]
+  Date.now = () => realNow() + shiftMillis
+  console.log(`with ${keyCount} keys due:`)
+  yield* Effect.timeoutOption(saturating, roundMillis)
+  yield* Effect.timeoutOption(light, 2 * roundMillis)
+  console.log(`  ${retainedMebibytes()} MiB of heap and buffers\nbeside a range over them:`)
+  const range = Effect.filterOrFail(
+    kv.range({ span: KvSpan.prefix("token/"), limit: 100 }),
+    ({ entries }) => entries.length === 0
+  )
+  const startMillis = performance.now()
+  yield* Effect.raceFirst(range, light)
+  console.log(`  the range took ${((performance.now() - startMillis) / 1_000).toFixed(1)} s`)
 }, Effect.scoped)
 
 const command = Command.make(

@@ -14,7 +14,7 @@ tests:
           - exp_labels: { severity: warning, job: sealog, node: n1, reason: clockWrong }
             exp_annotations:
               summary: n1 has a problem with the expiry of keys (clockWrong)
-              do: Run `sealog status`. Correct the clocks, or restart the node without --no-expiry.
+              do: Run `sealog status`. Correct the clocks, put fewer keys with a ttl, or restart the node without --no-expiry.
   - interval: 15s
     input_series:
       - series: sealog_state_damaged{job="sealog",node="n1",reason="scan"}

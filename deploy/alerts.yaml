@@ -45,7 +45,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} has a problem with the expiry of keys ({{ $labels.reason }})"
-          do: Run `sealog status`. Correct the clocks, or restart the node without --no-expiry.
+          do: Run `sealog status`. Correct the clocks, put fewer keys with a ttl, or restart the node without --no-expiry.
       - alert: SealogWritesHeldOff
         expr: sealog_barrier_closed_for_seconds > 30
         labels: { severity: critical }

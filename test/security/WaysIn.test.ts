@@ -100,6 +100,7 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   CheckPage: { id: "a", index: 0 as never, table: "kv", from: new Uint8Array() },
   CheckVerdict: { id: "a" },
   MemberClock: undefined,
+  MemberExpire: { keys: [] },
   MemberRoom: undefined,
   MemberStanding: { id: 2 as never, incarnation: hex(32), pin: hex(64) },
   AccessList: undefined,

@@ -185,11 +185,14 @@ const administration = (script: Script) =>
     Layer.mock(Purger, {}),
     Layer.succeed(KeyExpiry, {
       ownMillis: () => 0,
-      agreedMillis: () => 0,
+      stampMillis: () => 0,
       hasDeadlines: () => false,
-      hasOverdue: () => false,
-      meetsOverdue: () => false,
-      pollClocks: Effect.never
+      cutoffMillis: () => undefined,
+      refusalOf: () => undefined,
+      clear: () => Effect.void,
+      expireForMember: () => Effect.void,
+      backlogUntil: () => Effect.undefined,
+      run: Effect.never
     }),
     Layer.succeed(Audit, {
       read: script.audit ?? Effect.die("audits are tested against a node"),

@@ -8,6 +8,7 @@
  */
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
+import { LeaderNotReady } from "../engine/Errors.ts"
 import type { Compacted } from "../watch/Errors.ts"
 import type * as ApiErrors from "./Errors.ts"
 import type { SealogApi } from "./SealogApi.ts"
@@ -31,11 +32,11 @@ export interface Meaning {
    */
   readonly write: "none" | "open" | "earlier"
   /**
-   * The temporary condition that caused the failure: a cutover, an election, an overload, or an unresponsive
-   * node. In the last case, a retry on another node may succeed at once. The field is absent if a retry does
-   * not help.
+   * The temporary condition that caused the failure: a cutover, an election, the deletion of an expired key,
+   * an overload, or an unresponsive node. In the last case, a retry on another node may succeed at once. The
+   * field is absent if a retry does not help.
    */
-  readonly passes?: "cutover" | "election" | "load" | "node"
+  readonly passes?: "cutover" | "election" | "expiry" | "load" | "node"
 }
 
 /** A retry does not help until the request, the cluster or its environment is fixed. */
@@ -142,8 +143,21 @@ export const meanings = {
 /** For an unknown tag, such as a tag from a newer release, assume that the write may have been applied. */
 const unknown: Meaning = { write: "open" }
 
-export const of = ({ _tag }: { readonly _tag: string }): Meaning =>
-  Object.hasOwn(meanings, _tag) ? meanings[_tag as Tag] : unknown
+export function of(failure: { readonly _tag: string }): Meaning {
+  if (failure instanceof LeaderNotReady && failure.isUnderWay === true)
+    return { write: "none", passes: "expiry" }
+  // A member with another clock may not take the key for overdue.
+  if (needsClocks(failure)) return { write: "none", passes: "node" }
+  return Object.hasOwn(meanings, failure._tag) ? meanings[failure._tag as Tag] : unknown
+}
+
+/** Whether the call was refused for an overdue key or for the clocks, which does not concern other calls. */
+export const isOfExpiry = (failure: unknown): boolean =>
+  failure instanceof LeaderNotReady && failure.expiry !== undefined
+
+/** Whether the node refuses the call until an operator corrects the clocks. */
+export const needsClocks = (failure: unknown): boolean =>
+  failure instanceof LeaderNotReady && failure.clocks !== undefined
 
 /** Returns true if the failure is temporary, so that a retry may succeed. */
 export const isTemporary = (failure: { readonly _tag: string }): boolean =>

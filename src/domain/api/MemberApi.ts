@@ -5,6 +5,7 @@ import * as Schema from "effect/Schema"
 import { CutoverInFlight } from "../encryption/Errors.ts"
 import * as EngineErrors from "../engine/Errors.ts"
 import * as Ids from "../Ids.ts"
+import * as Limits from "../Limits.ts"
 import * as MembersErrors from "../members/Errors.ts"
 
 const MembershipRole = Schema.Literals(["voter", "learner"])
@@ -74,6 +75,18 @@ export class MemberApi extends RpcGroup.make(
   /** Reads this member's clock, in Unix milliseconds (SPEC §28). Earlier releases do not support it. */
   Rpc.make("MemberClock", {
     success: Schema.Finite,
+    error: Schema.Union([EngineErrors.NotLeader, EngineErrors.NodeStopped])
+  }),
+  /**
+   * Asks the leader to delete the due keys among these first (SPEC §28). The answer promises nothing, so the
+   * sender reads its own state again. Earlier releases do not support it.
+   */
+  Rpc.make("MemberExpire", {
+    payload: {
+      keys: Schema.Array(Schema.Uint8Array.check(Schema.isMaxLength(Limits.keyBytesMax))).check(
+        Schema.isMaxLength(Limits.expiryKeysMax)
+      )
+    },
     error: Schema.Union([EngineErrors.NotLeader, EngineErrors.NodeStopped])
   }),
   /**

@@ -258,6 +258,7 @@ export const operations = {
   /** This request makes a node trust another member, so only that node's operator may send it. */
   MemberAccept: { ...ofOneNode, role: "operator" },
   MemberClock: { ...adminQuestion, isBetweenMembers: true },
+  MemberExpire: { ...adminQuestion, isBetweenMembers: true },
   MemberRoom: { ...adminQuestion, isBetweenMembers: true },
   MemberStanding: { ...adminQuestion, isBetweenMembers: true },
 

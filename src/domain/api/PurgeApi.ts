@@ -19,6 +19,15 @@ export const PurgeWork = Schema.Struct({
 })
 export type PurgeWork = typeof PurgeWork.Type
 
+/** The expired keys that the leader must delete before the purge can begin (SPEC §28). */
+export const PurgeBacklog = Schema.Struct({
+  /** The latest deadline that the purge waits for. */
+  dueMillis: Schema.Int,
+  /** How many expired keys this leader has deleted since its start. */
+  expiredCount: Schema.Int
+})
+export type PurgeBacklog = typeof PurgeBacklog.Type
+
 /** The leader's view of the latest purge. A refusal is a field, so that the API gains no error tag. */
 export const PurgeStatus = Schema.Struct({
   refusal: Schema.optionalKey(Schema.Literals(["level", "database"])),
@@ -31,6 +40,8 @@ export const PurgeStatus = Schema.Struct({
       graceMillis: Schema.Int
     })
   ),
+  /** Present if `PurgeBegin` must be sent again. Without `dueMillis`, that request is refused instead. */
+  backlog: Schema.optionalKey(PurgeBacklog),
   /** Present until the stage `files`. */
   work: Schema.optionalKey(PurgeWork),
   /** Why the leader's last step failed. The leader keeps trying. */
@@ -42,7 +53,14 @@ const answer = { success: PurgeStatus, error: Schema.Union(proposeFailures) }
 
 export class PurgeApi extends RpcGroup.make(
   /** Begins a purge at the current revision. It replaces any earlier purge, and covers that purge's data. */
-  Rpc.make("PurgeBegin", { payload: { graceMillis: GraceMillis }, ...answer }),
+  Rpc.make("PurgeBegin", {
+    payload: {
+      graceMillis: GraceMillis,
+      /** The purge covers the keys that were due at this time. A time in the future means now. */
+      dueMillis: Schema.optional(Schema.Int)
+    },
+    ...answer
+  }),
   Rpc.make("PurgeStatus", answer),
   /** Records that every member has passed the closing check of this purge. */
   Rpc.make("PurgeFinish", { payload: { begunIndex: Ids.LogIndex }, ...answer })

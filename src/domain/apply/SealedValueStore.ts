@@ -354,7 +354,7 @@ function rangeOf(state: StateReader, reading: Reading, query: RangeQuery): Range
 }
 
 /** Computes the plaintext size without decrypting, so a value too large for the page is never decrypted. */
-const plainBytesOf = ({ bytes, isSealed }: Value.Value): number =>
+export const plainBytesOf = ({ bytes, isSealed }: Value.Value): number =>
   isSealed ? Math.max(0, bytes.length - Envelope.overheadBytes) : bytes.length
 
 const isDamage = (error: unknown): error is RecordCorrupted | ValueCorrupted =>

@@ -31,9 +31,20 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
 export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("LeaderNotReady", {
   awaits: Schema.Literals(["noop", "registration"]),
   /** Present if the cause is the expiry of keys. The field `awaits` then has no meaning. */
-  expiry: Schema.optionalKey(Schema.Literals(["sweep", "clocks"]))
+  expiry: Schema.optionalKey(Schema.Literals(["sweep", "clocks"])),
+  /** Present if the key is being deleted, so that a retry at the same node will soon succeed. */
+  isUnderWay: Schema.optionalKey(Schema.Boolean),
+  /** The time of each voter, if their clocks are too far apart. A retry fails until you correct them. */
+  clocks: Schema.optionalKey(Schema.String)
 }) {
   override get message() {
+    if (this.clocks !== undefined) {
+      const problem =
+        this.expiry === "sweep"
+          ? "a key may have expired, but cannot be deleted"
+          : "the key cannot get a deadline"
+      return `${problem}, because the voters' clocks are more than a minute apart (${this.clocks}); correct the clocks, then try again`
+    }
     if (this.expiry === "sweep") {
       return "a key has expired, but the leader has not deleted it yet; try again in a moment, and run `sealog status` if this lasts"
     }

@@ -47,6 +47,8 @@ export const remove = (transaction: StateTransaction, deadline: Deadline): void 
 
 export interface Query {
   readonly limit: number
+  /** The list begins behind this deadline, so that it need not skip the rows that were just deleted. */
+  readonly after?: Deadline | undefined
   /** Only deadlines up to this time are listed. Default: all deadlines. */
   readonly dueMillis?: number
   /** Leaves out damaged rows, instead of throwing `RecordCorrupted`. */
@@ -56,12 +58,12 @@ export interface Query {
 /** Lists the earliest deadlines. */
 export function list(
   reader: StateReader,
-  { dueMillis, isTolerant, limit }: Query
+  { after, dueMillis, isTolerant, limit }: Query
 ): ReadonlyArray<Deadline> {
   const until =
     dueMillis === undefined ? undefined : rowOf({ expiresAt: dueMillis + 1, key: Buffer.of() }).key
   const deadlines: Array<Deadline> = []
-  for (let start = from; ; ) {
+  for (let start = after === undefined ? from : behind(rowOf(after).key); ; ) {
     const rowsMax = limit - deadlines.length
     const rows = reader.range("leases", { from: start, until, limit: rowsMax, isTolerant })
     for (const row of rows) {

@@ -82,11 +82,16 @@ export const resolve = (txn: Txn, nowMillis: number): Txn =>
     "ttlMillis" in expiry ? { expiresAt: nowMillis + expiry.ttlMillis } : expiry
   )
 
+/** Returns every part of a write that names a key. */
+export const partsOf = (
+  command: Put | Delete | Txn
+): ReadonlyArray<Txn["compares"][number] | AnyOperation> =>
+  command._tag === "Txn"
+    ? [...command.compares, ...command.onSuccess, ...command.onFailure]
+    : [command]
+
 /** Returns the keys whose existence shows in the result of a write. */
-export function keysSeenBy(command: Put | Delete | Txn): ReadonlyArray<Uint8Array> {
-  const parts =
-    command._tag === "Txn"
-      ? [...command.compares, ...command.onSuccess, ...command.onFailure]
-      : [command]
-  return parts.filter(({ _tag }) => _tag !== "Put" && _tag !== "ExpiringPut").map(({ key }) => key)
-}
+export const keysSeenBy = (command: Put | Delete | Txn): ReadonlyArray<Uint8Array> =>
+  partsOf(command)
+    .filter(({ _tag }) => _tag !== "Put" && _tag !== "ExpiringPut")
+    .map(({ key }) => key)

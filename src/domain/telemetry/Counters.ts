@@ -130,6 +130,10 @@ export class Counters {
   scans = 0
   /** The expired keys that this node has deleted as leader. */
   expiredKeys = 0
+  /** The puts to which this node has given a deadline as leader. */
+  expiringPuts = 0
+  /** How long ago the earliest deadline of a stored key has passed, or 0. */
+  oldestDueMillis = 0
   expiryFault: ExpiryFault.Reason | undefined = undefined
   /** What a running scrub waits for, if anything. */
   scrubWaitsFor: "catchUp" | "readers" | undefined = undefined

@@ -47,7 +47,7 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const { sizeOf } = yield* StateStore
-  const { hasOverdue } = yield* KeyExpiry
+  const { backlogUntil } = yield* KeyExpiry
   const leading = yield* LeadingTerm.make
   const nowMillis = yield* MonotonicClock.now
   const { newestWrites, requireSoundHistory } = yield* makeReads
@@ -117,17 +117,18 @@ const make = Effect.gen(function* () {
   }
   /** A deposed leader could answer with an older purge, or with an older level. */
   const confirmedTerm = Effect.tap(leading, engine.readIndex)
-  const propose = Effect.fnUntraced(function* (command: PurgeCommand) {
+  const propose = Effect.fnUntraced(function* (command: PurgeCommand, dueMillis?: number) {
     const term = yield* confirmedTerm
     const before = statusIn(term)
     if (before.refusal !== undefined) return before
     // The purge must cover the keys that have expired.
-    if (command._tag === "BeginPurge" && hasOverdue()) return yield* awaitsSweep
+    const backlog = command._tag === "BeginPurge" ? yield* backlogUntil(dueMillis) : undefined
+    if (backlog !== undefined) return dueMillis === undefined ? yield* awaitsSweep : { backlog }
     yield* coordinator.purge(command, { term })
     return statusIn(term)
   })
   return Purger.of({
-    begin: (graceMillis) => propose({ _tag: "BeginPurge", graceMillis }),
+    begin: (graceMillis, dueMillis) => propose({ _tag: "BeginPurge", graceMillis }, dueMillis),
     status: Effect.map(confirmedTerm, statusIn),
     finish: (begunIndex) => propose({ _tag: "FinishPurge", begunIndex })
   })

@@ -57,7 +57,8 @@ export const isNodeFailure = (failure: Failure): boolean => {
  * caller must reduce its load.
  */
 const shouldRetry = (failure: Failure, repeat: Repeat): boolean =>
-  (isNodeFailure(failure) || FailureMeaning.of(failure).passes === "cutover") &&
+  FailureMeaning.isTemporary(failure) &&
+  FailureMeaning.of(failure).passes !== "load" &&
   (repeat === "always" || !FailureMeaning.isOutcomeUnknown(failure))
 
 /** While looking for a node that responds, the client waits this long before it also tries the next node. */

@@ -48,7 +48,8 @@ export const make = Effect.fnUntraced(function* (
       const pauseMillis = RetrySchedule.pauseAfter(get.attemptCount)
       const isInTime = nowMillis() + pauseMillis <= get.startedAt + deadlineMillis
       const isTemporary = !(answer instanceof Uint8Array) && FailureMeaning.isTemporary(answer)
-      if (isTemporary && isInTime) return pauseMillis
+      if (isTemporary && isInTime && !RetrySchedule.isFutile(answer, get.attemptCount))
+        return pauseMillis
       get.end(answer)
       return undefined
     }

@@ -8,14 +8,20 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as Backoff from "../../domain/Backoff.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
 const pauseMillis = { min: 10, max: 500 }
+const clockAttemptsMax = 5
 
 /** Returns the pause before the next attempt, in milliseconds. It doubles with each attempt. */
 export const pauseAfter = (attemptCount: number): number =>
   Backoff.millis(attemptCount - 1, pauseMillis)
+
+/** Wrong clocks do not pass in time, so a call is only repeated often enough to try the other members. */
+export const isFutile = (failure: unknown, attemptCount: number): boolean =>
+  attemptCount >= clockAttemptsMax && FailureMeaning.needsClocks(failure)
 
 /**
  * Returns a retry schedule that ends `deadlineMillis` from now. Requests that use the same schedule share
@@ -26,7 +32,10 @@ export const until = Effect.fnUntraced(function* (deadlineMillis: number) {
   const deadline = now() + deadlineMillis
   const pauses = [Schedule.exponential(pauseMillis.min), Schedule.spaced(pauseMillis.max)] as const
   return Schedule.min(pauses).pipe(
-    Schedule.while(({ duration }) => now() + Duration.toMillis(duration) <= deadline),
+    Schedule.while(
+      ({ attempt, duration, input }) =>
+        now() + Duration.toMillis(duration) <= deadline && !isFutile(input, attempt)
+    ),
     Schedule.tap(({ input }) => logRepetition(input))
   )
 })

@@ -15,6 +15,7 @@ import * as KvFrame from "../../domain/api/KvFrame.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import type { SessionSequence } from "../../domain/log/Request.ts"
 import type { QueuedCall } from "./CallQueue.ts"
+import * as RetrySchedule from "./RetrySchedule.ts"
 import type { SessionWindow } from "./SessionWindow.ts"
 
 export interface Failed {
@@ -27,6 +28,8 @@ export interface Failed {
  * many sessions, because retrying is pointless if each new session expires at once.
  */
 const sessionsMax = 3
+/** A node leaves the wait for an expiry to the client (SPEC §28), so every client waits this long. */
+const expiryMillisMin = 3_000
 
 /**
  * What to do after a failure. `again` retries with the same sequence number. `anew` retries in another
@@ -130,9 +133,13 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     const isManagedSessionGone = failure._tag === "SessionUnknown" && this.window !== undefined
     if (isManagedSessionGone && !this.mayBeApplied && this.sessionCount < sessionsMax) return "anew"
     this.mayBeApplied ||= passes !== undefined && write === "open"
-    if (!isPatient && !this.mayBeApplied) return { failure }
-    const isInTime = now + pauseMillis <= this.startedAt + deadlineMillis
-    if (passes !== undefined && isInTime && !this.isAbandoned) return "again"
+    const waitMillis = Math.max(
+      isPatient || this.mayBeApplied ? deadlineMillis : Number.NEGATIVE_INFINITY,
+      FailureMeaning.isOfExpiry(failure) ? expiryMillisMin : Number.NEGATIVE_INFINITY
+    )
+    const isInTime = now + pauseMillis <= this.startedAt + waitMillis
+    const mayPass = passes !== undefined && !RetrySchedule.isFutile(failure, this.attemptCount)
+    if (mayPass && isInTime && !this.isAbandoned) return "again"
     if (!this.mayBeApplied) return { failure }
     const afterMillis = Math.round(now - this.startedAt)
     return { failure: new WriteOutcomeUnknown({ afterMillis, cause: failure.message }) }

@@ -60,8 +60,13 @@ const make = Effect.gen(function* () {
       if (isOld || count >= keySealsMax) yield* rotateDek({ purpose, replaces })
     }
   })
+  /** Only an entry or the age of a key can change the result of a check. */
+  const checkAndRest = Effect.suspend(() => {
+    const nextEntry = engine.appliedBeyond(applied.position.index)
+    return keyAgeMaxMillis > 0 ? check : Effect.andThen(check, nextEntry)
+  })
   // A failure is only logged, because the next check retries.
-  const checkOrWarn = Effect.catch(check, (cause) =>
+  const checkOrWarn = Effect.catch(checkAndRest, (cause) =>
     Effect.logWarning("automatic key rotation failed; retrying in a minute", cause)
   )
   yield* Periodic.every(checkIntervalMillis, checkOrWarn)

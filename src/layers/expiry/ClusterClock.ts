@@ -13,16 +13,22 @@ import type * as ExpiryFault from "../../domain/expiry/ExpiryFault.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
-import type { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Survey from "../runtime/Survey.ts"
 
-export interface ClusterClock
-  extends Pick<KeyExpiry["Service"], "agreedMillis" | "ownMillis" | "pollClocks"> {
+export interface ClusterClock {
+  readonly ownMillis: () => number
+  /** The time by which keys are deleted, or `undefined` if it is not known now. */
+  readonly agreedMillis: () => number | undefined
+  /** The time from which a time to live counts. It is never before the agreed time. */
+  readonly stampMillis: () => number | undefined
   /** The agreed time. Without it, the later of this node's estimates, so that no expired key is served. */
   readonly latestMillis: () => number
-  readonly fault: () => Exclude<ExpiryFault.Reason, "off"> | undefined
+  readonly fault: () => Extract<ExpiryFault.Reason, "clockWrong" | "noAgreement"> | undefined
+  /** Describes the clocks if a majority has just answered, and yet there is no agreed time. */
+  readonly disagreement: () => string | undefined
+  readonly pollClocks: Effect.Effect<never, never, MemberConnection>
 }
 
 export const pollMillis = 10_000
@@ -32,12 +38,17 @@ const pauseMillis = 250
 /** A slower answer says too little about the voter's clock. */
 const answerMillisMax = 1_000
 
-/** The result of a poll. An offset is a wall clock minus this node's monotonic clock. */
-interface Agreement {
+/** A disagreement outlasts the next poll. */
+const disagreementMillis = 3 * answerMillisMax
+
+/** The start of a poll. An offset is a wall clock minus this node's monotonic clock. */
+interface Poll {
   readonly atMillis: number
-  readonly offset: number
   readonly ownOffset: number
 }
+
+/** A vote on the offsets. */
+type Agreement = Poll & ClockVote.Vote
 
 export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Effect.gen(
   function* () {
@@ -50,18 +61,36 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
     const ownOffset = (): number => ownMillis() - monotonicMillis()
     const isOwnClockNear = (offset: number): boolean =>
       Math.abs(ownOffset() - offset) <= ClockVote.toleranceMillis
+    /** A vote with a spread counts only once the last vote without one has lapsed. */
+    let exact: Agreement | undefined
     let last: Agreement | undefined
-    let hasFailed = false
+    let failure: (Poll & { readonly clocks: string | undefined }) | undefined
 
-    const agreedMillis = (): number | undefined => {
+    /** A jump of the wall clock can mean that the machine was suspended, and its monotonic clock with it. */
+    const ageOf = (poll: Poll | undefined): number =>
+      poll !== undefined && isOwnClockNear(poll.ownOffset)
+        ? monotonicMillis() - poll.atMillis
+        : Number.POSITIVE_INFINITY
+    const now = (): ClockVote.Vote | undefined => {
       const { voters } = applied.members.configuration
-      if (voters.length === 1 && voters[0] === self) return ownMillis()
+      if (voters.length === 1 && voters[0] === self) {
+        const millis = ownMillis()
+        return { earliest: millis, latest: millis }
+      }
+      if (ageOf(last) >= pollMillis) isWanted.openUnsafe()
+      const vote = [exact, last].find((agreement) => ageOf(agreement) < validMillis)
       const nowMillis = monotonicMillis()
-      // A jump of the wall clock can mean that the machine was suspended, and its monotonic clock with it.
-      const current = last !== undefined && isOwnClockNear(last.ownOffset) ? last : undefined
-      const ageMillis = nowMillis - (current?.atMillis ?? Number.NEGATIVE_INFINITY)
-      if (ageMillis >= pollMillis) isWanted.openUnsafe()
-      return current && ageMillis < validMillis ? Math.floor(nowMillis + current.offset) : undefined
+      return (
+        vote && {
+          earliest: Math.floor(nowMillis + vote.earliest),
+          latest: Math.floor(nowMillis + vote.latest)
+        }
+      )
+    }
+    const textOf = ({ answer, member }: Survey.Reply<MemberId, Array<number>, unknown>): string => {
+      const [offset = Number.NaN] = answer._tag === "Success" ? answer.success : []
+      const time: string | null = new Date(monotonicMillis() + offset).toJSON()
+      return `${applied.members.byId.get(member)?.nodeName ?? member}: ${time ?? "no answer"}`
     }
     /** The reading counts from the answer's arrival, so a delay can only make a clock look slow. */
     const offsetsOf = Effect.fnUntraced(function* (voter: MemberId) {
@@ -77,23 +106,34 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
       const { voters } = applied.members.configuration
       const start = { atMillis: monotonicMillis(), ownOffset: ownOffset() }
       const replies = yield* Survey.run(voters, offsetsOf, answerMillisMax)
-      const offset = ClockVote.agreedOf(Survey.answersOf(replies).flat(), voters.length)
-      hasFailed = offset === undefined
-      if (offset !== undefined) last = { ...start, offset }
+      const offsets = Survey.answersOf(replies).flat()
+      const vote = ClockVote.of(offsets, voters.length)
+      if (vote === undefined) {
+        const hasMajority = 2 * offsets.length > voters.length
+        failure = { ...start, clocks: hasMajority ? replies.map(textOf).join(", ") : undefined }
+      } else {
+        failure = undefined
+        last = { ...start, ...vote }
+        if (vote.earliest === vote.latest) exact = last
+      }
       yield* isWanted.close
       yield* Effect.sleep(pauseMillis)
     })
     return {
       ownMillis,
-      agreedMillis,
+      agreedMillis: () => now()?.earliest,
+      stampMillis: () => now()?.latest,
       latestMillis: () =>
-        agreedMillis() ??
-        Math.max(ownMillis(), last === undefined ? 0 : monotonicMillis() + last.offset),
+        now()?.earliest ??
+        Math.max(ownMillis(), last === undefined ? 0 : monotonicMillis() + last.earliest),
       fault: () => {
-        const millis = agreedMillis()
-        if (millis === undefined) return hasFailed ? "noAgreement" : undefined
-        return isOwnClockNear(millis - monotonicMillis()) ? undefined : "clockWrong"
+        const vote = now()
+        if (vote === undefined) return failure && "noAgreement"
+        if (vote.earliest !== vote.latest) return "noAgreement"
+        return isOwnClockNear(vote.earliest - monotonicMillis()) ? undefined : "clockWrong"
       },
+      disagreement: () =>
+        now() === undefined && ageOf(failure) < disagreementMillis ? failure?.clocks : undefined,
       pollClocks: Effect.forever(poll)
     }
   }

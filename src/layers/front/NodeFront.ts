@@ -277,7 +277,8 @@ const makePurger = Effect.gen(function* () {
   const { begin, finish, status } = yield* Purger
   const { leader } = yield* Routes.make
   return Purger.of({
-    begin: (graceMillis) => leader("PurgeBegin", { graceMillis }, begin(graceMillis)),
+    begin: (graceMillis, dueMillis) =>
+      leader("PurgeBegin", { graceMillis, dueMillis }, begin(graceMillis, dueMillis)),
     status: leader("PurgeStatus", undefined, status),
     finish: (begunIndex) => leader("PurgeFinish", { begunIndex }, finish(begunIndex))
   })
@@ -312,7 +313,7 @@ export type Store = KvStore | Leases | Watch
 
 const storeOver = Layer.mergeAll(
   KvStoreFront.layer,
-  Layer.effectDiscard(KeyExpiry.use(({ pollClocks }) => Effect.forkScoped(pollClocks))),
+  Layer.effectDiscard(KeyExpiry.use(({ run }) => Effect.forkScoped(run))),
   Layer.effect(Watch, makeWatch),
   Layer.effect(Leases, makeLeases)
 )

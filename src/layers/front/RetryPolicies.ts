@@ -99,7 +99,8 @@ export const make = Effect.gen(function* () {
 
   /**
    * Like `retryWhile`, for a batch in which each call has its own answer. Only the rejected calls are sent
-   * again.
+   * again. A call that waits for the expiry of keys must not hold up the answers of other calls, so the
+   * client retries it unless all calls wait.
    */
   const retryEachWhile =
     (isPending: (error: unknown) => boolean) =>
@@ -116,7 +117,11 @@ export const make = Effect.gen(function* () {
         ): Effect.Effect<ReadonlyArray<Answer>> =>
           Effect.flatMap(ask(places.map((place) => calls[place]!)), (results) => {
             for (const [at, place] of places.entries()) answers[place] = results[at]!
-            const pending = places.filter((place) => isPending(answers[place]))
+            const isWhole = answers.every(isPending)
+            const pending = places.filter(
+              (place) =>
+                isPending(answers[place]) && (isWhole || !FailureMeaning.isOfExpiry(answers[place]))
+            )
             const remainingMillis = MonotonicClock.remainingMillis(deadline, now())
             if (pending.length === 0 || remainingMillis === 0) return Effect.succeed(answers)
             return awaitRetry(answers[pending[0]!], attempt).pipe(
@@ -128,7 +133,7 @@ export const make = Effect.gen(function* () {
       })
 
   const passesWithCutover = (error: unknown) =>
-    isTemporary(error, "cutover", "election") && !isOpen(error)
+    isTemporary(error, "cutover", "election", "expiry") && !isOpen(error)
 
   return {
     /** Retries while an election or a cutover is in progress. Reads and writes use this policy. */

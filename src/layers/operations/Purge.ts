@@ -9,9 +9,11 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { GraceMillis, type PurgeStatus } from "../../domain/api/PurgeApi.ts"
 import type { LogIndex, MemberId, Revision } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { graceMillisDefault, graceMillisMax } from "../../domain/log/PurgeCommand.ts"
 import type { Purge } from "../../domain/state/PurgeRecord.ts"
+import { awaitsSweep } from "../../services/expiry/KeyExpiry.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Connection from "../wire/Connection.ts"
@@ -128,15 +130,12 @@ const run = Effect.fnUntraced(function* (
   report: Procedure.Report<Event>
 ) {
   yield* report({ _tag: "Step", step: "begin" })
-  const start = yield* ask(
-    client,
-    resume ? client.call("PurgeStatus") : client.call("PurgeBegin", { graceMillis })
-  )
+  const start = resume ? yield* statusOf(client) : yield* begin(client, graceMillis)
   yield* report({ _tag: "Step", step: "copies" })
   const purge = yield* awaitCopies(client, report)
   const members = yield* replaceFiles(client, purge, report)
   const { begunIndex, endedIndex, revision } = purge
-  yield* ask(client, client.call("PurgeFinish", { begunIndex }))
+  yield* Effect.flatMap(ask(client, client.call("PurgeFinish", { begunIndex })), requirePurge)
   const wasFinished = resume && start.purge.stage === "finished"
   const result: Result = { revision, endedIndex, wasFinished, members, outOfReach }
   return result
@@ -152,9 +151,29 @@ const ask = Effect.fnUntraced(function* <E extends Error & { readonly _tag: stri
       ? new PurgeRefused({ reason: "outdated" })
       : failure
   )
-  const { purge, refusal = "notBegun", ...progress } = yield* untilKnown(client, known)
-  if (purge === undefined) return yield* new PurgeRefused({ reason: refusal })
-  return { purge, ...progress }
+  return yield* untilKnown(client, known)
+})
+
+const requirePurge = ({ purge, refusal, ...progress }: PurgeStatus) =>
+  purge === undefined
+    ? Effect.fail(new PurgeRefused({ reason: refusal ?? "notBegun" }))
+    : Effect.succeed({ purge, ...progress })
+
+const statusOf = (client: Client) =>
+  Effect.flatMap(ask(client, client.call("PurgeStatus")), requirePurge)
+
+/** Waits for the keys that are due at the first attempt, for as long as the leader deletes keys. */
+const begin = Effect.fnUntraced(function* (client: Client, graceMillis: number) {
+  const now = yield* RunningClock.now
+  let last = { dueMillis: Limits.deadlineMax, expiredCount: -1, atMillis: now() }
+  while (now() - last.atMillis <= stallMillisMax) {
+    const { dueMillis } = last
+    const status = yield* ask(client, client.call("PurgeBegin", { graceMillis, dueMillis }))
+    if (status.backlog === undefined) return yield* requirePurge(status)
+    if (status.backlog.expiredCount === last.expiredCount) yield* Effect.sleep(pollMillis)
+    else last = { ...status.backlog, atMillis: now() }
+  }
+  return yield* awaitsSweep
 })
 
 /** Waits for the stage `files`. If a newer purge replaces this one, waits for the newer purge. */
@@ -163,7 +182,7 @@ const awaitCopies = Effect.fnUntraced(function* (client: Client, report: Procedu
   let last = { progress: "", atMillis: now() }
   let unhinderedAtMillis = now()
   for (;;) {
-    const { obstacle, purge, work } = yield* ask(client, client.call("PurgeStatus"))
+    const { obstacle, purge, work } = yield* statusOf(client)
     if (work === undefined) return purge
     const progress = work.activity === "grace" ? "" : `${work.activity} ${work.leftCount}`
     if (progress !== last.progress) last = { progress, atMillis: now() }

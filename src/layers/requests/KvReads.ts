@@ -3,15 +3,17 @@
  * so that they do not block the thread. A read starts only when there is enough memory for its answer.
  *
  * All rows of a page are read from the same state. A linearizable read waits until this node has applied the
- * log up to the read index. A read that would see an overdue key is refused, and then retried (SPEC §28).
+ * log up to the read index. A read that would see an overdue key has that key deleted first (SPEC §28).
  * Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/ResponseBudget.test.ts`,
  * `test/e2e/LargeReads.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import { forQueries, type StoredPage, storedPage } from "../../domain/apply/SealedValueStore.ts"
+import type { LeaderNotReady } from "../../domain/engine/Errors.ts"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Command from "../../domain/kv/Command.ts"
@@ -21,7 +23,7 @@ import * as Span from "../../domain/kv/Span.ts"
 import type { Txn } from "../../domain/kv/Txn.ts"
 import type { Lifetime } from "../../domain/kv/Value.ts"
 import * as Limits from "../../domain/Limits.ts"
-import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
+import type { KeyedValue, RangeQuery, StoredValue } from "../../domain/machine/ValueStore.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import * as Salvage from "../../domain/snapshot/Salvage.ts"
 import { Boot } from "../../services/admission/Boot.ts"
@@ -33,11 +35,15 @@ import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { RangeOptions, RangePage, ReadOptions, Room } from "../../services/requests/KvStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
+import * as OverdueSpan from "./OverdueSpan.ts"
 import * as RangeView from "./RangeView.ts"
 import type * as ReplicaLive from "./ReplicaLive.ts"
 
 /** How many rows to decode between checks of the clock. Decoding a row takes a few microseconds. */
 const rowsPerClockCheck = 16
+/** A page can meet further overdue keys if its other keys are deleted while it waits. */
+const pageAttemptsMax = 8
+const unlimited = { limit: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY }
 
 type Reader = Pick<Effect.Success<typeof ReplicaLive.make>, "caughtUp" | "view">
 
@@ -47,9 +53,10 @@ type Freshness = Pick<ReadOptions, "atLeast" | "stale">
 
 export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   const mark = yield* DamageMark
-  const { meetsOverdue } = yield* KeyExpiry
+  const { clear, cutoffMillis, refusalOf } = yield* KeyExpiry
   const thread = yield* SharedTimeSlice.make
   const readPage = yield* makeReadPage(view, thread)
+  const clearSpan = yield* OverdueSpan.make(view, thread)
 
   /** Returns when this node has applied everything that the reader must see. */
   const ready = ({ atLeast, stale }: Freshness) => {
@@ -66,42 +73,49 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   }
   /** Reads the applied state as it is now, unless one of the keys is overdue. */
   const readNow = <A>(keys: () => ReadonlyArray<Uint8Array>, read: (applied: Applied) => A) =>
-    view((applied) =>
-      meetsOverdue(keys) ? Result.fail(awaitsSweep) : Result.succeed(read(applied))
-    ).pipe(
+    view((applied) => {
+      const refusal = refusalOf(keys)
+      return refusal === undefined ? Result.succeed(read(applied)) : Result.fail(refusal)
+    }).pipe(
       // This node encoded the query, so `Malformed` can only mean a bug.
       Effect.catchTag("Malformed", Effect.die),
       Effect.flatMap(Effect.fromResult)
     )
+  /** Delays the refusal of a read until its overdue keys are deleted, so that the first retry succeeds. */
+  const clearing = <A, E>(
+    keys: () => ReadonlyArray<Uint8Array>,
+    read: Effect.Effect<A, E>,
+    room?: Room
+  ) =>
+    Effect.catch(read, (error): Effect.Effect<A, E | LeaderNotReady> => {
+      if (!FailureMeaning.isOfExpiry(error)) return Effect.fail(error)
+      // A retry of the read reserves its memory again.
+      room?.settle(0)
+      return Effect.andThen(clear(keys()), Effect.fail(error))
+    })
   /** Runs a read-only transaction in a time slice (`SharedTimeSlice`). */
-  const txn = (query: Txn, options: Freshness) =>
-    Effect.andThen(
-      ready(options),
-      thread.run(() =>
-        readNow(
-          () => Expiry.keysSeenBy(query),
-          (applied) => resultOf(applied, query)
-        )
-      )
-    )
+  const txn = (query: Txn, options: Freshness) => {
+    const keys = () => Expiry.keysSeenBy(query)
+    const read = thread.run(() => readNow(keys, (applied) => resultOf(applied, query)))
+    return Effect.andThen(ready(options), clearing(keys, read))
+  }
   const get = Effect.fnUntraced(function* (key: Uint8Array, options: ReadOptions = {}) {
     const { room, withExpiry } = options
-    const read = readNow(
-      () => [key],
-      (applied): StoredValue | undefined => {
-        const result = resultOf(applied, { _tag: "Get", key })
-        if (result._tag !== "Found") return undefined
-        return withExpiry === true
-          ? withLifetime(result.found, applied.lifetimeOf(key))
-          : result.found
-      }
-    )
+    const keys = () => [key]
+    const read = readNow(keys, (applied): StoredValue | undefined => {
+      const result = resultOf(applied, { _tag: "Get", key })
+      if (result._tag !== "Found") return undefined
+      return withExpiry === true
+        ? withLifetime(result.found, applied.lifetimeOf(key))
+        : result.found
+    })
     if (options.stale !== true) yield* ready(options)
-    if (room === undefined) return yield* read
+    if (room === undefined) return yield* clearing(keys, read)
     yield* room.take(Limits.valueBytesMax)
-    const stored = yield* releasing(
-      room,
-      thread.run(() => read)
+    const stored = yield* clearing(
+      keys,
+      thread.run(() => read),
+      room
     )
     room.settle(stored?.value.length ?? 0)
     return stored
@@ -109,12 +123,24 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   const range = Effect.fnUntraced(function* (options: RangeOptions) {
     const { room } = options
     if (options.stale !== true) yield* ready(options)
-    if (room !== undefined) yield* room.take(Limits.answerBytesMax)
-    const read = yield* releasing(room, readPage(options))
-    room?.settle(
-      read.entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
-    )
-    return read
+    // A key that becomes overdue later does not count, or a steady writer could hold the range for ever.
+    const cutoff = yield* Effect.catchTag(view(cutoffMillis), "Malformed", Effect.die)
+    // No entry can remove a key from a view.
+    if (cutoff !== undefined && options.viewId !== undefined && options.continuation === undefined)
+      yield* clearSpan({ ...Span.boundsOf(options.span, undefined), ...unlimited }, cutoff)
+    for (let attempt = 0; attempt < pageAttemptsMax; attempt++) {
+      if (room !== undefined) yield* room.take(Limits.answerBytesMax)
+      const read = yield* readPage(options, cutoff)
+      if ("entries" in read) {
+        room?.settle(
+          read.entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
+        )
+        return read
+      }
+      room?.settle(0)
+      yield* clearSpan(read, cutoff!)
+    }
+    return yield* awaitsSweep
   })
   /**
    * Reads many keys. Once the answer is full, the remaining keys are skipped, and the client requests them
@@ -130,8 +156,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
         yield* thread.run((isOver) =>
           view((applied) =>
             gets.readSome(
-              (key) =>
-                meetsOverdue(() => [key]) ? awaitsSweep : readOne(applied, key, withExpiry),
+              (key) => refusalOf(() => [key]) ?? readOne(applied, key, withExpiry),
               isOver
             )
           )
@@ -150,15 +175,12 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
 const resultOf = (applied: Applied, query: Command.Command): KvResult.KvResult =>
   Result.getOrThrow(KvResult.decode(applied.read(Command.encode(query))))
 
-/** A retry of the read reserves its memory again. */
-const releasing = <A, E>(room: Room | undefined, read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  Effect.tapError(read, (error) => Effect.sync(() => error === awaitsSweep && room?.settle(0)))
-
+/** Builds the read of a page. If the page holds an overdue key, the result is the query from that key on. */
 const makeReadPage = Effect.fnUntraced(function* (
   view: Reader["view"],
   thread: Effect.Success<typeof SharedTimeSlice.make>
 ) {
-  const { hasDeadlines, hasOverdue, meetsOverdue } = yield* KeyExpiry
+  const { hasDeadlines } = yield* KeyExpiry
   const salvage = yield* makeSalvage
   const views = yield* RangeView.make
   /**
@@ -172,21 +194,28 @@ const makeReadPage = Effect.fnUntraced(function* (
    * are then decoded and decrypted in short time slices, so that other work can run.
    */
   const page = Effect.fnUntraced(
-    function* ({ continuation, limit, skipsDamaged, span, viewId, withExpiry }: RangeOptions) {
+    function* (
+      { continuation, limit, skipsDamaged, span, viewId, withExpiry }: RangeOptions,
+      cutoff?: number
+    ) {
       const bytesMax = Limits.answerBytesMax
       const query = { ...Span.boundsOf(span, continuation), limit, bytesMax }
       const stored = yield* thread.run(() =>
-        view((applied): SalvagedPage | undefined => {
+        view((applied): SalvagedPage | RangeQuery => {
           const fromView = views.readRows(viewId, query)
           if (fromView !== undefined) return fromView
           const current =
             skipsDamaged === true
               ? salvage(applied, { ...query, after: continuation })
               : applied.readRows(query)
-          return meetsOverdue(() => current.rows.map(({ key }) => key)) ? undefined : current
+          const at =
+            cutoff === undefined
+              ? -1
+              : current.rows.findIndex(({ header }) => OverdueSpan.isOverdue(header, cutoff))
+          return at < 0 ? current : { ...query, from: current.rows[at]!.key, limit: limit - at }
         })
       )
-      if (stored === undefined) return yield* awaitsSweep
+      if (!("rows" in stored)) return stored
       const entries: Array<KeyedValue> = []
       while (entries.length < stored.rows.length) {
         yield* thread.run((isOver) => view(() => openSome(stored, entries, isOver)))
@@ -201,25 +230,27 @@ const makeReadPage = Effect.fnUntraced(function* (
     },
     Effect.catchTag("Malformed", Effect.die)
   )
-  const pageInTurn = (options: RangeOptions) => pageTurn.withPermit(page(options))
   /** Opens a view for the first page, and closes it after the last. A range of one page needs no view. */
-  const pageOfView = Effect.fnUntraced(function* (options: RangeOptions, viewId: string) {
-    const withoutView = Effect.andThen(views.close(viewId), pageInTurn(options))
+  const pageOfView = Effect.fnUntraced(function* (
+    options: RangeOptions,
+    viewId: string,
+    read: ReturnType<typeof page>
+  ) {
+    const withoutView = Effect.andThen(views.close(viewId), read)
     if (options.skipsDamaged === true) return yield* withoutView
     if (options.continuation === undefined) {
       const first = yield* withoutView
-      if (first.continuation === undefined) return first
-      // The sweep cannot remove a key from a view.
-      if (hasOverdue()) return yield* awaitsSweep
-      if (!(yield* views.open(viewId))) return first
+      if (!("continuation" in first && (yield* views.open(viewId)))) return first
     }
     // A damaged row may have been overwritten since the view was opened.
-    const result = yield* Effect.catchTag(pageInTurn(options), "ValueCorrupted", () => withoutView)
-    if (result.continuation === undefined) yield* views.close(viewId)
+    const result = yield* Effect.catchTag(read, "ValueCorrupted", () => withoutView)
+    if (!("continuation" in result)) yield* views.close(viewId)
     return result
   })
-  return (options: RangeOptions) =>
-    options.viewId === undefined ? pageInTurn(options) : pageOfView(options, options.viewId)
+  return (options: RangeOptions, cutoff: number | undefined) => {
+    const read = pageTurn.withPermit(page(options, cutoff))
+    return options.viewId === undefined ? read : pageOfView(options, options.viewId, read)
+  }
 })
 
 type SalvagedPage = StoredPage & Pick<RangePage, "lost">

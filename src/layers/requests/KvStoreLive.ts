@@ -8,14 +8,13 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { RequestDied } from "../../domain/api/Errors.ts"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
-import { LeaderNotReady, type SpaceLow } from "../../domain/engine/Errors.ts"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
 import * as Owner from "../../domain/grants/Owner.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Command from "../../domain/kv/Command.ts"
-import * as KvResult from "../../domain/kv/Result.ts"
 import * as RevisionCommand from "../../domain/kv/RevisionCommand.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -26,10 +25,7 @@ import * as SessionTable from "../../domain/session/SessionTable.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
-import type { ProposeRejection } from "../../services/engine/RaftEngine.ts"
-import { RaftEngine } from "../../services/engine/RaftEngine.ts"
-import { awaitsSweep, KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
-import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { ExpiryFailure } from "../../services/requests/KvStore.ts"
 import { KvStore, type KvWriteFailure } from "../../services/requests/KvStore.ts"
@@ -40,7 +36,7 @@ import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as DeletePace from "./DeletePace.ts"
 import * as KvReads from "./KvReads.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
-import * as StoreQuota from "./StoreQuota.ts"
+import * as WriteAdmission from "./WriteAdmission.ts"
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -96,89 +92,17 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Builds the step in which the leader turns each time to live into a deadline (SPEC §28). */
-const makeWithDeadlines = Effect.gen(function* () {
-  const applied = yield* AppliedState
-  const engine = yield* RaftEngine
-  const { agreedMillis } = yield* KeyExpiry
-  return (write: KvFrame.Write): Admission => {
-    const { command: txn, session } = write
-    if (txn._tag !== "Txn" || !Expiry.isIn(txn)) return write
-    const intake = engine.intake()
-    if (intake._tag === "Shut") return intake.reason
-    if (applied.members.level < Level.expiry) return new UpgradeUnfinished({ expiry: "level" })
-    const nowMillis = agreedMillis()
-    if (nowMillis === undefined) return new LeaderNotReady({ awaits: "noop", expiry: "clocks" })
-    const refusal = Expiry.refusalIn(txn, nowMillis)
-    if (refusal !== undefined) return refusal
-    const command = Expiry.resolve(txn, nowMillis)
-    return { command, content: Command.encode(command), session }
-  }
-})
-
-/** Builds the check that holds back a write whose result would show an overdue key (SPEC §28). */
-const makeHoldOf = Effect.gen(function* () {
-  const engine = yield* RaftEngine
-  const mark = yield* DamageMark
-  const { meetsOverdue } = yield* KeyExpiry
-  return (command: KvFrame.Write["command"]): ProposeRejection | undefined => {
-    if (command._tag === "Put") return undefined
-    // The sweep cannot find a key whose row in the index is damaged, so a delete must pass.
-    if (command._tag === "Delete" && mark.current() !== undefined) return undefined
-    const intake = engine.intake()
-    const rejection = intake._tag === "Shut" ? intake.reason : undefined
-    if (rejection?._tag === "NodeStopped") return undefined
-    // This node might become a ready leader before it queues the write.
-    return meetsOverdue(() => Expiry.keysSeenBy(command)) ? (rejection ?? awaitsSweep) : undefined
-  }
-})
-
-/** The write to propose, or else the result or the failure that the caller gets without a proposal. */
-type Admission = KvFrame.Write | Uint8Array | ProposeRejection | SpaceLow | ExpiryFailure
-
-const isAdmitted = (admission: Admission): admission is KvFrame.Write => "content" in admission
-
-/** Builds the step that every write passes before it is proposed. Each write is admitted or refused alone. */
-const makeAdmit = Effect.gen(function* () {
-  const applied = yield* AppliedState
-  const inQuota = yield* StoreQuota.make
-  const holdOf = yield* makeHoldOf
-  const withDeadlines = yield* makeWithDeadlines
-  /**
-   * Returns `LeaseUnknown` if a command uses a lease before the cluster's level supports leases. Such a
-   * command must not be proposed, because it would halt a member that runs an earlier release.
-   */
-  const missingLeaseIn = (command: Command.Command) => {
-    const leaseId =
-      applied.members.level < Level.watchesAndLeases ? Command.leaseOf(command) : undefined
-    return leaseId && KvResult.encode({ _tag: "LeaseUnknown", leaseId })
-  }
-  return <A, E>(
-    writes: ReadonlyArray<KvFrame.Write>,
-    propose: (admissions: ReadonlyArray<Admission>) => Effect.Effect<A, E>
-  ): Effect.Effect<A, E> =>
-    inQuota(writes, (overQuota) =>
-      propose(
-        writes.map(
-          (write, at) =>
-            missingLeaseIn(write.command) ??
-            overQuota[at] ??
-            holdOf(write.command) ??
-            withDeadlines(write)
-        )
-      )
-    )
-})
-
 /** Builds the calls that propose writes. A frame waits for further frames, and a single write must not. */
 const makeWrites = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const pace = yield* DeletePace.make
-  const admit = yield* makeAdmit
+  const admit = yield* WriteAdmission.make
+  const { clear } = yield* KeyExpiry
+  const { isAdmitted } = WriteAdmission
   const proposeAll = (writes: ReadonlyArray<KvFrame.Write>) =>
     coordinator.proposeAll(writes, ({ command }) => DeletePace.keyCountOf(command) > 0)
   const proposeOne = (
-    admission: Admission
+    admission: WriteAdmission.Admission
   ): Effect.Effect<Uint8Array, KvWriteFailure | ExpiryFailure> => {
     if (admission instanceof Uint8Array) return Effect.succeed(admission)
     if (!isAdmitted(admission)) return Effect.fail(admission)
@@ -192,7 +116,12 @@ const makeWrites = Effect.gen(function* () {
     return pace.run(keyCount, proposal)
   }
   return {
-    request: (write: KvFrame.Write) => admit([write], ([admission]) => proposeOne(admission!)),
+    request: (write: KvFrame.Write) =>
+      Effect.tapError(
+        admit([write], ([admission]) => proposeOne(admission!)),
+        (refusal) =>
+          FailureMeaning.isOfExpiry(refusal) ? clear(Expiry.keysSeenBy(write.command)) : Effect.void
+      ),
     writeAll: (
       writes: ReadonlyArray<KvFrame.Write>
     ): Effect.Effect<ReadonlyArray<KvFrame.Answer>> =>

@@ -52,7 +52,8 @@ export const purge = PurgeApi.toLayer(
     const { begin, finish, status } = yield* Purger
     const { serve } = yield* Requests.make
     return PurgeApi.of({
-      PurgeBegin: ({ graceMillis }, request) => serve(request, begin(graceMillis)),
+      PurgeBegin: ({ dueMillis, graceMillis }, request) =>
+        serve(request, begin(graceMillis, dueMillis)),
       PurgeStatus: (_, request) => serve(request, status),
       PurgeFinish: ({ begunIndex }, request) => serve(request, finish(begunIndex))
     })

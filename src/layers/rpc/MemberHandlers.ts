@@ -33,7 +33,7 @@ export const layer = MemberApi.toLayer(
   Effect.gen(function* () {
     const admin = yield* ClusterAdmin
     const config = yield* NodeConfig
-    const { ownMillis } = yield* KeyExpiry
+    const { expireForMember, ownMillis } = yield* KeyExpiry
     const space = yield* FreeSpace
     const node = yield* NodeStatus
     const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
@@ -50,6 +50,7 @@ export const layer = MemberApi.toLayer(
     return MemberApi.of({
       MemberList: () => Effect.sync(() => admin.members().map(answerOf)),
       MemberClock: (_, request) => serve(request, Effect.sync(ownMillis)),
+      MemberExpire: ({ keys }, request) => serve(request, expireForMember(keys)),
       MemberRoom: (_, request) =>
         serve(
           request,

@@ -360,9 +360,14 @@ const expiry = ({ counters }: Telemetry["Service"]): Families => [
     "Expired keys that this node has deleted as leader",
     () => counters.expiredKeys
   ),
+  gauge(
+    "sealog_expiry_oldest_due_seconds",
+    "How long the oldest key that awaits deletion is past its deadline. 0 if no key is due.",
+    () => counters.oldestDueMillis / 1_000
+  ),
   {
     name: "sealog_expiry_fault",
-    help: "1 if a clock or a setting disturbs the expiry of keys. The label gives the reason.",
+    help: "1 if a clock, a setting or a backlog disturbs the expiry of keys. The label gives the reason.",
     type: "gauge",
     series: stateSet("reason", ExpiryFault.reasons, () => counters.expiryFault)
   }

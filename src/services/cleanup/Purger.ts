@@ -12,7 +12,7 @@ export class Purger extends Context.Service<
   Purger,
   {
     /** Returns once the purge has begun. Any leader then continues it up to the stage `files`. */
-    readonly begin: (graceMillis: number) => Answer
+    readonly begin: (graceMillis: number, dueMillis?: number) => Answer
     /** Includes every step that was committed before the call. */
     readonly status: Answer
     /** Records that the closing check has passed. Does nothing if a newer purge has begun. */

@@ -1,6 +1,7 @@
 /** Knows the cluster's time, and which keys are past their deadlines. The leader deletes those (SPEC §28). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type { PurgeBacklog } from "../../domain/api/PurgeApi.ts"
 import { LeaderNotReady } from "../../domain/engine/Errors.ts"
 import type { MemberConnection } from "../front/MemberConnection.ts"
 
@@ -9,16 +10,30 @@ export class KeyExpiry extends Context.Service<
   {
     /** This node's own clock, in Unix milliseconds. */
     readonly ownMillis: () => number
-    /** The time on which a majority of the voters agrees, or `undefined` if it is not known now. */
-    readonly agreedMillis: () => number | undefined
+    /** The time from which a time to live counts, or the refusal if that time is not known now. */
+    readonly stampMillis: () => number | LeaderNotReady
     /** Whether any key of the applied state has a deadline. */
     readonly hasDeadlines: () => boolean
-    /** Whether any key of the applied state is overdue. */
-    readonly hasOverdue: () => boolean
-    /** Whether one of these keys is overdue. Usually no key is, and then `keys` is not even called. */
-    readonly meetsOverdue: (keys: () => ReadonlyArray<Uint8Array>) => boolean
-    /** Polls the voters' clocks whenever the time is needed. */
-    readonly pollClocks: Effect.Effect<never, never, MemberConnection>
+    /** The deadlines up to this time are overdue. Usually no key is, and then the result is `undefined`. */
+    readonly cutoffMillis: () => number | undefined
+    /**
+     * If some of these keys are overdue, begins their deletion and returns the refusal for the call. Usually
+     * no key is, and then `keys` is not even called.
+     */
+    readonly refusalOf: (keys: () => ReadonlyArray<Uint8Array>) => LeaderNotReady | undefined
+    /** Has the overdue keys among these deleted, and waits until this node has applied that. */
+    readonly clear: (keys: ReadonlyArray<Uint8Array>) => Effect.Effect<void, LeaderNotReady>
+    /** On the leader, tries once to delete the due keys among these. */
+    readonly expireForMember: (keys: ReadonlyArray<Uint8Array>) => Effect.Effect<void>
+    /**
+     * On the leader, waits briefly for the keys that were due at this time, which is now by default. Returns
+     * `undefined` if they are gone.
+     */
+    readonly backlogUntil: (
+      dueMillis: number | undefined
+    ) => Effect.Effect<PurgeBacklog | undefined, LeaderNotReady>
+    /** Polls the voters' clocks whenever the time is needed, and deletes the keys that calls wait for. */
+    readonly run: Effect.Effect<never, never, MemberConnection>
   }
 >()("sealog/KeyExpiry") {}
 

@@ -53,7 +53,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
     ],
     ...["EnableStorageEnvelope", "LeaderTransfer", "MemberAdd", "MemberInvite", "MemberPromote"],
     ...["MemberClock", "MemberRemove", "MemberRoom", "MemberStanding", "NodeReport", "RetireDek"],
-    ...["PurgeBegin", "PurgeFinish", "PurgeStatus"],
+    ...["MemberExpire", "PurgeBegin", "PurgeFinish", "PurgeStatus"],
     ...["CheckHealth", "CheckPage", "CheckScan", "CheckVerdict", "ClusterCheck"],
     ...["Rewrite", "RotateDek"],
     ...["SlotAdd", "SlotsRemove", "SnapshotProve", "UpgradeFinish", "WatchLimit"],

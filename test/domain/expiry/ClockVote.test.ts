@@ -4,16 +4,21 @@ import * as ClockVote from "../../../src/domain/expiry/ClockVote.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 it.each([
-  [[5], 1, 5],
+  [[5], 1, [5, 5]],
   [[5], 2, undefined],
   [[5], 3, undefined],
-  [[0, 2_000], 3, 0],
-  [[0, 2_001], 3, undefined],
-  [[0, 9_000, 18_000], 3, undefined],
-  [[0, 0, 9_000, 9_000], 4, undefined],
-  [[0, 10, 20], 3, 10]
-])("the readings %j of %i voters give %s", (readings, voterCount, expected) => {
-  expect(ClockVote.agreedOf(readings, voterCount)).toBe(expected)
+  [[0, 2_000], 3, [0, 0]],
+  [[0, 2_001], 3, [0, 2_001]],
+  [[0, 60_000], 3, [0, 60_000]],
+  [[0, 60_001], 3, undefined],
+  [[0, 9_000, 18_000], 3, [9_000, 18_000]],
+  [[0, 90_000, 180_000], 3, undefined],
+  [[0, 0, 9_000, 9_000], 4, [0, 9_000]],
+  [[0, 0, 90_000, 90_000], 4, undefined],
+  [[0, 10, 20], 3, [10, 10]]
+])("the readings %j of %i voters give %j", (readings, voterCount, expected) => {
+  const vote = ClockVote.of(readings, voterCount)
+  expect(vote && [vote.earliest, vote.latest]).toEqual(expected)
 })
 
 it("a minority of wrong clocks never moves the time", () => {
@@ -24,8 +29,9 @@ it("a minority of wrong clocks never moves the time", () => {
     const readings = Array.from({ length: voterCount }, (_, at) =>
       at < wrongCount ? below(10_000) - 5_000 : 0
     )
-    expect(ClockVote.agreedOf(readings, voterCount), `${readings}`).toBe(0)
-    const withSilence = ClockVote.agreedOf(readings.slice(0, -1), voterCount) ?? 0
-    expect(withSilence <= 0 && withSilence >= -ClockVote.toleranceMillis, `${readings}`).toBe(true)
+    expect(ClockVote.of(readings, voterCount), `${readings}`).toEqual({ earliest: 0, latest: 0 })
+    // With a silent voter, no key is deleted early, and no deadline is early by more than the tolerance.
+    const { earliest = 0, latest = 0 } = ClockVote.of(readings.slice(0, -1), voterCount) ?? {}
+    expect(earliest <= 0 && latest >= -ClockVote.toleranceMillis, `${readings}`).toBe(true)
   }
 })

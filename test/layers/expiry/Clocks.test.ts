@@ -1,36 +1,15 @@
 /** SPEC §28: what wrong clocks do to the keys of three members, and what they cannot do. */
 import { expect, it } from "@effect/vitest"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Command from "../../../src/domain/kv/Command.ts"
+import * as RetrySchedule from "../../../src/layers/client/RetrySchedule.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation, KvSpan } from "../../../src/layers/program/KvParts.ts"
 import { Purger } from "../../../src/services/cleanup/Purger.ts"
-import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
-import { elected, founders, inTime } from "../../support/FrontedCluster.ts"
+import { founders, inTime } from "../../support/FrontedCluster.ts"
 import { text } from "../../support/NodeCalls.ts"
-
-const day = 86_400_000
-const pass = (millis: number) => inTime(Effect.sleep(millis))
-
-const setUp = Effect.fnUntraced(function* (settings: { expiryKeysMax?: number } = {}) {
-  const offsets: Record<string, number> = {}
-  const clockOffsetOf = (name: string) => 100 * day + (offsets[name] ?? 0)
-  const fronted = yield* elected({ level: 12, clockOffsetOf, settings })
-  const { at, cluster } = fronted
-  return {
-    ...fronted,
-    offsets,
-    on: <A, E>(name: string, call: Effect.Effect<A, E, KvStore>) => inTime(at(name, call)),
-    holders: (key: string) =>
-      cluster.openNames.filter(
-        (name) => cluster.applier(name).lifetimeOf(text(key)).expiresAt !== undefined
-      ),
-    faultOf: (name: string) =>
-      Context.get(cluster.services(name), NodeStatus).read().expiryFault?.reason
-  }
-})
+import { day, pass, setUp } from "./ClockedCluster.ts"
 
 it.effect.each([
   ["leader", day],
@@ -107,7 +86,44 @@ it.effect("without an agreeing majority, nothing is deleted and no call sees an 
     ])
 
     offsets[leader] = 0
+    yield* pass(1_000)
     expect(yield* on(followers[0], Kv.getText("token"))).toBe("v")
+  })
+)
+
+it.effect.each([5_000, -5_000, 25_000])(
+  "with one member down, a clock that is off by %i ms only prolongs keys",
+  (offset) =>
+    Effect.gen(function* () {
+      const { crash, faultOf, followers, holders, leader, offsets, on } = yield* setUp()
+      offsets[followers[0]] = offset
+      yield* crash(followers[1])
+      yield* on(followers[0], Kv.put("token", "v", { ttl: 10_000 }))
+      yield* pass(9_500 + Math.abs(offset))
+      expect(yield* on(followers[0], Kv.getText("token"))).toBe("v")
+      expect([leader, followers[0]].map(faultOf)).toEqual(["noAgreement", "noAgreement"])
+      yield* pass(1_500)
+      expect(holders("token")).toEqual([])
+    })
+)
+
+it.effect("clocks that are too far apart are named at once, and are not retried for long", () =>
+  Effect.gen(function* () {
+    const { crash, followers, leader, offsets, on } = yield* setUp()
+    offsets[followers[0]] = 90_000
+    yield* crash(followers[1])
+    const put = Effect.flip(Kv.put("token", "v", { ttl: 10_000 }))
+    const refusal = yield* on(followers[0], Effect.timeout(put, 2_000))
+    for (const text of [`${leader}: 1970-`, `${followers[0]}: 1970-`, `${followers[1]}: no answer`])
+      expect(refusal.message).toContain(text)
+
+    let attemptCount = 0
+    const attempt = Effect.failSync(() => {
+      attemptCount += 1
+      return refusal
+    })
+    yield* inTime(Effect.flip(Effect.retry(attempt, yield* RetrySchedule.until(30_000))))
+    expect(attemptCount).toBe(5)
   })
 )
 

@@ -8,6 +8,7 @@ import * as References from "effect/References"
 import * as TestClock from "effect/testing/TestClock"
 import {
   KekProviderNone,
+  Kv,
   KvStore,
   LeaseId,
   Leases,
@@ -16,21 +17,29 @@ import {
   Sealog
 } from "../../../src/index.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { kek } from "../../support/MemoryNode.ts"
 
 const key = Buffer.from("key")
 const hourMillis = 3_600_000
 
 /** Runs a test on a node, and counts the timers that the node sets. */
-const onNode = <E>(test: (timerCount: () => number) => Effect.Effect<void, E, KvStore | Leases>) =>
+const onNode = <E>(
+  test: (timerCount: () => number) => Effect.Effect<void, E, KvStore | Leases>,
+  beginSealed = false
+) =>
   Clock.clockWith((clock) => {
     let count = 0
     const sleep: Clock.Clock["sleep"] = (duration) => {
       count += 1
       return clock.sleep(duration)
     }
-    const node = Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName: NodeName.make("n1") })
+    const node = Sealog.layerKvMemory({
+      disk: new MemoryDisk(),
+      nodeName: NodeName.make("n1"),
+      beginSealed
+    })
     const parts = Layer.merge(
-      KekProviderNone.layer,
+      beginSealed ? kek() : KekProviderNone.layer,
       Layer.succeed(Clock.Clock, { ...clock, sleep })
     )
     return Effect.provide(
@@ -59,6 +68,20 @@ describe("an idle node", () => {
         expect(timerCount()).toBeLessThan(2 * 24 * 60)
         expect(yield* store.put(key, key)).toMatchObject({ revision: 2 })
       })
+    )
+  )
+
+  it.effect("skips 90 days to the deadline of a key with a few timers a day", () =>
+    onNode(
+      Effect.fnUntraced(function* (timerCount) {
+        yield* Kv.put("token", "v", { ttl: "90 days" })
+        yield* TestClock.adjust(90 * 24 * hourMillis - 1)
+        expect(yield* Kv.getText("token")).toBe("v")
+        yield* TestClock.adjust("1 second")
+        expect(yield* Kv.getText("token")).toBeUndefined()
+        expect(timerCount()).toBeLessThan(90 * 20)
+      }),
+      true
     )
   )
 

@@ -40,6 +40,15 @@ export const put = Effect.fnUntraced(function* (parts: Parts, key: string, ttl?:
   parts.lifetimes.written({ key, revision }, startMillis, ttl)
 })
 
+/** Puts keys that are overdue already, so that the sweep reaches the callers' keys late. */
+export const addBacklog = ({ clocks }: Parts) => {
+  const expiresAt = Math.floor(clocks.trueMillis) - 60_000
+  const onSuccess = Array.from({ length: 60 }, (_, at) =>
+    KvOperation.put(`backlog${at}`, "value 3", { expiresAt })
+  )
+  return Effect.ignore(Kv.txn({ onSuccess }))
+}
+
 const call = Effect.fnUntraced(function* (parts: Parts, name: string, kind: Kind) {
   const { clocks, lifetimes, world } = parts
   const { below } = world.sim.numbers
@@ -52,21 +61,26 @@ const call = Effect.fnUntraced(function* (parts: Parts, name: string, kind: Kind
     world.findings.reach(stale ? `stale ${kind}` : kind)
     lifetimes.seen(version, { startMillis, judges, isStale: stale })
   }
+  const miss = (name: string) => stale || lifetimes.missed(name, startMillis)
   if (kind === "ttl") yield* put(parts, key, 1_000 + below(ttlMillisMax - 1_000))
   else if (kind === "put") yield* put(parts, key)
   else if (kind === "delete") yield* store.delete(Buffer.from(deletedKey))
   else if (kind === "range") {
-    const { entries } = yield* store.range({ span: KvSpan.all, limit: 20, stale })
+    const { entries } = yield* store.range({ span: KvSpan.prefix("k"), limit: 20, stale })
     for (const entry of entries) see(entry)
+    const found = entries.map((entry) => Buffer.from(entry.key).toString())
+    for (const other of keys) if (!found.includes(other)) miss(other)
   } else if (kind === "get" || kind === "framed") {
     const stored = yield* store.get(Buffer.from(key), { stale, withExpiry: kind === "get" })
     if (stored !== undefined) see({ ...stored, key })
+    else miss(key)
   } else {
     const ttl = world.pick([undefined, ttlMillisMax])
     const writes = kind === "txn" ? [KvOperation.put("other", "value 2", { ttl })] : []
     const onSuccess = [KvOperation.get(key), ...writes]
     const { results } = yield* Kv.txn({ compares: [KvCompare.exists(key)], onSuccess })
     if (results[0]?._tag === "Found") see({ ...results[0].found, key })
+    else miss(key)
   }
 })
 

@@ -9,6 +9,6 @@ it("keys expire on time under wrong clocks and other faults", async ({ onTestFin
   const findings = await findingsOf([6], [thread])
   expect(findings.flatMap((finding) => failureOf(finding, undefined, "expiry") ?? [])).toEqual([])
   expect(findings.flatMap(({ reached }) => reached)).toEqual(
-    expect.arrayContaining(["sweep", "rewrite", "rebuilt"])
+    expect.arrayContaining(["sweep", "absent beside a backlog", "rewrite", "rebuilt"])
   )
 })

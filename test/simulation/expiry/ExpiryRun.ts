@@ -84,6 +84,7 @@ const play = Effect.fnUntraced(function* (scene: Scene, clocks: WallClocks) {
   for (const episode of [...(yield* Random.shuffle(episodes)), allBack]) {
     // The rest also keeps one poll from seeing the wrong clocks of two episodes.
     yield* Effect.sleep(2_500)
+    yield* Effect.timeoutOption(Callers.addBacklog(parts), 500)
     const leader = world.cluster.leader() ?? members[0]!
     episode(clocks, [leader, ...members.filter((name) => name !== leader)], scene)
     const kind = world.pick(["crash", "pause", "isolation", "cut", "lateMessages"] as const)!

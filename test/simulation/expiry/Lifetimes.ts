@@ -27,6 +27,7 @@ export interface Call {
 interface Life extends Version {
   readonly key: string
   readonly expiresAt: number
+  readonly createRevision: number
 }
 
 const textOf = (key: Uint8Array | string): string => Buffer.from(key).toString()
@@ -34,8 +35,8 @@ const idOf = ({ key, revision }: Version): string => `${textOf(key)}@${revision}
 
 export const livesOn = (disk: SimulatedDisk): ReadonlyArray<Life> =>
   disk.tables.kv.range({}).map(({ key, value }) => {
-    const { expiresAt = never, revision } = Result.getOrThrow(Value.decode(value))
-    return { key: textOf(key), revision, expiresAt }
+    const { createRevision, expiresAt = never, revision } = Result.getOrThrow(Value.decode(value))
+    return { key: textOf(key), revision, expiresAt, createRevision }
   })
 
 export class Lifetimes {
@@ -44,6 +45,8 @@ export class Lifetimes {
   /** A version that its own entry replaces is never stored, so it is missing here. */
   private readonly deadlines = new Map<string, number>()
   private readonly ends = new Map<string, number>()
+  /** Since when each stored key has existed without a break. */
+  private readonly births = new Map<string, number>()
   private newest = { index: 0, lives: [] as ReadonlyArray<Life> }
 
   constructor(world: World, clocks: WallClocks) {
@@ -65,12 +68,12 @@ export class Lifetimes {
 
   /** Checks the deadline of an acknowledged put. */
   written(version: Version, startMillis: number, ttlMillis = never): void {
-    const { lagMillisMax, trueMillis } = this.clocks
+    const { lagMillisMax, spreadMillis, trueMillis } = this.clocks
     const expiresAt = this.deadlines.get(idOf(version))
     if (expiresAt === undefined) return
     const earliest = startMillis + ttlMillis - lagMillisMax
     this.world.findings.expect(
-      expiresAt >= earliest && expiresAt <= trueMillis + ttlMillis,
+      expiresAt >= earliest && expiresAt <= trueMillis + ttlMillis + spreadMillis.ahead,
       "deadline",
       () => `${idOf(version)} gets ${expiresAt - startMillis} ms instead of ${ttlMillis} ms`
     )
@@ -85,10 +88,22 @@ export class Lifetimes {
     if (judges.some((name) => this.clocks.wasBehind(name, startMillis))) return
     const lateMillis = startMillis - (this.deadlines.get(id) ?? never)
     findings.expect(
-      lateMillis < graceMillis + this.clocks.lagMillisMax,
+      lateMillis < graceMillis + this.clocks.lagMillisMax + this.clocks.spreadMillis.behind,
       "overdue",
       () => `a call at ${judges} sees ${id} ${lateMillis} ms after its deadline`
     )
+  }
+
+  /** Checks a key that a linearizable call has reported absent. */
+  missed(key: string, startMillis: number): void {
+    const { findings } = this.world
+    const isStored = (this.births.get(key) ?? never) < startMillis
+    findings.expect(!isStored, "hidden", () => `a call misses ${key}, which no entry has deleted`)
+    const { trueMillis } = this.clocks
+    const overdue = this.newest.lives.filter(
+      ({ expiresAt }) => expiresAt + graceMillis < trueMillis
+    )
+    if (overdue.length > 10) findings.reach("absent beside a backlog")
   }
 
   private checkIndex(disk: SimulatedDisk, lives: ReadonlyArray<Life>): void {
@@ -115,11 +130,13 @@ export class Lifetimes {
     }
     for (const life of before) {
       const next = after.find(({ key }) => key === life.key)
+      if (next?.createRevision !== life.createRevision) this.births.delete(life.key)
       if (next?.revision !== life.revision) this.ends.set(idOf(life), trueMillis)
       if (next !== undefined || life.key === deletedKey) continue
       const leftMillis = life.expiresAt - trueMillis
       findings.expect(leftMillis <= 0, "early", () => `${idOf(life)} had ${leftMillis} ms left`)
       findings.reach(-leftMillis < graceMillis ? "sweep" : "late sweep")
     }
+    for (const { key } of after) if (!this.births.has(key)) this.births.set(key, trueMillis)
   }
 }

@@ -31,8 +31,18 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     ],
     violation: /^I6:/
   },
+  hidesOverdueKey: {
+    edits: [
+      edit(
+        "layers/requests/KvReads",
+        "refusalOf(() => [key]) ??",
+        "(refusalOf(() => [key]) && KvFrame.encodeFound(undefined)) ??"
+      )
+    ],
+    violation: /^hidden:/
+  },
   noOverdueCheck: {
-    edits: [edit("layers/expiry/KeyExpiryLive", "wakeIf(isPossible &&", "wakeIf(false &&")],
+    edits: [edit("layers/expiry/KeyExpiryLive", "deadlines.keysMax > 0 &&", "false &&")],
     violation: /^overdue:/
   }
 }

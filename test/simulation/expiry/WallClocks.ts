@@ -5,10 +5,13 @@ const epochMillis = Date.UTC(2030, 0)
 /** The limits of SPEC §28: for the delay of an answer, and for the distance of clocks that agree. */
 const delayMillisMax = 1_000
 const toleranceMillis = 2_000
+const spreadMillisMax = 60_000
 
 export class WallClocks {
   /** How far the agreed time may be behind the true time, after the faults so far. */
   lagMillisMax: number = delayMillisMax
+  /** While a voter is silent, a wrong clock may prolong keys: by a later deadline, or by a later deletion. */
+  readonly spreadMillis = { ahead: 0, behind: 0 }
   private readonly world: World
   private readonly behindUntil = new Map<string, number>()
 
@@ -30,6 +33,8 @@ export class WallClocks {
     this.world.log(`clock: ${names} off by ${millis} ms`)
     for (const name of names)
       this.world.node(name).processor.wallOffsetMillis = epochMillis + millis
+    if (Math.abs(millis) <= spreadMillisMax && 2 * names.length < this.world.program.founders)
+      this.spreadMillis[millis > 0 ? "ahead" : "behind"] = Math.abs(millis)
     if (millis >= 0) return
     for (const name of names) this.behindUntil.set(name, Number.POSITIVE_INFINITY)
     const canWin = -millis <= toleranceMillis || 2 * names.length > this.world.program.founders

@@ -1,0 +1,64 @@
+/**
+ * Has the overdue keys of one span deleted, in full entries, so that a range can be read (SPEC §28).
+ *
+ * The work holds no lock and no memory of an answer. It reads each row of the span at most once.
+ * Proof: `test/layers/expiry/DueKeys.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import { plainBytesOf } from "../../domain/apply/SealedValueStore.ts"
+import { unlessDamaged } from "../../domain/integrity/StateScan.ts"
+import * as Value from "../../domain/kv/Value.ts"
+import * as Limits from "../../domain/Limits.ts"
+import type { RangeQuery } from "../../domain/machine/ValueStore.ts"
+import { behind, type Row } from "../../domain/state/StateTransaction.ts"
+import { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import type { SharedTimeSlice } from "../runtime/SharedTimeSlice.ts"
+import type * as ReplicaLive from "./ReplicaLive.ts"
+
+/** The limits of one read. The range itself reports a damaged row. */
+const page = { limit: 256, bytesMax: Limits.mebibyte, isTolerant: true } as const
+
+export const isOverdue = (lifetime: Value.Lifetime | undefined, cutoffMillis: number): boolean =>
+  (lifetime?.expiresAt ?? Number.POSITIVE_INFINITY) <= cutoffMillis
+
+/** Builds a function that clears a span, until it has passed as many other rows as the query allows. */
+export const make = Effect.fnUntraced(function* (
+  view: Effect.Success<typeof ReplicaLive.make>["view"],
+  thread: SharedTimeSlice
+) {
+  const { clear } = yield* KeyExpiry
+  const store = yield* StateStore
+  const rowsFrom = (from: Uint8Array, until: Uint8Array | undefined) =>
+    thread.run(() =>
+      view(() => unlessDamaged(() => store.reader.range("kv", { ...page, from, until })) ?? [])
+    )
+  return Effect.fnUntraced(
+    function* ({ bytesMax, from: first, limit, until }: RangeQuery, cutoffMillis: number) {
+      const overdue: Array<Uint8Array> = []
+      const kept = { count: 0, bytes: 0 }
+      const hasRoom = (): boolean => kept.count < limit && kept.bytes <= bytesMax
+      const visit = ({ key, value }: Row): boolean => {
+        const header = Result.getOrUndefined(Value.decode(value))
+        if (isOverdue(header, cutoffMillis)) overdue.push(key)
+        else if (header !== undefined) {
+          kept.count += 1
+          kept.bytes += key.length + plainBytesOf(header)
+        }
+        return hasRoom()
+      }
+      for (let from = first; ; ) {
+        const rows = yield* rowsFrom(from, until)
+        const last = rows.every(visit) ? rows.at(-1) : undefined
+        // A damaged key can lead back below the start.
+        if (last === undefined || Buffer.compare(last.key, from) < 0) break
+        from = behind(last.key)
+        if (overdue.length >= Limits.expiryKeysMax)
+          yield* clear(overdue.splice(0, Limits.expiryKeysMax))
+      }
+      yield* clear(overdue)
+    },
+    Effect.catchTag("Malformed", Effect.die)
+  )
+})

@@ -1,0 +1,123 @@
+/**
+ * Decides whether a write may be proposed, and gives its keys their deadlines (SPEC §7, §28).
+ *
+ * Proof: `test/layers/requests/KvStore.test.ts`, `test/layers/expiry/DueKeys.test.ts`.
+ */
+
+import * as Effect from "effect/Effect"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import type * as KvFrame from "../../domain/api/KvFrame.ts"
+import type { SpaceLow } from "../../domain/engine/Errors.ts"
+import * as Expiry from "../../domain/expiry/Expiry.ts"
+import * as Command from "../../domain/kv/Command.ts"
+import * as KvResult from "../../domain/kv/Result.ts"
+import * as Level from "../../domain/level/Level.ts"
+import { keyText } from "../../domain/state/Changes.ts"
+import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { type ProposeRejection, RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import type { ExpiryFailure } from "../../services/requests/KvStore.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as StoreQuota from "./StoreQuota.ts"
+
+/** Builds the step in which the leader turns each time to live into a deadline (SPEC §28). */
+const makeWithDeadlines = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const engine = yield* RaftEngine
+  const { stampMillis } = yield* KeyExpiry
+  const { counters } = yield* Telemetry
+  return (write: KvFrame.Write): Admission => {
+    const { command: txn, session } = write
+    if (txn._tag !== "Txn" || !Expiry.isIn(txn)) return write
+    const intake = engine.intake()
+    if (intake._tag === "Shut") return intake.reason
+    if (applied.members.level < Level.expiry) return new UpgradeUnfinished({ expiry: "level" })
+    const nowMillis = stampMillis()
+    if (typeof nowMillis !== "number") return nowMillis
+    const refusal = Expiry.refusalIn(txn, nowMillis)
+    if (refusal !== undefined) return refusal
+    counters.expiringPuts += Expiry.listIn(txn).length
+    const command = Expiry.resolve(txn, nowMillis)
+    return { command, content: Command.encode(command), session }
+  }
+})
+
+/** Builds the check that holds back a write whose result would show an overdue key (SPEC §28). */
+const makeHoldOf = Effect.gen(function* () {
+  const engine = yield* RaftEngine
+  const mark = yield* DamageMark
+  const { cutoffMillis, refusalOf } = yield* KeyExpiry
+  return (command: KvFrame.Write["command"]): ProposeRejection | undefined => {
+    if (command._tag === "Put") return undefined
+    // The sweep cannot find a key whose row in the index is damaged, so a delete must pass.
+    if (command._tag === "Delete" && mark.current() !== undefined) return undefined
+    const intake = engine.intake()
+    if (intake._tag === "Open") return refusalOf(() => Expiry.keysSeenBy(command))
+    if (intake.reason._tag === "NodeStopped") return undefined
+    // This node might become a ready leader before it queues the write.
+    return cutoffMillis() === undefined ? undefined : intake.reason
+  }
+})
+
+/** The write to propose, or else the result or the failure that the caller gets without a proposal. */
+export type Admission = KvFrame.Write | Uint8Array | ProposeRejection | SpaceLow | ExpiryFailure
+
+export const isAdmitted = (admission: Admission): admission is KvFrame.Write =>
+  "content" in admission
+
+/** Builds the step that every write passes before it is proposed. Each write is admitted or refused alone. */
+export const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const inQuota = yield* StoreQuota.make
+  const holdOf = yield* makeHoldOf
+  const withDeadlines = yield* makeWithDeadlines
+  /**
+   * Returns `LeaseUnknown` if a command uses a lease before the cluster's level supports leases. Such a
+   * command must not be proposed, because it would halt a member that runs an earlier release.
+   */
+  const missingLeaseIn = (command: Command.Command) => {
+    const leaseId =
+      applied.members.level < Level.watchesAndLeases ? Command.leaseOf(command) : undefined
+    return leaseId && KvResult.encode({ _tag: "LeaseUnknown", leaseId })
+  }
+  return <A, E>(
+    writes: ReadonlyArray<KvFrame.Write>,
+    propose: (admissions: ReadonlyArray<Admission>) => Effect.Effect<A, E>
+  ): Effect.Effect<A, E> =>
+    inQuota(writes, (overQuota) =>
+      propose(
+        inKeyOrder(
+          writes,
+          writes.map(
+            (write, at) =>
+              missingLeaseIn(write.command) ??
+              overQuota[at] ??
+              holdOf(write.command) ??
+              withDeadlines(write)
+          )
+        )
+      )
+    )
+})
+
+/** A write that waits for an expiry takes the later writes of its keys along, to keep their order. */
+function inKeyOrder(
+  writes: ReadonlyArray<KvFrame.Write>,
+  admissions: ReadonlyArray<Admission>
+): ReadonlyArray<Admission> {
+  if (!admissions.some(isHeld)) return admissions
+  const holds = new Map<string, Admission>()
+  return admissions.map((own, at) => {
+    const keys = Expiry.partsOf(writes[at]!.command).map(({ key }) => keyText(key))
+    const admission = isAdmitted(own)
+      ? (keys.map((key) => holds.get(key)).find(isHeld) ?? own)
+      : own
+    if (isHeld(admission)) for (const key of keys) holds.set(key, admission)
+    return admission
+  })
+}
+
+const isHeld = (admission: Admission | undefined): boolean =>
+  FailureMeaning.isOfExpiry(admission) && !FailureMeaning.needsClocks(admission)
