@@ -1,4 +1,4 @@
-/** Data moves between version 1.1.0 and this release in both directions: as an export, a backup or a directory. */
+/** Exports, backups and directories of this release go back to version 1.1.0. */
 import { join } from "node:path"
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -3,7 +3,7 @@ import { afterAll, expect, it } from "vitest"
 import * as Search from "../Search.ts"
 import { failureOf, type Mode, plantedIn, threadOf } from "./OperatorCampaign.ts"
 
-/** Each bug must cause its violation in some run, and that run must not show the violation without the bug. */
+/** Each bug must cause its violation in some run, and that run must not show it without the bug. */
 export function plantedSuite(mode: Mode, programs: Omit<Search.Programs, "seed">): void {
   const sound = threadOf(undefined, mode)
   afterAll(() => sound.end())
