@@ -151,7 +151,7 @@ export interface Client extends AsyncDisposable {
   readonly status: (options?: CallOptions) => Promise<NodeStatus>
   /**
    * Closes the client, and rejects its pending calls. First aborts the functions that hold a lock, and waits
-   * for them for 10 seconds, or for `deadline` if that is shorter. A function that takes longer keeps its lock.
+   * for them for 10 seconds, or for `deadline` if that is shorter. A slower function keeps its lock.
    */
   readonly close: () => Promise<void>
 }

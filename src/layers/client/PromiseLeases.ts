@@ -56,7 +56,8 @@ export function make(
     const abort = Effect.sync(() => controller.abort())
     yield* Effect.forkIn(Effect.andThen(lost, abort), scope)
     yield* Scope.addFinalizer(scope, abort)
-    const close = () => Effect.runPromise(Scope.close(scope, Exit.void))
+    const close = () =>
+      scope.state._tag === "Closed" ? Promise.resolve() : run(Scope.close(scope, Exit.void))
     return { leaseId, signal: controller.signal, close, [Symbol.asyncDispose]: close }
   })
   return {
