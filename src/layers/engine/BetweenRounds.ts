@@ -2,7 +2,7 @@
  * Queues work that must not run while the engine writes the log or applies entries. The engine runs the work
  * between rounds.
  *
- * The work starts by the next tick at the latest. The caller always gets an answer. If the work fails, the
+ * The work starts when the current round ends. The caller always gets an answer. If the work fails, the
  * engine stops, and the answer is `NodeStopped`.
  * Proof: `test/layers/engine/BetweenRounds.test.ts`.
  */
@@ -18,7 +18,7 @@ interface Moment {
 
 /** The queue of work to run between rounds. Each engine has one mutable instance. */
 export class BetweenRounds {
-  /** Wakes the engine's timer, which may be paused. */
+  /** Wakes the engine, which may be waiting for an input. */
   onAsked: () => void = () => {}
   private waiting: ReadonlyArray<Moment> = []
   private stopped: NodeStopped | undefined = undefined

@@ -117,6 +117,8 @@ export class Driver {
     switch (input._tag) {
       case "Tick":
         return this.tick()
+      case "Wake":
+        return
       case "Receive":
         return this.received.step(input.message)
       case "Unreachable":

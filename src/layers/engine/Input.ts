@@ -29,6 +29,8 @@ export type TransferResume = Resume<void, TransferFailure>
 
 export type Input =
   | { readonly _tag: "Tick" }
+  /** Only starts a round. */
+  | { readonly _tag: "Wake" }
   | { readonly _tag: "Receive"; readonly message: Message }
   | { readonly _tag: "Unreachable"; readonly peer: MemberId }
   | {

@@ -157,9 +157,10 @@ const startLoop = Effect.fnUntraced(function* (
 ) {
   const { driver, inbox, moments, raft } = parts
   const leadsAlone = () => driver.leadership.isReady && raft.status().progress.size === 1
-  const needsTicks = () => moments.isAsked || driver.reads.count > 0 || !leadsAlone()
+  const needsTicks = () => driver.reads.count > 0 || !leadsAlone()
   const ticks = yield* Ticks.make(inbox, needsTicks)
-  moments.onAsked = ticks.wake
+  // A full inbox drops this input, but starts a round anyway.
+  moments.onAsked = () => Queue.offerUnsafe(inbox, { _tag: "Wake" })
   const { appliedBeyond, notify } = yield* makeProgress
   const round = Effect.map(yield* makeRound({ ...parts, held: ticks.held }), () => {
     ticks.wake()
