@@ -6,6 +6,7 @@
  * Proof: `test/layers/operations/Purge.test.ts`, `test/simulation/operators/`.
  */
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { PurgeStatus, PurgeWork } from "../../domain/api/PurgeApi.ts"
@@ -26,11 +27,11 @@ import { awaitsSweep, KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
+import * as BackgroundPace from "../runtime/BackgroundPace.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
-/** The pause between two steps, which leaves time for the requests of users. */
-const pauseMillis = 10
 const checkIntervalMillis = 1_000
 
 interface Notes {
@@ -52,6 +53,8 @@ const make = Effect.gen(function* () {
   const nowMillis = yield* MonotonicClock.now
   const { newestWrites, requireSoundHistory } = yield* makeReads
   const usesDatabase = Option.isSome(yield* Effect.serviceOption(SharedLead))
+  const { beginStep } = yield* BackgroundPace.make
+  const startSignal = Latch.makeUnsafe(false)
   let latestNotes: Notes | undefined
   let obstacle: string | undefined
 
@@ -97,13 +100,29 @@ const make = Effect.gen(function* () {
     } else return false
     return true
   })
+  /** Waits until there may be a step to take. */
+  const awaitWork = Effect.suspend(() => {
+    const { position, purge } = applied
+    const interval = Effect.sleep(checkIntervalMillis)
+    // Only an entry can begin a purge.
+    if (purge?.endedIndex !== 0)
+      return Effect.andThen(engine.appliedBeyond(position.index), interval)
+    const intake = engine.intake()
+    if (intake._tag === "Shut" || obstacle !== undefined) return interval
+    const { activity } = workOf(purge, intake.term)
+    if (activity === "rewrite") return engine.appliedBeyond(position.index)
+    const leftMillis = (notesOf(purge, intake.term)?.dueMillis ?? 0) - nowMillis()
+    return activity === "grace" && leftMillis > 0
+      ? Effect.sleep(Math.min(Math.ceil(leftMillis), checkIntervalMillis))
+      : Effect.yieldNow
+  })
   const round = Effect.gen(function* () {
+    startSignal.closeUnsafe()
+    const rest = beginStep()
     const outcome = yield* Effect.result(step)
     obstacle = outcome._tag === "Failure" ? outcome.failure.message : undefined
-    if (outcome._tag === "Success" && outcome.success) return yield* Effect.sleep(pauseMillis)
-    // Only an entry can begin a purge.
-    if (applied.purge?.endedIndex !== 0) yield* engine.appliedBeyond(applied.position.index)
-    yield* Effect.sleep(checkIntervalMillis)
+    if (outcome._tag === "Success" && outcome.success) return yield* rest()
+    yield* Effect.raceFirst(startSignal.await, awaitWork)
   })
   yield* Effect.forkScoped(Effect.forever(round))
 
@@ -125,6 +144,7 @@ const make = Effect.gen(function* () {
     const backlog = command._tag === "BeginPurge" ? yield* backlogUntil(dueMillis) : undefined
     if (backlog !== undefined) return dueMillis === undefined ? yield* awaitsSweep : { backlog }
     yield* coordinator.purge(command, { term })
+    startSignal.openUnsafe()
     return statusIn(term)
   })
   return Purger.of({
@@ -156,7 +176,7 @@ const makeReads = Effect.gen(function* () {
         writes.push(...page.flatMap(({ sessionId }) => applied.newestWrite(sessionId) ?? []))
         return page.at(-1)?.sessionId
       })
-      yield* Effect.sleep(pauseMillis)
+      yield* Effect.yieldNow
     } while (after !== undefined)
     return writes
   })
@@ -167,5 +187,5 @@ const makeReads = Effect.gen(function* () {
 export const layer: Layer.Layer<
   Purger,
   never,
-  AppliedState | Boot | Coordinator | DamageMark | KeyExpiry | RaftEngine | StateStore
+  AppliedState | Boot | Coordinator | DamageMark | KeyExpiry | RaftEngine | StateStore | Telemetry
 > = Layer.effect(Purger, make)

@@ -11,6 +11,8 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
+import { AppliedState, type JobCondition } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as Handlers from "../rpc/Handlers.ts"
@@ -29,32 +31,41 @@ export class OwnNode extends Context.Service<
     readonly connect: Effect.Effect<Rpc, NodeStopped, Scope.Scope>
     /** Returns once the node has applied everything that was committed before the call. */
     readonly caughtUp: Replica["Service"]["caughtUp"]
+    /** Returns once the node's state meets the condition. The caller must bound the wait. */
+    readonly until?: (isMet: JobCondition) => Effect.Effect<void>
   }
 >()("sealog/OwnNode") {}
 
 /** Builds the handlers only for a connection, so a node that runs no procedure does not pay for them. */
-export const layer: Layer.Layer<OwnNode, never, Handlers.Services> = Layer.effect(
-  OwnNode,
-  Effect.gen(function* () {
-    const nodeScope = yield* Effect.scope
-    const telemetry = yield* Telemetry
-    // The log names the remote callers of administration. The program's own calls of a service are not in it.
-    const services = Context.add(yield* Effect.context<Handlers.Services>(), Telemetry, {
-      ...telemetry,
-      report: (event) => (event._tag === "Administered" ? undefined : telemetry.report(event))
+export const layer: Layer.Layer<OwnNode, never, AppliedState | Handlers.Services | RaftEngine> =
+  Layer.effect(
+    OwnNode,
+    Effect.gen(function* () {
+      const nodeScope = yield* Effect.scope
+      const telemetry = yield* Telemetry
+      // The log names the remote callers of administration. The program's own calls of a service are not
+      // in it.
+      const services = Context.add(yield* Effect.context<Handlers.Services>(), Telemetry, {
+        ...telemetry,
+        report: (event) => (event._tag === "Administered" ? undefined : telemetry.report(event))
+      })
+      const { caughtUp } = yield* Replica
+      const connect = Effect.gen(function* () {
+        if (nodeScope.state._tag === "Closed")
+          return yield* new NodeStopped({ reason: "it was closed" })
+        const scope = yield* Effect.acquireRelease(Scope.fork(nodeScope), (scope) =>
+          Scope.close(scope, Exit.void)
+        )
+        return yield* Handlers.clientInProcess("client").pipe(
+          Scope.provide(scope),
+          Effect.provideContext(services)
+        )
+      })
+      const applied = yield* AppliedState
+      const { appliedBeyond } = yield* RaftEngine
+      const until = Effect.fnUntraced(function* (isMet: JobCondition) {
+        while (!isMet(applied)) yield* appliedBeyond(applied.position.index)
+      })
+      return OwnNode.of({ caughtUp, connect, until })
     })
-    const { caughtUp } = yield* Replica
-    const connect = Effect.gen(function* () {
-      if (nodeScope.state._tag === "Closed")
-        return yield* new NodeStopped({ reason: "it was closed" })
-      const scope = yield* Effect.acquireRelease(Scope.fork(nodeScope), (scope) =>
-        Scope.close(scope, Exit.void)
-      )
-      return yield* Handlers.clientInProcess("client").pipe(
-        Scope.provide(scope),
-        Effect.provideContext(services)
-      )
-    })
-    return OwnNode.of({ caughtUp, connect })
-  })
-)
+  )

@@ -45,7 +45,7 @@ const connect = Effect.fnUntraced(function* (level: number, options: RequiredLev
       ),
     endpoint: () => undefined
   })
-  const client: Client = { ...calls, deadlineMillis }
+  const client: Client = { ...calls, deadlineMillis, ...(node.until && { until: node.until }) }
   yield* untilKnown(client, node.caughtUp)
   yield* RequiredLevel.reach(client, level, options)
   return client

@@ -1,12 +1,23 @@
 /** The client through which procedures send requests. Both the command line and the library use it. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import type { JobCondition } from "../../services/engine/AppliedState.ts"
 import { ClientTransport } from "../client/ClientTransport.ts"
 import * as Idempotent from "../client/Idempotent.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 
 /** A client with a retry deadline. `deadlineMillis` applies to each request, not to the whole procedure. */
-export type Client = RpcClientSocket.Client & Idempotent.Options
+export type Client = RpcClientSocket.Client &
+  Idempotent.Options & {
+    /** Waits until the node's state meets a condition. Only a node in this process can offer that. */
+    readonly until?: (isMet: JobCondition) => Effect.Effect<void>
+  }
+
+/** Pauses between two reports of progress. On a node in this process, the pause ends as soon as `isOver`. */
+export const pause = (client: Client, millis: number, isOver: JobCondition): Effect.Effect<void> =>
+  client.until === undefined
+    ? Effect.sleep(millis)
+    : Effect.raceFirst(client.until(isOver), Effect.sleep(millis))
 
 /** Retries an idempotent request until its outcome is known or the client's deadline has passed. */
 export const untilKnown = <A, E extends { readonly _tag: string }>(

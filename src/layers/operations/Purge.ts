@@ -18,7 +18,7 @@ import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as Procedure from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
+import { type Client, pause, untilKnown } from "./ProcedureClient.ts"
 import * as PurgeCheck from "./PurgeCheck.ts"
 import * as RollingScrub from "./RollingScrub.ts"
 
@@ -193,7 +193,7 @@ const awaitCopies = Effect.fnUntraced(function* (client: Client, report: Procedu
       return yield* new PurgeIncomplete({ problems: [obstacle ?? stall] })
     }
     yield* report({ _tag: "PurgeProgress", ...work })
-    yield* Effect.sleep(pollMillis)
+    yield* pause(client, pollMillis, (state) => (state.purge?.endedIndex ?? 0) > purge.begunIndex)
   }
 })
 

@@ -13,7 +13,7 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as Idempotent from "../client/Idempotent.ts"
 import type * as Procedure from "./Procedure.ts"
-import type { Client } from "./ProcedureClient.ts"
+import { type Client, pause } from "./ProcedureClient.ts"
 
 /** A progress event with the status of a running rewrite. It is emitted about once a second. */
 export type Progress = {
@@ -74,7 +74,7 @@ export const run = Effect.fnUntraced(function* (
     const status = yield* statusSince(client, begunIndex)
     if (status.endedIndex !== 0) return yield* Effect.as(requireUndamaged(client, status), status)
     yield* report({ _tag: "RewriteProgress", status })
-    yield* Effect.sleep(pollMillis)
+    yield* pause(client, pollMillis, ({ resealing }) => resealing?.endedIndex !== 0)
   }
 })
 

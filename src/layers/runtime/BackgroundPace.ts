@@ -1,5 +1,5 @@
 /**
- * Paces a job that the leader proposes step by step: the rewrite, and the sweep of expired keys (SPEC §18).
+ * Paces a job that the leader proposes step by step: a rewrite, a purge, or a sweep of keys (SPEC §18).
  *
  * After a step, the job rests twice as long as the step took for each request of a client since the step
  * before. So it never sleeps on an idle cluster, and takes a tenth of a busy leader's time.

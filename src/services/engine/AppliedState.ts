@@ -32,3 +32,6 @@ export class AppliedState extends Context.Service<
     | "tryApply"
   >
 >()("sealog/AppliedState") {}
+
+/** A condition on the progress of the jobs that the leader runs in the background. */
+export type JobCondition = (state: Pick<AppliedState["Service"], "purge" | "resealing">) => boolean
