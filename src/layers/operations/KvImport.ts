@@ -10,6 +10,7 @@
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import type { TextUnreadable } from "../../domain/bytes/Errors.ts"
@@ -65,11 +66,6 @@ export type Imported = {
 
 /** A file format of keys and values. */
 export interface Format {
-  /**
-   * True if the keys are sorted and unique. The order of the writes then does not matter, so batches can be
-   * written concurrently.
-   */
-  readonly isAscending: boolean
   /** Creates the reader for one pass over the input. */
   readonly reader: () => {
     readonly push: (piece: Uint8Array) => Entries
@@ -90,7 +86,6 @@ type Entries = Result.Result<
 
 /** The format of `kv export`. */
 export const exported: Format = {
-  isAscending: true,
   reader: () => {
     const reader = new ExportReader()
     let lastRevision: Revision | undefined
@@ -118,14 +113,13 @@ export const exported: Format = {
 }
 
 /** The JSON lines format. The keys can be in any order. If a key is repeated, its last value wins. */
-export const ownLines: Format = { isAscending: false, reader: () => new KeyValueReader() }
+export const ownLines: Format = { reader: () => new KeyValueReader() }
 
 /**
  * The CSV format. The first row is a header, and the keys can be in any order. If a key is repeated, its last
  * value wins.
  */
 const csv = (options: KeyValueCsv.Options): Format => ({
-  isAscending: false,
   reader: () => new KeyValueCsv.KeyValueCsvReader(options)
 })
 
@@ -161,10 +155,10 @@ export const formatOf = (
     export: exported,
     jsonl: ownLines,
     csv: csv(options),
-    etcd: { isAscending: false, reader: ForeignFormats.etcd },
-    consul: { isAscending: false, reader: ForeignFormats.consul },
-    vault: { isAscending: false, reader: () => ForeignFormats.vault(prefix) },
-    env: { isAscending: false, reader: () => ForeignFormats.env(prefix) }
+    etcd: { reader: ForeignFormats.etcd },
+    consul: { reader: ForeignFormats.consul },
+    vault: { reader: () => ForeignFormats.vault(prefix) },
+    env: { reader: () => ForeignFormats.env(prefix) }
   })[name]
 
 export const readFailure = (from: string) => (cause: Error) =>
@@ -249,7 +243,7 @@ const importAll = (
         }
       )
     }
-    const concurrency = format.isAscending ? batchesInFlightMax : 1
+    const inOrder = makeInOrder()
     const reader = format.reader()
     return entriesOf(source, reader).pipe(
       Stream.map((entries) => batches.add(entries)),
@@ -257,10 +251,11 @@ const importAll = (
       Stream.flattenIterable,
       Stream.mapEffect((batch, at) =>
         at === 0 && (hasDeadlines ?? reader.hasDeadlines?.())
-          ? Effect.as(requireExpiry(target, batch[0]!), batch)
+          ? Effect.as(requireExpiry(target, batch.entries[0]!), batch)
           : Effect.succeed(batch)
       ),
-      Stream.mapEffect(write, { concurrency, unordered: format.isAscending }),
+      Stream.map((batch) => inOrder(batch.keys, () => write(batch.entries))),
+      Stream.mapEffect((writing) => writing, { concurrency: batchesInFlightMax, unordered: true }),
       Stream.runDrain,
       Effect.mapError((cause) => new ImportStopped({ count, cause })),
       Effect.flatMap(() => raiseAbove(target, reader.lastRevision?.())),
@@ -296,6 +291,32 @@ function raiseAbove(
   })
 }
 
+interface Batch {
+  readonly entries: ReadonlyArray<ExportedEntry>
+  readonly keys: ReadonlySet<string>
+}
+
+type InOrder = (
+  keys: Batch["keys"],
+  write: () => Effect.Effect<void, Error>
+) => Effect.Effect<void, Error>
+
+/** Lets a write start only after all earlier writes of its keys have succeeded. A failure ends the import. */
+function makeInOrder(): InOrder {
+  const lastWrites = new Map<string, Latch.Latch>()
+  return (keys, write) => {
+    const done = Latch.makeUnsafe(false)
+    const earlier = new Set([...keys].flatMap((key) => lastWrites.get(key) ?? []))
+    for (const key of keys) lastWrites.set(key, done)
+    return Effect.gen(function* () {
+      for (const latch of earlier) yield* latch.await
+      yield* write()
+      for (const key of keys) if (lastWrites.get(key) === done) lastWrites.delete(key)
+      yield* done.open
+    })
+  }
+}
+
 /**
  * Groups key-value pairs into transactions. Each transaction stays within the size limits and never repeats a
  * key.
@@ -306,8 +327,8 @@ class Batches {
   private bytes = 0
 
   /** Adds the entries, and returns any batches that are now full. */
-  add(entries: ReadonlyArray<ExportedEntry>): ReadonlyArray<ReadonlyArray<ExportedEntry>> {
-    const full: Array<ReadonlyArray<ExportedEntry>> = []
+  add(entries: ReadonlyArray<ExportedEntry>): ReadonlyArray<Batch> {
+    const full: Array<Batch> = []
     for (const entry of entries) {
       const bytes = entry.key.length + entry.value.length
       const key = Buffer.from(entry.key).toString("latin1")
@@ -324,11 +345,11 @@ class Batches {
   }
 
   /** Ends the current batch and returns it in an array. The array is empty if the batch has no entries. */
-  rest(): ReadonlyArray<ReadonlyArray<ExportedEntry>> {
-    const { batch } = this
+  rest(): ReadonlyArray<Batch> {
+    const { batch, keys } = this
     this.batch = []
     this.keys = new Set()
     this.bytes = 0
-    return batch.length === 0 ? [] : [batch]
+    return batch.length === 0 ? [] : [{ entries: batch, keys }]
   }
 }

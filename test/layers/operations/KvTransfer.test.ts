@@ -180,29 +180,34 @@ describe("an import (SPEC §2)", () => {
 const ownLine = (key: string, value: string) => JSON.stringify({ key, value })
 
 describe("an import of one's own lines (SPEC §2)", () => {
-  it.live(
-    "writes them one transaction after the other, so that the last value of a key counts",
-    () =>
-      Effect.gen(function* () {
-        const path = join(yield* temporaryDirectory, "lines")
-        const keys = Array.from({ length: 1_000 }, (_, at) => `k${(at * 7) % 300}`)
-        writeFileSync(path, keys.map((key, at) => ownLine(key, `${at}`)).join("\n"))
-        const { done, inFlightMax, target } = writing(1_000)
-        const imported = yield* importFile(target, path, KvImport.ownLines)
-        assert.deepStrictEqual(imported, { count: 1_000, revision: revision(done.length) })
-        const left = new Map<string, string>()
-        for (const { onSuccess } of done) {
-          const puts = onSuccess.flatMap((operation) =>
-            operation._tag === "Put" ? [operation] : []
-          )
-          assert.strictEqual(new Set(puts.map(({ key }) => `${key}`)).size, puts.length)
-          for (const { key, value } of puts) {
-            left.set(Buffer.from(key).toString(), Buffer.from(value).toString())
-          }
+  it.live("writes a few transactions at a time, and the last value of a key counts", () =>
+    Effect.gen(function* () {
+      const path = join(yield* temporaryDirectory, "lines")
+      const keys = Array.from({ length: 1_000 }, (_, at) => `k${(at * 7) % 300}`)
+      writeFileSync(path, keys.map((key, at) => ownLine(key, `${at}`)).join("\n"))
+      const { done, target } = writing(1_000)
+      // An earlier transaction takes longer, so a later transaction overtakes it unless it waits.
+      let [turnCount, inFlight, inFlightMax] = [100, 0, 0]
+      const txn: KvImport.Target["txn"] = Effect.fnUntraced(function* (options) {
+        inFlightMax = Math.max(inFlightMax, ++inFlight)
+        turnCount -= 10
+        yield* Effect.replicateEffect(Effect.yieldNow, turnCount)
+        inFlight -= 1
+        return yield* target.txn(options)
+      })
+      const imported = yield* importFile({ txn }, path, KvImport.ownLines)
+      assert.deepStrictEqual(imported, { count: 1_000, revision: revision(done.length) })
+      const left = new Map<string, string>()
+      for (const { onSuccess } of done) {
+        const puts = onSuccess.flatMap((operation) => (operation._tag === "Put" ? [operation] : []))
+        assert.strictEqual(new Set(puts.map(({ key }) => `${key}`)).size, puts.length)
+        for (const { key, value } of puts) {
+          left.set(Buffer.from(key).toString(), Buffer.from(value).toString())
         }
-        assert.deepStrictEqual(left, new Map(keys.map((key, at) => [key, `${at}`])))
-        assert.strictEqual(inFlightMax(), 1)
-      }).pipe(Effect.provide(NodeServices.layer))
+      }
+      assert.deepStrictEqual(left, new Map(keys.map((key, at) => [key, `${at}`])))
+      assert.isAbove(inFlightMax, 1)
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.live("of a file of which one line is wrong writes nothing, and names the line", () =>
