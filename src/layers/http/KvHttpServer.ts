@@ -117,6 +117,9 @@ const mayAsk = ({ mayWrite }: Tokens.Token, endpoint: string): boolean =>
 const noToken = (message: string) =>
   Effect.fail(new KvHttpApi.NoToken({ error: "NoToken", message }))
 
+/** Every request with a token meets this failure first, and a new error would record a stack. */
+const noTicket = noToken("the ticket is not valid")
+
 const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
   Layer.effect(
     KvHttpApi.Caller,
@@ -126,7 +129,7 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
         ticket: (handler, { credential, endpoint }) => {
           const isWatch = endpoint.identifier === "watch"
           const rights = isWatch ? tickets.find(Redacted.value(credential)) : undefined
-          if (rights === undefined) return noToken("the ticket is not valid")
+          if (rights === undefined) return noTicket
           return handleAs(rights, ticketSharesOf(rights), handler)
         },
         // The middleware tries the ticket first and the token second. If both are rejected, the caller gets
