@@ -13,6 +13,7 @@ const write = { command, content: Command.encode(command), session: undefined }
 const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
   { _tag: "Writes", id: 1, writes: [write] },
   { _tag: "Gets", id: 2, keys: [key, key], stale: false },
+  { _tag: "Gets", id: 2, keys: [key], stale: true, withExpiry: true },
   { _tag: "Cancellation", id: 2 },
   { _tag: "Answers", id: 1, answers: [key, undefined] },
   { _tag: "Refusal", id: 1, failure: new NotLeader({ leader: 2 }) },

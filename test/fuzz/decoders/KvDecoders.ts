@@ -5,7 +5,8 @@ import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
-import type { Revision } from "../../../src/domain/Ids.ts"
+import * as Expiry from "../../../src/domain/expiry/Expiry.ts"
+import type { LeaseId, Revision } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as ExportFormat from "../../../src/domain/kv/ExportFormat.ts"
 import * as KvResult from "../../../src/domain/kv/Result.ts"
@@ -13,6 +14,7 @@ import * as TxnDescription from "../../../src/domain/kv/TxnDescription.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
+import { UpgradeUnfinished } from "../../../src/domain/watch/Errors.ts"
 import { type Decoder, piecesOf, refused, unsaid, type Verdict } from "../Decoder.ts"
 import { codec } from "./Codec.ts"
 
@@ -72,6 +74,18 @@ const writes = commands.flatMap((command, at): ReadonlyArray<KvFrame.Write> => {
   const session = at === 0 ? { sessionId: "ab".repeat(16) as SessionId, sequence: 7 } : undefined
   return isWrite ? [{ session, content: Command.encode(command), command }] : []
 })
+
+const expiring: KvFrame.Write["command"] = {
+  _tag: "Txn",
+  compares: [],
+  onSuccess: [{ _tag: "ExpiringPut", key, value, expiry: { ttlMillis: 5_000 } }],
+  onFailure: [{ _tag: "ExpiringPut", key, value, expiry: { expiresAt: 2 ** 40 } }]
+}
+const expiringWrite = {
+  session: undefined,
+  content: KvFrame.contentOf(expiring),
+  command: expiring
+}
 
 const descriptions = [
   '{"compare":[{"key":"a","exists":true},{"keyBase64":"YQ==","revision":{"less":4}}],"then":[{"put":{"key":"a","value":"b"}}],"else":[{"get":{"key":"a"}}]}',
@@ -149,10 +163,24 @@ export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "frame-of-writes",
     modules: ["domain/api/KvFrame.ts"],
-    seeds: [writes, writes.slice(1), []].map(KvFrame.encodeWrites),
+    seeds: [writes, writes.slice(1), [], [expiringWrite, ...writes]].map(KvFrame.encodeWrites),
     refusals: malformed,
     decode: KvFrame.decodeWrites,
     encode: KvFrame.encodeWrites
+  }),
+  codec({
+    name: "result-of-get",
+    modules: ["domain/api/KvFrame.ts"],
+    seeds: [
+      undefined,
+      stored,
+      { ...stored, lease: null },
+      { ...stored, lease: "ab".repeat(16) as LeaseId },
+      { ...stored, lease: null, expiresAt: 2 ** 40 }
+    ].map(KvFrame.encodeFound),
+    refusals: malformed,
+    decode: KvFrame.decodeFound,
+    encode: KvFrame.encodeFound
   }),
   codec({
     name: "frame-of-keys",
@@ -167,7 +195,11 @@ export const decoders: ReadonlyArray<Decoder> = [
     modules: ["domain/api/KvFrame.ts"],
     seeds: [
       KvFrame.encodeAnswers([...results.map(KvResult.encode), undefined]),
-      KvFrame.encodeAnswers([new NotLeader({ leader: 2 }), new CutoverInFlight({})])
+      KvFrame.encodeAnswers([new NotLeader({ leader: 2 }), new CutoverInFlight({})]),
+      KvFrame.encodeAnswers([
+        new UpgradeUnfinished({ expiry: "level" }),
+        Expiry.refusalOf({ ttlMillis: 1 })
+      ])
     ],
     refusals: malformed,
     // A failure has several JSON encodings.
