@@ -1,8 +1,8 @@
 /**
  * `npm run -s bench:cluster`: compares three real nodes and a client over real sockets with etcd.
  *
- * `--scenario` selects another measurement. `events`, `watchers`, `spread-watchers` and `locks` also compare
- * with etcd, and the other scenarios do not. A scenario exits with code 1 if a retrying client sees an error.
+ * `--scenario` selects another measurement. `everyday`, `events`, `watchers`, `spread-watchers` and `locks`
+ * also compare with etcd. A scenario exits with code 1 if a retrying client sees an error.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -13,6 +13,7 @@ import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as Comparison from "./cluster/Comparison.ts"
 import * as Cutover from "./cluster/Cutover.ts"
 import * as Events from "./cluster/Events.ts"
+import * as Everyday from "./cluster/Everyday.ts"
 import * as Locks from "./cluster/Locks.ts"
 import * as Long from "./cluster/Long.ts"
 import * as MemberDown from "./cluster/MemberDown.ts"
@@ -32,6 +33,7 @@ const scenarios = {
   cutover: { run: Cutover.run, callers: 64, seconds: 5 },
   "member-down": { run: MemberDown.run, callers: 64, seconds: 5 },
   long: { run: Long.run, callers: 256, seconds: 0 },
+  everyday: { run: Everyday.run, callers: 64, seconds: 1 },
   events: { run: Events.run, callers: 1, seconds: 3 },
   watchers: { run: Watchers.run, callers: 10_000, seconds: 5 },
   "spread-watchers": { run: Watchers.runSpread, callers: 10_000, seconds: 2 },

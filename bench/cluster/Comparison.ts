@@ -20,7 +20,7 @@ interface Round extends Measured {
   readonly deviceFlushes: number
 }
 
-const measure = Effect.fnUntraced(function* (side: Side, load: Load) {
+const measure = Effect.fnUntraced(function* <L>(side: Side<L>, load: L) {
   const syncsBefore = yield* side.syncs
   const cpu = () => [ProcessCpu.microsOf(side.nodePids), ProcessCpu.microsOf([side.clientPid])]
   const [nodesBefore, clientBefore] = cpu() as [number, number]
@@ -100,13 +100,9 @@ const orderOf = (operations: ReadonlyArray<Operation>, rows: ReadonlyArray<Row>)
   ]
 }
 
-/** Returns a result for each operation and row. The first rounds after the start are only printed. */
-export const run = Effect.fnUntraced(function* (
-  sides: ReadonlyArray<Side>,
-  { operations, rounds, rows, seconds, warmSeconds }: Compared,
-  say: Tell
-) {
-  const compare = Effect.fnUntraced(function* (title: string, load: Load, roundCount: number) {
+/** Returns a function that measures one row on all sides, and prints it. */
+export const compareOf = <L>(sides: ReadonlyArray<Side<L>>, say: Tell) =>
+  Effect.fnUntraced(function* (title: string, load: L, roundCount: number) {
     const turns = sides.map((side) => ({ name: side.name, round: measure(side, load) }))
     const results = (yield* Turns.take(turns, roundCount)).map((turn) => ({
       name: turn.name,
@@ -116,6 +112,14 @@ export const run = Effect.fnUntraced(function* (
     for (const result of results) yield* say(lineOf(result.name, result, results[0]!.perSecond))
     return results
   })
+
+/** Returns a result for each operation and row. The first rounds after the start are only printed. */
+export const run = Effect.fnUntraced(function* (
+  sides: ReadonlyArray<Side>,
+  { operations, rounds, rows, seconds, warmSeconds }: Compared,
+  say: Tell
+) {
+  const compare = compareOf(sides, say)
   // The nodes compile their code during this time, so it is reported apart.
   const cold: Load = { operation: "put", callers: 64, connections: "shared", seconds }
   const coldTitle = `${titleOf(cold)}, in the first ${warmSeconds} s of load`

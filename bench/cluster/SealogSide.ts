@@ -7,9 +7,8 @@ import * as CallersProcess from "./CallersProcess.ts"
 import * as SealogCluster from "./SealogCluster.ts"
 import { counterIn, type Side } from "./Side.ts"
 
-/** `program` is the `main.js` of another build for the nodes. The callers always run this checkout. */
-export const make = Effect.fnUntraced(function* (
-  name: string,
+/** Starts the nodes. The leader's endpoint comes first. */
+export const startNodes = Effect.fnUntraced(function* (
   stage: SealogCluster.Stage,
   program?: string
 ) {
@@ -19,9 +18,8 @@ export const make = Effect.fnUntraced(function* (
   )
   const followers = SealogCluster.names.filter((nodeName) => nodeName !== cluster.leaderName)
   const endpoints = [cluster.leaderName, ...followers].map(cluster.endpointOf).map(Endpoint.format)
-  const side: Side = {
-    name,
-    ...(yield* CallersProcess.start(join(import.meta.dirname, "SealogCallers.ts"), endpoints)),
+  return {
+    endpoints,
     nodePids: [...cluster.nodes.values()].map(({ pid }) => pid),
     syncs: Effect.map(
       Effect.forEach(clients, ({ nodeReport }) => nodeReport),
@@ -32,5 +30,19 @@ export const make = Effect.fnUntraced(function* (
         )
     )
   }
+})
+
+/** `program` is the `main.js` of another build for the nodes. The callers always run this checkout. */
+export const make = Effect.fnUntraced(function* (
+  name: string,
+  stage: SealogCluster.Stage,
+  program?: string
+) {
+  const { endpoints, ...nodes } = yield* startNodes(stage, program)
+  const callers = yield* CallersProcess.start(
+    join(import.meta.dirname, "SealogCallers.ts"),
+    endpoints
+  )
+  const side: Side = { name, ...nodes, ...callers }
   return side
 })

@@ -29,9 +29,9 @@ export interface Measured {
   readonly errors: number
 }
 
-export interface Side {
+export interface Side<L = Load> {
   readonly name: string
-  readonly run: (load: Load) => Effect.Effect<Measured>
+  readonly run: (load: L) => Effect.Effect<Measured>
   readonly nodePids: ReadonlyArray<number>
   readonly clientPid: number
   /** The number of log commits so far, summed over all nodes. */

@@ -30,6 +30,10 @@ type question struct {
 	BeginsAtFollower bool `json:"beginsAtFollower"`
 	ConnectionCount  int  `json:"connectionCount"`
 	WatchersPerKey   int  `json:"watchersPerKey"`
+	// Call names a row of Everyday.ts. Url and Token belong to Sealog's HTTP gateway.
+	Call  string `json:"call"`
+	Url   string `json:"url"`
+	Token string `json:"token"`
 }
 
 func connected(endpoints ...string) *clientv3.Client {
@@ -105,7 +109,11 @@ func main() {
 				}
 				ownClients[asked.BeginsAtFollower] = clients
 			}
-			found = load(clients, asked)
+			if asked.Call == "" {
+				found = load(clients, asked)
+			} else {
+				found = everyday(clients, asked)
+			}
 		}
 		answer, _ := json.Marshal(found)
 		fmt.Println(string(answer))

@@ -1,0 +1,101 @@
+/** The program with the callers of `Everyday`. Its arguments are an endpoint and the client library's path. */
+import { registerHooks } from "node:module"
+import { pathToFileURL } from "node:url"
+import * as Context from "effect/Context"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { RateLimiterStore } from "effect/persistence/RateLimiter"
+import * as Schema from "effect/Schema"
+import type * as Library from "../../src/client.ts"
+import { seededNumbers } from "../../test/support/SeededNumbers.ts"
+import * as AskedProcess from "../AskedProcess.ts"
+import * as Callers from "./Callers.ts"
+import type { Load } from "./Everyday.ts"
+
+const [endpoint, path] = process.argv.slice(2) as [string, string]
+// Effect is a peer dependency, so the library of another checkout must use this program's copy.
+registerHooks({
+  resolve: (name, context, next) =>
+    next(name, /^@?effect\b/.test(name) ? { ...context, parentURL: import.meta.url } : context)
+})
+const library: typeof Library = await import(pathToFileURL(path).href)
+const { Kv, KvCompare, KvOperation, KvStore, KvValues, SealogClient, SealogRateLimiterStore } =
+  library
+
+const { keyCount, valueBytes } = Callers
+const numbers = seededNumbers(1)
+const text = "Z".repeat(valueBytes)
+const value = Buffer.from(text)
+const keyAt = (at: number) => Buffer.from(`key-${String(at).padStart(5, "0")}`)
+const anyKey = () => keyAt(numbers.below(keyCount))
+const ownKey = (caller: number) => `${caller}-${numbers.below(100)}`
+const window = { tokens: 1, refillRate: Duration.minutes(1), limit: 1e6 }
+
+type Client = Record<
+  Exclude<Load["call"], "http-get">,
+  (caller: number, load: Load) => Callers.Call
+>
+
+const connect = Effect.gen(function* () {
+  const layer = Layer.provideMerge(
+    SealogRateLimiterStore.layer(),
+    SealogClient.layer({ endpoints: [endpoint] })
+  )
+  const context = yield* Layer.build(layer)
+  const store = Context.get(context, KvStore)
+  const withStore = Effect.provideService(KvStore, store)
+  const view = yield* withStore(
+    KvValues.make({
+      prefix: "doc/",
+      value: Schema.Struct({ count: Schema.Int, text: Schema.String })
+    })
+  )
+  const increment = (key: string) =>
+    view.upsert(key, (old) => ({ count: (old?.count ?? 0) + 1, text }))
+  const put = () => store.put(anyKey(), value)
+  const ttl = () => withStore(Kv.put(`ttl/${anyKey()}`, value, { ttl: "1 hour" }))
+  const client: Client = {
+    fill: Effect.fnUntraced(function* (caller, { callers }) {
+      for (let at = caller; at < keyCount; at += callers) yield* store.put(keyAt(at), value)
+    }),
+    put,
+    ttl,
+    "some-ttl": () => (numbers.below(20) === 0 ? ttl() : put()),
+    get: () => store.get(anyKey()),
+    "get-expiry": () => store.get(anyKey(), { withExpiry: true }),
+    modify: (caller) => increment(ownKey(caller)),
+    contended: () => increment("one"),
+    limiter: (caller) =>
+      Context.get(context, RateLimiterStore).fixedWindow({ key: ownKey(caller), ...window }),
+    "txn-get": () => {
+      const key = anyKey()
+      return store.txn({
+        compares: [KvCompare.exists(key)],
+        onSuccess: [KvOperation.put(key, value)],
+        onFailure: [KvOperation.get(key)]
+      })
+    },
+    range: () => {
+      const first = numbers.below(keyCount - 100)
+      return store.range({
+        span: { _tag: "Between", from: keyAt(first), until: keyAt(first + 100) },
+        limit: 100
+      })
+    }
+  }
+  return client
+})
+
+const clients: Array<Client> = []
+const run = Effect.fnUntraced(function* (load: Load) {
+  const { callers, connections, seconds } = load
+  const count = connections === "own" ? callers : 1
+  while (clients.length < count) clients.push(yield* connect)
+  const call = Array.from({ length: callers }, (_, at) =>
+    Effect.suspend(() => clients[at % count]![load.call as keyof Client](at, load))
+  )
+  return yield* Callers.runFor(seconds, { callers, call })
+})
+
+await AskedProcess.serve((line) => run(JSON.parse(line))).pipe(Effect.scoped, Effect.runPromise)
