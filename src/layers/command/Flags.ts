@@ -5,6 +5,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Target from "../../domain/api/Target.ts"
+import * as DurationText from "../../domain/DurationText.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Pkcs11Uri from "../../domain/encryption/Pkcs11Uri.ts"
 import { type LogIndex, NodeName } from "../../domain/Ids.ts"
@@ -47,21 +48,9 @@ export const toggle = (name: string, description: string): Flag.Flag<boolean> =>
     Flag.withDefault(false)
   )
 
-const unitMillis: Readonly<Record<string, number>> = {
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000
-}
-
 /** Parses a duration such as `90d` into whole milliseconds. A number without a unit means seconds. */
-export function millisOf(text: string): Option.Option<number> {
-  const unit = unitMillis[text.slice(-1)]
-  const count = unit === undefined ? text : text.slice(0, -1)
-  const millis = Math.round(Number(count) * (unit ?? 1_000))
-  const isValid = count.trim() !== "" && Number(count) >= 0 && Number.isSafeInteger(millis)
-  return isValid ? Option.some(millis) : Option.none()
-}
+export const millisOf = (text: string): Option.Option<number> =>
+  Option.fromUndefinedOr(DurationText.millisOf(text) ?? DurationText.millisOf(`${text}s`))
 
 export const durationExpected = (): string =>
   "Expected a number of seconds, or a duration such as 30s, 15m, 12h or 90d"

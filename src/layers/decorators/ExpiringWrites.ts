@@ -5,6 +5,7 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as DurationText from "../../domain/DurationText.ts"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type { AnyOperation, ExpiringPut } from "../../domain/kv/Txn.ts"
@@ -23,7 +24,7 @@ import * as OptionArguments from "./OptionArguments.ts"
 export type ExpiryOptions =
   | {
       /** The key is deleted after this time, from 1 second to 10 years. A number counts milliseconds. */
-      readonly ttl: Duration.Input | undefined
+      readonly ttl: Duration.Input | DurationText.DurationText | undefined
     }
   | {
       /** The key is deleted at this time, in Unix milliseconds. */
@@ -32,7 +33,7 @@ export type ExpiryOptions =
 
 /** Any of the options that end the life of a key. */
 export interface LifetimeOptions extends Lifetime {
-  readonly ttl?: Duration.Input | undefined
+  readonly ttl?: Duration.Input | DurationText.DurationText | undefined
 }
 
 /** Returns the expiry that the options ask for, if any. Throws a `TypeError` if they ask for two. */
@@ -44,10 +45,15 @@ export function expiryOf(options: LifetimeOptions | undefined): ExpiringPut["exp
     throw OptionArguments.refusal("a put takes only one of `ttl`, `expiresAt` and `lease`")
   }
   if (isAbsent(ttl)) return { expiresAt: expiresAt! }
+  const millis = typeof ttl === "string" ? DurationText.millisOf(ttl) : undefined
+  return { ttlMillis: millis ?? millisOf(ttl as Duration.Input) }
+}
+
+function millisOf(ttl: Duration.Input): number {
   // Effect would read NaN, or an unknown unit in an object, as no time at all.
-  if (Number.isNaN(ttl) || hasUnknownUnit(ttl)) return { ttlMillis: Number.NaN }
+  if (Number.isNaN(ttl) || hasUnknownUnit(ttl)) return Number.NaN
   const millis = Option.map(Duration.fromInput(ttl), Duration.toMillis)
-  return { ttlMillis: Math.ceil(Option.getOrElse(millis, () => Number.NaN)) }
+  return Math.ceil(Option.getOrElse(millis, () => Number.NaN))
 }
 
 function hasUnknownUnit(ttl: Duration.Input): boolean {

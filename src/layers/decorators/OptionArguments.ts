@@ -21,7 +21,8 @@ export interface Rules {
 type Fields = Readonly<Record<string, unknown>>
 
 interface Unsupported {
-  readonly names: ReadonlyArray<string>
+  /** A pattern sees the name as lower-case words: `maxAge` as `max age`. */
+  readonly names: ReadonlyArray<string> | RegExp
   readonly advice: string
   /** By default, every field with one of the names asks for the feature. */
   readonly isMeant?: (value: unknown, fields: Fields) => boolean
@@ -113,7 +114,10 @@ function adviceFor(name: string, fields: Fields, rules: Rules): string | undefin
   if (!isGiven(value)) return undefined
   const spelling = name.toLowerCase().replaceAll(/[-_]/g, "")
   const isSame = (other: string) => other.toLowerCase() === spelling
-  const feature = rules.unsupported?.find(({ names }) => names.some(isSame))
+  const phrase = name.replaceAll(/(?<=[a-z])(?=[A-Z])|[-_]/g, " ").toLowerCase()
+  const feature = rules.unsupported?.find(({ names }) =>
+    names instanceof RegExp ? names.test(phrase) : names.some(isSame)
+  )
   if (feature !== undefined) {
     return feature.isMeant?.(value, fields) === false ? undefined : feature.advice
   }
@@ -147,8 +151,11 @@ const condition: Unsupported = {
   ),
   advice: "for a conditional write, use a transaction with `compares`"
 }
+/** Matches a name that looks like a lifetime, but not `throttle`, or the `withExpiry` of a read. */
+const lifetime =
+  /\bt[tl]l|ttl\b|(?<!with )expir|max ?age\b|life ?(time|span)|to ?live\b|valid ?(for|until)\b|^(exp?|px) ?(at)?$/
 const expiry: Unsupported = {
-  names: words("ttl ttlMillis ttlSeconds timeToLive expires expiresIn expiresAt expireIn ex px"),
+  names: lifetime,
   advice: "pass `ttl` or `expiresAt` to Kv.put or KvOperation.put",
   isMeant: (_, { lease }) => !isGiven(lease)
 }
@@ -193,9 +200,9 @@ export const put: Rules = {
 }
 const expiryNames = ["ttl", "expiresAt"]
 const otherExpiry: Unsupported = {
-  names: [...expiry.names, ...words("expireAt expire expiry expiration tll")],
+  names: lifetime,
   advice: "use `ttl` or `expiresAt`",
-  isMeant: (_, { expiresAt, lease, ttl }) => !isGiven(lease ?? ttl ?? expiresAt)
+  isMeant: (_, { expiresAt, lease, ttl }) => ![lease, ttl, expiresAt].some(isGiven)
 }
 const keptExpiry: Unsupported = {
   names: words("keepExpiry keepTtl keepLease"),
@@ -205,15 +212,34 @@ const keptExpiry: Unsupported = {
 export const leased: Rules = {
   options: { lease },
   others: expiryNames,
-  unsupported: [condition, otherExpiry, keptExpiry, rehearsal]
+  unsupported: [condition, keptExpiry, otherExpiry, rehearsal]
 }
 /** The options of a put that may have an expiry. */
 export const expiringPut: Rules = {
   ...put,
   others: expiryNames,
-  unsupported: [bareSession, condition, otherExpiry, keptExpiry, rehearsal]
+  unsupported: [bareSession, condition, keptExpiry, otherExpiry, rehearsal]
 }
-export const update: Rules = { ...leased, options: { lease, keepExpiry: [] } }
+/** `keepExpiry` gives no lifetime to a key that `upsert` creates, so it excuses no unknown lifetime. */
+export const upsert: Rules = { ...leased, options: { lease, keepExpiry: [] } }
+export const modify: Rules = {
+  ...upsert,
+  unsupported: [
+    condition,
+    keptExpiry,
+    {
+      ...otherExpiry,
+      isMeant: (value, fields) => !fields.keepExpiry && otherExpiry.isMeant!(value, fields)
+    },
+    rehearsal
+  ]
+}
+const forEachPut = "pass a `lease` or a `ttl` to each put"
+export const view: Rules = {
+  options: {},
+  others: ["prefix", "value"],
+  unsupported: [{ names: lifetime, advice: forEachPut }]
+}
 /** An operation may be a copy of an entry, so its `revision` is harmless. */
 export const putPart: Rules = {
   options: { lease },
@@ -240,10 +266,8 @@ const txn: Rules = {
   },
   others: ["atLeast"],
   unsupported: [
-    {
-      names: ["lease", ...lease, ...expiry.names],
-      advice: "pass a `lease` or a `ttl` to each put"
-    },
+    { names: ["lease", ...lease], advice: forEachPut },
+    { names: lifetime, advice: forEachPut },
     bareSession,
     rehearsal
   ]

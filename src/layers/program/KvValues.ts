@@ -220,7 +220,7 @@ export const keySchema: (prefix: string) => Schema.Codec<string> = KeyText.schem
  */
 export const make = <A>(options: Options<A>): Effect.Effect<View<A>, never, KvStore> =>
   Effect.map(KvStore, (store) => {
-    const codec = codecOf(options)
+    const codec = codecOf(OptionArguments.of("a view", options, OptionArguments.view))
     return { ...readsOf(store, codec), ...writesOf(store, codec) }
   })
 
@@ -321,7 +321,14 @@ function writesOf<A>(
     Effect.flatMap(encodeKey(key), (bytes) =>
       KvModify.run<A, E | Malformed | Schema.SchemaError, R>(
         store,
-        { ...OptionArguments.of("an update", options, OptionArguments.update), key: bytes },
+        {
+          ...OptionArguments.of(
+            "an update",
+            options,
+            create ? OptionArguments.upsert : OptionArguments.modify
+          ),
+          key: bytes
+        },
         (entry) => {
           if (entry === undefined) return create ? replacementOf(create()) : Effect.undefined
           const current = Effect.fromResult(decodeEntry(key, entry))

@@ -49,6 +49,9 @@ const wrong = {
     lease,
     60,
     { ttlSeconds: 60 },
+    ..."ttlMs maxAge max_age expirationTtl expiresInSeconds cacheTTL lifetime validUntil EX PXAT"
+      .split(" ")
+      .map((name) => ({ [name]: 60 })),
     { keepTtl: true },
     { ttl: 60_000, lease },
     { ttl: 60_000, expiresAt: 60_000 },
@@ -84,7 +87,16 @@ const wrong = {
     { onSuccess, lease }
   ]
 }
-const harmless = { label: "mine", state: "open", timeout: 5, ttl: undefined, dryRun: false }
+const harmless = {
+  label: "mine",
+  state: "open",
+  timeout: 5,
+  ttl: undefined,
+  dryRun: false,
+  throttle: 5,
+  maxAgents: 5,
+  export: 5
+}
 
 const expectRefused = (
   inputs: ReadonlyArray<unknown>,

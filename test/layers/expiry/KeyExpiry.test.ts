@@ -267,7 +267,7 @@ it.effect("the quota refuses an expiring put, and keys expire on a full disk", (
 
 it.effect("a ttl that is not a duration is refused", () =>
   Effect.gen(function* () {
-    for (const ttl of [Number.NaN, "90d", {}, { day: 1, seconds: 5 }]) {
+    for (const ttl of [Number.NaN, "90", "90y", {}, { day: 1, seconds: 5 }]) {
       expect((yield* Effect.flip(Kv.put("a", "v", { ttl: ttl as never }))).message).toContain(
         '"90 days"'
       )
