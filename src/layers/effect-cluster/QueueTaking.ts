@@ -22,6 +22,7 @@ import * as RunningClock from "../runtime/RunningClock.ts"
 import type { QueueContention } from "./QueueContention.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
 import { decodeJson, encodeJson, exists, makeEntries, putJson, remove } from "./Records.ts"
+import * as Writes from "./Writes.ts"
 
 /** An item that this program has taken, with the lease that holds it. */
 export interface Taken {
@@ -44,12 +45,8 @@ interface Demand {
   readonly contention: QueueContention
 }
 
-/** The maximum number of items to take in one transaction. Each item needs three operations. */
+/** The maximum number of items to take in one transaction. Each item needs three compares. */
 const batchItemsMax = 40
-/** How many items of the maximum size fit in the response to one transaction. */
-const largeBatchItemsMax = Math.floor(
-  Limits.answerBytesMax / (Limits.keyBytesMax + Limits.valueBytesMax)
-)
 /** The maximum number of queue positions (`Place` records) to read in one page. */
 const pageRows = 1_024
 
@@ -185,7 +182,7 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
   /** Takes all of the items atomically. Takes nothing if another program has already taken any of them. */
   const take = Effect.fnUntraced(function* (
     queue: string,
-    free: ReadonlyArray<FreeItem>,
+    free: ReadonlyArray<FreeItem & { readonly entry: Writes.Found | undefined }>,
     lease: HeldLease.HeldLease
   ) {
     // A grant that waited through an outage returns a lost lease. Using it would waste an attempt.
@@ -193,25 +190,27 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
     const places = free.map(({ place }) => ({ ...place, attempts: place.attempts + 1 }))
     const marks = places.map(({ itemName }) => keys.taken(queue, itemName))
     const transaction = store.txn({
-      compares: free.flatMap(({ placeKey }, at) => [exists(placeKey), exists(marks[at]!, false)]),
+      compares: free.flatMap(({ entry, place, placeKey }, at) => [
+        exists(placeKey),
+        exists(marks[at]!, false),
+        ...Writes.unchanged(keys.item(queue, place.itemName), entry)
+      ]),
       onSuccess: free.flatMap(({ placeKey }, at) => [
         { _tag: "Put", key: marks[at]!, value: new Uint8Array(1), lease: lease.leaseId },
-        putJson(placeKey, places[at]),
-        { _tag: "Get", key: keys.item(queue, places[at]!.itemName) }
+        putJson(placeKey, places[at])
       ]),
       onFailure: []
     })
     // A transaction with an unknown outcome might still take the items. Give up the lease to free the items.
-    const { results, revision, succeeded } = yield* Effect.tapError(transaction, (failure) =>
+    const { revision, succeeded } = yield* Effect.tapError(transaction, (failure) =>
       FailureMeaning.of(failure).write !== "none" || failure instanceof LeaseUnknown
         ? lease.giveUp
         : Effect.void
     )
     if (!succeeded) return []
-    return free.flatMap(({ placeKey }, at): ReadonlyArray<Taken> => {
-      const result = results[3 * at + 2]
-      if (result?._tag !== "Found") return []
-      const item = decodeJson<Item>(result.found)
+    return free.flatMap(({ entry, placeKey }, at): ReadonlyArray<Taken> => {
+      if (entry === undefined) return []
+      const item = decodeJson<Item>(entry)
       return [{ queue, placeKey, item, lease, revision, place: places[at]! }]
     })
   })
@@ -227,12 +226,17 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
     const scan = yield* findFree(queue, timesMax, windowItems)
     const result = { ...scan, isScarce: scan.free.length < windowItems }
     if (scan.free.length === 0) return result
-    const batch = contention.pick(scan.free, { count, random: yield* Random.next })
-    yield* withLease((lease) =>
-      Effect.catchTag(take(queue, batch, lease), "TxnReadTooLarge", () =>
-        take(queue, batch.slice(0, largeBatchItemsMax), lease)
-      )
-    ).pipe(
+    // Read the items first, because a transaction with a get fits no frame.
+    const batch = yield* Effect.forEach(
+      contention.pick(scan.free, { count, random: yield* Random.next }),
+      (free) =>
+        Effect.map(
+          store.get(keys.item(queue, free.place.itemName), { atLeast: scan.revision }),
+          (entry) => ({ ...free, entry })
+        ),
+      { concurrency: "unbounded" }
+    )
+    yield* withLease((lease) => take(queue, batch, lease)).pipe(
       Effect.map((items) => {
         if (items.length > 0) contention.recordWin()
         else contention.recordLoss(nowMillis() - startMillis)

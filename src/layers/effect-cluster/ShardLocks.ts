@@ -146,6 +146,7 @@ const makeLocking = Effect.fnUntraced(function* (
   keyOf: (shardId: string) => Uint8Array
 ) {
   const store = yield* KvStore
+  const valuesOf = yield* makeValuesOf
   return Effect.fnUntraced(function* (address: string, batch: ReadonlyArray<string>) {
     let candidates = batch
     for (let attempt = 0; attempt < attemptsMax && candidates.length > 0; attempt++) {
@@ -155,7 +156,7 @@ const makeLocking = Effect.fnUntraced(function* (
       const transaction = store.txn({
         compares: keys.map((key) => exists(key, false)),
         onSuccess: keys.map((key) => ({ _tag: "Put", key, value, lease: lease.leaseId })),
-        onFailure: keys.map((key) => ({ _tag: "Get", key }))
+        onFailure: []
       })
       const outcome = yield* Effect.catch(transaction, (failure) => {
         if (failure instanceof LeaseUnknown) leases.ended(address, lease)
@@ -170,8 +171,8 @@ const makeLocking = Effect.fnUntraced(function* (
         lease.shardCount += candidates.length
         return candidates
       }
-      const { results } = outcome
-      candidates = candidates.filter((_, at) => results[at]?._tag === "NotFound")
+      const locks = yield* valuesOf(keys, outcome.revision)
+      candidates = candidates.filter((_, at) => locks[at] === undefined)
     }
     return []
   })

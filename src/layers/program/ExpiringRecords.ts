@@ -239,7 +239,11 @@ const makeCommit = <S extends Expiring>(
           ? { _tag: "Delete", key }
           : { _tag: "Put", key, value: codec.encode({ writtenAtMillis: nowMillis, state }) }
       const startMillis = RunningClock.nowMillisUnsafe(clock)
-      const { current, succeeded } = yield* KvSwap.attempt(store, entry, write)
+      const { current, succeeded } = yield* KvSwap.attempt(store, {
+        entry,
+        write,
+        transact: (txn) => store.txn(txn)
+      })
       if (succeeded) return { results, lostMillis }
       const conflictMillis = RunningClock.nowMillisUnsafe(clock) - startMillis
       lostMillis += conflictMillis
@@ -248,7 +252,7 @@ const makeCommit = <S extends Expiring>(
         pauseMillisMax
       )
       // Every other retry is immediate. It needs no read, so it can overtake a process that writes nonstop.
-      if (attempt % 2 === 1 || pauseMillis < 1) entry = current
+      if (attempt % 2 === 1 || pauseMillis < 1) entry = yield* current ?? store.get(key)
       else entry = yield* Effect.andThen(pauseUpTo(pauseMillis), () => store.get(key))
     }
     return yield* unavailable("contended")

@@ -13,6 +13,7 @@ import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
+import { isAbsent } from "../decorators/OptionArguments.ts"
 import * as KvSwap from "./KvSwap.ts"
 
 /** Every attempt of `modify` or `upsert` conflicted with another writer. This call changed nothing. */
@@ -85,6 +86,20 @@ function lifetimeAfter(
     : Effect.succeed({ lease: entry.lease ?? undefined, expiresAt: entry.expiresAt })
 }
 
+/** Whether the caller has said nothing about the key's lifetime. */
+const isLifetimeOmitted = ({ expiresAt, keepExpiry, lease, ttl }: Options): boolean =>
+  keepExpiry === undefined && [expiresAt, lease, ttl].every(isAbsent)
+
+const warnedStores = new WeakSet<Store>()
+
+function warnOnce(store: Store): Effect.Effect<void> {
+  if (warnedStores.has(store)) return Effect.void
+  warnedStores.add(store)
+  return Effect.logWarning(
+    "modify or upsert removed the deadline of a key, which is now permanent; pass `keepExpiry: true` to keep the deadline, or `keepExpiry: false` if you mean to remove it"
+  )
+}
+
 export interface Replacement<A> {
   readonly bytes: Uint8Array
   readonly result: A
@@ -107,9 +122,14 @@ export const run = <A, E, R>(
           store,
           key,
           Effect.gen(function* () {
-            const withExpiry = Boolean(options.keepExpiry)
-            let entry = yield* store.get(key, { withExpiry })
+            const needsLifetime = Boolean(options.keepExpiry)
+            const mayWarn = isLifetimeOmitted(options)
+            const read = () => store.get(key, { withExpiry: needsLifetime || mayWarn })
+            let entry = yield* read()
+            let hadDeadline = false
             for (let attempt = 0; attempt < attemptsMax; attempt++) {
+              // An entry from a transaction does not show its deadline, so an earlier read counts too.
+              hadDeadline = entry !== undefined && (hadDeadline || entry.expiresAt !== undefined)
               const replacement = yield* Effect.provideService(change(entry), IsChanging, true)
               if (replacement === undefined) return undefined
               const write = ExpiringWrites.putOf(
@@ -117,10 +137,15 @@ export const run = <A, E, R>(
                 replacement.bytes,
                 yield* lifetimeAfter(entry, options)
               )
-              const result = yield* ExpiringWrites.txn(store, KvSwap.txnOf(entry, write))
-              const { current, succeeded } = KvSwap.outcomeOf(result)
+              const { current, succeeded } = yield* KvSwap.attempt(store, {
+                entry,
+                needsLifetime,
+                write,
+                transact: (txn) => ExpiringWrites.txn(store, txn)
+              })
+              if (succeeded && mayWarn && hadDeadline) yield* warnOnce(store)
               if (succeeded) return replacement.result
-              entry = withExpiry ? yield* store.get(key, { withExpiry }) : current
+              entry = yield* current ?? read()
             }
             return yield* new KeyContended({ attemptCount: attemptsMax })
           })

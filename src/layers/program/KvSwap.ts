@@ -1,40 +1,67 @@
-/** One attempt of a compare-and-swap on one key. Proof: `test/layers/program/KvValuesModify.test.ts`. */
+/**
+ * One attempt of a compare-and-swap.
+ *
+ * A transaction with a get fits no frame, but saves a read after a conflict. So an attempt includes the get
+ * only if its key had a conflict recently. Proof: `test/layers/program/KvValuesModify.test.ts`.
+ */
 import * as Effect from "effect/Effect"
 import type { Revision } from "../../domain/Ids.ts"
 import type { TxnDone } from "../../domain/kv/Result.ts"
-import type { AnyOperation, Operation } from "../../domain/kv/Txn.ts"
+import type { AnyOperation } from "../../domain/kv/Txn.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
-import type { KvStore } from "../../services/requests/KvStore.ts"
+import { keyText } from "../../domain/state/Changes.ts"
+import type { KvStore, TxnOptions } from "../../services/requests/KvStore.ts"
 
-/** Builds the transaction of {@link attempt}. */
-export const txnOf = <Write extends AnyOperation>(entry: StoredValue | undefined, write: Write) =>
-  ({
-    compares: [
-      {
-        _tag: "Revision",
-        key: write.key,
-        operator: "equal",
-        revision: entry?.revision ?? (0 as Revision)
-      }
-    ],
+type Store = KvStore["Service"]
+
+/** A key counts as contended until this many attempts in a row have succeeded. */
+export const successesMin = 4
+const contendedKeysMax = 1_024
+
+/** For each `KvStore`, the contended keys with the successes that each still needs. */
+const contendedByStore = new WeakMap<Store, Map<string, number>>()
+
+export interface Attempt<Write, E> {
+  /** The entry as it was read, or `undefined` if the key did not exist. */
+  readonly entry: StoredValue | undefined
+  readonly write: Write
+  readonly transact: (
+    txn: Omit<TxnOptions, "onSuccess"> & { readonly onSuccess: ReadonlyArray<Write> }
+  ) => Effect.Effect<Omit<TxnDone, "_tag">, E>
+  /** Set this if the next attempt needs the key's lifetime, which a transaction does not return. */
+  readonly needsLifetime?: boolean
+}
+
+export interface Outcome {
+  readonly succeeded: boolean
+  /** After a conflict, yields the key's latest entry. If this field is absent, read the key again. */
+  readonly current?: Effect.Effect<StoredValue | undefined>
+}
+
+/** Applies `write` if the target key is unchanged since `entry` was read. */
+export function attempt<Write extends AnyOperation, E>(
+  store: Store,
+  { entry, needsLifetime, transact, write }: Attempt<Write, E>
+): Effect.Effect<Outcome, E> {
+  const contended = contendedByStore.get(store) ?? new Map<string, number>()
+  contendedByStore.set(store, contended)
+  const { key } = write
+  const name = keyText(key)
+  const revision = entry?.revision ?? (0 as Revision)
+  const response = transact({
+    compares: [{ _tag: "Revision", key, operator: "equal", revision }],
     onSuccess: [write],
-    onFailure: [{ _tag: "Get", key: write.key }]
-  }) as const
-
-export const outcomeOf = ({ results: [result], succeeded }: Omit<TxnDone, "_tag">) => ({
-  succeeded,
-  current: result?._tag === "Found" ? result.found : undefined
-})
-
-/**
- * Applies `write` if the target key is unchanged since `entry` was read. Pass `undefined` as `entry` if the
- * key did not exist. If the key has changed, the result's `current` field holds the key's latest entry. Pass
- * that entry to the next attempt.
- */
-export function attempt(
-  store: KvStore["Service"],
-  entry: StoredValue | undefined,
-  write: Operation
-) {
-  return Effect.map(store.txn(txnOf(entry, write)), outcomeOf)
+    onFailure: contended.has(name) && !needsLifetime ? [{ _tag: "Get", key }] : []
+  })
+  return Effect.map(response, ({ results: [result], succeeded }) => {
+    const remainingCount = succeeded ? (contended.get(name) ?? 0) - 1 : successesMin
+    contended.delete(name)
+    if (remainingCount > 0) contended.set(name, remainingCount)
+    if (contended.size > contendedKeysMax) contended.delete(contended.keys().next().value!)
+    if (succeeded || result === undefined) return { succeeded }
+    return {
+      succeeded,
+      current: Effect.succeed(result._tag === "Found" ? result.found : undefined)
+    }
+  })
 }

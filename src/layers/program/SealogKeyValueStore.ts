@@ -141,7 +141,7 @@ const modify = <A extends string | Bytes, E>(
 ) =>
   KvModify.run(
     store,
-    { key, lease: undefined },
+    { key, keepExpiry: false },
     Effect.fnUntraced(function* (entry) {
       if (entry === undefined) return undefined
       const result = change(yield* read(entry.value))

@@ -1,14 +1,19 @@
 /** Counts the messages from a client to a follower, and from that follower to the leader (SPEC §9). */
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { RateLimiterStore } from "effect/persistence/RateLimiter"
+import * as Schema from "effect/Schema"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import type { LeaseId } from "../../../src/domain/Ids.ts"
 import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation } from "../../../src/layers/program/KvParts.ts"
+import * as KvValues from "../../../src/layers/program/KvValues.ts"
+import * as SealogRateLimiterStore from "../../../src/layers/program/SealogRateLimiterStore.ts"
 import * as Handlers from "../../../src/layers/rpc/Handlers.ts"
 import type { Rpc } from "../../../src/layers/wire/Connection.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
@@ -78,7 +83,16 @@ const read = { KvGetAll: 1 }
 
 it.effect("everyday calls of one turn share their messages", () =>
   Effect.gen(function* () {
-    const { forwarded, sent, together } = yield* setUp()
+    const { client, forwarded, sent, together } = yield* setUp()
+    const view = yield* Effect.provideContext(
+      KvValues.make({ prefix: "n/", value: Schema.Int }),
+      client
+    )
+    const limits = yield* Effect.provideContext(Layer.build(SealogRateLimiterStore.layer()), client)
+    // Let the limiter finish its first sweep.
+    yield* inTime(Effect.sleep(1_000))
+    const window = { tokens: 1, refillRate: Duration.minutes(1), limit: 9 }
+    const swap = { ...read, ...write }
     const calls: Record<string, readonly [Counts, (key: string) => Call]> = {
       "put with a ttl": [write, (key) => Kv.put(key, "v", { ttl: day })],
       "put with a deadline": [write, (key) => Kv.put(key, "v", { expiresAt: now + day })],
@@ -98,6 +112,16 @@ it.effect("everyday calls of one turn share their messages", () =>
       get: [read, (key) => Kv.get(key)],
       "get with its expiry": [read, (key) => Kv.find(key, { withExpiry: true })],
       "stale get with its expiry": [read, (key) => Kv.find(key, { stale: true, withExpiry: true })],
+      upsert: [swap, (key) => view.upsert(key, () => 1)],
+      "upsert with a ttl": [swap, (key) => view.upsert(key, () => 2, { ttl: day })],
+      "modify that keeps the expiry": [
+        swap,
+        (key) => view.modify(key, () => 3, { keepExpiry: true })
+      ],
+      "rate limiter": [
+        swap,
+        (key) => Context.get(limits, RateLimiterStore).fixedWindow({ key, ...window })
+      ],
       delete: [write, (key) => Kv.delete(key)]
     }
     for (const [name, [counts, call]] of Object.entries(calls)) {

@@ -2,8 +2,11 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import {
+  ClusterAdmin,
   Kv,
   KvCompare,
   KvStore,
@@ -13,6 +16,8 @@ import {
   ProposalTimedOut
 } from "../../../src/index.ts"
 import { attemptsMax } from "../../../src/layers/program/KvModify.ts"
+import { successesMin } from "../../../src/layers/program/KvSwap.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 
 type Store = KvStore["Service"]
@@ -62,6 +67,74 @@ describe("modify and upsert", () => {
       const call = Effect.flatMap(counters, (view) => view.upsert("a", () => ++attemptCount))
       yield* Effect.replicateEffect(call, 300, { concurrency: "unbounded" })
       expect(attemptCount).toBe(300)
+    }).pipe(Effect.provide(quietNode()))
+  )
+
+  it.effect("read inside the transaction only after a recent conflict on that key", () =>
+    Effect.gen(function* () {
+      const calls: Array<string> = []
+      const noting = <A>(name: string, call: A) => {
+        calls.push(name)
+        return call
+      }
+      const view = yield* countersOver(({ get, txn }) => ({
+        get: (key, options) => noting("get", get(key, options)),
+        txn: (options) => noting(options.onFailure.length > 0 ? "both" : "swap", txn(options))
+      }))
+      const callsOf = (key: string, ...rivalValues: Array<number>) =>
+        Effect.map(
+          view.upsert(key, () =>
+            Effect.as(rivalValues.length > 0 ? view.put(key, rivalValues.pop()!) : Effect.void, 1)
+          ),
+          () => calls.splice(0).join(" ")
+        )
+      expect(yield* callsOf("a", 7, 8)).toBe("get swap get both both")
+      expect(yield* callsOf("a", 1)).toBe("get both both")
+      expect(yield* callsOf("b")).toBe("get swap")
+      for (let count = 1; count < successesMin; count++)
+        expect(yield* callsOf("a")).toBe("get both")
+      expect(yield* callsOf("a")).toBe("get swap")
+    }).pipe(Effect.provide(quietNode()))
+  )
+
+  it.effect("warn once if they remove a deadline without being told to", () =>
+    Effect.gen(function* () {
+      yield* (yield* ClusterAdmin).raiseLevel
+      const [view, lines] = [yield* counters, new LogLines()]
+      const warningsAfter = (update: Effect.Effect<unknown, unknown>) =>
+        view.put("secret", 0, { ttl: "90d" }).pipe(
+          Effect.andThen(update),
+          Effect.provide(Logger.layer([lines.logger])),
+          Effect.provideService(References.MinimumLogLevel, "Warn"),
+          Effect.map(() => lines.all.length)
+        )
+      const unrelated = { keepExpiry: true, maxAge: 5 }
+      for (const options of [{ keepExpiry: false }, { ttl: 5_000 }, unrelated]) {
+        expect(yield* warningsAfter(view.modify("secret", increment, options))).toBe(0)
+      }
+      expect(yield* view.find("secret", { withExpiry: true })).toMatchObject({
+        expiresAt: 90 * 86_400_000
+      })
+      expect(yield* warningsAfter(view.upsert("other", increment))).toBe(0)
+      expect(yield* warningsAfter(view.modify("secret", increment))).toBe(1)
+      expect(yield* warningsAfter(view.upsert("secret", increment))).toBe(1)
+      expect(yield* view.find("secret", { withExpiry: true })).not.toHaveProperty("expiresAt")
+      expect(JSON.stringify(lines.all)).not.toContain("secret")
+    }).pipe(Effect.provide(quietNode()))
+  )
+
+  it.effect("refuse a lifetime that a new key would not get", () =>
+    Effect.gen(function* () {
+      const options = { prefix: "count/", value: Schema.Int, keepExpiry: true, ttlMs: 5_000 }
+      const { keepExpiry: _, ...ofView } = options
+      const calls: ReadonlyArray<Effect.Effect<unknown, unknown, KvStore>> = [
+        KvValues.make(ofView),
+        (yield* counters).upsert("a", increment, options)
+      ]
+      for (const call of calls)
+        expect(Cause.pretty(yield* Effect.flip(Effect.sandbox(call)))).toContain(
+          "no option `ttlMs`"
+        )
     }).pipe(Effect.provide(quietNode()))
   )
 
