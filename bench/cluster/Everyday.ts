@@ -1,4 +1,4 @@
-/** Compares the calls that applications make most, beside etcd and beside other builds with their own clients. */
+/** Compares everyday calls with etcd and with other builds. Each build uses its own client. */
 import { dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
@@ -34,7 +34,7 @@ export interface Load {
 
 type RunInGo = (load: Load) => Effect.Effect<Measured>
 
-/** The Go program sends the HTTP requests of every side. The gateway's CPU time counts as that of the nodes. */
+/** The Go program sends the HTTP requests of every side. The gateway counts as a node. */
 const startSealog = Effect.fnUntraced(function* (program: string | undefined, runInGo: RunInGo) {
   const { endpoints, nodePids, syncs } = yield* SealogSide.startNodes("members over TLS", program)
   const library =

@@ -1,4 +1,4 @@
-/** The program with the callers of `Everyday`. Its arguments are an endpoint and the client library's path. */
+/** The program with the callers of `Everyday`. Its arguments are an endpoint and the library's path. */
 import { registerHooks } from "node:module"
 import { pathToFileURL } from "node:url"
 import * as Context from "effect/Context"

@@ -1,5 +1,6 @@
 /** SPEC §9, §28: keys keep their deadlines and their order of writes in a cluster with a member of 1.1.0. */
 import { expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import { Kv, KvOperation, type KvStore, LeaseId, SealogClient } from "../../src/client.ts"
@@ -14,7 +15,7 @@ const together = { concurrency: "unbounded" } as const
 type Write = Effect.Effect<{ readonly revision: number }, unknown, KvStore>
 
 const writeAndRead = Effect.gen(function* () {
-  const expiresAt = Date.now() + day
+  const expiresAt = (yield* Clock.currentTimeMillis) + day
   const writes: ReadonlyArray<Write> = [
     Kv.put("a", "1"),
     Kv.put("a", "2", { ttl: "1d" }),
@@ -68,7 +69,10 @@ it.live("lifetimes pass through either release to a leader of either release", (
       yield* run("leader", "transfer", nodeName)
       for (const { address } of nodes) {
         // A new leader delays puts with a lifetime until it knows the clocks, so other puts overtake them.
-        yield* Effect.provide(Kv.put("first", "v", { ttl: "1d" }), SealogClient.layer({ endpoints: [address] }))
+        yield* Effect.provide(
+          Kv.put("first", "v", { ttl: "1d" }),
+          SealogClient.layer({ endpoints: [address] })
+        )
         // The first round learns what the nodes offer, and the later rounds use that.
         yield* Effect.provide(
           Effect.replicateEffect(writeAndRead, 3),

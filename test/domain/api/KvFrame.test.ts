@@ -4,7 +4,7 @@ import * as Schema from "effect/Schema"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import { NotLeader, ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
 import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
-import type { Revision } from "../../../src/domain/Ids.ts"
+import type { LeaseId, Revision } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as KvResult from "../../../src/domain/kv/Result.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
@@ -164,4 +164,35 @@ describeTotalDecoder("frame of answers", {
   valid: [KvFrame.encodeAnswers([written, undefined, new NotLeader({ leader: 2 })])],
   failures: ["Malformed"],
   isDelimited: true
+})
+
+describe("a lifetime in a frame", () => {
+  it("of writes follows its request, and says whether it is a time to live", () => {
+    const command: KvFrame.Write["command"] = {
+      _tag: "Txn",
+      compares: [],
+      onSuccess: [{ _tag: "ExpiringPut", key, value, expiry: { ttlMillis: 4_096 } }],
+      onFailure: [{ _tag: "ExpiringPut", key, value, expiry: { expiresAt: 4_096 } }]
+    }
+    const writes = [{ session: undefined, command, content: KvFrame.contentOf(command) }]
+    const frame = KvFrame.encodeWrites(writes)
+    const branch = "0105000000000000100000016b0000000176"
+    expect(frame.toString("hex")).toBe(`01000100000027000500${branch}${branch}0100`)
+    expect(KvFrame.decodeWrites(frame)).toMatchObject({ success: writes })
+    expect(KvFrame.decodeWrites(frame.subarray(0, -1))._tag).toBe("Failure")
+  })
+
+  it.each([
+    ["", {}],
+    ["0000", { lease: null }],
+    [`0001${"ab".repeat(16)}`, { lease: "ab".repeat(16) as LeaseId }],
+    ["00020000000000001000", { lease: null, expiresAt: 4_096 }]
+  ])("of answers precedes the result as '%s'", (prefix, lifetime) => {
+    const stored = { value, revision: 2 as Revision, createRevision: 1 as Revision }
+    const bytes = KvFrame.encodeFound({ ...stored, ...lifetime })
+    expect(bytes).toEqual(
+      Buffer.concat([Buffer.from(prefix, "hex"), KvResult.encode({ _tag: "Found", found: stored })])
+    )
+    expect(Result.getOrThrow(KvFrame.decodeFound(bytes))).toEqual({ ...stored, ...lifetime })
+  })
 })

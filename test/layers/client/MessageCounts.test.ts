@@ -35,7 +35,9 @@ const counting = (node: Rpc, counts: Counts, isEarlier: boolean): Rpc =>
     get: (_, tag: keyof Rpc) => (payload: never) =>
       Effect.gen(function* () {
         if (/^Kv(?!.*Session)/.test(tag)) counts[tag] = (counts[tag] ?? 0) + 1
-        const response = yield* (node[tag] as (payload: never) => Effect.Effect<Response>)(payload)
+        const response = yield* (
+          node[tag] as unknown as (payload: never) => Effect.Effect<Response>
+        )(payload)
         if (response?.answers === undefined) return response
         // A socket would have to encode the answers.
         KvFrame.encodeAnswers(response.answers)
@@ -187,7 +189,8 @@ it.effect.each([
     yield* inTime(Effect.sleep(5_000))
     const puts = [Kv.put("a", "v"), Kv.put("b", "v", { ttl: day }), Kv.put("c", "v")]
     expect(yield* together(puts)).toMatchObject([written, { expiry }, written])
-    expect(sent).toEqual(write)
+    // The client tries a put five times if the clocks disagree.
+    expect(sent).toEqual({ KvWriteAll: expiry === "clocks" ? 5 : 1 })
     expect(yield* together([Kv.get("b")])).toEqual([undefined])
   })
 )

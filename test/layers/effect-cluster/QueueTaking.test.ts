@@ -8,6 +8,8 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { PersistedQueueStore } from "effect/persistence/PersistedQueue"
 import * as TestClock from "effect/testing/TestClock"
+import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
+import * as Txn from "../../../src/domain/kv/Txn.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import { encodeJson } from "../../../src/layers/effect-cluster/Records.ts"
 import * as SealogPersistedQueue from "../../../src/layers/effect-cluster/SealogPersistedQueue.ts"
@@ -54,6 +56,21 @@ it.effect("delivers items from a machine whose clock is ahead at once and in ord
     yield* ahead.offer("c")
     assert.strictEqual(yield* ahead.fail, "a")
     assert.deepStrictEqual(yield* Effect.replicateEffect(here.complete, 3), ["b", "c", "a"])
+  })
+)
+
+it.effect("offers, takes and completes an item with writes that fit a frame", () =>
+  Effect.gen(function* () {
+    const { here, hooks, store } = yield* setUp
+    const fits = new Set<boolean>()
+    hooks.txn = (options) => {
+      const txn = { _tag: "Txn", ...options } as const
+      if (!Txn.isReadOnly(txn)) fits.add(KvFrame.isSmall(txn))
+      return store.txn(options)
+    }
+    yield* here.offer("a")
+    assert.strictEqual(yield* here.complete, "a")
+    assert.deepStrictEqual([...fits], [true])
   })
 )
 

@@ -3,6 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
+import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import type { Pin, Revision } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as KvResult from "../../../src/domain/kv/Result.ts"
@@ -40,6 +41,14 @@ const reads: Record<string, Read> = {
       Effect.flatMap(together!.getAll([text("a"), key], { stale }), ([, answer]) =>
         answer instanceof Error ? Effect.fail(answer) : Effect.succeed(valueIn(answer))
       )
+    ),
+  "frame withExpiry": (stale) =>
+    KvStore.use(({ together }) =>
+      Effect.flatMap(together!.getAll([key], { stale, withExpiry: true }), ([answer]) => {
+        if (answer instanceof Error) return Effect.fail(answer)
+        const found = Result.getOrThrow(KvFrame.decodeFound(answer!))
+        return Effect.succeed(found?.lease === null ? found.value : undefined)
+      })
     ),
   txn: () =>
     KvStore.use(({ txn }) =>
