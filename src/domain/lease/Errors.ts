@@ -76,7 +76,7 @@ export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>
 /** The lock is lost, and another process may hold it by now. */
 export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", { name: Schema.String }) {
   override get message() {
-    return `lock ${this.name} is lost: its lease has ended, or the cluster was unreachable for too long. Another process might hold the lock now. Stop the work that the lock protects, then take the lock again`
+    return `lock ${this.name} is lost: its lease has ended, its client was closed, or the cluster was unreachable for too long. Another process might hold the lock now. Stop the work that the lock protects, then take the lock again`
   }
 }
 
