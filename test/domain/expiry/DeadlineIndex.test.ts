@@ -49,12 +49,15 @@ it("the formats have fixed bytes", () => {
   expect([damageAt(-2), damageAt(-1)]).toEqual(["head", "body"])
 })
 
-it("a frame cannot carry a deadline past the leader's checks", () => {
+it("a frame carries a deadline only together with its kind", () => {
   const command = expiringPut("k", 1) as KvFrame.Write["command"]
   const frame = KvFrame.encodeWrites([
     { command, content: Command.encode(command), session: undefined }
   ])
-  expect(KvFrame.decodeWrites(frame)._tag).toBe("Failure")
+  expect(KvFrame.decodeWrites(frame)).toMatchObject({
+    success: [{ command: { onSuccess: [{ expiry: { expiresAt: 1 } }] } }]
+  })
+  expect(KvFrame.decodeWrites(frame.subarray(0, -1))._tag).toBe("Failure")
 })
 
 it("the index follows a map through puts, deletes, leases and outdated sweeps", () => {

@@ -26,7 +26,7 @@ describe("the operations of a cluster", () => {
       )
       expect(left.filter((tag) => !/^(Kv|Lease|Purge|Watch)/.test(tag)).toSorted()).toEqual([
         ...["AccessSeen", "AccessUsers", "CheckHealth", "CheckPage", "CheckScan", "CheckVerdict"],
-        ...["MemberClock", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
+        ...["MemberClock", "MemberExpire", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
         ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"]
       ])
       expect(methods).toContain("accessList")

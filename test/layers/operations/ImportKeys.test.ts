@@ -4,8 +4,7 @@ import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { importKeys, KvStore, runProcedure } from "../../../src/client.ts"
-import * as Span from "../../../src/domain/kv/Span.ts"
+import { importKeys, Kv, runProcedure } from "../../../src/client.ts"
 import {
   assertRefused,
   sealogReading,
@@ -15,15 +14,15 @@ import {
 import { servedNode } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"
 
-const lines = Array.from({ length: 300 }, (_, at) => `{"key":"k${at}","value":"${at}"}\n`).join("")
+const linesOf = (length: number) =>
+  Array.from({ length }, (_, at) => `{"key":"k${at}","value":"${at}"}\n`).join("")
+const lines = linesOf(300)
 const fileOf = Effect.fnUntraced(function* (text: string) {
   const path = join(yield* temporaryDirectory, "lines")
   writeFileSync(path, text)
   return path
 })
-const keyCount = Effect.flatMap(KvStore, (store) =>
-  Effect.map(store.range({ span: Span.all, limit: 1_000 }), ({ entries }) => entries.length)
-)
+const keyCount = Stream.runCount(Kv.entries())
 
 describe("importKeys", () => {
   it.live("checks a file, then writes it, and reports how far it is", () =>
@@ -48,12 +47,16 @@ describe("importKeys", () => {
     Effect.gen(function* () {
       const { address, node } = yield* servedNode
       const run = yield* clientAt(address)
-      const procedure = importKeys({ from: Stream.make(Buffer.from(lines)), format: "jsonl" })
+      const procedure = importKeys({
+        from: Stream.make(Buffer.from(linesOf(3_000))),
+        format: "jsonl"
+      })
       expect((yield* run(stopAt(procedure, "Written"))).map(nameOf)).not.toContain("check")
-      expect(yield* run(keyCount)).toBe(128)
+      // Four transactions are in flight, and each that ends can start another.
+      expect((yield* run(keyCount)) / 128).toBeOneOf([1, 2, 3, 4, 5, 6, 7, 8])
       // The store of an embedded node serves as well as the client's.
-      expect((yield* Effect.provideContext(runProcedure(procedure), node)).count).toBe(300)
-      expect(yield* run(keyCount)).toBe(300)
+      expect((yield* Effect.provideContext(runProcedure(procedure), node)).count).toBe(3_000)
+      expect(yield* run(keyCount)).toBe(3_000)
     })
   )
 
