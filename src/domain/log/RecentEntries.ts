@@ -8,8 +8,11 @@ import type { LogIndex } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as Entry from "../raft/Entry.ts"
 
-/** The size limits of the cache. A small cache is enough, because older entries can be read from disk. */
-const countMax = 4_096
+/**
+ * The size limits of the cache. A small cache is enough, because older entries can be read from disk. The
+ * count is low because even a tiny entry can keep a block of Node's buffer pool (64 KiB) in memory.
+ */
+const countMax = 256
 const bytesMax = 4 * Limits.mebibyte
 /** An evicted entry leaves an empty slot in `row`. Once this many slots are empty, they are removed. */
 const emptySlotsMax = 1_024

@@ -35,12 +35,20 @@ describe("recent entries", () => {
     }
   })
 
+  it("keep little memory if each is a small view of a large buffer", () => {
+    const recent = new RecentEntries()
+    const entries = entriesOf(1, 1_000, 1, 1 << 16)
+    recent.written(entries.map((entry) => ({ ...entry, data: entry.data.subarray(0, 50) })))
+    const kept = entries.map(({ index }) => recent.get(index)?.data.buffer.byteLength ?? 0)
+    expect(kept.reduce((sum, bytes) => sum + bytes)).toBeLessThanOrEqual(16 << 20)
+  })
+
   it("are as many as there is room for", () => {
     const recent = new RecentEntries()
     recent.written(entriesOf(1, 10_000, 1))
     expect(recent.get(10_000 as LogIndex)).toBeDefined()
-    expect(recent.get(5_905 as LogIndex)).toBeDefined()
-    expect(recent.get(5_904 as LogIndex)).toBeUndefined()
+    expect(recent.get(9_745 as LogIndex)).toBeDefined()
+    expect(recent.get(9_744 as LogIndex)).toBeUndefined()
     recent.written(entriesOf(10_001, 20, 1, 1 << 20))
     expect(recent.get(10_020 as LogIndex)).toBeDefined()
     expect(recent.get(10_005 as LogIndex)).toBeUndefined()

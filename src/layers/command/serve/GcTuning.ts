@@ -17,11 +17,6 @@ import * as Periodic from "../../runtime/Periodic.ts"
 
 /** The heap counts as small while its used size, including garbage, is below this limit. */
 const smallBytesMax = 512 * Limits.mebibyte
-/**
- * V8 takes some dead buffers for live data. With a fourfold growth, each collection could then allow more
- * garbage than the one before. So beyond this size of the buffers, memory may only double.
- */
-const smallBufferBytesMax = 192 * Limits.mebibyte
 
 /**
  * Whether V8 supports the flag that counts buffers as heap memory. Setting that flag on an older V8 would
@@ -30,12 +25,9 @@ const smallBufferBytesMax = 192 * Limits.mebibyte
 const countsBuffers = Number.parseInt(process.versions.v8, 10) >= 13
 
 /** Returns how far the heap may grow, in percent of the live data. 0 leaves the choice to V8. */
-export function growthPercentOf(heapBytes: number, bufferBytes: number): number {
-  if (heapBytes >= smallBytesMax) return 0
-  return bufferBytes < smallBufferBytesMax ? 300 : 100
-}
+export const growthPercentOf = (heapBytes: number): number => (heapBytes < smallBytesMax ? 300 : 0)
 
-/** Sets V8's flags for the whole process, and updates them whenever a size crosses its limit. */
+/** Sets V8's flags for the whole process, and updates them whenever the heap size crosses `smallBytesMax`. */
 export const ofProcess: Effect.Effect<void, never, Scope.Scope> = Effect.gen(function* () {
   if (countsBuffers) setFlagsFromString("--external-memory-accounted-in-global-limit")
   // Make V8 free buffers on the main thread. Freeing them on a background thread would slow down the main
@@ -43,8 +35,7 @@ export const ofProcess: Effect.Effect<void, never, Scope.Scope> = Effect.gen(fun
   setFlagsFromString("--no-concurrent-array-buffer-sweeping")
   let currentPercent: number | undefined
   const adjustGrowth = Effect.sync(() => {
-    const heap = getHeapStatistics()
-    const percent = growthPercentOf(heap.used_heap_size, heap.external_memory)
+    const percent = growthPercentOf(getHeapStatistics().used_heap_size)
     if (percent === currentPercent) return
     currentPercent = percent
     setFlagsFromString(`--heap-growing-percent=${percent}`)

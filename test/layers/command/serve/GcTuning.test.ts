@@ -9,12 +9,8 @@ const root = fileURLToPath(new URL("../../../..", import.meta.url))
 
 describe("NodeGarbage", () => {
   it("leaves a large heap to V8", () => {
-    expect(GcTuning.growthPercentOf(100 * Limits.mebibyte, 0)).toBe(300)
-    expect(GcTuning.growthPercentOf(600 * Limits.mebibyte, 0)).toBe(0)
-  })
-
-  it("allows less garbage beside many buffers", () => {
-    expect(GcTuning.growthPercentOf(100 * Limits.mebibyte, 200 * Limits.mebibyte)).toBe(100)
+    expect(GcTuning.growthPercentOf(100 * Limits.mebibyte)).toBe(300)
+    expect(GcTuning.growthPercentOf(600 * Limits.mebibyte)).toBe(0)
   })
 
   it("asks V8 for what this version of it knows", async () => {
