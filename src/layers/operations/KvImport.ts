@@ -226,7 +226,7 @@ const importAll = (
     const batches = new Batches()
     let [count, dueCount] = [0, 0]
     let revision = 0 as Revision
-    const write = (batch: ReadonlyArray<ExportedEntry>): Effect.Effect<void, Error> => {
+    const write = ({ entries: batch, pairCount }: Batch): Effect.Effect<void, Error> => {
       const onSuccess = batch.map(({ expiresAt, key, value }) =>
         ExpiringWrites.putOf(key, value, { expiresAt })
       )
@@ -237,7 +237,7 @@ const importAll = (
       return Effect.flatMap(
         ExpiringWrites.txn(target, { compares: [], onSuccess, onFailure: [] }),
         (done) => {
-          count += batch.length
+          count += pairCount
           if (done.revision > revision) revision = done.revision
           return report({ _tag: "Written", count })
         }
@@ -254,7 +254,7 @@ const importAll = (
           ? Effect.as(requireExpiry(target, batch.entries[0]!), batch)
           : Effect.succeed(batch)
       ),
-      Stream.map((batch) => inOrder(batch.keys, () => write(batch.entries))),
+      Stream.map((batch) => inOrder(batch.keys, () => write(batch))),
       Stream.mapEffect((writing) => writing, { concurrency: batchesInFlightMax, unordered: true }),
       Stream.runDrain,
       Effect.mapError((cause) => new ImportStopped({ count, cause })),
@@ -293,7 +293,9 @@ function raiseAbove(
 
 interface Batch {
   readonly entries: ReadonlyArray<ExportedEntry>
-  readonly keys: ReadonlySet<string>
+  readonly keys: ReadonlyArray<string>
+  /** The number of pairs in the input, including those that a later value of their key has replaced. */
+  readonly pairCount: number
 }
 
 type InOrder = (
@@ -306,7 +308,7 @@ function makeInOrder(): InOrder {
   const lastWrites = new Map<string, Latch.Latch>()
   return (keys, write) => {
     const done = Latch.makeUnsafe(false)
-    const earlier = new Set([...keys].flatMap((key) => lastWrites.get(key) ?? []))
+    const earlier = new Set(keys.flatMap((key) => lastWrites.get(key) ?? []))
     for (const key of keys) lastWrites.set(key, done)
     return Effect.gen(function* () {
       for (const latch of earlier) yield* latch.await
@@ -322,8 +324,8 @@ function makeInOrder(): InOrder {
  * key.
  */
 class Batches {
-  private batch: Array<ExportedEntry> = []
-  private keys = new Set<string>()
+  private batch = new Map<string, ExportedEntry>()
+  private pairCount = 0
   private bytes = 0
 
   /** Adds the entries, and returns any batches that are now full. */
@@ -333,12 +335,10 @@ class Batches {
       const bytes = entry.key.length + entry.value.length
       const key = Buffer.from(entry.key).toString("latin1")
       const isFull =
-        this.batch.length === Limits.transactionOperationsMax ||
-        this.bytes + bytes > batchBytesMax ||
-        this.keys.has(key)
+        this.batch.size === Limits.transactionOperationsMax || this.bytes + bytes > batchBytesMax
       if (isFull) full.push(...this.rest())
-      this.batch.push(entry)
-      this.keys.add(key)
+      this.batch.set(key, entry)
+      this.pairCount += 1
       this.bytes += bytes
     }
     return full
@@ -346,10 +346,12 @@ class Batches {
 
   /** Ends the current batch and returns it in an array. The array is empty if the batch has no entries. */
   rest(): ReadonlyArray<Batch> {
-    const { batch, keys } = this
-    this.batch = []
-    this.keys = new Set()
+    const { batch, pairCount } = this
+    this.batch = new Map()
+    this.pairCount = 0
     this.bytes = 0
-    return batch.length === 0 ? [] : [{ entries: batch, keys }]
+    return batch.size === 0
+      ? []
+      : [{ entries: [...batch.values()], keys: [...batch.keys()], pairCount }]
   }
 }

@@ -210,6 +210,20 @@ describe("an import of one's own lines (SPEC §2)", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
+  it.live("needs no further transaction for a key that it repeats", () =>
+    Effect.gen(function* () {
+      const path = join(yield* temporaryDirectory, "lines")
+      const lines = Array.from({ length: 200 }, (_, at) => ownLine(`k${at % 2}`, `${at}`))
+      writeFileSync(path, lines.join("\n"))
+      const { done, target } = writing(1_000)
+      assert.strictEqual((yield* importFile(target, path, KvImport.ownLines)).count, 200)
+      const values = done.map(({ onSuccess }) =>
+        onSuccess.map((put) => put._tag === "Put" && Buffer.from(put.value).toString())
+      )
+      assert.deepStrictEqual(values, [["198", "199"]])
+    }).pipe(Effect.provide(NodeServices.layer))
+  )
+
   it.live("of a file of which one line is wrong writes nothing, and names the line", () =>
     Effect.gen(function* () {
       const path = join(yield* temporaryDirectory, "lines")
