@@ -8,14 +8,17 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog, succeed } from "../support/ProcessSealog.ts"
 
 it.live.each([
-  ["root", "meta"],
-  ["name", "meta"],
-  ["root", "history"],
-  ["root", "kv"],
-  ["name", "kv"]
+  ["root", "meta", "check"],
+  ["name", "meta", "check"],
+  ["root", "history", "check"],
+  ["root", "kv", "check"],
+  ["name", "kv", "check"],
+  ["root", "history", "status"],
+  ["name", "kv", "status"],
+  ["root", "meta", "audit"]
 ] as const)(
-  "a running member is rebuilt after damage to the %s of its table %s",
-  ([field, table]) =>
+  "a running member is rebuilt after damage to the %s of its table %s, which the %s meets",
+  ([field, table, finder]) =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.start()
       const leader = yield* cluster.leader
@@ -29,10 +32,15 @@ it.live.each([
       const generation = Math.max(...readdirSync(join(directory, "state")).map(Number))
       FileDamage.inflictOnEntry(join(directory, `state/${generation}/data.mdb`), table, field)
 
-      const { stdout } = yield* sealog("check", "--json", ...at)
-      expect(JSON.parse(stdout).members, stdout).toContainEqual(
-        expect.objectContaining({ nodeName: victim, result: "damaged" })
-      )
+      if (finder === "status") yield* succeed("status", "--endpoint", listen)
+      else if (finder === "audit") yield* sealog("encryption", "audit", ...at)
+      else {
+        const { stdout } = yield* sealog("check", "--json", ...at)
+        expect(JSON.parse(stdout).members, stdout).toContainEqual(
+          expect.objectContaining({ nodeName: victim, result: "damaged" })
+        )
+      }
+      yield* cluster.said(victim, /event=DamageMarked.*reason=read/)
       yield* cluster.said(victim, /event=StateRebuilt/)
     })
 )

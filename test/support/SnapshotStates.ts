@@ -85,7 +85,10 @@ const valueOf = (key: number, bytes: number): Buffer =>
 /** Opens a snapshot of a plaintext store that belongs to no node. */
 export const openSource = SnapshotSource.open(groupId).pipe(
   Effect.provideService(Keystore, { get: () => undefined } as never),
-  Effect.provideService(DamageMark, { current: () => undefined, set: () => {} } as never)
+  Effect.provideService(DamageMark, {
+    current: () => undefined,
+    reading: (read: unknown) => read
+  } as never)
 )
 
 /** Every row of every table, in hexadecimal. */

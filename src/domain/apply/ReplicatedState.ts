@@ -25,7 +25,7 @@ import * as AppliedRecord from "./AppliedRecord.ts"
 import * as RewriteRecord from "./RewriteRecord.ts"
 import * as SealsRecord from "./SealsRecord.ts"
 
-const singleton = Buffer.from([0])
+export const singleton: Buffer = Buffer.from([0])
 
 export class ReplicatedState {
   readonly groupId: GroupId

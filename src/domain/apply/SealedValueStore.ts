@@ -210,7 +210,7 @@ export class SealedValueStore implements ValueStore {
         until: Span.behind(key),
         isTolerant: true
       })
-      if (row === undefined || row.lost !== undefined) throw error
+      if (row === undefined || row.lost !== undefined || row.isOnDamagedPage) throw error
       return {}
     }
   }

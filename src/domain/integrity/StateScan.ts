@@ -10,9 +10,8 @@ import type { GroupId, LogIndex, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import { behind, keyBytesMax, type Row, type StateReader } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
-import { Findings } from "./Finding.ts"
+import { type Finding, Findings } from "./Finding.ts"
 import * as RowCheck from "./RowCheck.ts"
-import { hasCorruptionCode } from "./StateDamage.ts"
 
 /** What a node needs to open its rows, apart from the state itself. */
 export type Opening = Pick<Reading, "counters" | "groupId" | "keys">
@@ -45,10 +44,13 @@ export function unlessDamaged<A>(read: () => A): A | undefined {
   try {
     return read()
   } catch (error) {
-    if (error instanceof RecordCorrupted || hasCorruptionCode(error)) return undefined
+    if (error instanceof RecordCorrupted) return undefined
     throw error
   }
 }
+
+/** How often a scan reads one page again because damage has ended its view. */
+const repeatsMax = 8
 
 /** One pass over the state. Mutable. */
 export class StateScan {
@@ -57,6 +59,7 @@ export class StateScan {
   private readonly opening: Opening
   private tables: ReadonlyArray<RowCheck.CheckedTable> = RowCheck.tables
   private from = noKey
+  private repeatCount = 0
   private firstRevision: Revision | undefined
 
   constructor(opening: Opening) {
@@ -83,7 +86,7 @@ export class StateScan {
     }
     this.firstRevision ??= reading.revision
     do this.verifyPage(reader, reading, this.firstRevision)
-    while (!this.isComplete && !isOver())
+    while (!this.isComplete && this.repeatCount === 0 && !isOver())
   }
 
   private verifyPage(reader: StateReader, reading: Reading, firstRevision: Revision): void {
@@ -91,14 +94,16 @@ export class StateScan {
     const table = this.tables[0]!
     const until = endOf(table, firstRevision)
     const rows = unlessDamaged(() => reader.range(table, { ...page, from, until }))
-    for (const row of rows ?? []) {
-      if (RowCheck.isSound(table, row, reading) && isInPlace(reader, table, row)) continue
-      const { key, lost } = row
-      const range = lost && { key: lost.from ?? noKey, ...(lost.until && { until: lost.until }) }
-      this.findings.add(
-        range ? { problem: "unreadable", table, ...range } : { problem: "damaged", table, key }
-      )
-    }
+    const damaged = rows?.filter(
+      (row) => !RowCheck.isSound(table, row, reading) || !isInPlace(reader, table, row)
+    )
+    // In a view that has failed for good, sound rows look damaged too.
+    const hasViewFailed =
+      damaged?.length !== 0 && !unlessDamaged(() => readingOf(reader, this.opening))
+    if (hasViewFailed && this.repeatCount++ < repeatsMax) return
+    this.repeatCount = 0
+    if (hasViewFailed) this.findings.add({ problem: "unreadable", table, key: from })
+    else for (const row of damaged ?? []) this.findings.add(findingOf(table, row))
     this.seenCount += rows?.length ?? 0
     const last = rows?.at(-1)
     if (last !== undefined && Buffer.compare(last.key, from) >= 0) {
@@ -109,6 +114,13 @@ export class StateScan {
     this.tables = this.tables.slice(1)
     this.from = noKey
   }
+}
+
+function findingOf(table: RowCheck.CheckedTable, { isOnDamagedPage, key, lost }: Row): Finding {
+  if (isOnDamagedPage) return { problem: "unreadable", table, key, until: behind(key) }
+  if (lost === undefined) return { problem: "damaged", table, key }
+  const { from = noKey, until } = lost
+  return { problem: "unreadable", table, key: from, ...(until && { until }) }
 }
 
 /** A row with a damaged key, or under a damaged branch, appears in a range, but a lookup misses it. */

@@ -171,7 +171,8 @@ export class TxnDescriptionInvalid extends Schema.TaggedError<TxnDescriptionInva
 /**
  * A stored value is damaged: it does not match its key name, revision or header (SPEC §5). The error omits
  * the key name, which may be a secret. The reason `notSealed` means that the value is plaintext, although it
- * was written after encryption was enabled.
+ * was written after encryption was enabled. With the revision 0, `tagMismatch` stands for any row that fails
+ * its checksum or cannot be read, encrypted or not.
  */
 export class ValueCorrupted extends Schema.TaggedError<ValueCorrupted>()("ValueCorrupted", {
   groupId: Schema.Int,
@@ -187,6 +188,10 @@ export class ValueCorrupted extends Schema.TaggedError<ValueCorrupted>()("ValueC
   ])
 }) {
   override get message() {
-    return `a value stored at revision ${this.revision} in group ${this.groupId} is damaged (${this.reason}); run \`sealog check\` to find the damaged keys. If no member has a good copy, restore a backup, or save the other keys with \`sealog kv export --skip-damaged\``
+    const finding =
+      this.revision === 0 && this.reason === "tagMismatch"
+        ? `a stored row in group ${this.groupId} is damaged (it fails its check, or cannot be read)`
+        : `a value stored at revision ${this.revision} in group ${this.groupId} is damaged (${this.reason})`
+    return `${finding}; run \`sealog check\` to find the damaged keys. If no member has a good copy, restore a backup, or save the other keys with \`sealog kv export --skip-damaged\``
   }
 }

@@ -5,6 +5,8 @@
  * that the new rows of one write touch only a few disk pages. Proof: `StateFile.test.ts`, with a random
  * generator that repeats numbers.
  */
+
+import { RecordCorrupted } from "../bytes/Errors.ts"
 import { encodeId } from "./NameNode.ts"
 import type { StoredReader, StoredTable } from "./StoredRows.ts"
 
@@ -12,6 +14,8 @@ import type { StoredReader, StoredTable } from "./StoredRows.ts"
 export type DrawBytes = (count: number) => Uint8Array
 
 const runLength = 64
+/** How many ids in a row may fall on damaged pages before the write fails. */
+const damagedDrawsMax = 32
 const poolBytes = 4 * 1024
 
 /** Generates the ids for one state file. Mutable. */
@@ -20,6 +24,7 @@ export class RandomIds {
   private readonly drawBytes: DrawBytes
   private pool = new DataView(new ArrayBuffer(0))
   private usedBytes = 0
+  private damagedDrawCount = 0
   /** For each table, the next unused id in its current run of 64 ids. */
   private readonly nextIds = new Map<StoredTable, number>()
 
@@ -35,7 +40,11 @@ export class RandomIds {
   nodeId(pending: ReadonlyMap<number, unknown>): number {
     for (;;) {
       const id = this.u32() >>> 2
-      if (!pending.has(id) && this.stored.get("names", encodeId(id), 1) === undefined) return id
+      if (
+        !pending.has(id) &&
+        this.isUsable(() => this.stored.get("names", encodeId(id), 1) === undefined)
+      )
+        return id
     }
   }
 
@@ -67,9 +76,22 @@ export class RandomIds {
     for (;;) {
       const first = (this.u32() * 2 ** 9 + (this.u32() % 2 ** 9)) * runLength
       const range = { from: encodeId(first), until: encodeId(first + runLength), limit: 1 }
-      let isFree = this.stored.range(table, range).length === 0
+      let isFree = this.isUsable(() => this.stored.range(table, range).length === 0)
       for (let id = first; isFree && id < first + runLength; id++) isFree = !unwritten.has(id)
       if (isFree) return first
+    }
+  }
+
+  /** A new row does not need any particular page, so it avoids a damaged page. */
+  private isUsable(isUnused: () => boolean): boolean {
+    try {
+      const result = isUnused()
+      this.damagedDrawCount = 0
+      return result
+    } catch (error) {
+      if (error instanceof RecordCorrupted && ++this.damagedDrawCount < damagedDrawsMax)
+        return false
+      throw error
     }
   }
 

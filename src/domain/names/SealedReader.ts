@@ -155,7 +155,13 @@ export class SealedReader implements StateReader {
    */
   private rowOf(table: Table, data: Buffer, range: KeyRange, bytesMax?: number): Row | undefined {
     const rowId = rowIdIn(data)
-    const row = this.storedRow(table, rowId, bytesMax)
+    let row: Row | undefined
+    try {
+      row = this.storedRow(table, rowId, bytesMax)
+    } catch (error) {
+      if (!range.isTolerant || !(error instanceof RecordCorrupted)) throw error
+      return { key: rowId, value: noKey, damage: "head", isOnDamagedPage: true }
+    }
     if (row !== undefined) {
       if (isTolerated(row, range)) return row
       throw RowChecksum.mismatch(table, this.keys.groupId)

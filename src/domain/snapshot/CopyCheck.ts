@@ -74,6 +74,9 @@ export function* pagesOf(
   throw new StateDamaged({ detail: `the table ${table} has ${count} rows instead of ${expected}` })
 }
 
+export const failureOf = ({ reason }: RecordCorrupted): StateDamaged =>
+  new StateDamaged({ detail: `a record is unreadable (${reason})` })
+
 /** Runs one step of a copy, and returns any damage that the step meets as a failure. */
 export function attempt<A>(step: () => A): Result.Result<A, StateDamaged> {
   try {
@@ -81,6 +84,6 @@ export function attempt<A>(step: () => A): Result.Result<A, StateDamaged> {
   } catch (error) {
     if (error instanceof StateDamaged) return Result.fail(error)
     if (!(error instanceof RecordCorrupted)) throw error
-    return Result.fail(new StateDamaged({ detail: `a record is unreadable (${error.reason})` }))
+    return Result.fail(failureOf(error))
   }
 }

@@ -32,6 +32,8 @@ export interface Row {
   readonly value: Uint8Array
   /** Set only in a tolerant read. After damage to the `head`, even the key and the length may be wrong. */
   readonly damage?: "head" | "body" | undefined
+  /** Such a row can be neither overwritten nor removed. */
+  readonly isOnDamagedPage?: true
   /**
    * Set if this row stands for an unreadable part of the name tree: any keys in `[from, until)` are lost.
    * The row's `key` is then only a position behind which to continue.

@@ -30,6 +30,7 @@ import * as HistoryRecord from "../../domain/watch/HistoryRecord.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
@@ -56,6 +57,7 @@ const make = Effect.gen(function* () {
   const remains = yield* LeftoverFiles
   const log = yield* RaftLogStore
   const store = yield* StateStore
+  const mark = yield* DamageMark
   const { passes } = (yield* Telemetry).counters
   const thread = yield* SharedTimeSlice.make
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
@@ -88,7 +90,7 @@ const make = Effect.gen(function* () {
     const stateFile = { names: store.names(), writtenAnew: store.writtenAnew() }
     const atMillis = yield* Clock.currentTimeMillis
     const state =
-      (yield* Effect.orDie(Effect.fromResult(ReplicatedState.load(reader, groupId)))) ??
+      (yield* Effect.fromResult(ReplicatedState.load(reader, groupId))) ??
       ReplicatedState.initial({ groupId, clusterId })
     const { raftEnvelopeCutoverIndex: cutoverIndex, storageEnvelopeIndex } = state.sidecar
     const oldest = state.purge && oldestOf(reader, { logWrittenAnew: log.writtenAnew(), stateFile })
@@ -109,6 +111,8 @@ const make = Effect.gen(function* () {
       entryCount + seenCount
     )
     const counts = { entries: entries.count, values: values.count, results: results.count, names }
+    if ([values.count, results.count, names].some(({ unreadableCount }) => unreadableCount > 0))
+      mark.set("read")
     return {
       clusterId,
       memberId,
@@ -130,7 +134,10 @@ const make = Effect.gen(function* () {
     } satisfies MemberAudit
   })
 
-  return Audit.of({ read: turn.withPermit(Effect.scoped(read)), confirmed: yield* makeConfirmed })
+  return Audit.of({
+    read: turn.withPermit(Effect.orDie(mark.reading(Effect.scoped(read)))),
+    confirmed: yield* makeConfirmed
+  })
 })
 
 /**
@@ -236,5 +243,12 @@ const makeConfirmed = Effect.gen(function* () {
 export const layer: Layer.Layer<
   Audit,
   never,
-  LeftoverFiles | NodeConfig | Boot | RaftEngine | RaftLogStore | StateStore | Telemetry
+  | DamageMark
+  | LeftoverFiles
+  | NodeConfig
+  | Boot
+  | RaftEngine
+  | RaftLogStore
+  | StateStore
+  | Telemetry
 > = Layer.effect(Audit, make)

@@ -5,14 +5,14 @@
  * writes. The notes are only in memory, so a new leader notes and waits again.
  * Proof: `test/layers/operations/Purge.test.ts`, `test/simulation/operators/`.
  */
+
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { PurgeStatus, PurgeWork } from "../../domain/api/PurgeApi.ts"
-import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
-import { ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { type PurgeCommand, writesMax } from "../../domain/log/PurgeCommand.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
@@ -48,6 +48,7 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const { sizeOf } = yield* StateStore
+  const mark = yield* DamageMark
   const { backlogUntil } = yield* KeyExpiry
   const leading = yield* LeadingTerm.make
   const nowMillis = yield* MonotonicClock.now
@@ -74,7 +75,7 @@ const make = Effect.gen(function* () {
     if (purge.stage === "results" || leftCount > 0 || resealing?.endedIndex !== 0) {
       return { activity: "history", leftCount }
     }
-    const { rowCount } = sizeOf("kv", "sessions", "history")
+    const rowCount = mark.unlessDamaged(() => sizeOf("kv", "sessions", "history").rowCount) ?? 0
     return { activity: "rewrite", leftCount: Math.max(0, rowCount - resealing.seenCount) }
   }
 
@@ -161,12 +162,11 @@ const makeReads = Effect.gen(function* () {
   const { groupId } = yield* Boot
   const store = yield* StateStore
   const read = <A>(rows: () => A): Effect.Effect<A, Error> =>
-    Effect.catchDefect(Effect.sync(rows), (error) => {
-      if (error instanceof RecordCorrupted || error instanceof ValueCorrupted) mark.set("read")
-      return Effect.fail(
-        new Error(`the leader cannot read its state (${error}); run \`sealog check\``)
+    Effect.catchCause(mark.reading(Effect.sync(rows)), (cause) =>
+      Effect.fail(
+        new Error(`the leader cannot read its state (${Cause.squash(cause)}); run \`sealog check\``)
       )
-    })
+    )
   const newestWrites = Effect.gen(function* () {
     const writes: Array<SessionSequence> = []
     let after: SessionId | undefined

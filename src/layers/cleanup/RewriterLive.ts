@@ -102,7 +102,11 @@ const make = Effect.gen(function* () {
       const progress = applied.resealing ?? sealedFromStart(applied.members, sidecar.state())
       return (
         progress && {
-          ...statusOf(progress, sizeOf("kv", "sessions", "history").rowCount, pace.rate()),
+          ...statusOf(
+            progress,
+            mark.unlessDamaged(() => sizeOf("kv", "sessions", "history").rowCount) ?? 0,
+            pace.rate()
+          ),
           ...(Mark.isConvicted(mark.current()) && { isDamaged: true })
         }
       )

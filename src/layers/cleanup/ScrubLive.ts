@@ -335,7 +335,7 @@ const makeSteps = Effect.gen(function* () {
   /** Copies the state, and publishes the progress in the telemetry counters. */
   const copyRows = (isFreeing: boolean) =>
     Effect.suspend(() => {
-      const { rowCount } = store.sizeOf()
+      const rowCount = mark.unlessDamaged(() => store.sizeOf().rowCount) ?? 0
       passes.scrub = { seenCount: 0, rowCount }
       const addProgress = (count: number) => {
         passes.scrub = { seenCount: (passes.scrub?.seenCount ?? 0) + count, rowCount }

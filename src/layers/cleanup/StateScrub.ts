@@ -68,7 +68,7 @@ const read = <A>(step: () => A): Effect.Effect<A, StateDamaged> =>
 /** Checks the order and count of the rows. The copy cannot count them, because the state keeps changing. */
 export const requireWhole: Effect.Effect<void, StateDamaged, StateStore> = Effect.gen(function* () {
   const turn = yield* TimeSlice.make
-  const view = yield* (yield* StateStore).snapshot
+  const view = yield* Effect.mapError((yield* StateStore).snapshot, CopyCheck.failureOf)
   for (const table of tablesInOrder) {
     const pages = CopyCheck.pagesOf(view, table)
     while ((yield* read(() => turn.portion(() => pages.next()))).done !== true) yield* turn.pause

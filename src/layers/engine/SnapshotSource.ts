@@ -13,7 +13,6 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { SidecarState } from "../../domain/encryption/SidecarState.ts"
 import type { GroupId, Revision } from "../../domain/Ids.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
-import { isDamageIn } from "../../domain/integrity/StateDamage.ts"
 import type { Snapshot } from "../../domain/raft/Snapshot.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { StateDamaged } from "../../domain/snapshot/Errors.ts"
@@ -63,7 +62,6 @@ export const open = (
   Effect.gen(function* () {
     const keystore = yield* Keystore
     const mark = yield* DamageMark
-    const setMark = () => Effect.sync(() => mark.set("read"))
     const requireTrusted = Effect.suspend(() => {
       const reason = mark.current()
       const isTrusted =
@@ -72,17 +70,11 @@ export const open = (
       return isTrusted ? Effect.void : Effect.fail(new StateDamaged({ detail }))
     })
     yield* requireTrusted
-    const { reader, rowCountOf } = yield* Effect.tapDefect(
-      (yield* StateStore).snapshot,
-      (defect) => (isDamageIn(defect) ? setMark() : Effect.void)
-    )
-    const state = yield* Effect.tapError(
-      Effect.fromResult(ReplicatedState.load(reader, groupId)),
-      setMark
-    )
+    const { reader, rowCountOf } = yield* mark.reading((yield* StateStore).snapshot)
+    const state = yield* mark.reading(Effect.fromResult(ReplicatedState.load(reader, groupId)))
     if (state === undefined || state.applied.index === 0) return undefined
     const metadata = CopyCheck.attempt(() => CopyCheck.requireSoundMetadata(reader, groupId))
-    yield* Effect.tapError(Effect.fromResult(metadata), setMark)
+    yield* mark.reading(Effect.fromResult(metadata))
     const { applied, members, sidecar } = state
     const { index, revision, term } = applied
     const of = { ceiling: index, cutover: sidecar.raftEnvelopeCutoverIndex, term }
@@ -92,7 +84,9 @@ export const open = (
     const bytes = Stream.suspend(() =>
       streamOf(new SnapshotChunks(reader, of, { ...options, reading, rowCountOf }))
     ).pipe(
-      Stream.tapError(() => (hasKeys ? setMark() : Effect.void)),
+      Stream.tapError((error) =>
+        hasKeys ? Effect.ignore(mark.reading(Effect.fail(error))) : Effect.void
+      ),
       Stream.tap(() => requireTrusted)
     )
     const snapshot = { index, term, membership: members.configuration }

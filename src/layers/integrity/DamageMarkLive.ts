@@ -3,6 +3,8 @@
  *
  * Proof: `test/layers/engine/StateRebuild.test.ts`.
  */
+
+import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -15,7 +17,9 @@ import * as Semaphore from "effect/Semaphore"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import * as PeersNote from "../../domain/integrity/PeersNote.ts"
+import { isDamage } from "../../domain/integrity/StateDamage.ts"
 import * as Note from "../../domain/log/Note.ts"
+import { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
@@ -44,6 +48,11 @@ const make = Effect.gen(function* () {
   yield* Effect.addFinalizer(() => store)
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(changed.await, store)))
 
+  const marksFor = (error: unknown): boolean => {
+    const isFinding = error instanceof StateDamaged || isDamage(error)
+    if (isFinding) mark.set("read")
+    return isFinding
+  }
   const mark: DamageMark["Service"] = {
     current: () => current,
     marked: isMarked.await,
@@ -53,6 +62,21 @@ const make = Effect.gen(function* () {
       report({ _tag: "DamageMarked", reason })
       isMarked.openUnsafe()
       changed.openUnsafe()
+    },
+    reading: <A, E, R>(read: Effect.Effect<A, E, R>) =>
+      Effect.catchCause(read, (cause): Effect.Effect<never, E | RecordCorrupted> => {
+        const error = Cause.squash(cause)
+        return marksFor(error) && error instanceof RecordCorrupted
+          ? Effect.fail(error)
+          : Effect.failCause(cause)
+      }),
+    unlessDamaged: (read) => {
+      try {
+        return read()
+      } catch (error) {
+        if (marksFor(error)) return undefined
+        throw error
+      }
     },
     clear: (...reasons) => {
       if (current === undefined || !reasons.includes(current)) return

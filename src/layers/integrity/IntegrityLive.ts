@@ -16,6 +16,7 @@ import { Boot } from "../../services/admission/Boot.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Integrity } from "../../services/integrity/Integrity.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -33,6 +34,7 @@ const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const store = yield* StateStore
+  const mark = yield* DamageMark
   const { confirmed } = yield* Audit
   const { bootCount, memberId } = yield* Boot
   const { checkIntervalMillis, readTimeoutMillis, scanDelayMillis } = yield* NodeConfig
@@ -70,7 +72,7 @@ const make = Effect.gen(function* () {
     const scans = yield* Survey.runWithoutTimeLimit(listed.byId, ([id]) =>
       calls.ask(id, (member) => member.CheckScan())
     )
-    const { rowCount } = store.sizeOf(...RowCheck.tables)
+    const rowCount = mark.unlessDamaged(() => store.sizeOf(...RowCheck.tables).rowCount) ?? 0
     const run = yield* compare(listed, wasConfirmed, (seenCount) => {
       passes.comparison = { seenCount, rowCount }
       return Effect.yieldNow

@@ -10,7 +10,6 @@ import { NodeStopped } from "../../domain/engine/Errors.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import * as PageDigests from "../../domain/integrity/PageDigests.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
-import { isDamageIn } from "../../domain/integrity/StateDamage.ts"
 import * as StateScan from "../../domain/integrity/StateScan.ts"
 import * as KvMachine from "../../domain/kv/KvMachine.ts"
 import * as Position from "../../domain/raft/Position.ts"
@@ -86,7 +85,7 @@ const makeScans = Effect.gen(function* () {
     yield* Effect.mapError(store.flush, ({ message: reason }) => new NodeStopped({ reason }))
     const wasMarked = mark.current() !== undefined
     const scan = new StateScan.StateScan(opening)
-    const { rowCount } = store.sizeOf(...RowCheck.tables)
+    const rowCount = mark.unlessDamaged(() => store.sizeOf(...RowCheck.tables).rowCount) ?? 0
     let work = { count: workCount(), atMillis: nowMillis() }
     for (;;) {
       const startedAt = nowMillis()
@@ -106,6 +105,11 @@ const makeScans = Effect.gen(function* () {
         ? Effect.yieldNow
         : Effect.sleep(Math.min(restMillis, restMillisMax))
     }
+    // The status reads these too. A scan must not clear a mark that the status has set.
+    if (scan.findings.count === 0) {
+      store.sizeOf()
+      store.writtenAnew()
+    }
     const isThorough = callerCount > 0 || Mark.isConvicted(mark.current())
     if (scan.findings.count === 0 && isThorough && !(yield* canBeCopied)) {
       scan.findings.add(damagedMetadata)
@@ -119,17 +123,20 @@ const makeScans = Effect.gen(function* () {
   }).pipe(Effect.ensuring(Effect.sync(() => delete counters.passes.scan)))
 
   // Counting the rows and opening a view also read the file, so they can meet damage too.
-  const scanSlowly = Effect.catchDefect(turn.withPermit(run), (defect): Effect.Effect<Scanned> => {
-    if (!isDamageIn(defect)) return Effect.die(defect)
-    mark.set("scan")
-    const hasChecksums = store.hasChecksums()
-    return Effect.succeed({
-      rowCount: 0,
-      findingCount: 1,
-      findings: [damagedMetadata],
-      hasChecksums
-    })
-  })
+  const scanSlowly = Effect.catchTag(
+    turn.withPermit(mark.reading(run)),
+    "RecordCorrupted",
+    (): Effect.Effect<Scanned> => {
+      mark.set("scan")
+      const hasChecksums = store.hasChecksums()
+      return Effect.succeed({
+        rowCount: 0,
+        findingCount: 1,
+        findings: [damagedMetadata],
+        hasChecksums
+      })
+    }
+  )
   const scanNow = Effect.acquireUseRelease(
     Effect.sync(() => callerCount++),
     () => scanSlowly,
@@ -162,8 +169,9 @@ const makeComparisons = Effect.gen(function* () {
   const begin = (): Comparison => {
     if (comparisons.size >= comparisonsMax) end(comparisons.keys().next().value!)
     const digests = new PageDigests.PageDigests()
+    const firstFile = store.writtenAnew()
     const stopWatching = store.watch((changes) => digests.observe(changes))
-    return { digests, stopWatching, firstFile: store.writtenAnew() }
+    return { digests, stopWatching, firstFile }
   }
   const answerOf = (request: PageDigests.Request) => {
     const comparison = comparisons.get(request.id) ?? begin()
@@ -181,16 +189,17 @@ const makeComparisons = Effect.gen(function* () {
       const halt = engine.halted()
       if (halt !== undefined) return yield* new NodeStopped({ reason: halt.reason })
       if (Option.isNone(reached)) return undefined
-      const answer = StateScan.unlessDamaged(() => answerOf(request))
-      if (answer === undefined || answer.page?.digests.includes(PageDigests.damaged))
-        mark.set("read")
+      const answer = mark.unlessDamaged(() => answerOf(request))
+      if (answer?.page?.digests.includes(PageDigests.damaged)) mark.set("read")
       return answer
     }),
     CheckVerdict: ({ id, verdict }) =>
       Effect.suspend(() => {
         const comparison = comparisons.get(id)
         end(id)
-        const isCurrent = comparison !== undefined && comparison.firstFile === store.writtenAnew()
+        const isCurrent =
+          comparison !== undefined &&
+          mark.unlessDamaged(() => comparison.firstFile === store.writtenAnew())
         if (!isCurrent || verdict === undefined) return Effect.void
         if (verdict === "equal") mark.clear("differs")
         else mark.set(isDeterministic ? verdict : "differs")

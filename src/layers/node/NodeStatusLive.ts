@@ -107,6 +107,7 @@ const makeStored = Effect.gen(function* () {
   const log = yield* RaftLogStore
   const sidecar = yield* Sidecar
   const store = yield* StateStore
+  const mark = yield* DamageMark
   const { nodeName } = yield* Boot
   const { fileBytes = () => log.bytes() + store.sizeOf().usedBytes } = yield* FreeSpace
   const kekRemovedIndex = yield* KekRemovals.make
@@ -126,14 +127,17 @@ const makeStored = Effect.gen(function* () {
       kekRemovedIndex: kekRemovedIndex(),
       writtenAnew: () => ({ log: log.writtenAnew(), state: store.writtenAnew() })
     })
+  const sizes = () => ({
+    keyCount: store.sizeOf("kv").rowCount,
+    stateBytes: store.sizeOf(...SnapshotChunks.tablesOfFile).usedBytes,
+    fileBytes: fileBytes(),
+    ...StoreSize.of(store)
+  })
   return () =>
     isOpen
       ? {
-          keyCount: store.sizeOf("kv").rowCount,
-          stateBytes: store.sizeOf(...SnapshotChunks.tablesOfFile).usedBytes,
-          fileBytes: fileBytes(),
-          ...StoreSize.of(store),
-          unfinished: unfinished()
+          ...mark.unlessDamaged(sizes),
+          ...mark.unlessDamaged(() => ({ unfinished: unfinished() }))
         }
       : {}
 })

@@ -11,7 +11,6 @@
 
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LeaseId, LogIndex, Term } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -23,12 +22,12 @@ import { shareOf } from "../../domain/shares/Quotas.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
-import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as DeletePace from "./DeletePace.ts"
 import * as LeaseTimesRecorded from "./LeaseTimesRecorded.ts"
 import * as WatchLevelGuard from "./WatchLevelGuard.ts"
@@ -124,12 +123,13 @@ const makeTimes = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const { reader } = yield* StateStore
+  const mark = yield* DamageMark
   const { groupId } = yield* Boot
   const nowMillis = yield* MonotonicClock.now
   const times = new LeaseTimes({ stepMillisMax })
   const find = (leaseId: LeaseId) =>
-    Effect.orDie(attempt(() => LeaseTable.find(reader, groupId, leaseId)))
-  const all = readAll(reader, groupId)
+    Effect.orDie(mark.reading(Effect.sync(() => LeaseTable.find(reader, groupId, leaseId))))
+  const all = Effect.orDie(mark.reading(readAll(reader, groupId)))
 
   let measuredTerm: Term | undefined
   let scanCount = 0
@@ -196,25 +196,14 @@ const makeTimes = Effect.gen(function* () {
     if (batch.length > 0) yield* end(batch, term)
     yield* records.silent
   })
-  yield* Effect.forkScoped(keepScanning(loggingFailures(scan), times, () => readIndex))
+  yield* Effect.forkScoped(
+    keepScanning(Effect.catch(mark.reading(scan), logFailure), times, () => readIndex)
+  )
   return { all, end, find, keep, leading, times }
 })
 
-/** Logs a scan's failure instead of failing, so that scanning continues. A damaged record is logged once. */
-function loggingFailures<E>(scan: Effect.Effect<void, E>): Effect.Effect<void> {
-  let lastRecord: string | undefined
-  return scan.pipe(
-    Effect.catch((cause) => Effect.logDebug("cannot expire leases now", cause)),
-    Effect.catchDefect((defect) => {
-      if (!(defect instanceof RecordCorrupted)) return Effect.die(defect)
-      if (defect.record === lastRecord) return Effect.void
-      lastRecord = defect.record
-      return Effect.logError(
-        `leases do not expire reliably, because the leader (this node) cannot read a stored record: ${defect.message}`
-      )
-    })
-  )
-}
+const logFailure = (cause: unknown): Effect.Effect<void> =>
+  Effect.logDebug("cannot expire leases now", cause)
 
 /**
  * Runs `scan` every `scanMillis`. The loop waits longer if no log entry was applied since the leases were
@@ -251,9 +240,7 @@ const readAll = (
     const leases: Array<LeaseTable.KnownLease> = []
     for (;;) {
       const after = leases.at(-1)?.leaseId
-      const page = yield* Effect.orDie(
-        attempt(() => LeaseTable.list(reader, groupId, { after, limit: pageLeases }))
-      )
+      const page = LeaseTable.list(reader, groupId, { after, limit: pageLeases })
       leases.push(...page)
       if (page.length < pageLeases) return leases
       yield* Effect.yieldNow

@@ -15,6 +15,7 @@ import type { RangeQuery } from "../../domain/machine/ValueStore.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -41,6 +42,7 @@ const lifetimeMillisMax = 3_600_000
 export const make = Effect.gen(function* () {
   const { groupId } = yield* Boot
   const keystore = yield* Keystore
+  const mark = yield* DamageMark
   const space = yield* FreeSpace
   const store = yield* StateStore
   const { clientStallMillis, freeBytesMin, readTimeoutMillis } = yield* NodeConfig
@@ -84,7 +86,7 @@ export const make = Effect.gen(function* () {
   const start = Effect.fnUntraced(function* (view: View, isSettled: Latch.Latch) {
     if (current !== undefined) return void isSettled.openUnsafe()
     current = view
-    view.fiber = yield* Effect.forkIn(Effect.ignore(hold(view, isSettled)), scope)
+    view.fiber = yield* Effect.forkIn(Effect.ignore(mark.reading(hold(view, isSettled))), scope)
     view.fiber.addObserver(() => {
       current = undefined
       isSettled.openUnsafe()

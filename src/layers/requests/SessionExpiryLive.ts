@@ -13,6 +13,7 @@ import { IdleSessions } from "../../domain/session/IdleSessions.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -31,6 +32,7 @@ export const entrySessionsMax = 64
 const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
+  const mark = yield* DamageMark
   const { sessionIdleMillis, sessionScanMillis } = yield* NodeConfig
   const sessions = yield* makeList
   const idle = new IdleSessions({ idleMillis: sessionIdleMillis })
@@ -38,7 +40,7 @@ const make = Effect.gen(function* () {
   const scan = Effect.gen(function* () {
     if (engine.intake()._tag === "Shut") return idle.forget()
     const { applied } = engine.status()
-    const open = yield* sessions
+    const open = yield* mark.reading(sessions)
     const expired = idle.look(open, yield* RunningClock.nowMillis)
     if (open.length === 0) return yield* engine.appliedBeyond(applied)
     for (let from = 0; from < expired.length; from += entrySessionsMax) {

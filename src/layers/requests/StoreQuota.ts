@@ -17,6 +17,7 @@ import { Keystore } from "../../services/encryption/Keystore.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
@@ -42,7 +43,15 @@ const canPut = ({ command }: Write): boolean =>
 export const make: Effect.Effect<
   InQuota,
   never,
-  AppliedState | Boot | Keystore | NodeConfig | RaftEngine | Sidecar | StateStore | Telemetry
+  | AppliedState
+  | Boot
+  | DamageMark
+  | Keystore
+  | NodeConfig
+  | RaftEngine
+  | Sidecar
+  | StateStore
+  | Telemetry
 > = Effect.gen(function* () {
   const { storeBytesMax: bytesMax = 0 } = yield* NodeConfig
   const { groupId, nodeName } = yield* Boot
@@ -51,11 +60,13 @@ export const make: Effect.Effect<
   const { get: keys } = yield* Keystore
   const sidecar = yield* Sidecar
   const store = yield* StateStore
+  const mark = yield* DamageMark
   const { counters } = yield* Telemetry
   let inFlightBytes = 0
   let measurement = { index: -1, bytes: 0 }
   const measure = () => {
-    measurement = { index: applied.position.index, bytes: StoreSize.of(store).dataBytes }
+    const bytes = mark.unlessDamaged(() => StoreSize.of(store).dataBytes) ?? measurement.bytes
+    measurement = { index: applied.position.index, bytes }
   }
   const usedBytes = () => measurement.bytes + inFlightBytes
   const refusalsOf = (writes: ReadonlyArray<Write>) => {

@@ -18,11 +18,11 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
-import type { Transaction } from "lmdb"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import * as Record from "../../domain/bytes/Record.ts"
 import type { GroupId, LogIndex, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import { unlessDamaged } from "../../domain/integrity/StateScan.ts"
 import * as NamesRecord from "../../domain/names/NamesRecord.ts"
 import { StateFile } from "../../domain/names/StateFile.ts"
 import { type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
@@ -38,6 +38,7 @@ import type { StateSize, StateSnapshot } from "../../services/storage/StateStore
 import type { TableDatabase } from "./LmdbEnvironment.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import * as LmdbFile from "./LmdbFile.ts"
+import { StateReads } from "./StateReadsLmdb.ts"
 import { type Databases, readerOfTables } from "./StateRowsLmdb.ts"
 
 export interface Options {
@@ -47,14 +48,12 @@ export interface Options {
   readonly mapSizeBytes: number
 }
 
-type Environment = LmdbEnvironment.LmdbEnvironment<StoredTable>
-
 const sum = (numbers: ReadonlyArray<number>): number => numbers.reduce((all, one) => all + one, 0)
 
-/** One open read of the environment. Reads that start together can share the same LMDB transaction. */
-interface Reading {
-  readonly transaction: Transaction
-}
+const attempt = <A>(read: () => A): Effect.Effect<A, RecordCorrupted> =>
+  Effect.catchDefect(Effect.sync(read), (error) =>
+    error instanceof RecordCorrupted ? Effect.fail(error) : Effect.die(error)
+  )
 
 /** An open environment. Its owner must close or remove it exactly once. */
 export class StateEnvironment {
@@ -63,25 +62,26 @@ export class StateEnvironment {
   readonly file: StateFile
   private readonly options: Options
   private readonly meta: TableDatabase
-  private readonly root: Environment["root"]
+  private readonly reads: StateReads
   private readonly scope: Scope.Closeable
-  private readonly readings = new Set<Reading>()
+  private readonly readings = new Set<StateReads>()
   /** Wakes `remove` when the last read transaction ends. Set only while `remove` is waiting. */
   private onLastReadEnd: (() => void) | undefined = undefined
 
   constructor(
     fields: Pick<StateEnvironment, "file" | "generation"> & {
       readonly options: Options
-      readonly environment: Environment
+      readonly reads: StateReads
       readonly scope: Scope.Closeable
     }
   ) {
-    const { environment, file, generation, options, scope } = fields
+    const { file, generation, options, reads, scope } = fields
+    const { environment } = reads
     this.generation = generation
     this.databases = environment.tables
     this.file = file
     this.meta = environment.tables.meta
-    this.root = environment.root
+    this.reads = reads
     this.options = options
     this.scope = scope
   }
@@ -96,7 +96,7 @@ export class StateEnvironment {
   }
 
   writtenAnew(): LogIndex | undefined {
-    const record = this.meta.get(writtenAnewKey)
+    const record = this.reads.read("meta", (meta) => meta.get(writtenAnewKey))
     return (
       record && Result.getOrThrow(FileCreationRecord.decode("state", this.options.groupId, record))
     )
@@ -104,59 +104,69 @@ export class StateEnvironment {
 
   /** Returns the size of the named tables. An empty list means all tables. Free pages are not counted. */
   sizeOf(names: ReadonlyArray<Table>): StateSize {
-    // Statistics fail in a read transaction that has met a damaged page.
-    this.root.resetReadTxn()
-    const databases = (names.length === 0 ? tables : names).map((table) => this.databases[table])
-    const treeBytes = names.length === 0 ? LmdbEnvironment.treeBytesOf(this.databases.names) : 0
+    const rowCountOf = (table: Table) => this.reads.read(table, LmdbEnvironment.rowCountOf)
+    const bytesOf = (table: StoredTable) => this.reads.read(table, LmdbEnvironment.treeBytesOf)
+    const counted = names.length === 0 ? tables : names
     return {
-      rowCount: sum(databases.map(LmdbEnvironment.rowCountOf)),
-      usedBytes: treeBytes + sum(databases.map(LmdbEnvironment.treeBytesOf))
+      rowCount: sum(counted.map(rowCountOf)),
+      usedBytes: (names.length === 0 ? bytesOf("names") : 0) + sum(counted.map(bytesOf))
     }
   }
 
+  /** Counts the rows in one transaction, and leaves out the tables that cannot be counted. */
+  private rowCountsOf(names: ReadonlyArray<Table>): ReadonlyMap<Table, number> {
+    const counts = new Map<Table, number>()
+    for (const table of names) {
+      const count = unlessDamaged(() => this.reads.read(table, LmdbEnvironment.rowCountOf))
+      if (count === undefined) return this.rowCountsOf(names.filter((name) => name !== table))
+      counts.set(table, count)
+    }
+    return counts
+  }
+
   /** Opens a consistent view of the durable state. The view is valid until the scope closes. */
-  get reading(): Effect.Effect<StateSnapshot, never, Scope.Scope> {
-    const begin = Effect.sync(() => {
-      // An earlier read may have met a damaged page, which fails all later reads of its transaction.
-      this.root.resetReadTxn()
-      // Statistics come from the current read transaction, which is this view's until the reset.
-      const rowCounts = tables.map((table) => LmdbEnvironment.rowCountOf(this.databases[table]))
-      // Hold the transaction only now. If a failed one stayed open, lmdb-js would keep using it.
-      const reading = { transaction: this.root.useReadTransaction(), rowCounts }
-      // Make later, unrelated reads start a new transaction. Without the reset, lmdb-js would reuse this
-      // view's transaction and cursors for those reads.
-      this.root.resetReadTxn()
+  get reading(): Effect.Effect<StateSnapshot, RecordCorrupted, Scope.Scope> {
+    const begin = attempt(() => {
+      this.reads.environment.root.resetReadTxn()
+      // Statistics come from the current read transaction, which then becomes this view's.
+      const rowCounts = this.rowCountsOf(tables)
+      const reading = this.reads.openView()
       this.readings.add(reading)
-      return reading
+      return { reading, rowCounts }
     })
-    return Effect.map(
-      Effect.acquireRelease(begin, (reading) => Effect.sync(() => this.end(reading))),
-      (reading) => {
-        const moment = readerOfTables(this.databases, this.options.groupId, reading.transaction)
-        const reader = this.file.readerAt(moment)
-        const stored = this.file.storedAt(moment)
-        const whileOpen = <A>(read: () => A): A => {
-          invariant(this.readings.has(reading), "a snapshot is read within its scope")
-          return read()
-        }
-        return {
-          reader: {
-            get: (table, key) => whileOpen(() => reader.get(table, key)),
-            range: (table, range) => whileOpen(() => reader.range(table, range))
-          },
-          rowCountOf: (table) => reading.rowCounts[tables.indexOf(table)]!,
-          stored: {
-            get: (table, key) => whileOpen(() => stored.get(table, key)),
-            range: (table, range) => whileOpen(() => stored.range(table, range))
+    return Effect.flatMap(
+      Effect.acquireRelease(begin, ({ reading }) => Effect.sync(() => this.end(reading))),
+      ({ reading, rowCounts }) =>
+        attempt((): StateSnapshot => {
+          const moment = readerOfTables(reading)
+          const reader = this.file.readerAt(moment)
+          const stored = this.file.storedAt(moment)
+          const whileOpen = <A>(read: () => A): A => {
+            invariant(this.readings.has(reading), "a snapshot is read within its scope")
+            return read()
           }
-        }
-      }
+          return {
+            reader: {
+              get: (table, key) => whileOpen(() => reader.get(table, key)),
+              range: (table, range) => whileOpen(() => reader.range(table, range))
+            },
+            rowCountOf: (table) => {
+              const count = rowCounts.get(table)
+              if (count === undefined) throw reading.damageIn(table)
+              return count
+            },
+            stored: {
+              get: (table, key) => whileOpen(() => stored.get(table, key)),
+              range: (table, range) => whileOpen(() => stored.range(table, range))
+            }
+          }
+        })
     )
   }
 
-  private end(reading: Reading): void {
+  private end(reading: StateReads): void {
     if (!this.readings.delete(reading)) return
-    reading.transaction.done()
+    reading.end()
     if (this.readings.size === 0) this.onLastReadEnd?.()
   }
 
@@ -209,11 +219,14 @@ export const open = (
         tables: storedTables,
         mapSizeBytes
       })
-      yield* Effect.catchDefect(checkFormat(groupId, environment), (error) =>
+      const reads = StateReads.latest(environment, groupId)
+      yield* Effect.catchDefect(checkFormat(groupId, reads), (error) =>
         error instanceof RecordCorrupted ? Effect.fail(error) : Effect.die(error)
       )
-      const file = yield* openFile(groupId, environment)
-      return new StateEnvironment({ options, environment, file, generation, scope })
+      const file = yield* attempt(
+        () => new StateFile({ groupId, stored: readerOfTables(reads), drawBytes: randomBytes })
+      )
+      return new StateEnvironment({ options, reads, file, generation, scope })
     })
     return yield* Scope.provide(opening, scope).pipe(
       Effect.onError(() => Scope.close(scope, Exit.void))
@@ -224,11 +237,12 @@ const writtenAnewKey = Buffer.from(FileCreationRecord.key)
 
 const checkFormat = (
   groupId: GroupId,
-  { root, tables: databases }: Environment
+  reads: StateReads
 ): Effect.Effect<void, FormatVersionUnknown | RecordCorrupted | StateWriteFailure> =>
   Effect.suspend(
     (): Effect.Effect<void, FormatVersionUnknown | RecordCorrupted | StateWriteFailure> => {
-      const stored = readerOfTables(databases, groupId)
+      const { root, tables: databases } = reads.environment
+      const stored = readerOfTables(reads)
       const record = stored.get("meta", FormatVersion.key)
       const isEmpty = () => tables.every((table) => stored.range(table, { limit: 1 }).length === 0)
       if (record !== undefined || !isEmpty()) {
@@ -258,24 +272,6 @@ const checkFormat = (
       })
     }
   )
-
-const openFile = (
-  groupId: GroupId,
-  { tables: databases }: Environment
-): Effect.Effect<StateFile, RecordCorrupted> =>
-  Effect.suspend(() => {
-    try {
-      return Effect.succeed(
-        new StateFile({
-          groupId,
-          stored: readerOfTables(databases, groupId),
-          drawBytes: randomBytes
-        })
-      )
-    } catch (error) {
-      return error instanceof RecordCorrupted ? Effect.fail(error) : Effect.die(error)
-    }
-  })
 
 /** Matches the directory name of a complete or unfinished generation. */
 const generationName = /^\d+(\.unfinished)?$/

@@ -1,9 +1,6 @@
 /** Reads and writes the raw rows of one state environment, in the form that they have on disk (SPEC §8). */
 
-import type { GetOptions, RangeOptions, Transaction } from "lmdb"
-import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
-import type { GroupId } from "../../domain/Ids.ts"
-import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
+import type { RangeOptions } from "lmdb"
 import type { StoredChange, StoredReader, StoredTable } from "../../domain/names/StoredRows.ts"
 import {
   assertKey,
@@ -15,13 +12,9 @@ import {
   taken
 } from "../../domain/state/StateTransaction.ts"
 import { rowCountOf, type TableDatabase } from "./LmdbEnvironment.ts"
+import type { StateReads, ViewReader } from "./StateReadsLmdb.ts"
 
 export type Databases = Readonly<Record<StoredTable, TableDatabase>>
-
-/** The types of lmdb-js omit the options of this method. */
-interface ViewReader {
-  getBinaryFast(key: Uint8Array, options?: GetOptions): Buffer | undefined
-}
 
 /**
  * Issues the writes in one turn of the event loop, so that they form one LMDB transaction. LMDB does not copy
@@ -39,28 +32,29 @@ export function writeRows(
   return promises
 }
 
-/**
- * Returns a reader of the durable state. It reads the latest commit, unless a `transaction` is passed. It
- * throws `RecordCorrupted` if LMDB reports a damaged page.
- */
-export const readerOfTables = (
-  databases: Databases,
-  groupId: GroupId,
-  transaction?: Transaction | undefined
-): StoredReader => {
-  const options = transaction === undefined ? undefined : { transaction }
-  const failureOf = (error: unknown, record: StoredTable): unknown =>
-    hasCorruptionCode(error)
-      ? new RecordCorrupted({ record, groupId, reason: "inconsistent" })
-      : error
+/** Returns a reader of the durable state. It throws `RecordCorrupted` at a damaged page or a lost table. */
+export const readerOfTables = (reads: StateReads): StoredReader => {
+  const { tables: databases } = reads.environment
+  const search = (table: StoredTable, key: Uint8Array, bytesMax?: number): Buffer | undefined => {
+    try {
+      // Copy the value, because the next read overwrites this buffer. The buffer is larger than the value,
+      // but lmdb-js sets `view.length` to the value's length.
+      const view = (databases[table] as ViewReader).getBinaryFast(key, reads.options)
+      if (view === undefined) reads.requireListed(table)
+      return view && Buffer.from(view.subarray(0, Math.min(bytesMax ?? view.length, view.length)))
+    } catch (error) {
+      throw reads.failureOf(error, table)
+    }
+  }
   /** lmdb-js copies the keys and values out of its memory map. */
   function* rowsOf(table: StoredTable, range: RangeOptions): Generator<Row> {
     let cursor: Iterator<Row> | undefined
     try {
-      cursor = databases[table].getRange(Object.assign(range, options))[Symbol.iterator]()
+      cursor = databases[table].getRange(Object.assign(range, reads.options))[Symbol.iterator]()
       for (let next = cursor.next(); !next.done; next = cursor.next()) yield next.value
+      reads.requireListed(table)
     } catch (error) {
-      throw failureOf(error, table)
+      throw reads.failureOf(error, table)
     } finally {
       // lmdb-js leaves a cursor open after an error.
       cursor?.return?.()
@@ -72,15 +66,15 @@ export const readerOfTables = (
   }
   /** The count is that of the latest commit, so it says nothing about a view. */
   const isEmpty = (table: StoredTable, reverse: boolean): boolean =>
-    transaction === undefined
-      ? rowCountOf(databases[table]) === 0
+    reads.options === undefined
+      ? reads.read(table, rowCountOf) === 0
       : edgeOf(table, reverse) === undefined
   /** Returns the lowest key, from `from` on, above which a walk and a search both find every row. */
   const lowestReachable = (table: StoredTable, from: Uint8Array): Uint8Array | undefined => {
     let lowest: Uint8Array | undefined
     for (const { key } of rowsOf(table, { ...atEdge, reverse: true })) {
       if (isBelow(key, from) || (lowest !== undefined && !isBelow(key, lowest))) break
-      if (databases[table].get(key, options) === undefined) break
+      if (search(table, key, 1) === undefined) break
       lowest = key
     }
     return lowest
@@ -105,7 +99,8 @@ export const readerOfTables = (
     const edge = edgeOf(table, !reverse)
     const order = edge && Buffer.compare(edge, last ?? start)
     if (order === undefined ? isEmpty(table, reverse) : order !== (reverse ? -1 : 1)) return
-    if (!isTolerant) throw new RecordCorrupted({ record: table, groupId, reason: "inconsistent" })
+    reads.brokenTables.add(table)
+    if (!isTolerant) throw reads.damageIn(table)
     const from = last === undefined ? start : behind(last)
     const until = lowestReachable(table, behind(behind(from)))
     const key = until === undefined ? highestKey : behind(from)
@@ -124,15 +119,12 @@ export const readerOfTables = (
   return {
     get: (table, key, bytesMax) => {
       assertKey(key)
-      const database = databases[table]
-      try {
-        // Copy the value, because the next read overwrites this buffer. The buffer is larger than the value,
-        // but lmdb-js sets `view.length` to the value's length.
-        const view = (database as ViewReader).getBinaryFast(key, options)
-        return view && Buffer.from(view.subarray(0, Math.min(bytesMax ?? view.length, view.length)))
-      } catch (error) {
-        throw failureOf(error, table)
-      }
+      const value = search(table, key, bytesMax)
+      if (value !== undefined || !reads.brokenTables.has(table)) return value
+      // A search for a lost row ends next to the damage, where one of these steps throws.
+      for (const direction of ["down", "up"] as const)
+        for (const _ of walk(table, key, direction)) break
+      return undefined
     },
     range: (table, range) => (isEmptyRange(range) ? [] : taken(rowsIn(table, range), range)),
     walk

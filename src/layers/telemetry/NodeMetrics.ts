@@ -291,12 +291,13 @@ const identity = Effect.gen(function* () {
 const space = Effect.gen(function* () {
   const { freeBytes } = yield* FreeSpace
   const { freeBytesHalt, freeBytesMin, storeBytesMax = 0 } = yield* NodeConfig
+  const mark = yield* DamageMark
   const store = yield* StateStore
   return [
     gauge(
       "sealog_store_bytes",
       "Size of the data, without the watch history and the sessions",
-      () => StoreSize.of(store).dataBytes
+      () => mark.unlessDamaged(() => StoreSize.of(store).dataBytes) ?? Number.NaN
     ),
     gauge(
       "sealog_store_quota_bytes",

@@ -4,6 +4,7 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type * as Mark from "../../domain/integrity/Mark.ts"
 
 export class DamageMark extends Context.Service<
@@ -15,6 +16,15 @@ export class DamageMark extends Context.Service<
     readonly marked: Effect.Effect<void>
     /** Marks the state, unless it has a graver mark. The mark counts at once, and is stored soon after. */
     readonly set: (reason: Mark.Reason) => void
+    /**
+     * Runs a read of the current state, and sets the mark `read` if it meets damage. A `RecordCorrupted` that
+     * the read throws becomes its failure. Never pass a read of a staged or received state.
+     */
+    readonly reading: <A, E, R>(
+      read: Effect.Effect<A, E, R>
+    ) => Effect.Effect<A, E | RecordCorrupted, R>
+    /** Like `reading`, for a plain function whose result is optional. Returns `undefined` after damage. */
+    readonly unlessDamaged: <A>(read: () => A) => A | undefined
     /** Removes the mark if it has one of these reasons. */
     readonly clear: (...reasons: ReadonlyArray<Mark.Reason>) => void
     /** False if this member cannot rebuild its state now, for example because it did so within a day. */

@@ -14,6 +14,7 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { SpaceLow } from "../../domain/engine/Errors.ts"
 import type { LogIndex, StateGeneration } from "../../domain/Ids.ts"
@@ -107,7 +108,7 @@ export class StateStore extends Context.Service<
     readonly hasChecksums: () => boolean
     /**
      * Returns the size of the named tables, or of all tables if you name none. Recent commits might not be
-     * counted.
+     * counted. Throws `RecordCorrupted`.
      */
     readonly sizeOf: (...tables: ReadonlyArray<Table>) => StateSize
     /**
@@ -127,9 +128,10 @@ export class StateStore extends Context.Service<
     /**
      * Opens a read-only view of the durable state, valid until the scope closes. Later commits and installed
      * snapshots do not change the view. An open view uses disk space, because the database must keep the old
-     * version of each page that changes.
+     * version of each page that changes. A view that meets a damaged page after a later commit fails all its
+     * further reads.
      */
-    readonly snapshot: Effect.Effect<StateSnapshot, never, Scope.Scope>
+    readonly snapshot: Effect.Effect<StateSnapshot, RecordCorrupted, Scope.Scope>
     /**
      * Creates an empty state with a new generation. If the state is not installed, it is removed when the
      * scope closes. After a crash, it is removed at the next start.

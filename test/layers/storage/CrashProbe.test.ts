@@ -12,7 +12,8 @@ import * as CrashProbe from "../../../src/layers/storage/CrashProbe.ts"
 import * as LmdbEnvironment from "../../../src/layers/storage/LmdbEnvironment.ts"
 import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { type Databases, readerOfTables } from "../../../src/layers/storage/StateRowsLmdb.ts"
+import { StateReads } from "../../../src/layers/storage/StateReadsLmdb.ts"
+import { readerOfTables } from "../../../src/layers/storage/StateRowsLmdb.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const setUp = Effect.gen(function* () {
@@ -20,7 +21,7 @@ const setUp = Effect.gen(function* () {
   const open = LmdbEnvironment.acquire({
     directory,
     environment: "state",
-    tables: ["values", "empty"],
+    tables: ["values", "empty", "kv", "leases"],
     mapSizeBytes: 2 ** 30
   })
   yield* Effect.scoped(
@@ -93,9 +94,12 @@ it.live.each([9, 150, 255])(
       // With this flag in the header of a page, LMDB returns empty keys.
       bytes[Math.floor(bytes.indexOf(`<${at}>`) / lmdbPageBytes) * lmdbPageBytes + 18]! |= 0x20
       writeFileSync(file, bytes)
-      const { empty, values } = (yield* open).tables
+      const { root, tables } = yield* open
+      const { empty, values } = tables
       expect([...values.getKeys()].length).toBeLessThan(256)
-      const { walk } = readerOfTables({ kv: values, leases: empty } as Databases, groupId)
+      const { walk } = readerOfTables(
+        StateReads.latest({ root, tables: { kv: values, leases: empty } as never }, groupId)
+      )
       expect(() => [...walk!("kv", Buffer.of(), "up")]).toThrow("is damaged")
       expect(() => [...walk!("kv", Buffer.of(at), "down")]).toThrow("is damaged")
       expect([...walk!("leases", Buffer.of(at), "up")]).toEqual([])
@@ -104,8 +108,9 @@ it.live.each([9, 150, 255])(
 
 it.live("a walk finds no damage in any small sound table", () =>
   Effect.gen(function* () {
-    const { empty: kv } = (yield* (yield* setUp).open).tables
-    const { walk } = readerOfTables({ kv } as Databases, groupId)
+    const environment = yield* (yield* setUp).open
+    const { kv } = environment.tables
+    const { walk } = readerOfTables(StateReads.latest(environment as never, groupId))
     const keys = [[0], [0, 0], [1], [255]].map((bytes) => Buffer.from(bytes))
     for (let subset = 0; subset < 2 ** keys.length; subset++) {
       const stored = keys.filter((_, at) => (subset >> at) & 1)
