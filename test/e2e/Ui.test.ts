@@ -126,12 +126,12 @@ describe("sealog ui", () => {
         await page.getByText(/completed the cutover; writes waited/).waitFor()
         await page.getByText(/^marker: replicated to a majority/).waitFor()
         await page.getByText("Values sealed (new writes only)").waitFor()
-        await page.getByText("sealog encryption rewrite").waitFor()
+        await page.getByText("older values may still be in plaintext").waitFor()
       })
       yield* client.rewrite
       yield* Effect.promise(async () => {
         await page.getByText("Values sealed ✓").waitFor()
-        await page.getByText("sealog encryption scrub").waitFor()
+        await page.getByText("the files of n1 may still hold plaintext").waitFor()
       })
       assert.deepStrictEqual(faults, [])
     }).pipe(Effect.scoped)

@@ -93,7 +93,7 @@ it.live("a member that was away does not follow one that joined and was removed 
     const { unconfirmed } = yield* statusOf(three)
     assert.deepStrictEqual(unconfirmed, [{ nodeName: "n4", memberId: 4 }])
     const text = yield* sealog("status", "--endpoint", three.listen)
-    assert.match(text.stdout, /n4 \(member 4\) joined while this node was offline/)
+    assert.match(text.stdout, /n4 \(member 4\) joined while n3 was offline/)
 
     yield* ProcessCluster.startAt(one, flags)
     const refusedForGood = Effect.map(thief.greet(three, third), (answer) =>

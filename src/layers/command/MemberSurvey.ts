@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
+import type * as Health from "../../domain/api/Health.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Lag from "../../domain/members/Lag.ts"
@@ -26,13 +27,11 @@ export interface Surveyed {
   readonly status: NodeStatus | undefined
 }
 
-export type WaitingNode = NonNullable<NodeStatus["waiting"]>[number]
-
-/** Returns the nodes that are waiting to join. Each node appears once, even if several members list it. */
-export const waitingOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<WaitingNode> => {
-  const all = survey.flatMap(({ status }) => status?.waiting ?? [])
-  return [...new Map(all.map((node) => [`${node.nodeName}=${node.address}`, node])).values()]
-}
+/** Includes `own`, the status of the connected node, even if that node is not a member. */
+export const answersOf = (survey: ReadonlyArray<Surveyed>, own: NodeStatus): Health.Answers => ({
+  members: survey.map(({ member }) => member),
+  statuses: [...new Set([...statusesOf(survey), own])]
+})
 
 /** Returns every member with its status. `own` is the status of the node that `client` is connected to. */
 export const survey = Effect.fnUntraced(function* (

@@ -11,23 +11,17 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import * as Health from "../../domain/api/Health.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import { ImportStopped } from "../operations/KvImport.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as MemberSurvey from "./MemberSurvey.ts"
 import * as Progress from "./Progress.ts"
 
-/** Whether a member votes, and whether it answered a status request. */
-export interface Presence {
-  readonly nodeName: string
-  readonly votes: boolean
-  readonly isReachable: boolean
-}
-
 /** The node `nodeName` cannot reach a majority of the voters. */
 export class QuorumMissing extends Data.TaggedError("QuorumMissing")<{
   readonly nodeName: string
-  readonly members: ReadonlyArray<Presence>
+  readonly members: ReadonlyArray<Health.Presence>
 }> {
   override get message() {
     const voters = this.members.filter(({ votes }) => votes)
@@ -38,26 +32,14 @@ export class QuorumMissing extends Data.TaggedError("QuorumMissing")<{
   }
 }
 
-const absentOf = (members: ReadonlyArray<Presence>) =>
+const absentOf = (members: ReadonlyArray<Health.Presence>) =>
   members.filter(({ isReachable }) => !isReachable).map(({ nodeName }) => nodeName)
 
-export const presenceOf = (survey: ReadonlyArray<MemberSurvey.Surveyed>): ReadonlyArray<Presence> =>
-  survey.map(({ member, status }) => ({
-    nodeName: member.nodeName,
-    votes: member.role === "voter",
-    isReachable: status !== undefined
-  }))
-
-export const hasQuorum = (members: ReadonlyArray<Presence>): boolean => {
-  const voters = members.filter(({ votes }) => votes)
-  return 2 * voters.filter(({ isReachable }) => isReachable).length > voters.length
-}
-
 /** Lists the unreachable members in one sentence. Returns `undefined` if `nodeName` can reach them all. */
-export const sentenceOf = (nodeName: string, members: ReadonlyArray<Presence>) => {
+export const sentenceOf = (nodeName: string, members: ReadonlyArray<Health.Presence>) => {
   const absent = absentOf(members)
   if (absent.length === 0) return undefined
-  if (!hasQuorum(members)) return new QuorumMissing({ nodeName, members }).message
+  if (!Health.hasQuorum(members)) return new QuorumMissing({ nodeName, members }).message
   return `${absent.join(", ")} ${absent.length === 1 ? "does" : "do"} not answer`
 }
 
@@ -119,7 +101,8 @@ const surveyed = Effect.fnUntraced(
     // If the connected node was removed from the cluster, do not report the members as unreachable. A removed
     // node cannot reach any member, even if all members are healthy.
     if (status.unready?.reason === "Removed") return undefined
-    return sentenceOf(status.nodeName, presenceOf(yield* MemberSurvey.survey(client, status)))
+    const survey = yield* MemberSurvey.survey(client, status)
+    return sentenceOf(status.nodeName, Health.presenceOf(MemberSurvey.answersOf(survey, status)))
   },
   Progress.during("asking which members answer"),
   RunningClock.timeout(surveyMillisMax),

@@ -7,10 +7,9 @@ import * as Command from "effect/cli/Command"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
+import * as Health from "../../domain/api/Health.ts"
 import { remedies } from "../../domain/engine/Candidacy.ts"
 import * as Unfinished from "../../domain/engine/Unfinished.ts"
-import * as Level from "../../domain/level/Level.ts"
-import * as ShellCommand from "../../domain/ShellCommand.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
 import * as Flags from "./Flags.ts"
@@ -62,68 +61,44 @@ const filesOf = ({
   return [["files", `${files}, for ${data} of data and ${retained} of history and sessions`]]
 }
 
-const invitationOf = ({ address, nodeName }: MemberSurvey.WaitingNode) =>
-  `${nodeName} is waiting to join: ${ShellCommand.of("sealog", "member", "add", `${nodeName}=${address}`)}`
-
-/**
- * Returns one line of advice for each member that this node does not trust yet. Such a member joined while
- * this node was offline.
- */
-const unconfirmedOf = ({ unconfirmed = [] }: NodeStatus): ReadonlyArray<string> =>
-  unconfirmed.map(
-    ({ memberId, nodeName }) =>
-      `${nodeName} (member ${memberId}) joined while this node was offline, and no known member has confirmed its membership. Start a member that this node already knows, so that it can confirm ${nodeName}. Or, if you are sure that ${nodeName} was never removed, run: sealog member accept ${nodeName}`
-  )
-
-const adviceOf = ({ command, detail }: Unfinished.Unfinished): string =>
-  `${detail}. To end this, run: ${command}`
-
 /** A procedure has begun, and has not ended. */
 class ProcedureUnfinished extends Data.TaggedError("ProcedureUnfinished")<{
-  readonly unfinished: ReadonlyArray<Unfinished.Unfinished>
-}> {
-  override get message() {
-    return this.unfinished.map(adviceOf).join("; ")
-  }
-}
+  readonly message: string
+}> {}
 
 /** A member has found damage in its data. */
-class MemberDamaged extends Data.TaggedError("MemberDamaged")<{
-  readonly damaged: ReadonlyArray<string>
-}> {
-  override get message() {
-    return this.damaged.join("; ")
-  }
-}
-
-const damagedOf = (survey: ReadonlyArray<MemberSurvey.Surveyed>): ReadonlyArray<string> =>
-  survey.flatMap(({ member, status }) =>
-    status?.damage === undefined
-      ? []
-      : [`${member.nodeName} reports damage: ${status.damage.detail}`]
-  )
+class MemberDamaged extends Data.TaggedError("MemberDamaged")<{ readonly message: string }> {}
 
 /** A clock or a setting disturbs the expiry of keys. */
 class ExpiryDisturbed extends Data.TaggedError("ExpiryDisturbed")<{ readonly message: string }> {}
 
-const expiryFaultsOf = (survey: ReadonlyArray<MemberSurvey.Surveyed>): ReadonlyArray<string> =>
-  survey.flatMap(({ member, status }) =>
-    status?.expiryFault === undefined
-      ? []
-      : [`${member.nodeName} has a problem with the expiry of keys: ${status.expiryFault.detail}`]
-  )
+const errors = { damage: MemberDamaged, unfinished: ProcedureUnfinished, expiry: ExpiryDisturbed }
+const separators: Partial<Record<Health.Kind, string>> = {
+  unfinished: ". To end this, ",
+  waiting: ": "
+}
 
-/** Below `Level.joiningLearners`, the cluster does not record whether a learner was meant to vote. */
-const learnersOf = (
-  { level = Level.first }: NodeStatus,
-  survey: ReadonlyArray<MemberSurvey.Surveyed>
-): ReadonlyArray<string> =>
-  survey
-    .filter(({ member }) => member.role === "learner" && level < Level.joiningLearners)
-    .map(
-      ({ member: { nodeName } }) =>
-        `${nodeName} is a learner. If it is meant to vote and its addition was interrupted, run: ${ShellCommand.of("sealog", "member", "promote", nodeName)}`
-    )
+const lineOf = ({ kind, remedy, text }: Health.Finding): string =>
+  `${text}${separators[kind] ?? "; "}${remedy}`
+
+export interface Verdict {
+  readonly lines: ReadonlyArray<string>
+  /** The error of `--check`. */
+  readonly failure: (Error & { readonly _tag: string }) | undefined
+}
+
+/** `nodeName` is the connected node. */
+export function verdictOf(nodeName: string, answers: Health.Answers): Verdict {
+  const findings = Health.of(answers)
+  const [failure] = Health.failingKinds.flatMap((kind): Verdict["failure"] | [] => {
+    const lines = findings.filter((finding) => finding.kind === kind).map(lineOf)
+    if (lines.length === 0) return []
+    return kind === "noQuorum"
+      ? new QuorumDiagnosis.QuorumMissing({ nodeName, members: Health.presenceOf(answers) })
+      : new errors[kind]({ message: lines.join("; ") })
+  })
+  return { lines: findings.map(lineOf), failure }
+}
 
 export const command = Command.make(
   "status",
@@ -155,19 +130,11 @@ export const command = Command.make(
       ...haltOf(status),
       ...readinessOf(status)
     ])
-    const waiting = MemberSurvey.waitingOf(survey)
-    const members = QuorumDiagnosis.presenceOf(survey)
-    const unfinished = Unfinished.among(survey.flatMap((member) => member.status ?? []))
-    const damaged = damagedOf(survey)
-    const expiryFaults = expiryFaultsOf(survey)
-    const finding = [
-      !QuorumDiagnosis.hasQuorum(members) &&
-        new QuorumDiagnosis.QuorumMissing({ nodeName: status.nodeName, members }),
-      damaged.length > 0 && new MemberDamaged({ damaged }),
-      unfinished.length > 0 && new ProcedureUnfinished({ unfinished }),
-      expiryFaults.length > 0 && new ExpiryDisturbed({ message: expiryFaults.join("; ") })
-    ].find((error) => error !== false)
-    const failure = isCheck ? finding : undefined
+    const answers = MemberSurvey.answersOf(survey, status)
+    const waiting = Health.waitingOf(answers.statuses)
+    const unfinished = Unfinished.among(answers.statuses)
+    const verdict = verdictOf(status.nodeName, answers)
+    const failure = isCheck ? verdict.failure : undefined
     yield* Output.answer({
       json: {
         ...status,
@@ -176,16 +143,7 @@ export const command = Command.make(
         unfinished,
         ...(failure === undefined ? {} : Failure.jsonOf(failure))
       },
-      text: [
-        table,
-        MemberSurvey.textOf(survey),
-        ...damaged,
-        ...expiryFaults,
-        ...waiting.map(invitationOf),
-        ...unconfirmedOf(status),
-        ...learnersOf(status, survey),
-        ...unfinished.map(adviceOf)
-      ].join("\n\n")
+      text: [table, MemberSurvey.textOf(survey), ...verdict.lines].join("\n\n")
     })
     if (failure !== undefined) return yield* new Failure.AnswerTellsFailure({ cause: failure })
   }, Effect.scoped)

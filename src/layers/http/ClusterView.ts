@@ -6,17 +6,15 @@
  * Proof: `test/layers/http/ClusterView.test.ts`.
  */
 import type { EncryptionStatus, NodeStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
+import * as Health from "../../domain/api/Health.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
-import { remedies } from "../../domain/engine/Candidacy.ts"
+import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as Lag from "../../domain/members/Lag.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
-import * as ShellCommand from "../../domain/ShellCommand.ts"
 
 /** The data from one poll of the cluster. A member that did not answer is missing from `statuses`. */
-export interface Answers {
-  readonly members: ReadonlyArray<MemberStatus>
-  readonly statuses: ReadonlyArray<NodeStatus>
+export interface Answers extends Health.Answers {
   readonly encryption: ReadonlyArray<SurveyedNode>
   /** Each node's free bytes, and the threshold below which the node rejects writes. Keyed by node name. */
   readonly space: ReadonlyMap<string, { readonly freeBytes: number; readonly refuseBytes: number }>
@@ -91,34 +89,6 @@ const nodeOf = (member: MemberStatus, answers: Answers): NodeView => {
   }
 }
 
-const ofStatus = ({ candidacyRenounced, damage, halted, nodeName, unready }: NodeStatus) => {
-  const problems: Array<Attention> = []
-  if (halted !== undefined) {
-    const what = `${nodeName} has halted (${halted.reason})`
-    problems.push({
-      isUrgent: true,
-      what,
-      do: "read the node's log, and look up the reason in docs/operate/troubleshooting.md"
-    })
-  } else if (unready !== undefined) {
-    const isUrgent = false
-    problems.push({
-      isUrgent,
-      what: `${nodeName} is not ready: ${unready.detail}`,
-      do: "wait, or check the node's log"
-    })
-  }
-  if (damage !== undefined) {
-    const what = `${nodeName} reports damage: ${damage.detail}`
-    problems.push({ isUrgent: true, what, do: "see docs/operate/damage.md" })
-  }
-  if (candidacyRenounced !== undefined) {
-    const what = `${nodeName} cannot lead (${candidacyRenounced})`
-    problems.push({ isUrgent: false, what, do: remedies[candidacyRenounced] })
-  }
-  return problems
-}
-
 /**
  * The advice for an unencrypted cluster. Only administrators see the page's buttons, so the advice also names
  * the equivalent command.
@@ -179,55 +149,12 @@ const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
   return [{ isUrgent, what, do: "sealog encryption scrub" }]
 }
 
-/** Reports the members that do not answer, and the effect on the quorum. */
-const ofAbsence = (
-  nodes: ReadonlyArray<NodeView>,
-  hasLeader: boolean
-): ReadonlyArray<Attention> => {
-  const voters = nodes.filter(({ votes }) => votes)
-  const unreachableCount = voters.filter(({ isReachable }) => !isReachable).length
-  const lacksQuorum = 2 * unreachableCount >= voters.length
-  const unreachable = nodes.filter(({ isReachable }) => !isReachable)
-  if (lacksQuorum) {
-    const what = `The cluster has no quorum: ${unreachableCount} of ${voters.length} voters do not answer`
-    const start = `start ${unreachable.map(({ name }) => name).join(", ")}`
-    return [
-      {
-        isUrgent: true,
-        what,
-        do: `${start}; if the nodes are permanently lost, see: sealog recover --help`
-      }
-    ]
-  }
-  const leaderless: Attention = {
-    isUrgent: true,
-    what: "The cluster has no leader: writes and linearizable reads wait",
-    do: "an election takes a few seconds; if it takes longer, read the logs of the members"
-  }
-  return [
-    ...(hasLeader ? [] : [leaderless]),
-    ...unreachable.map(({ name, votes }) => {
-      const isUrgent = votes && 2 * (unreachableCount + 1) >= voters.length
-      const what = isUrgent
-        ? `${name} does not answer: if one more voter fails, the cluster loses its quorum`
-        : `${name} does not answer`
-      return {
-        isUrgent,
-        what,
-        do: `start the node, or replace it with: ${ShellCommand.of("sealog", "member", "replace", name)}`
-      }
-    })
-  ]
-}
-
-const attentionTo = (
-  answers: Answers,
-  nodes: ReadonlyArray<NodeView>
-): ReadonlyArray<Attention> => {
+/** Adds to the findings of `Health` what the statuses do not show. */
+const attentionTo = (answers: Answers): ReadonlyArray<Attention> => {
   const { encryption, space, statuses } = answers
-  const hasLeader = statuses.some(({ role }) => role === "Leader")
-  const problems = [...ofAbsence(nodes, hasLeader)]
-  problems.push(...statuses.flatMap(ofStatus))
+  const problems = Health.of(answers).map(
+    ({ isUrgent, remedy, text }): Attention => ({ isUrgent, what: text, do: remedy })
+  )
   for (const [name, { freeBytes, refuseBytes }] of space) {
     if (freeBytes >= 2 * refuseBytes) continue
     const isUrgent = freeBytes < refuseBytes
@@ -235,14 +162,6 @@ const attentionTo = (
       ? `${name} rejects writes: its disk is full`
       : `The disk of ${name} is nearly full`
     problems.push({ isUrgent, what, do: "free some disk space" })
-  }
-  const waiting = new Map(
-    statuses.flatMap((status) => status.waiting ?? []).map((node) => [node.nodeName, node.address])
-  )
-  for (const [name, address] of waiting) {
-    const what = `${name} is waiting to join`
-    const add = ShellCommand.of("sealog", "member", "add", `${name}=${address}`)
-    problems.push({ isUrgent: false, what, do: add })
   }
   if (encryption.some(({ status }) => status?.keys.some(({ isExposed }) => isExposed === true))) {
     const what = "A data key may have been exposed"
@@ -252,7 +171,11 @@ const attentionTo = (
       do: "rotate the data keys, then run: sealog encryption rewrite"
     })
   }
-  return [...problems, ...ofPhases(statuses), ...ofRemains(answers)]
+  const steps = new Set(Unfinished.among(statuses).map(({ step }) => step))
+  if (!steps.has("cutover")) problems.push(...ofPhases(statuses))
+  const areRemainsListed = steps.has("scrub") || (steps.has("rewrite") && hasOldInClear(answers))
+  if (!areRemainsListed) problems.push(...ofRemains(answers))
+  return problems
     .map((each) => ({ ...each, what: PrintableText.inLine(each.what) }))
     .toSorted((one, other) => Number(other.isUrgent) - Number(one.isUrgent))
 }
@@ -288,6 +211,6 @@ export const of = (answers: Answers): ClusterView => {
     isEncrypted: isScrubbed(answers) && ofRemains(answers).length === 0,
     nodes,
     cutover: cutovers.toSorted((one, other) => other.term - one.term)[0],
-    attention: attentionTo(answers, nodes)
+    attention: attentionTo(answers)
   }
 }

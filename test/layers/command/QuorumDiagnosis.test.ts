@@ -1,9 +1,10 @@
 /** What a command says about members that do not answer. */
 import { expect, it } from "vitest"
+import * as Health from "../../../src/domain/api/Health.ts"
 import * as QuorumDiagnosis from "../../../src/layers/command/QuorumDiagnosis.ts"
 
 /** `V` is a voter and `L` is a learner. Lower case means that the member does not answer. */
-const membersOf = (letters: string): ReadonlyArray<QuorumDiagnosis.Presence> =>
+const membersOf = (letters: string): ReadonlyArray<Health.Presence> =>
   [...letters].map((letter, at) => ({
     nodeName: `n${at + 1}`,
     votes: letter.toUpperCase() === "V",
@@ -19,7 +20,7 @@ it.each([
   ["VvvLL", false],
   ["", false]
 ])("a quorum is a majority of the voters: %j, %s", (letters, hasQuorum) => {
-  expect(QuorumDiagnosis.hasQuorum(membersOf(letters))).toBe(hasQuorum)
+  expect(Health.hasQuorum(membersOf(letters))).toBe(hasQuorum)
 })
 
 it("the sentence names every absent member", () => {

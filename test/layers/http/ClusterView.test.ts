@@ -96,8 +96,8 @@ describe("ClusterView", () => {
     const statuses = [leader, status(2, { waiting }), status(3, { waiting })]
     expect(whats({ space, statuses })).toEqual([
       "! n1 rejects writes: its disk is full",
-      "The disk of n2 is nearly full",
-      "n4 is waiting to join"
+      "n4 is waiting to join",
+      "The disk of n2 is nearly full"
     ])
     const clear = [1, 2, 3].map((id) =>
       status(id, { phase: 0, ...(id === 1 && { role: "Leader" }) })

@@ -1,0 +1,190 @@
+/**
+ * The verdict on a cluster's health. `sealog status` and the web page both show these findings (SPEC §18).
+ *
+ * A cluster that has not answered is never healthy. Proof: `test/layers/command/Status.test.ts`.
+ */
+import { remedies } from "../engine/Candidacy.ts"
+import * as Unfinished from "../engine/Unfinished.ts"
+import * as Level from "../level/Level.ts"
+import * as PrintableText from "../PrintableText.ts"
+import * as ShellCommand from "../ShellCommand.ts"
+import type { NodeStatus } from "./AdminApi.ts"
+import type { MemberStatus } from "./MemberApi.ts"
+
+/** The kinds that fail `status --check`, the gravest first. */
+export const failingKinds = ["noQuorum", "damage", "unfinished", "expiry"] as const
+
+export type Kind =
+  | (typeof failingKinds)[number]
+  | "absent"
+  | "cannotLead"
+  | "halted"
+  | "learner"
+  | "noLeader"
+  | "unconfirmed"
+  | "unready"
+  | "waiting"
+
+export interface Finding {
+  readonly kind: Kind
+  readonly text: string
+  readonly remedy: string
+  /** An operator should act now. This is true of every finding that fails `status --check`. */
+  readonly isUrgent: boolean
+}
+
+/** A member that did not answer is missing from `statuses`. */
+export interface Answers {
+  readonly members: ReadonlyArray<MemberStatus>
+  readonly statuses: ReadonlyArray<NodeStatus>
+}
+
+/** Whether a member votes, and whether it answered a status request. */
+export interface Presence {
+  readonly nodeName: string
+  readonly votes: boolean
+  readonly isReachable: boolean
+}
+
+/** Returns the findings, the urgent ones first. */
+export function of(answers: Answers): ReadonlyArray<Finding> {
+  const { statuses } = answers
+  const members = presenceOf(answers)
+  return [
+    ...ofAbsence(members, statuses),
+    ...statuses.flatMap(ofStatus),
+    ...waitingOf(statuses).map(({ address, nodeName }) =>
+      finding(
+        "waiting",
+        `${nodeName} is waiting to join`,
+        memberCommand("add", `${nodeName}=${address}`)
+      )
+    ),
+    ...ofLearners(members, statuses),
+    ...Unfinished.among(statuses).map((unfinished) => ofUnfinished(unfinished, members))
+  ].toSorted((one, other) => Number(other.isUrgent) - Number(one.isUrgent))
+}
+
+export const presenceOf = ({ members, statuses }: Answers): ReadonlyArray<Presence> =>
+  members.map(({ incarnation, nodeName, role }) => ({
+    nodeName,
+    votes: role === "voter",
+    isReachable: statuses.some((status) => status.incarnation === incarnation)
+  }))
+
+export const hasQuorum = (members: ReadonlyArray<Presence>): boolean => {
+  const voters = members.filter(({ votes }) => votes)
+  return 2 * voters.filter(({ isReachable }) => isReachable).length > voters.length
+}
+
+/** Returns the nodes that are waiting to join. Each node appears once, even if several members list it. */
+export function waitingOf(statuses: Answers["statuses"]): NonNullable<NodeStatus["waiting"]> {
+  const all = statuses.flatMap(({ waiting }) => waiting ?? [])
+  return [...new Map(all.map((node) => [`${node.nodeName}=${node.address}`, node])).values()]
+}
+
+const finding = (kind: Kind, text: string, remedy: string, isUrgent = false): Finding => ({
+  kind,
+  text: PrintableText.inLine(text),
+  remedy,
+  isUrgent: isUrgent || failingKinds.some((failing) => failing === kind)
+})
+
+const memberCommand = (verb: string, argument: string): string =>
+  ShellCommand.of("sealog", "member", verb, argument)
+
+/** Reports the members that do not answer, and the effect on the quorum. */
+function ofAbsence(
+  members: ReadonlyArray<Presence>,
+  statuses: Answers["statuses"]
+): ReadonlyArray<Finding> {
+  const absent = members.filter(({ isReachable }) => !isReachable)
+  const voterCount = members.filter(({ votes }) => votes).length
+  const absentCount = absent.filter(({ votes }) => votes).length
+  if (voterCount === 0) {
+    return [
+      finding("noQuorum", "The node does not know the cluster's voters yet", "ask another node")
+    ]
+  }
+  if (!hasQuorum(members)) {
+    const text = `The cluster has no quorum: ${absentCount} of ${voterCount} voters do not answer`
+    const names = absent.map(({ nodeName }) => nodeName).join(", ")
+    const remedy = `start ${names}; if the nodes are permanently lost, see: sealog recover --help`
+    return [finding("noQuorum", text, remedy)]
+  }
+  const leaderless = finding(
+    "noLeader",
+    "The cluster has no leader: writes and linearizable reads wait",
+    "an election takes a few seconds; if it takes longer, read the logs of the members",
+    true
+  )
+  return [
+    ...(statuses.some(({ role }) => role === "Leader") ? [] : [leaderless]),
+    ...absent.map(({ nodeName, votes }) => {
+      const isUrgent = votes && 2 * (absentCount + 1) >= voterCount
+      const risk = isUrgent ? ": if one more voter fails, the cluster loses its quorum" : ""
+      const verb = votes ? "replace" : "remove"
+      const remedy = `start the node, or ${verb} it with: ${memberCommand(verb, nodeName)}`
+      return finding("absent", `${nodeName} does not answer${risk}`, remedy, isUrgent)
+    })
+  ]
+}
+
+/** Returns what one member reports about itself. */
+function ofStatus(status: NodeStatus): ReadonlyArray<Finding> {
+  const { candidacyRenounced, damage, expiryFault, halted, nodeName, unready } = status
+  const findings: Array<Finding> = []
+  const add = (kind: Kind, text: string, remedy: string, isUrgent?: boolean): void =>
+    void findings.push(finding(kind, `${nodeName} ${text}`, remedy, isUrgent))
+  if (halted !== undefined) {
+    const remedy = "read the node's log, and look up the reason in docs/operate/troubleshooting.md"
+    add("halted", `has halted (${halted.reason})`, remedy, true)
+  } else if (unready !== undefined) {
+    add("unready", `is not ready: ${unready.detail}`, "wait, or check the node's log")
+  }
+  if (damage !== undefined) {
+    add("damage", `reports damage: ${damage.detail}`, "see docs/operate/damage.md")
+  }
+  if (expiryFault !== undefined) {
+    const text = `has a problem with the expiry of keys: ${expiryFault.detail}`
+    add("expiry", text, "see docs/operate/expiry.md")
+  }
+  if (candidacyRenounced !== undefined) {
+    add("cannotLead", `cannot lead (${candidacyRenounced})`, remedies[candidacyRenounced])
+  }
+  for (const { memberId, nodeName: newcomer } of status.unconfirmed ?? []) {
+    const text = `${newcomer} (member ${memberId}) joined while ${nodeName} was offline, and no known member has confirmed its membership`
+    const remedy = `start a member that ${nodeName} already knows, so that it can confirm ${newcomer}. Or, if you are sure that ${newcomer} was never removed, run at ${nodeName}: ${memberCommand("accept", newcomer)}`
+    findings.push(finding("unconfirmed", text, remedy))
+  }
+  return findings
+}
+
+/** Below `Level.joiningLearners`, the cluster does not record whether a learner was meant to vote. */
+function ofLearners(
+  members: ReadonlyArray<Presence>,
+  statuses: Answers["statuses"]
+): ReadonlyArray<Finding> {
+  if (statuses.some(({ level = Level.first }) => level >= Level.joiningLearners)) return []
+  return members
+    .filter(({ isReachable, votes }) => isReachable && !votes)
+    .map(({ nodeName }) => {
+      const remedy = `if it is meant to vote and its addition was interrupted, run: ${memberCommand("promote", nodeName)}`
+      return finding("learner", `${nodeName} is a learner`, remedy)
+    })
+}
+
+/** Never advises the promotion of a silent learner, which a leader of an earlier release would accept. */
+function ofUnfinished(
+  { command, detail }: Unfinished.Unfinished,
+  members: ReadonlyArray<Presence>
+): Finding {
+  const silent = members.find(
+    ({ isReachable, nodeName }) => !isReachable && command === memberCommand("promote", nodeName)
+  )
+  const remedy =
+    silent === undefined
+      ? `run: ${command}`
+      : `start ${silent.nodeName}, or run: ${memberCommand("remove", silent.nodeName)}`
+  return finding("unfinished", detail, remedy)
+}

@@ -1,0 +1,80 @@
+/** `sealog status` and the web page show the same findings (SPEC §18). */
+import { expect, it } from "vitest"
+import * as Health from "../../../src/domain/api/Health.ts"
+import * as Status from "../../../src/layers/command/Status.ts"
+import * as ClusterView from "../../../src/layers/http/ClusterView.ts"
+
+/** `V` is a voter, and `L` a learner. Lower case does not answer. The leader n1 reports `fields`. */
+const cluster = (fields: object, letters = "VVV"): Health.Answers => {
+  const members = [...letters].map((letter, at) => ({
+    nodeName: `n${at + 1}`,
+    incarnation: `${at}`,
+    role: /v/i.test(letter) ? "voter" : "learner"
+  }))
+  const statuses = members
+    .filter((_, at) => /[VL]/.test(letters[at]!))
+    .map((member, at) => ({
+      ...member,
+      ...{ role: "Follower", phase: 2, appliedIndex: 9 },
+      ...(at === 0 && { role: "Leader", ...fields })
+    }))
+  return { members, statuses } as never
+}
+
+const pageOf = (answers: Health.Answers) =>
+  ClusterView.of({ ...answers, encryption: [], space: new Map(), unscrubbed: [] }).attention
+
+const fault = { reason: "a reason", detail: "a detail" }
+const unfinished = (step: string, command: string) => ({
+  unfinished: [{ step, detail: "a detail", command }]
+})
+const purge = unfinished("purge", "sealog purge --resume")
+
+const cases: Record<Health.Kind, readonly [answers: Health.Answers, error?: string]> = {
+  noQuorum: [cluster({}, "Vvv"), "QuorumMissing"],
+  damage: [cluster({ damage: fault }), "MemberDamaged"],
+  unfinished: [cluster(purge), "ProcedureUnfinished"],
+  expiry: [cluster({ expiryFault: fault }), "ExpiryDisturbed"],
+  absent: [cluster({}, "VVv")],
+  cannotLead: [cluster({ candidacyRenounced: "LocalEpochExhausted" })],
+  halted: [cluster({ halted: fault, unready: fault })],
+  learner: [cluster({ level: 11 }, "VL")],
+  noLeader: [cluster({ role: "Follower" })],
+  unconfirmed: [cluster({ unconfirmed: [{ nodeName: "n4", memberId: 4 }] })],
+  unready: [cluster({ unready: fault })],
+  waiting: [cluster({ waiting: [{ nodeName: "n4", address: "h:1" }] })]
+}
+
+it.each(Object.entries(cases))("the command and the page show %s", (kind, [answers, error]) => {
+  const findings = Health.of(answers)
+  expect(findings).toMatchObject([{ kind }])
+  const { isUrgent, remedy, text } = findings[0]!
+  const { failure, lines } = Status.verdictOf("n1", answers)
+  for (const part of [text, remedy]) expect(lines).toEqual([expect.stringContaining(part)])
+  expect(failure?._tag).toBe(error)
+  expect(pageOf(answers)).toEqual([
+    { what: text, do: remedy, isUrgent: isUrgent || error !== undefined }
+  ])
+})
+
+it("a healthy cluster has no finding, and the gravest finding names the error", () => {
+  expect(Status.verdictOf("n1", cluster({}))).toEqual({ lines: [], failure: undefined })
+  const { failure } = Status.verdictOf("n1", cluster({ expiryFault: fault, ...purge }))
+  expect(failure?.message).toBe("a detail. To end this, run: sealog purge --resume")
+})
+
+it("the page does not repeat an unfinished step in its own words", () => {
+  const cutover = unfinished("cutover", "sealog encryption enable")
+  expect(pageOf(cluster({ phase: 1, ...cutover }, "V"))).toMatchObject([{ what: "a detail" }])
+})
+
+it.each([{ level: 11 }, { level: 12, ...unfinished("promotion", "sealog member promote n2") }])(
+  "advises a promotion only if the learner answers, at level $level",
+  (fields) => {
+    const adviceOf = (letters: string) =>
+      Status.verdictOf("n1", cluster(fields, letters)).lines.join()
+    expect(adviceOf("VL")).toContain("member promote n2")
+    expect(adviceOf("Vl")).not.toContain("member promote")
+    expect(adviceOf("Vl")).toContain("member remove n2")
+  }
+)
