@@ -14,7 +14,7 @@ import { ProposalTimedOut } from "../../domain/engine/Errors.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as Administration from "../../domain/members/Administration.ts"
-import { PeerNotRegistered } from "../../domain/members/Errors.ts"
+import { type PeerNotEncryptionCapable, PeerNotRegistered } from "../../domain/members/Errors.ts"
 import type { Member } from "../../domain/members/Member.ts"
 import { AdminLock, type Turn } from "../../services/administration/AdminLock.ts"
 import type { ClusterAdmin, MemberChanged } from "../../services/administration/ClusterAdmin.ts"
@@ -57,7 +57,7 @@ export const make = Effect.gen(function* () {
       yield* awaitLatestConfiguration
       const firstStep = yield* Effect.fromResult(decide(facts()))
       if (firstStep._tag === "Done") return firstStep
-      const newcomerPin = yield* requireCapable(firstStep.member, term)
+      const newcomerPin = yield* requireCapable(firstStep, term)
       // Decide again, because a member may have been removed during the capability check.
       const step = yield* Effect.fromResult(decide({ ...facts(), newcomerPin }))
       if (step._tag === "Propose") {
@@ -129,9 +129,8 @@ const resumeAdditions = Effect.fnUntraced(function* (
     yield* Effect.sleep(resumeMillis)
     for (const member of joining()) {
       if ((facts().matchOf(member.id) ?? 0) < commit) continue
-      // A voter that is down would endanger the majority, so the learner must answer now.
-      const answer = gate.pinOf({ ...member, memberId: member.id })
-      yield* Effect.ignore(Effect.andThen(answer, promote(member)))
+      // Ask before the promotion takes the administration turn, so that a dead learner never holds it.
+      yield* Effect.ignore(Effect.andThen(requireAnswer(gate, member), promote(member)))
     }
   })
   const step = Effect.suspend(() => {
@@ -142,6 +141,18 @@ const resumeAdditions = Effect.fnUntraced(function* (
   yield* Effect.forkScoped(Effect.forever(step))
   return wake
 })
+
+/** A voter that is down would endanger the majority, so the learner must answer now. */
+const requireAnswer = (
+  gate: CapabilityGate["Service"],
+  learner: Member
+): Effect.Effect<unknown, PeerNotEncryptionCapable> =>
+  Effect.catchIf(
+    gate.pinOf({ ...learner, memberId: learner.id }),
+    // This is the answer of a release that knows no levels.
+    ({ reason }) => reason._tag === "FormatTooOld" && reason.needed === Level.first,
+    () => Effect.void
+  )
 
 /**
  * Builds the check that runs before a node is added or promoted (SPEC §15). If the cluster has DEKs, the
@@ -160,12 +171,16 @@ const makeRequireCapable = Effect.fnUntraced(function* (facts: () => Administrat
       duration: timeoutMillis,
       orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
     })
-  return Effect.fnUntraced(function* (member: Member, term: Term) {
+  return Effect.fnUntraced(function* ({ change, member }: Administration.Proposal, term: Term) {
     const { id, nodeName } = member
     const isMember = facts().members.byId.has(id)
     const isPinned = isMember || applied.members.level < Level.memberPins
     const pin = isPinned ? undefined : yield* gate.pinOf({ ...member, memberId: undefined })
-    if (sidecar.state().active.raft === 0) return pin
+    if (sidecar.state().active.raft === 0) {
+      if (change.steps.some(({ action }) => action === "addVoter"))
+        yield* requireAnswer(gate, member)
+      return pin
+    }
     yield* gate.checkNode({ ...member, memberId: isMember ? id : undefined })
     if (WriterRegistry.writerIdOf(sidecar.registry(), member) !== undefined) return pin
     const { _tag: outcome } = yield* register(member, term)

@@ -113,3 +113,22 @@ it.effect("a slow learner's addition says that the leader promotes the learner l
     })
   )
 )
+
+it.effect.each([11, 12])("no command promotes a silent learner, at level %i", (level) =>
+  afterInterruption(
+    (leader, admin) =>
+      Effect.gen(function* () {
+        leader.frozen.add(3)
+        leader.matches[3] = 500
+        const refusals = [
+          yield* Effect.flip(admin.promote(newcomer.nodeName)),
+          yield* Effect.flip(admin.add(newcomer))
+        ]
+        for (const { _tag } of refusals) assert.strictEqual(_tag, "PeerNotEncryptionCapable")
+        assert.strictEqual((yield* admin.add({ ...newcomer, learner: true })).role, "learner")
+        leader.frozen.clear()
+        assert.strictEqual((yield* admin.promote(newcomer.nodeName)).role, "voter")
+      }),
+    level
+  )
+)
