@@ -10,7 +10,9 @@ import * as Cause from "effect/Cause"
 import * as ConfigProvider from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import * as FetchHttpClient from "effect/http/FetchHttpClient"
+import * as HttpClientError from "effect/http/HttpClientError"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as OtlpSerialization from "effect/observability/OtlpSerialization"
 import * as OtlpTracer from "effect/observability/OtlpTracer"
 import type { NodeName } from "../../domain/Ids.ts"
@@ -43,7 +45,9 @@ export function layer(
     `OTEL_EXPORTER_OTLP_${`OTEL_EXPORTER_OTLP_TRACES_${setting}` in variables ? "TRACES_" : ""}${setting}`
   const url = variables[nameOf("ENDPOINT")]
   if (url === undefined) return Layer.empty
-  if (!/^https?:$/.test(URL.parse(url)?.protocol ?? "")) return unusable(nameOf("ENDPOINT"))
+  const { password, protocol = "", username } = URL.parse(url) ?? {}
+  if (!/^https?:$/.test(protocol)) return unusable(nameOf("ENDPOINT"))
+  if (username || password) return withCredentials
   const serialization = serializations.get(variables[nameOf("PROTOCOL")] ?? "http/json")
   if (serialization === undefined) return unusable(nameOf("PROTOCOL"))
   const badCount = Object.keys(countDefaults).find((name) => !(Number(variables[name]) >= 1))
@@ -57,6 +61,7 @@ export function layer(
     Layer.provide([
       FetchHttpClient.layer,
       serialization,
+      outageLogger,
       ConfigProvider.layer(ConfigProvider.fromEnvRecord(variables))
     ]),
     Layer.catchCause((cause) => unusable(/OTEL_[A-Z_]+/.exec(Cause.pretty(cause))?.[0]))
@@ -74,6 +79,7 @@ const variablesOf = (
   ...(endpoint !== undefined && {
     OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `${endpoint.replace(/\/+$/, "")}/v1/traces`
   }),
+  OTEL_SDK_DISABLED: environment.OTEL_SDK_DISABLED?.toLowerCase() || "false",
   // A later attribute replaces an earlier attribute of the same name.
   OTEL_RESOURCE_ATTRIBUTES: [
     `service.name=sealog,service.instance.id=${nodeName}`,
@@ -92,3 +98,33 @@ const unusable = (name = "an OTEL_… variable"): Layer.Layer<never> =>
       `this node exports no traces: the value of ${name} is not supported. Correct it, and restart the node`
     )
   )
+
+/** `fetch` refuses such a URL. */
+const withCredentials: Layer.Layer<never> = Layer.effectDiscard(
+  Effect.logWarning(
+    "this node exports no traces: the collector's URL has a user name or a password. Put the credentials into OTEL_EXPORTER_OTLP_HEADERS, and restart the node"
+  )
+)
+
+/** Replaces the exporter's warning, whose cause can quote a token from the URL or from a header. */
+const outageLogger: Layer.Layer<never> = Layer.unwrap(
+  Effect.map(Logger.CurrentLoggers, (loggers) =>
+    Logger.layer([
+      Logger.make((line) => {
+        const message = [
+          `cannot send traces to the collector (${reasonOf(Cause.squash(line.cause))}); this node drops its spans for a minute`
+        ]
+        for (const logger of loggers) logger.log({ ...line, message, cause: Cause.empty })
+      })
+    ])
+  )
+)
+
+/** Returns the HTTP status or the system's error code, and never the text of an error. */
+function reasonOf(error: unknown): string {
+  if (HttpClientError.isHttpClientError(error) && error.response !== undefined) {
+    return `status ${error.response.status}`
+  }
+  if (!(error instanceof Error)) return "the request failed"
+  return "code" in error ? String(error.code) : reasonOf(error.cause)
+}

@@ -1,8 +1,10 @@
 /** The export of spans obeys the standard `OTEL_…` variables. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as FetchHttpClient from "effect/http/FetchHttpClient"
 import * as Logger from "effect/Logger"
 import * as Tracer from "effect/Tracer"
+import * as TestClock from "effect/testing/TestClock"
 import { NodeName } from "../../../src/domain/Ids.ts"
 import * as TraceExport from "../../../src/layers/telemetry/TraceExport.ts"
 import * as TraceCollector from "../../support/TraceCollector.ts"
@@ -40,6 +42,7 @@ it.live("the flag overrides the variable, and the node names itself", () =>
 )
 
 it.live.each([
+  ["OTEL_SDK_DISABLED", "False", /resourceSpans/],
   ["OTEL_SERVICE_NAME", "shop", /service\.name[^}]+shop/],
   ["OTEL_RESOURCE_ATTRIBUTES", "zone=a,service.name=shop", /zone.+service\.name[^}]+shop/],
   ["OTEL_EXPORTER_OTLP_HEADERS", "x-team=a%20b", /"x-team":"a b"/],
@@ -54,6 +57,7 @@ it.live.each([
 it.live.each([
   ["OTEL_EXPORTER_OTLP_ENDPOINT", ""],
   ["OTEL_SDK_DISABLED", "true"],
+  ["OTEL_SDK_DISABLED", "TRUE"],
   ["OTEL_TRACES_EXPORTER", "none"],
   ["OTEL_TRACES_SAMPLER", "always_off"]
 ] as const)("exports nothing with %s", ([name, value]) =>
@@ -75,5 +79,33 @@ it.live.each([
   Effect.map(exportSpan({ [name]: value }), (result) => {
     expect(result).toEqual({ request: undefined, warnings: [expect.stringContaining(name)] })
     expect(result.warnings[0]).not.toContain(value)
+  })
+)
+
+const denies = async () => new Response("", { status: 401 })
+const isDown = async (url: unknown): Promise<Response> => {
+  const cause = Object.assign(new Error(String(url)), { code: "ECONNREFUSED" })
+  throw new TypeError(String(url), { cause })
+}
+
+it.effect.each([
+  ["http://user:secret@collector.invalid", denies, "a user name or a password"],
+  ["http://secret@collector.invalid", denies, "a user name or a password"],
+  ["http://collector.invalid/secret?key=secret", denies, "status 401"],
+  ["http://collector.invalid/secret?key=secret", isDown, "ECONNREFUSED"]
+] as const)("logs neither a credential nor a stack trace: %j", ([url, fetch, reason]) =>
+  Effect.gen(function* () {
+    const lines: Array<string> = []
+    yield* Effect.gen(function* () {
+      yield* Effect.useSpan("a span", Effect.succeed)
+      while (lines.length === 0) yield* TestClock.adjust(1_000)
+      yield* Effect.logWarning("another line")
+    }).pipe(
+      Effect.provide(TraceExport.layer(url, NodeName.make("n1"), {})),
+      Effect.provide(Logger.layer([Logger.map(Logger.formatLogFmt, (line) => lines.push(line))])),
+      Effect.provideService(FetchHttpClient.Fetch, fetch)
+    )
+    expect(lines).toEqual([reason, "another line"].map((text) => expect.stringContaining(text)))
+    expect(lines[0]).not.toMatch(/secret|cause=/)
   })
 )
