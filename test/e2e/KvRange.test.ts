@@ -169,7 +169,6 @@ describe("sealog kv txn", () => {
           ["range", "--limit", "0"],
           /must be 1\.\.10000 entries, not 0; to read more, .* the continuation/
         ],
-        [["range", "--prefix", "a", "--until", "b"], /--prefix cannot be combined/],
         [["range", "--continuation", "%"], /--continuation/],
         [["range", "--prefix", "k".repeat(1025)], /1025 bytes/],
         [

@@ -32,6 +32,28 @@ export const only = (key: Uint8Array): Span =>
     ? { _tag: "Prefix", prefix: key }
     : { _tag: "Between", from: key, until: behind(key) }
 
+/** The ways to select keys. A missing or empty bound excludes no key. */
+export interface Bounds {
+  readonly prefix?: Uint8Array | undefined
+  readonly from?: Uint8Array | undefined
+  readonly until?: Uint8Array | undefined
+}
+
+/** Returns the span of the keys that satisfy all the bounds. */
+export function of({ from = none, prefix = none, until = none }: Bounds): Span {
+  if (from.length === 0 && until.length === 0) return { _tag: "Prefix", prefix }
+  if (prefix.length === 0) return { _tag: "Between", from, until: orUndefined(until) }
+  // Keep a bound that is too long, so that the request is refused whatever the other bounds are.
+  const tooLong = [prefix, from, until].find(({ length }) => length > Limits.keyBytesMax)
+  if (tooLong !== undefined) return { _tag: "Prefix", prefix: tooLong }
+  const ends = [endOfPrefix(prefix), orUndefined(until)].filter((end) => end !== undefined)
+  return {
+    _tag: "Between",
+    from: Buffer.compare(from, prefix) > 0 ? from : prefix,
+    until: ends.sort(Buffer.compare)[0]
+  }
+}
+
 /** Returns true if every key of `inner` is also in `outer`. */
 export function contains(outer: Span, inner: Span): boolean {
   const limits = boundsOf(outer, undefined)

@@ -75,9 +75,9 @@ export interface GetOptions extends CallOptions {
   readonly withExpiry?: boolean | undefined
 }
 
-/** Selects the keys that begin with `prefix`, or those in `[from, until)`. The default is all keys. */
+/** Selects the keys that begin with `prefix` and lie in `[from, until)`. The default is all keys. */
 export interface RangeOptions extends GetOptions {
-  /** Selects the keys that begin with these bytes. It is ignored if you pass `from` or `until`. */
+  /** Selects the keys that begin with these bytes. `from` and `until` narrow the selection. */
   readonly prefix?: Bytes | undefined
   /** The lower bound, which is included. The default is the first key. */
   readonly from?: Bytes | undefined
@@ -94,7 +94,7 @@ export interface RangeOptions extends GetOptions {
 
 /** Selects keys as `RangeOptions` does, or a single key with `key`. */
 export interface WatchOptions extends Pick<RangeOptions, "prefix" | "from" | "until"> {
-  /** Watches exactly this key. If you pass it, `prefix`, `from` and `until` are ignored. */
+  /** Watches exactly this key, unless `prefix`, `from` or `until` excludes it. */
   readonly key?: Bytes | undefined
   /** The first revision to deliver. By default, the watch delivers only future changes. */
   readonly revision?: Revision | undefined
@@ -280,7 +280,12 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
       const call = OptionArguments.of("range", input, OptionArguments.promiseRange)
       const { continuation, limit = Limits.rangeEntriesMax } = call
       return run(
-        store.range({ span: spanOf(call), limit, continuation, ...readOptionsOf(call) }),
+        store.range({
+          span: ByteArguments.spanWithin(call),
+          limit,
+          continuation,
+          ...readOptionsOf(call)
+        }),
         call
       )
     },
@@ -342,16 +347,12 @@ const failOnAbort = (signal: AbortSignal): Effect.Effect<never, unknown> =>
     else signal.addEventListener("abort", fail, { once: true, signal: done })
   })
 
-const watchOf = ({ key, revision, ...selection }: WatchOptions) => ({
-  span: key === undefined ? spanOf(selection) : Spans.only(bytesOf(key)),
-  from: revision
-})
-
-const spanOf = ({ from, prefix, until }: Pick<RangeOptions, "from" | "prefix" | "until">): Span =>
-  from === undefined && until === undefined
-    ? { _tag: "Prefix", prefix: bytesOf(prefix ?? "") }
-    : {
-        _tag: "Between",
-        from: bytesOf(from ?? ""),
-        until: until === undefined ? undefined : bytesOf(until)
-      }
+function watchOf({ key, revision: from, ...bounds }: WatchOptions): {
+  span: Span
+  from: Revision | undefined
+} {
+  const span = ByteArguments.spanWithin(bounds)
+  if (key === undefined) return { span, from }
+  const only = Spans.only(bytesOf(key))
+  return { span: Spans.contains(span, only) ? only : Spans.empty, from }
+}

@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LeaseId, Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
+import * as Spans from "../../domain/kv/Span.ts"
 import type { AnyOperation } from "../../domain/kv/Txn.ts"
 import { type Compare, type Operation, type Operator, operators } from "../../domain/kv/Txn.ts"
 import type { SessionSequence } from "../../domain/log/Request.ts"
@@ -133,15 +134,22 @@ export function listOf<Part>(parts: ReadonlyArray<Part> = []): ReadonlyArray<Par
   )
 }
 
+/** Returns the span of the keys that satisfy all the bounds. */
+export function spanWithin(bounds: { readonly [Name in keyof Spans.Bounds]?: unknown }): Span {
+  const boundOf = (bound: unknown) => (bound === undefined ? undefined : of(bound, "key"))
+  const { from, prefix, until } = bounds
+  return Spans.of({
+    prefix: boundOf(prefix ?? undefined),
+    from: boundOf(from ?? undefined),
+    until: boundOf(until)
+  })
+}
+
 function spanOf(span: Span): Span {
-  if (span?._tag === "Prefix") return { _tag: "Prefix", prefix: of(span.prefix, "key") }
+  if (span?._tag === "Prefix") return spanWithin({ ...span, prefix: of(span.prefix, "key") })
   if (span?.from === undefined) throw refusal("`span` is not a span: build it with KvSpan")
-  const { from, until } = OptionArguments.of("a span", span, OptionArguments.between)
-  return {
-    _tag: "Between",
-    from: of(from, "key"),
-    until: until === undefined ? undefined : of(until, "key")
-  }
+  const bounds = OptionArguments.of("a span", span, OptionArguments.between)
+  return spanWithin({ ...bounds, from: of(span.from, "key") })
 }
 
 function continuationOf(continuation: Uint8Array): Uint8Array {

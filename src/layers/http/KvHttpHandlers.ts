@@ -106,21 +106,12 @@ const spanOf = Effect.fnUntraced(function* (
       "the parameter `key` cannot be combined with `prefix`, `from` or `until`"
     )
   }
-  if (from === undefined && until === undefined) {
-    if (prefix === undefined) return undefined
-    return { _tag: "Prefix", prefix: yield* bytesOf(prefix, query) } as const
-  }
-  if (prefix !== undefined) {
-    return yield* refuse(
-      "TwoSpans",
-      "the parameter `prefix` cannot be combined with `from` or `until`"
-    )
-  }
-  return {
-    _tag: "Between",
-    from: from === undefined ? new Uint8Array(0) : yield* bytesOf(from, query),
-    until: until === undefined ? undefined : yield* bytesOf(until, query)
-  } as const
+  if ((prefix ?? from ?? until) === undefined) return undefined
+  return Span.of({
+    prefix: yield* bytesOf(prefix ?? "", query),
+    from: yield* bytesOf(from ?? "", query),
+    until: yield* bytesOf(until ?? "", query)
+  })
 })
 
 /** Returns the key as base64. If the key's bytes are valid text, also returns that text. */

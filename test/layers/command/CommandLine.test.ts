@@ -96,3 +96,16 @@ it.live("stores any value that follows --", () =>
     }
   })
 )
+
+it.live("counts and deletes only the keys that satisfy the prefix and the bounds", () =>
+  Effect.gen(function* () {
+    const { address } = yield* servedNode
+    const kv = (line: string) =>
+      Effect.map(run(`kv ${line} --endpoint ${address}`), ({ stdout }) => stdout)
+    for (const key of ["a", "b/1", "b/2", "c"]) yield* kv(`put ${key} v`)
+    expect(yield* kv("range --count --prefix b/ --until b/2")).toBe("1\n")
+    yield* kv("delete --prefix b/ --from c")
+    yield* kv("delete --prefix b/ --from b/2")
+    expect(yield* kv("range --keys-only")).toBe("a\nb/1\nc\n")
+  })
+)

@@ -32,7 +32,9 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { servedGateway } from "../../support/ServedGateway.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 import {
+  type Bounds,
   type Compare,
+  isInside,
   keyBytesMax,
   Model,
   type Operation,
@@ -119,7 +121,7 @@ function* drawn(model: Model, count: number): Iterable<Step> {
       put(key, pick(values)),
       put(key, pick(values), { expiresAt: inADay + below(3) }),
       { _tag: "Put", key, value: pick(values), isLeased: true },
-      { _tag: "Get", key },
+      { _tag: "Get", key, stale: below(2) === 0 },
       { _tag: "Delete", key }
     ])
   const compare = (key = pick(keys)) => {
@@ -131,9 +133,27 @@ function* drawn(model: Model, count: number): Iterable<Step> {
       { _tag: "Value", key, operator, value: pick([value, pick(values)]) }
     ])
   }
+  /** The bits of `subset` choose the bounds. Most bounds lie near `key`, so that they overlap. */
+  const boundsNear = (key: string, subset: number): Bounds => {
+    const start = () => key.slice(0, pick([0, 1, 1, 2, keyBytesMax]))
+    return {
+      ...(subset & 1 ? { prefix: pick([start(), start(), pick(keys)]) } : {}),
+      ...(subset & 2 ? { from: pick([start(), key, pick(keys)]) } : {}),
+      ...(subset & 4 ? { until: pick([start(), `${key.slice(0, 2)}\xff`, pick(keys)]) } : {})
+    }
+  }
   for (let at = 0; at < count; at++) {
     const { key, revision } = pick(model.history)
-    const bounds = pick([{ prefix: pick(keys) }, { from: pick(keys), until: pick(keys) }])
+    const bounds = boundsNear(key, at % 8)
+    const continuation = pick([undefined, undefined, key, pick(model.history).key])
+    yield {
+      _tag: "Range",
+      bounds,
+      limit: pick([1, 2, 5, 100]),
+      continuation,
+      stale: below(2) === 0
+    }
+    if (isInside(key, bounds)) yield { _tag: "Watch", bounds, revision: 1 + below(revision) }
     yield pick<Step>([
       operation(),
       operation(),
@@ -143,7 +163,6 @@ function* drawn(model: Model, count: number): Iterable<Step> {
         onSuccess: some(operation),
         onFailure: some(operation)
       },
-      { _tag: "Range", bounds, limit: 1 + below(5), continuation: pick([undefined, key]) },
       { _tag: "Watch", key, revision: 1 + below(revision) }
     ])
   }
@@ -265,7 +284,7 @@ describe("the contract of all ways in", () => {
         )
         const context = yield* Layer.build(Layer.fresh(services))
         const [store, watch] = yield* Effect.provideContext(Effect.all([KvStore, Watch]), context)
-        return Ways.services(ByteArguments.kvStore(store), watch)
+        return Ways.services(ByteArguments.kvStore(store), ByteArguments.watch(watch))
       })
     )
   )

@@ -27,7 +27,7 @@ export type Operation =
       readonly expiresAt?: number
       readonly ttlSeconds?: number
     }
-  | { readonly _tag: "Get"; readonly key: string }
+  | { readonly _tag: "Get"; readonly key: string; readonly stale?: boolean }
   | { readonly _tag: "Delete"; readonly key: string }
 export interface Txn {
   readonly _tag: "Txn"
@@ -35,18 +35,21 @@ export interface Txn {
   readonly onSuccess: ReadonlyArray<Operation>
   readonly onFailure: ReadonlyArray<Operation>
 }
+export type Bounds = { readonly prefix?: string; readonly from?: string; readonly until?: string }
 export interface Range {
   readonly _tag: "Range"
-  readonly bounds: { readonly prefix: string } | { readonly from: string; readonly until: string }
+  readonly bounds: Bounds
+  readonly stale?: boolean
   readonly limit: number
   readonly continuation?: string | undefined
 }
-/** A `Watch` step reads the first change of its key from `revision` on. */
+/** A `Watch` step reads the first change of its keys from `revision` on. */
 export type Step =
   | Operation
   | Txn
   | Range
   | { readonly _tag: "Watch"; readonly key: string; readonly revision: number }
+  | { readonly _tag: "Watch"; readonly bounds: Bounds; readonly revision: number }
 
 interface Stored {
   readonly value: string
@@ -72,8 +75,9 @@ function refusalOf(step: Step | Compare): string | undefined {
     )
     return lists.flat().map(refusalOf).find(Boolean) ?? (isRepeated ? "KeyRepeated" : undefined)
   }
-  if (step._tag === "Range") {
+  if ("bounds" in step) {
     if (Object.values(step.bounds).some(({ length }) => length > keyBytesMax)) return "KeyTooLarge"
+    if (step._tag === "Watch") return undefined
     return step.limit < 1 || step.limit > 10_000 ? "RangeLimitOutOfRange" : undefined
   }
   if (step._tag === "Put") {
@@ -89,6 +93,9 @@ function refusalOf(step: Step | Compare): string | undefined {
 const holds = <A>(a: A, operator: Operator, b: A): boolean =>
   ({ equal: a === b, notEqual: a !== b, less: a < b, greater: a > b })[operator]
 
+export const isInside = (key: string, { from = "", prefix = "", until = "" }: Bounds): boolean =>
+  key.startsWith(prefix) && key >= from && (until === "" || key < until)
+
 export class Model {
   revision = 0
   readonly values = new Map<string, Stored>()
@@ -101,10 +108,19 @@ export class Model {
     if (error !== undefined) return { error }
     if (step._tag === "Range") return this.range(step)
     if (step._tag === "Watch") {
-      const { revision, ...change } = this.history.find(
-        ({ key, revision: at }) => key === step.key && at >= step.revision
-      )!
-      return { revision, changes: [change] }
+      const changes = this.history.filter(
+        ({ key, revision }) =>
+          revision >= step.revision &&
+          ("key" in step ? key === step.key : isInside(key, step.bounds))
+      )
+      const { revision } = changes[0]!
+      return {
+        revision,
+        changes: changes
+          .filter((change) => change.revision === revision)
+          .map(({ key, value }) => ({ key, value }))
+          .sort((one, other) => (one.key < other.key ? -1 : 1))
+      }
     }
     const next = this.revision + 1
     if (step._tag === "Get") return this.run(step, next)
@@ -152,9 +168,9 @@ export class Model {
   }
 
   private range({ bounds, continuation = "", limit }: Range): object {
-    const isInside = (key: string) =>
-      "prefix" in bounds ? key.startsWith(bounds.prefix) : key >= bounds.from && key < bounds.until
-    const keys = [...this.values.keys()].filter((key) => key > continuation && isInside(key)).sort()
+    const keys = [...this.values.keys()]
+      .filter((key) => key > continuation && isInside(key, bounds))
+      .sort()
     const entries = keys.slice(0, limit).map((key) => ({ key, ...this.values.get(key)! }))
     const bytes = entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
     if (bytes > pageBytesMax) throw new Error("the model does not cut a page by its size")

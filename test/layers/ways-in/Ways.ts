@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import {
-  type Client,
+  type ConnectedClient,
   KvSpan,
   KvStore,
   type KvTxnOptions,
@@ -18,7 +18,7 @@ import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvOperation } from "../../../src/layers/program/KvParts.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import type { Ask } from "../../support/ServedGateway.ts"
-import type { Compare, Operation, Step, Txn } from "./Model.ts"
+import type { Bounds, Compare, Operation, Step, Txn } from "./Model.ts"
 
 /** A way either returns an answer or rejects with a tagged error. */
 export type Way = (step: Step, lease: LeaseId) => Promise<unknown>
@@ -38,6 +38,17 @@ const optionsOf = (put: Put, lease: LeaseId) => {
   return { ...others, ttl: ttlSeconds && 1_000 * ttlSeconds }
 }
 const withExpiry = true
+const selectionOf = (step: Exclude<Step, Txn>): ReadonlyArray<readonly [string, string]> =>
+  Object.entries("bounds" in step ? step.bounds : { key: step.key })
+const selectionOptionsOf = (step: Exclude<Step, Txn>): object =>
+  Object.fromEntries(selectionOf(step).map(([name, key]) => [name, textOrBytes(key)]))
+const spanOf = ({ from, prefix = "", until }: Bounds): KvSpan =>
+  ({
+    ...KvSpan.prefix(bytesOf(prefix)),
+    ...((from ?? until) === undefined
+      ? {}
+      : KvSpan.between(bytesOf(from ?? ""), bytesOf(until ?? "")))
+  }) as KvSpan
 
 /** Keeps the fields that all ways share. JSON holds bytes as base64, and also as text if possible. */
 // biome-ignore lint/suspicious/noExplicitAny: the answers of all ways pass through here
@@ -95,24 +106,26 @@ export const services =
       case "Put":
         return run(Kv.put(bytesOf(step.key), bytesOf(step.value), optionsOf(step, lease)))
       case "Get":
-        return run(store.get(bytesOf(step.key), { withExpiry }))
+        return run(store.get(bytesOf(step.key), { withExpiry, stale: step.stale === true }))
       case "Delete":
         return run(store.delete(bytesOf(step.key)))
       case "Txn":
         return run(Kv.txn(txnOf(step, lease, bytesOf)))
       case "Range": {
-        const { bounds, continuation: last, limit } = step
-        const span =
-          "prefix" in bounds
-            ? KvSpan.prefix(bytesOf(bounds.prefix))
-            : KvSpan.between(bytesOf(bounds.from), bytesOf(bounds.until))
+        const { bounds, continuation: last, limit, stale = false } = step
         return run(
-          store.range({ span, limit, withExpiry, continuation: last ? bytesOf(last) : undefined })
+          store.range({
+            span: spanOf(bounds),
+            stale,
+            limit,
+            withExpiry,
+            continuation: last ? bytesOf(last) : undefined
+          })
         )
       }
       case "Watch": {
         const sets = watch.changes({
-          span: KvSpan.key(bytesOf(step.key)),
+          span: "key" in step ? KvSpan.key(bytesOf(step.key)) : spanOf(step.bounds),
           from: step.revision as Revision
         })
         return run(Effect.map(Stream.runHead(sets), Option.getOrThrow))
@@ -121,22 +134,22 @@ export const services =
   }
 
 export const promises =
-  (client: Client): Way =>
+  (client: ConnectedClient): Way =>
   async (step, lease) => {
     switch (step._tag) {
       case "Put":
         return client.put(textOrBytes(step.key), textOrBytes(step.value), optionsOf(step, lease))
       case "Get":
-        return client.get(textOrBytes(step.key), { withExpiry })
+        return client.get(textOrBytes(step.key), { withExpiry, stale: step.stale })
       case "Delete":
         return client.delete(textOrBytes(step.key))
       case "Txn":
         return client.txn(txnOf(step, lease, textOrBytes))
       case "Range": {
-        const bounds = Object.entries(step.bounds).map(([name, key]) => [name, textOrBytes(key)])
         const continuation = step.continuation && bytesOf(step.continuation)
         return client.range({
-          ...Object.fromEntries(bounds),
+          ...selectionOptionsOf(step),
+          stale: step.stale,
           limit: step.limit,
           continuation,
           withExpiry
@@ -144,7 +157,10 @@ export const promises =
       }
       case "Watch": {
         const revision = step.revision as Revision
-        for await (const set of client.watch({ key: textOrBytes(step.key), revision })) return set
+        const options = { ...selectionOptionsOf(step), revision }
+        const sets =
+          revision % 2 === 1 ? client.watch(options) : (await client.subscribe(options)).changes
+        for await (const set of sets) return set
         return undefined
       }
     }
@@ -177,11 +193,12 @@ function jsonOf({ compares, onFailure, onSuccess }: Txn, lease: LeaseId): string
 
 /** The parameters of a URL or a command. Keys are text, unless one of them needs base64. */
 function parametersOf(step: Exclude<Step, Txn>, canCarry: (key: string) => boolean) {
-  const keys = Object.entries<string>(step._tag === "Range" ? step.bounds : { key: step.key })
+  const keys = selectionOf(step)
   const isBase64 = keys.some(([, key]) => textOf(key) === undefined || !canCarry(key))
   const parameters = Object.fromEntries(
     keys.map(([name, key]) => [name, isBase64 ? base64Of(key) : textOf(key)!])
   )
+  if ("stale" in step) parameters.stale = `${step.stale}`
   if (step._tag === "Watch") parameters.revision = `${step.revision}`
   if (step._tag === "Range") {
     parameters.limit = `${step.limit}`
@@ -201,7 +218,8 @@ export const http =
         .body
     }
     // A read escapes all that it can, and a write escapes only what it must.
-    const key = parameters.key!
+    const { key = "", ...others } = parameters
+    const query = new URLSearchParams({ ...others, base64: `${isBase64}` })
     const name =
       step._tag === "Get"
         ? encodeURIComponent(key)
@@ -210,7 +228,7 @@ export const http =
       step._tag === "Put"
         ? { ...fieldOf("value", step.value), ...lifetimeOf(step, lease) }
         : undefined
-    return (await ask(`${step._tag.toUpperCase()} /v1/keys/${name}?base64=${isBase64}`, body)).body
+    return (await ask(`${step._tag.toUpperCase()} /v1/keys/${name}?${query}`, body)).body
   }
 
 function lifetimeFlagsOf({ expiresAt, isLeased, ttlSeconds }: Put, lease: LeaseId) {

@@ -21,12 +21,6 @@ import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as Key from "./Key.ts"
 
-class TwoSpans extends Data.TaggedError("TwoSpans") {
-  override get message() {
-    return "--prefix cannot be combined with --from or --until; pass either a prefix or bounds"
-  }
-}
-
 export class KeyAndSpan extends Data.TaggedError("KeyAndSpan") {
   override get message() {
     return "a key cannot be combined with --prefix, --from, --until or --all; pass either a key or a range"
@@ -107,11 +101,7 @@ export const spanOf = Effect.fnUntraced(function* (
       onSome: (text) => Key.bytesOf(text, options.isBase64)
     })
   )
-  if (from === undefined && until === undefined) {
-    return prefix === undefined ? Span.all : ({ _tag: "Prefix", prefix } as const)
-  }
-  if (prefix !== undefined) return yield* new TwoSpans()
-  return { _tag: "Between", from: from ?? new Uint8Array(0), until } as const
+  return Span.of({ prefix, from, until })
 })
 
 /** Prints one page. Returns false if the reader has closed the pipe. */
