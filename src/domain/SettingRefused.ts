@@ -1,5 +1,6 @@
 /** The error for an unusable node setting. Proof: `test/layers/node/NodeConfigLive.test.ts`. */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "./ReadableError.ts"
 
 const problems = {
   infinite: "is infinite, but every wait needs a limit; use a finite duration, such as 10 seconds",
@@ -13,7 +14,7 @@ const problems = {
 const reasons = Object.keys(problems) as ReadonlyArray<keyof typeof problems>
 
 /** The node did not start, because this setting or option cannot be used. */
-export class SettingRefused extends Schema.TaggedError<SettingRefused>()("SettingRefused", {
+export class SettingRefused extends ReadableError.WithSchema<SettingRefused>()("SettingRefused", {
   setting: Schema.String,
   reason: Schema.Literals(reasons),
   /** Describes the allowed values. */

@@ -1,9 +1,12 @@
 /** Whatever an embedder can be told, by any of the services and layers, it can import and name. */
+import { format } from "node:util"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { describe, expect, it } from "vitest"
-import type * as Client from "../../src/client.ts"
+import * as Client from "../../src/client.ts"
+import * as Extend from "../../src/extend.ts"
 import * as Public from "../../src/index.ts"
+import * as Shared from "../../src/shared.ts"
 
 /** What the methods and effects of a service fail with. */
 type FailureOf<Shape> = {
@@ -50,4 +53,26 @@ describe("the public module", () => {
     expect(errors.length).toBeGreaterThan(30)
     for (const { error, name } of errors) expect(error.name).toBe(name)
   })
+})
+
+const errorPrototypesOf = (module: object): ReadonlyArray<Error> =>
+  Object.values(module).flatMap((value) => {
+    if (value?.[Symbol.toStringTag] === "Module") return errorPrototypesOf(value)
+    return value?.prototype instanceof Error ? [value.prototype] : []
+  })
+
+it("`console.error` shows the message of every exported error", () => {
+  const prototypes = [Public, Client, Extend, Shared].flatMap(errorPrototypesOf)
+  const isSilent = (prototype: Error): boolean =>
+    !format(Object.create(prototype, { message: { value: "the message" } })).includes("the message")
+  expect(prototypes.length).toBeGreaterThan(100)
+  expect(prototypes.filter(isSilent).map(({ name }) => name)).toEqual([])
+})
+
+it("an error prints its tag, message, stack, fields and cause, and keeps its JSON", () => {
+  const cause = new Client.LockLost({ name: "job" })
+  expect(format(new Client.ImportStopped({ count: 7, cause }))).toMatch(
+    /^ImportStopped: the import stopped.*PublicErrors\.test.*count: 7.*LockLost: lock job is lost/s
+  )
+  expect(JSON.parse(JSON.stringify(cause))).toEqual({ _tag: "LockLost", name: "job" })
 })

@@ -5,6 +5,7 @@
  * no response arrived, so the write may have been applied.
  */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 
 /**
  * The `cause` of `EndpointUnreachable` when the key that a node presents does not match the fingerprint in
@@ -13,7 +14,7 @@ import * as Schema from "effect/Schema"
 export const otherFingerprint = "it does not have the fingerprint in this access file"
 
 /** The connection failed, or the node does not respond. The client has not sent any write. */
-export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>()(
+export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreachable>()(
   "EndpointUnreachable",
   { endpoint: Schema.String, cause: Schema.String }
 ) {
@@ -26,14 +27,17 @@ export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>
 }
 
 /** The address at which the member serves clients is not known yet. Nothing was sent. */
-export class EndpointUnknown extends Schema.TaggedError<EndpointUnknown>()("EndpointUnknown", {}) {
+export class EndpointUnknown extends ReadableError.WithSchema<EndpointUnknown>()(
+  "EndpointUnknown",
+  {}
+) {
   override get message() {
     return "this node cannot forward the request to the member that must answer it, because it does not know that member's client address yet; send the request directly to that member"
   }
 }
 
 /** The connection ended before the response arrived. A write may or may not have been applied. */
-export class ConnectionLost extends Schema.TaggedError<ConnectionLost>()("ConnectionLost", {
+export class ConnectionLost extends ReadableError.WithSchema<ConnectionLost>()("ConnectionLost", {
   endpoint: Schema.String,
   cause: Schema.String
 }) {
@@ -43,7 +47,7 @@ export class ConnectionLost extends Schema.TaggedError<ConnectionLost>()("Connec
 }
 
 /** The request hit a bug in the node or in the protocol. A write may or may not have been applied. */
-export class RequestDied extends Schema.TaggedError<RequestDied>()("RequestDied", {
+export class RequestDied extends ReadableError.WithSchema<RequestDied>()("RequestDied", {
   endpoint: Schema.String,
   cause: Schema.String
 }) {
@@ -53,7 +57,7 @@ export class RequestDied extends Schema.TaggedError<RequestDied>()("RequestDied"
 }
 
 /** The write was retried until its deadline, and it is still unknown whether it was applied. */
-export class WriteOutcomeUnknown extends Schema.TaggedError<WriteOutcomeUnknown>()(
+export class WriteOutcomeUnknown extends ReadableError.WithSchema<WriteOutcomeUnknown>()(
   "WriteOutcomeUnknown",
   { afterMillis: Schema.Int, cause: Schema.String }
 ) {
@@ -74,7 +78,7 @@ const listenRefusals = {
 } as const
 
 /** The node refuses to serve at this address with its current configuration. */
-export class ListenRefused extends Schema.TaggedError<ListenRefused>()("ListenRefused", {
+export class ListenRefused extends ReadableError.WithSchema<ListenRefused>()("ListenRefused", {
   listen: Schema.String,
   reason: Schema.optionalKey(Schema.Literals(["local", "noKek", "noKeys", "everywhere"]))
 }) {
@@ -84,7 +88,7 @@ export class ListenRefused extends Schema.TaggedError<ListenRefused>()("ListenRe
 }
 
 /** The address could not be bound, for example because it is in use or belongs to another machine. */
-export class ListenFailure extends Schema.TaggedError<ListenFailure>()("ListenFailure", {
+export class ListenFailure extends ReadableError.WithSchema<ListenFailure>()("ListenFailure", {
   listen: Schema.String,
   cause: Schema.String
 }) {

@@ -1,13 +1,14 @@
 /** The failures of applying an entry. Each of them halts the node at that entry (SPEC §11). */
 import * as Schema from "effect/Schema"
 import { EncryptionApplyFailed, RaftUnwrapFailed } from "../encryption/Errors.ts"
+import * as ReadableError from "../ReadableError.ts"
 
 /**
  * The entry cannot be decoded, or the state machine could not apply it. `detail` is the underlying error's
  * message. Sealog's own messages contain no keys or values. But if `reason` is `machineThrew`, then `detail`
  * and `cause` come from the application's state machine, and may contain user data.
  */
-export class ApplyFailed extends Schema.TaggedError<ApplyFailed>()("ApplyFailed", {
+export class ApplyFailed extends ReadableError.WithSchema<ApplyFailed>()("ApplyFailed", {
   groupId: Schema.Int,
   index: Schema.Int,
   term: Schema.Int,

@@ -1,10 +1,11 @@
 /** The errors of the capability check, which tests whether every node can use encryption (SPEC §14). */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
+import * as ReadableError from "../ReadableError.ts"
 import { CapabilityReason, sentenceOf } from "./Reason.ts"
 
 /** A node failed the capability check, or did not answer in time. The change was not made. */
-export class CapabilityCheckFailed extends Schema.TaggedError<CapabilityCheckFailed>()(
+export class CapabilityCheckFailed extends ReadableError.WithSchema<CapabilityCheckFailed>()(
   "CapabilityCheckFailed",
   {
     nodes: Schema.Array(Schema.Struct({ nodeName: NodeName, reason: CapabilityReason })),
@@ -28,7 +29,7 @@ export class CapabilityCheckFailed extends Schema.TaggedError<CapabilityCheckFai
  * A KEK's slot cannot be removed, because some nodes did not prove that they have one of the other KEKs.
  * These nodes might still need the slot. Nothing was proposed.
  */
-export class SlotNeeded extends Schema.TaggedError<SlotNeeded>()("SlotNeeded", {
+export class SlotNeeded extends ReadableError.WithSchema<SlotNeeded>()("SlotNeeded", {
   nodes: Schema.Array(Schema.Struct({ nodeName: NodeName, reason: CapabilityReason })),
   /** True if the nodes run, but did not complete the previous change of keys in time. */
   isKeyChangePending: Schema.optionalKey(Schema.Boolean)

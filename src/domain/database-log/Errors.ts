@@ -1,5 +1,6 @@
 /** The errors of a log that is stored in the application's database (SPEC §25). */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 
 const Position = Schema.Struct({ term: Schema.Int, index: Schema.Int })
 
@@ -7,19 +8,22 @@ const Position = Schema.Struct({ term: Schema.Int, index: Schema.Int })
  * Another process has taken over this log. The call that failed wrote nothing. If that call was a retry, an
  * earlier attempt may have succeeded.
  */
-export class SharedLogFenced extends Schema.TaggedError<SharedLogFenced>()("SharedLogFenced", {
-  log: Schema.String,
-  /** The name of the process that now writes to the log. The field `term` holds that process's term. */
-  leader: Schema.String,
-  term: Schema.Int
-}) {
+export class SharedLogFenced extends ReadableError.WithSchema<SharedLogFenced>()(
+  "SharedLogFenced",
+  {
+    log: Schema.String,
+    /** The name of the process that now writes to the log. The field `term` holds that process's term. */
+    leader: Schema.String,
+    term: Schema.Int
+  }
+) {
   override get message() {
     return `the log ${this.log} was opened elsewhere, by ${this.leader} in term ${this.term}, so this process can no longer write to it. Unacknowledged writes may be lost. To continue in this process, open the log again`
   }
 }
 
 /** A log cannot be moved to the database, because the database already has a log with that name. */
-export class SharedLogInUse extends Schema.TaggedError<SharedLogInUse>()("SharedLogInUse", {
+export class SharedLogInUse extends ReadableError.WithSchema<SharedLogInUse>()("SharedLogInUse", {
   log: Schema.String
 }) {
   override get message() {
@@ -28,9 +32,12 @@ export class SharedLogInUse extends Schema.TaggedError<SharedLogInUse>()("Shared
 }
 
 /** The log is incomplete, because its move to the database has not finished. */
-export class SharedLogMoving extends Schema.TaggedError<SharedLogMoving>()("SharedLogMoving", {
-  leader: Schema.String
-}) {
+export class SharedLogMoving extends ReadableError.WithSchema<SharedLogMoving>()(
+  "SharedLogMoving",
+  {
+    leader: Schema.String
+  }
+) {
   override get message() {
     return "the log in the database is incomplete: a node began to move it there from its data directory, and has not finished. If that node has stopped, start it again to finish or restart the move"
   }
@@ -39,18 +46,21 @@ export class SharedLogMoving extends Schema.TaggedError<SharedLogMoving>()("Shar
 /**
  * The requested entries were deleted from the start of the log. The newest snapshot contains their effects.
  */
-export class SharedLogTrimmed extends Schema.TaggedError<SharedLogTrimmed>()("SharedLogTrimmed", {
-  log: Schema.String,
-  after: Position,
-  trimmed: Position
-}) {
+export class SharedLogTrimmed extends ReadableError.WithSchema<SharedLogTrimmed>()(
+  "SharedLogTrimmed",
+  {
+    log: Schema.String,
+    after: Position,
+    trimmed: Position
+  }
+) {
   override get message() {
     return `cannot read the log ${this.log} after entry ${this.after.index}: the entries up to ${this.trimmed.index} were trimmed (deleted); start from the newest snapshot`
   }
 }
 
 /** The database has lost committed data, for example after a restore or a failover to a lagging standby. */
-export class SharedLogRolledBack extends Schema.TaggedError<SharedLogRolledBack>()(
+export class SharedLogRolledBack extends ReadableError.WithSchema<SharedLogRolledBack>()(
   "SharedLogRolledBack",
   {
     log: Schema.String,
@@ -69,7 +79,7 @@ export class SharedLogRolledBack extends Schema.TaggedError<SharedLogRolledBack>
 }
 
 /** The database did not answer. The outcome of a write is unknown, but it is safe to retry the call. */
-export class SharedLogUnavailable extends Schema.TaggedError<SharedLogUnavailable>()(
+export class SharedLogUnavailable extends ReadableError.WithSchema<SharedLogUnavailable>()(
   "SharedLogUnavailable",
   { log: Schema.String, operation: Schema.String, cause: Schema.Defect() }
 ) {
@@ -79,7 +89,7 @@ export class SharedLogUnavailable extends Schema.TaggedError<SharedLogUnavailabl
 }
 
 /** The database tables of the log have an unknown format, because a later release created them. */
-export class SharedLogFormatUnknown extends Schema.TaggedError<SharedLogFormatUnknown>()(
+export class SharedLogFormatUnknown extends ReadableError.WithSchema<SharedLogFormatUnknown>()(
   "SharedLogFormatUnknown",
   {
     /** The prefix of the table names. */
@@ -95,7 +105,7 @@ export class SharedLogFormatUnknown extends Schema.TaggedError<SharedLogFormatUn
 }
 
 /** The move to the database was refused. The log stays in its directory. */
-export class LogMoveRefused extends Schema.TaggedError<LogMoveRefused>()("LogMoveRefused", {
+export class LogMoveRefused extends ReadableError.WithSchema<LogMoveRefused>()("LogMoveRefused", {
   reason: Schema.Literals(["notAlone", "notReady", "notSealed", "overtaken", "database"]),
   detail: Schema.optional(Schema.String)
 }) {
@@ -126,7 +136,7 @@ const sealingAdvice = {
  * The node did not start, because its options require a sealed log and the log is not sealed.
  * Proof: `test/layers/node/SharedSealing.test.ts`.
  */
-export class SharedLogNotSealed extends Schema.TaggedError<SharedLogNotSealed>()(
+export class SharedLogNotSealed extends ReadableError.WithSchema<SharedLogNotSealed>()(
   "SharedLogNotSealed",
   { reason: Schema.Literals(["noKek", "notCutOver", "plaintextEntries", "plaintextSnapshot"]) }
 ) {

@@ -6,6 +6,7 @@
  */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
+import * as ReadableError from "../ReadableError.ts"
 import * as KeySlot from "./KeySlot.ts"
 
 /**
@@ -39,24 +40,30 @@ const reasonInWords: Record<EnvelopeReason, string> = {
  * A stored value or a wrapped data key cannot be decrypted. `keyId` is 0 if the encrypted bytes are too short
  * to contain a key id.
  */
-export class EnvelopeRefused extends Schema.TaggedError<EnvelopeRefused>()("EnvelopeRefused", {
-  envelope: Schema.Literals(["storage", "wrappedDek"]),
-  keyId: Schema.Int,
-  reason: EnvelopeReason
-}) {
+export class EnvelopeRefused extends ReadableError.WithSchema<EnvelopeRefused>()(
+  "EnvelopeRefused",
+  {
+    envelope: Schema.Literals(["storage", "wrappedDek"]),
+    keyId: Schema.Int,
+    reason: EnvelopeReason
+  }
+) {
   override get message() {
     return `cannot decrypt sealed data (${this.envelope} envelope) with key id ${this.keyId} (${this.reason}): ${reasonInWords[this.reason]}`
   }
 }
 
 /** A committed entry above the cutover index cannot be decrypted. The node halts at that entry (SPEC §11). */
-export class RaftUnwrapFailed extends Schema.TaggedError<RaftUnwrapFailed>()("RaftUnwrapFailed", {
-  groupId: Schema.Int,
-  index: Schema.Int,
-  term: Schema.Int,
-  keyId: Schema.Int,
-  reason: EnvelopeReason
-}) {
+export class RaftUnwrapFailed extends ReadableError.WithSchema<RaftUnwrapFailed>()(
+  "RaftUnwrapFailed",
+  {
+    groupId: Schema.Int,
+    index: Schema.Int,
+    term: Schema.Int,
+    keyId: Schema.Int,
+    reason: EnvelopeReason
+  }
+) {
   override get message() {
     return `entry ${this.index} of term ${this.term} in group ${this.groupId} cannot be decrypted under key ${this.keyId} (${this.reason}): ${reasonInWords[this.reason]}; the node replays this entry when it restarts`
   }
@@ -66,7 +73,7 @@ export class RaftUnwrapFailed extends Schema.TaggedError<RaftUnwrapFailed>()("Ra
  * This node cannot apply an encryption command, and halts at that entry (SPEC §11). A node also halts with
  * this error if its keystore lacks a key that the node must encrypt with.
  */
-export class EncryptionApplyFailed extends Schema.TaggedError<EncryptionApplyFailed>()(
+export class EncryptionApplyFailed extends ReadableError.WithSchema<EncryptionApplyFailed>()(
   "EncryptionApplyFailed",
   {
     groupId: Schema.Int,
@@ -89,7 +96,7 @@ export class EncryptionApplyFailed extends Schema.TaggedError<EncryptionApplyFai
  * The replicated encryption state (the sidecar) contradicts itself (SPEC §17). `keyId` is the affected key,
  * or 0 if no key is affected.
  */
-export class SidecarInconsistent extends Schema.TaggedError<SidecarInconsistent>()(
+export class SidecarInconsistent extends ReadableError.WithSchema<SidecarInconsistent>()(
   "SidecarInconsistent",
   {
     reason: Schema.Literals([
@@ -108,7 +115,7 @@ export class SidecarInconsistent extends Schema.TaggedError<SidecarInconsistent>
 }
 
 /** The encryption state (the sidecar) and the applied index were written in different commits (SPEC §17). */
-export class SidecarOfAnotherCommit extends Schema.TaggedError<SidecarOfAnotherCommit>()(
+export class SidecarOfAnotherCommit extends ReadableError.WithSchema<SidecarOfAnotherCommit>()(
   "SidecarOfAnotherCommit",
   { appliedIndex: Schema.Int }
 ) {
@@ -118,7 +125,7 @@ export class SidecarOfAnotherCommit extends Schema.TaggedError<SidecarOfAnotherC
 }
 
 /** The sidecar says that encryption was never enabled, but the state has signs of encryption (SPEC §17). */
-export class SealedStateNotEnabled extends Schema.TaggedError<SealedStateNotEnabled>()(
+export class SealedStateNotEnabled extends ReadableError.WithSchema<SealedStateNotEnabled>()(
   "SealedStateNotEnabled",
   { found: Schema.Literals(["value", "writer"]), appliedIndex: Schema.Int }
 ) {
@@ -133,14 +140,17 @@ export class SealedStateNotEnabled extends Schema.TaggedError<SealedStateNotEnab
 // ── Cutover (SPEC §10, §12) ──────────────────────────────────────────────────────────────────────
 
 /** A cutover is in progress, so user writes and a second cutover are rejected. Try again in a moment. */
-export class CutoverInFlight extends Schema.TaggedError<CutoverInFlight>()("CutoverInFlight", {}) {
+export class CutoverInFlight extends ReadableError.WithSchema<CutoverInFlight>()(
+  "CutoverInFlight",
+  {}
+) {
   override get message() {
     return "the cluster has paused writes to turn on log encryption; nothing was proposed, so try again in a moment"
   }
 }
 
 /** The cluster has no active raft data key yet, so the cutover cannot start. */
-export class EncryptionNotBootstrapped extends Schema.TaggedError<EncryptionNotBootstrapped>()(
+export class EncryptionNotBootstrapped extends ReadableError.WithSchema<EncryptionNotBootstrapped>()(
   "EncryptionNotBootstrapped",
   {}
 ) {
@@ -150,7 +160,7 @@ export class EncryptionNotBootstrapped extends Schema.TaggedError<EncryptionNotB
 }
 
 /** Stored values are not encrypted yet (phase 0). Call `EncryptionAdmin.enableStorageEnvelope` first. */
-export class StorageEnvelopeNotEnabled extends Schema.TaggedError<StorageEnvelopeNotEnabled>()(
+export class StorageEnvelopeNotEnabled extends ReadableError.WithSchema<StorageEnvelopeNotEnabled>()(
   "StorageEnvelopeNotEnabled",
   {}
 ) {
@@ -160,7 +170,7 @@ export class StorageEnvelopeNotEnabled extends Schema.TaggedError<StorageEnvelop
 }
 
 /** The cutover timed out while waiting for the writes in flight. Nothing changed, and writes have resumed. */
-export class DrainTimedOut extends Schema.TaggedError<DrainTimedOut>()("DrainTimedOut", {
+export class DrainTimedOut extends ReadableError.WithSchema<DrainTimedOut>()("DrainTimedOut", {
   timeoutMillis: Schema.Int
 }) {
   override get message() {
@@ -172,7 +182,7 @@ export class DrainTimedOut extends Schema.TaggedError<DrainTimedOut>()("DrainTim
  * The cutover may still happen, because its marker might be in the log. The cluster will commit or discard
  * the marker by itself. Call `enableRaftEnvelope` again to learn the outcome (SPEC §12).
  */
-export class CutoverOutcomeUnknown extends Schema.TaggedError<CutoverOutcomeUnknown>()(
+export class CutoverOutcomeUnknown extends ReadableError.WithSchema<CutoverOutcomeUnknown>()(
   "CutoverOutcomeUnknown",
   {}
 ) {
@@ -182,7 +192,10 @@ export class CutoverOutcomeUnknown extends Schema.TaggedError<CutoverOutcomeUnkn
 }
 
 /** The raft data key was rotated during the cutover. Nothing changed, so start the cutover again. */
-export class RaftDekChanged extends Schema.TaggedError<RaftDekChanged>()("RaftDekChanged", {}) {
+export class RaftDekChanged extends ReadableError.WithSchema<RaftDekChanged>()(
+  "RaftDekChanged",
+  {}
+) {
   override get message() {
     return "the raft key was rotated while the cutover was under way; nothing has changed, so start the cutover again with `sealog encryption enable-raft-envelope`"
   }
@@ -252,7 +265,7 @@ const activeClusterKeyAdvice =
   "it is the active storage key, and the cluster's fingerprint is derived from it; run `sealog access renew-key` to replace the key and the fingerprint, then give clients the new fingerprint"
 
 /** The data key is still needed, so it was not retired. Nothing changed. */
-export class DekNeeded extends Schema.TaggedError<DekNeeded>()("DekNeeded", {
+export class DekNeeded extends ReadableError.WithSchema<DekNeeded>()("DekNeeded", {
   keyId: Schema.Int,
   places: Schema.Array(DekPlace)
 }) {
@@ -270,7 +283,7 @@ export class DekNeeded extends Schema.TaggedError<DekNeeded>()("DekNeeded", {
 }
 
 /** The data key to replace or retire does not exist. */
-export class DekUnknown extends Schema.TaggedError<DekUnknown>()("DekUnknown", {
+export class DekUnknown extends ReadableError.WithSchema<DekUnknown>()("DekUnknown", {
   purpose: Schema.optionalKey(Schema.Literals(["storage", "raft"])),
   keyId: Schema.Int
 }) {
@@ -281,7 +294,7 @@ export class DekUnknown extends Schema.TaggedError<DekUnknown>()("DekUnknown", {
 }
 
 /** The cluster already has the maximum of 1,024 data keys. Retire the unused keys. */
-export class TooManyDeks extends Schema.TaggedError<TooManyDeks>()("TooManyDeks", {
+export class TooManyDeks extends ReadableError.WithSchema<TooManyDeks>()("TooManyDeks", {
   countMax: Schema.Int
 }) {
   override get message() {
@@ -293,7 +306,7 @@ export class TooManyDeks extends Schema.TaggedError<TooManyDeks>()("TooManyDeks"
  * The rotation was proposed, but its outcome is unknown because the wait timed out or the node stopped
  * (SPEC §18).
  */
-export class RotationOutcomeUnknown extends Schema.TaggedError<RotationOutcomeUnknown>()(
+export class RotationOutcomeUnknown extends ReadableError.WithSchema<RotationOutcomeUnknown>()(
   "RotationOutcomeUnknown",
   { purpose: Schema.Literals(["storage", "raft"]), replaces: Schema.Int, cause: Schema.String }
 ) {
@@ -303,7 +316,7 @@ export class RotationOutcomeUnknown extends Schema.TaggedError<RotationOutcomeUn
 }
 
 /** Encryption cannot be turned off (SPEC §2). */
-export class EncryptionDisableUnsupported extends Schema.TaggedError<EncryptionDisableUnsupported>()(
+export class EncryptionDisableUnsupported extends ReadableError.WithSchema<EncryptionDisableUnsupported>()(
   "EncryptionDisableUnsupported",
   {}
 ) {
@@ -318,7 +331,7 @@ const ofNode = ({ nodeName }: { readonly nodeName?: NodeName }): string =>
   nodeName === undefined ? "" : ` of node ${nodeName}`
 
 /** The KEK in use cannot decrypt these data keys. Use the KEK that encrypted them. */
-export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch", {
+export class KekMismatch extends ReadableError.WithSchema<KekMismatch>()("KekMismatch", {
   keyIds: Schema.Array(Schema.Int),
   nodeName: Schema.optionalKey(NodeName),
   /**
@@ -347,7 +360,7 @@ export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch"
 }
 
 /** There is no usable KEK. `source` says where the node looked, and never contains key material. */
-export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUnavailable", {
+export class KekUnavailable extends ReadableError.WithSchema<KekUnavailable>()("KekUnavailable", {
   source: Schema.String,
   reason: Schema.Literals([
     "notConfigured",
@@ -394,7 +407,7 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
 /**
  * The node's restart counter for this raft data key has reached 65535, so the node cannot become the leader.
  */
-export class LocalEpochExhausted extends Schema.TaggedError<LocalEpochExhausted>()(
+export class LocalEpochExhausted extends ReadableError.WithSchema<LocalEpochExhausted>()(
   "LocalEpochExhausted",
   { keyId: Schema.Int }
 ) {
@@ -406,7 +419,7 @@ export class LocalEpochExhausted extends Schema.TaggedError<LocalEpochExhausted>
 // ── Membership, gate and start-up (SPEC §14, §15, §17) ───────────────────────────────────────────
 
 /** The newest snapshot and the node's encryption state disagree about the cutover index (SPEC §17). */
-export class EnvelopeCutoverDivergence extends Schema.TaggedError<EnvelopeCutoverDivergence>()(
+export class EnvelopeCutoverDivergence extends ReadableError.WithSchema<EnvelopeCutoverDivergence>()(
   "EnvelopeCutoverDivergence",
   {
     snapshotIndex: Schema.Int,
@@ -435,7 +448,7 @@ const slotReasons = {
 } as const
 
 /** The change to the slots was rejected. Nothing was proposed. */
-export class SlotRefused extends Schema.TaggedError<SlotRefused>()("SlotRefused", {
+export class SlotRefused extends ReadableError.WithSchema<SlotRefused>()("SlotRefused", {
   /**
    * If the request conflicts with an existing slot, this is the name of that slot. Otherwise it is the name
    * of the slot that was to be added or removed.

@@ -3,12 +3,13 @@
  */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
+import * as ReadableError from "../ReadableError.ts"
 
 /**
  * This node is not the leader, or lost the leadership while it handled the request. The request was not
  * applied. `leader` is the member id of the leader, if this node knows it.
  */
-export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
+export class NotLeader extends ReadableError.WithSchema<NotLeader>()("NotLeader", {
   leader: Schema.UndefinedOr(Schema.Int),
   /**
    * Explains why there is no known leader, and what to do. The field is present only if a retry will not
@@ -28,7 +29,7 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
 /**
  * This node has just become the leader, and cannot accept requests yet. Nothing was proposed, so try again.
  */
-export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("LeaderNotReady", {
+export class LeaderNotReady extends ReadableError.WithSchema<LeaderNotReady>()("LeaderNotReady", {
   awaits: Schema.Literals(["noop", "registration"]),
   /** Present if the cause is the expiry of keys. The field `awaits` then has no meaning. */
   expiry: Schema.optionalKey(Schema.Literals(["sweep", "clocks"])),
@@ -56,15 +57,18 @@ export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("Leader
 }
 
 /** Too many requests are waiting to be appended or applied. Nothing was proposed. */
-export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("TooManyProposals", {
-  pendingCount: Schema.Int,
-  pendingBytes: Schema.Int,
-  /**
-   * The kind of running operation that has reached its limit. The field is absent if the error is about
-   * waiting requests.
-   */
-  held: Schema.optionalKey(Schema.Literals(["watches", "audits", "snapshots"]))
-}) {
+export class TooManyProposals extends ReadableError.WithSchema<TooManyProposals>()(
+  "TooManyProposals",
+  {
+    pendingCount: Schema.Int,
+    pendingBytes: Schema.Int,
+    /**
+     * The kind of running operation that has reached its limit. The field is absent if the error is about
+     * waiting requests.
+     */
+    held: Schema.optionalKey(Schema.Literals(["watches", "audits", "snapshots"]))
+  }
+) {
   override get message() {
     if (this.held !== undefined) {
       return `this node has reached its limit of ${this.pendingCount} running ${this.held}; stop some ${this.held}, or use another node`
@@ -74,7 +78,7 @@ export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("To
 }
 
 /** Too little disk space would remain after this proposal and those in flight. Nothing was proposed. */
-export class SpaceLow extends Schema.TaggedError<SpaceLow>()("SpaceLow", {
+export class SpaceLow extends ReadableError.WithSchema<SpaceLow>()("SpaceLow", {
   freeBytes: Schema.Int,
   freeBytesMin: Schema.Int,
   /** The node whose disk is low. */
@@ -92,7 +96,7 @@ export class SpaceLow extends Schema.TaggedError<SpaceLow>()("SpaceLow", {
 }
 
 /** Another leader's entry replaced this proposal. The proposal will never be applied. */
-export class ProposalSuperseded extends Schema.TaggedError<ProposalSuperseded>()(
+export class ProposalSuperseded extends ReadableError.WithSchema<ProposalSuperseded>()(
   "ProposalSuperseded",
   { index: Schema.Int }
 ) {
@@ -102,16 +106,19 @@ export class ProposalSuperseded extends Schema.TaggedError<ProposalSuperseded>()
 }
 
 /** No answer came in time. The proposal may still be applied. */
-export class ProposalTimedOut extends Schema.TaggedError<ProposalTimedOut>()("ProposalTimedOut", {
-  timeoutMillis: Schema.Int
-}) {
+export class ProposalTimedOut extends ReadableError.WithSchema<ProposalTimedOut>()(
+  "ProposalTimedOut",
+  {
+    timeoutMillis: Schema.Int
+  }
+) {
   override get message() {
     return `no answer within ${this.timeoutMillis} ms; the write may or may not be applied, so read before you retry it`
   }
 }
 
 /** The request was sent to the leader, but no answer came. The request may still be applied. */
-export class LeaderLost extends Schema.TaggedError<LeaderLost>()("LeaderLost", {
+export class LeaderLost extends ReadableError.WithSchema<LeaderLost>()("LeaderLost", {
   /**
    * The member id of the leader to which a node forwarded the request. The id is 0 if a client created this
    * error.
@@ -126,7 +133,7 @@ export class LeaderLost extends Schema.TaggedError<LeaderLost>()("LeaderLost", {
 }
 
 /** The membership change was refused. Either nothing was proposed, or the proposed entry had no effect. */
-export class MembershipChangeRefused extends Schema.TaggedError<MembershipChangeRefused>()(
+export class MembershipChangeRefused extends ReadableError.WithSchema<MembershipChangeRefused>()(
   "MembershipChangeRefused",
   { reason: Schema.String }
 ) {
@@ -138,7 +145,7 @@ export class MembershipChangeRefused extends Schema.TaggedError<MembershipChange
 }
 
 /** This node lost the leadership after it appended the change. The change may still be applied. */
-export class MembershipOutcomeUnknown extends Schema.TaggedError<MembershipOutcomeUnknown>()(
+export class MembershipOutcomeUnknown extends ReadableError.WithSchema<MembershipOutcomeUnknown>()(
   "MembershipOutcomeUnknown",
   { index: Schema.Int }
 ) {
@@ -148,7 +155,7 @@ export class MembershipOutcomeUnknown extends Schema.TaggedError<MembershipOutco
 }
 
 /** The leadership transfer failed. If the reason is `timedOut`, the transfer may still complete later. */
-export class TransferFailed extends Schema.TaggedError<TransferFailed>()("TransferFailed", {
+export class TransferFailed extends ReadableError.WithSchema<TransferFailed>()("TransferFailed", {
   to: Schema.Int,
   reason: Schema.Literals(["notAVoter", "inProgress", "timedOut", "anotherLeads"])
 }) {
@@ -166,7 +173,7 @@ const transferAdvice = {
 } as const
 
 /** The node has stopped. A proposal in flight may or may not be applied after a restart. */
-export class NodeStopped extends Schema.TaggedError<NodeStopped>()("NodeStopped", {
+export class NodeStopped extends ReadableError.WithSchema<NodeStopped>()("NodeStopped", {
   reason: Schema.String,
   /** Present if the error came from another node. */
   nodeName: Schema.optionalKey(NodeName)

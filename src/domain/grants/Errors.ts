@@ -1,5 +1,6 @@
 /** The errors of access control: a request was denied, or a change to the grants was refused. */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 
 interface Denial {
   readonly name?: string
@@ -28,7 +29,7 @@ const denials = {
 } as const
 
 /** The caller is not allowed to make this request. Nothing was done. */
-export class AccessDenied extends Schema.TaggedError<AccessDenied>()("AccessDenied", {
+export class AccessDenied extends ReadableError.WithSchema<AccessDenied>()("AccessDenied", {
   reason: Schema.Literals([
     "notProven",
     "unknown",
@@ -67,7 +68,7 @@ const sentences = {
 } as const
 
 /** The cluster refused a change of access, and nothing changed. */
-export class AccessRefused extends Schema.TaggedError<AccessRefused>()("AccessRefused", {
+export class AccessRefused extends ReadableError.WithSchema<AccessRefused>()("AccessRefused", {
   reason: Schema.Literals(Object.keys(sentences) as ReadonlyArray<keyof typeof sentences>)
 }) {
   override get message() {

@@ -3,8 +3,9 @@
  *
  * Proof: `test/layers/engine/StateRebuild.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
+import * as ReadableError from "../ReadableError.ts"
 import type { HardState } from "../raft/HardState.ts"
 import type { LogReader } from "../raft/LogReader.ts"
 import * as Membership from "../raft/Membership.ts"
@@ -25,7 +26,7 @@ const advice = {
 export type Obstacle = keyof typeof advice
 
 /** The state needs a rebuild, and has stayed as it was. `problem` says what is wrong with the state. */
-export class StateNotRebuilt extends Data.TaggedError("StateNotRebuilt")<{
+export class StateNotRebuilt extends ReadableError.Tagged("StateNotRebuilt")<{
   readonly obstacle: Obstacle
   readonly problem: string
 }> {

@@ -2,9 +2,10 @@
 import * as Schema from "effect/Schema"
 import { LeaseId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
+import * as ReadableError from "../ReadableError.ts"
 
 /** The lease has ended, or never existed. Nothing was changed. */
-export class LeaseUnknown extends Schema.TaggedError<LeaseUnknown>()("LeaseUnknown", {
+export class LeaseUnknown extends ReadableError.WithSchema<LeaseUnknown>()("LeaseUnknown", {
   leaseId: LeaseId
 }) {
   override get message() {
@@ -13,7 +14,7 @@ export class LeaseUnknown extends Schema.TaggedError<LeaseUnknown>()("LeaseUnkno
 }
 
 /** The lease would have more than 1,024 keys. Nothing was changed. */
-export class LeaseFull extends Schema.TaggedError<LeaseFull>()("LeaseFull", {
+export class LeaseFull extends ReadableError.WithSchema<LeaseFull>()("LeaseFull", {
   leaseId: LeaseId,
   keysMax: Schema.Int
 }) {
@@ -38,7 +39,7 @@ export const refusalOf = ({
  * No lease was granted, because the cluster has reached its limit of 16,384 leases, or this client has
  * reached the limit per client.
  */
-export class TooManyLeases extends Schema.TaggedError<TooManyLeases>()("TooManyLeases", {
+export class TooManyLeases extends ReadableError.WithSchema<TooManyLeases>()("TooManyLeases", {
   leasesMax: Schema.Int,
   /** True if the per-client limit was reached. If absent or false, the cluster-wide limit was reached. */
   isOwn: Schema.optionalKey(Schema.Boolean)
@@ -52,7 +53,7 @@ export class TooManyLeases extends Schema.TaggedError<TooManyLeases>()("TooManyL
 }
 
 /** The time to live of a lease is not between 1 second and 30 days, or a key's expiry is out of range. */
-export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>()(
+export class LeaseTimeOutOfRange extends ReadableError.WithSchema<LeaseTimeOutOfRange>()(
   "LeaseTimeOutOfRange",
   {
     ttlMillis: Schema.Number,
@@ -74,7 +75,9 @@ export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>
 }
 
 /** The lock is lost, and another process may hold it by now. */
-export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", { name: Schema.String }) {
+export class LockLost extends ReadableError.WithSchema<LockLost>()("LockLost", {
+  name: Schema.String
+}) {
   override get message() {
     return `lock ${this.name} is lost: its lease has ended, its client was closed, or the cluster was unreachable for too long. Another process might hold the lock now. Stop the work that the lock protects, then take the lock again`
   }
@@ -84,7 +87,9 @@ export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", { name:
  * Another client holds the lock. The caller stays in the lock's queue for as long as the caller's lease is
  * renewed.
  */
-export class LockHeld extends Schema.TaggedError<LockHeld>()("LockHeld", { name: Schema.String }) {
+export class LockHeld extends ReadableError.WithSchema<LockHeld>()("LockHeld", {
+  name: Schema.String
+}) {
   override get message() {
     return `lock ${this.name} is held by another client; ask again with the same lease. Each request renews your lease and keeps your place in the queue`
   }

@@ -7,10 +7,11 @@
 import * as Schema from "effect/Schema"
 import { CapabilityReason, sentenceOf } from "../capability/Reason.ts"
 import { MemberId, NodeName } from "../Ids.ts"
+import * as ReadableError from "../ReadableError.ts"
 import * as ShellCommand from "../ShellCommand.ts"
 
 /** No member has this name. */
-export class MemberUnknown extends Schema.TaggedError<MemberUnknown>()("MemberUnknown", {
+export class MemberUnknown extends ReadableError.WithSchema<MemberUnknown>()("MemberUnknown", {
   nodeName: NodeName,
   members: Schema.Array(NodeName)
 }) {
@@ -20,11 +21,14 @@ export class MemberUnknown extends Schema.TaggedError<MemberUnknown>()("MemberUn
 }
 
 /** No node with this name is waiting to be accepted, or several waiting nodes have this name. */
-export class NewcomerUnknown extends Schema.TaggedError<NewcomerUnknown>()("NewcomerUnknown", {
-  nodeName: NodeName,
-  /** The member ids of the nodes that claim this name. */
-  memberIds: Schema.Array(MemberId)
-}) {
+export class NewcomerUnknown extends ReadableError.WithSchema<NewcomerUnknown>()(
+  "NewcomerUnknown",
+  {
+    nodeName: NodeName,
+    /** The member ids of the nodes that claim this name. */
+    memberIds: Schema.Array(MemberId)
+  }
+) {
   override get message() {
     const { memberIds, nodeName } = this
     return memberIds.length === 0
@@ -34,12 +38,15 @@ export class NewcomerUnknown extends Schema.TaggedError<NewcomerUnknown>()("Newc
 }
 
 /** A member already has this name, with a different data directory or address. */
-export class MemberNameTaken extends Schema.TaggedError<MemberNameTaken>()("MemberNameTaken", {
-  nodeName: NodeName,
-  memberId: MemberId,
-  /** `incarnation` means that the data directory was wiped or replaced. */
-  difference: Schema.Literals(["incarnation", "address"])
-}) {
+export class MemberNameTaken extends ReadableError.WithSchema<MemberNameTaken>()(
+  "MemberNameTaken",
+  {
+    nodeName: NodeName,
+    memberId: MemberId,
+    /** `incarnation` means that the data directory was wiped or replaced. */
+    difference: Schema.Literals(["incarnation", "address"])
+  }
+) {
   override get message() {
     const { difference, memberId, nodeName } = this
     return difference === "incarnation"
@@ -49,7 +56,7 @@ export class MemberNameTaken extends Schema.TaggedError<MemberNameTaken>()("Memb
 }
 
 /** Another member already has this peer address. */
-export class MemberAddressTaken extends Schema.TaggedError<MemberAddressTaken>()(
+export class MemberAddressTaken extends ReadableError.WithSchema<MemberAddressTaken>()(
   "MemberAddressTaken",
   { address: Schema.String, nodeName: NodeName }
 ) {
@@ -59,7 +66,7 @@ export class MemberAddressTaken extends Schema.TaggedError<MemberAddressTaken>()
 }
 
 /** No node with this name has asked to join. */
-export class NodeNotIntroduced extends Schema.TaggedError<NodeNotIntroduced>()(
+export class NodeNotIntroduced extends ReadableError.WithSchema<NodeNotIntroduced>()(
   "NodeNotIntroduced",
   { nodeName: NodeName, address: Schema.String }
 ) {
@@ -69,7 +76,7 @@ export class NodeNotIntroduced extends Schema.TaggedError<NodeNotIntroduced>()(
 }
 
 /** The joining node listens at a different peer address from the one that the operator gave. */
-export class NodeAtAnotherAddress extends Schema.TaggedError<NodeAtAnotherAddress>()(
+export class NodeAtAnotherAddress extends ReadableError.WithSchema<NodeAtAnotherAddress>()(
   "NodeAtAnotherAddress",
   { nodeName: NodeName, address: Schema.String, introduced: Schema.String }
 ) {
@@ -79,7 +86,7 @@ export class NodeAtAnotherAddress extends Schema.TaggedError<NodeAtAnotherAddres
 }
 
 /** The last voter cannot be removed, because a cluster without voters could never commit again. */
-export class LastVoter extends Schema.TaggedError<LastVoter>()("LastVoter", {
+export class LastVoter extends ReadableError.WithSchema<LastVoter>()("LastVoter", {
   nodeName: NodeName
 }) {
   override get message() {
@@ -88,7 +95,7 @@ export class LastVoter extends Schema.TaggedError<LastVoter>()("LastVoter", {
 }
 
 /** The removal is refused, because fewer than a majority of the remaining voters can be reached. */
-export class QuorumWouldBeLost extends Schema.TaggedError<QuorumWouldBeLost>()(
+export class QuorumWouldBeLost extends ReadableError.WithSchema<QuorumWouldBeLost>()(
   "QuorumWouldBeLost",
   {
     nodeName: NodeName,
@@ -107,7 +114,7 @@ export class QuorumWouldBeLost extends Schema.TaggedError<QuorumWouldBeLost>()(
 }
 
 /** Another membership change is in progress. The cluster makes only one change at a time. */
-export class MembershipChangeInProgress extends Schema.TaggedError<MembershipChangeInProgress>()(
+export class MembershipChangeInProgress extends ReadableError.WithSchema<MembershipChangeInProgress>()(
   "MembershipChangeInProgress",
   {}
 ) {
@@ -117,7 +124,7 @@ export class MembershipChangeInProgress extends Schema.TaggedError<MembershipCha
 }
 
 /** The learner is too far behind to be promoted. It stays a learner and keeps catching up. */
-export class LearnerLagging extends Schema.TaggedError<LearnerLagging>()("LearnerLagging", {
+export class LearnerLagging extends ReadableError.WithSchema<LearnerLagging>()("LearnerLagging", {
   nodeName: NodeName,
   /** The number of committed entries that the learner has not acknowledged. */
   lag: Schema.Int,
@@ -134,7 +141,7 @@ export class LearnerLagging extends Schema.TaggedError<LearnerLagging>()("Learne
 }
 
 /** Only a learner can be promoted. */
-export class NotALearner extends Schema.TaggedError<NotALearner>()("NotALearner", {
+export class NotALearner extends ReadableError.WithSchema<NotALearner>()("NotALearner", {
   nodeName: NodeName
 }) {
   override get message() {
@@ -143,7 +150,7 @@ export class NotALearner extends Schema.TaggedError<NotALearner>()("NotALearner"
 }
 
 /** Only a voter can lead. */
-export class NotAVoter extends Schema.TaggedError<NotAVoter>()("NotAVoter", {
+export class NotAVoter extends ReadableError.WithSchema<NotAVoter>()("NotAVoter", {
   nodeName: NodeName
 }) {
   override get message() {
@@ -152,7 +159,7 @@ export class NotAVoter extends Schema.TaggedError<NotAVoter>()("NotAVoter", {
 }
 
 /** The cluster has data keys, and this node cannot use them. */
-export class PeerNotEncryptionCapable extends Schema.TaggedError<PeerNotEncryptionCapable>()(
+export class PeerNotEncryptionCapable extends ReadableError.WithSchema<PeerNotEncryptionCapable>()(
   "PeerNotEncryptionCapable",
   { nodeName: NodeName, reason: CapabilityReason }
 ) {
@@ -162,7 +169,7 @@ export class PeerNotEncryptionCapable extends Schema.TaggedError<PeerNotEncrypti
 }
 
 /** The node could not get a writer id, which a leader needs in order to encrypt log entries (SPEC §6). */
-export class PeerNotRegistered extends Schema.TaggedError<PeerNotRegistered>()(
+export class PeerNotRegistered extends ReadableError.WithSchema<PeerNotRegistered>()(
   "PeerNotRegistered",
   { nodeName: NodeName, reason: Schema.Literals(["WriterIdsExhausted", "KeyUnknown"]) }
 ) {
@@ -178,7 +185,7 @@ const registrationAdvice = {
 } as const
 
 /** The leadership transfer failed: the leader is unchanged, or a different member was elected. */
-export class LeadershipTransferFailed extends Schema.TaggedError<LeadershipTransferFailed>()(
+export class LeadershipTransferFailed extends ReadableError.WithSchema<LeadershipTransferFailed>()(
   "LeadershipTransferFailed",
   { nodeName: NodeName, reason: Schema.Literals(["inProgress", "timedOut", "anotherLeads"]) }
 ) {
@@ -204,7 +211,7 @@ const invitationSentences = {
 } as const
 
 /** This node cannot create an invitation. */
-export class InvitationRefused extends Schema.TaggedError<InvitationRefused>()(
+export class InvitationRefused extends ReadableError.WithSchema<InvitationRefused>()(
   "InvitationRefused",
   {
     reason: Schema.Literals(

@@ -1,5 +1,6 @@
 /** Errors of peer connections, snapshot transfers and admission. */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 import * as ReplaceMemberAdvice from "../ReplaceMemberAdvice.ts"
 
 /** The message for each refusal reason. Do not reorder the keys: a reason is sent as its position here. */
@@ -30,7 +31,7 @@ const sentences = {
 export type PeerRefusedReason = keyof typeof sentences
 
 /** This node or its peer refused a connection. `memberId` is 0 if the refused node is unknown. */
-export class PeerRefused extends Schema.TaggedError<PeerRefused>()("PeerRefused", {
+export class PeerRefused extends ReadableError.WithSchema<PeerRefused>()("PeerRefused", {
   reason: Schema.Literals(Object.keys(sentences) as ReadonlyArray<PeerRefusedReason>),
   peer: Schema.String,
   memberId: Schema.Int
@@ -41,9 +42,12 @@ export class PeerRefused extends Schema.TaggedError<PeerRefused>()("PeerRefused"
 }
 
 /** This node tracks a limited number of peers that are not in its member list, and has reached that limit. */
-export class PeerOpeningsFull extends Schema.TaggedError<PeerOpeningsFull>()("PeerOpeningsFull", {
-  strangersMax: Schema.Int
-}) {
+export class PeerOpeningsFull extends ReadableError.WithSchema<PeerOpeningsFull>()(
+  "PeerOpeningsFull",
+  {
+    strangersMax: Schema.Int
+  }
+) {
   override get message() {
     return `this node has reached its limit of ${this.strangersMax} unknown nodes (peers that are not in its member list); wait until this node has received the current member list`
   }
@@ -61,7 +65,7 @@ const transferSentences = {
 export type TransferFailedReason = keyof typeof transferSentences
 
 /** A snapshot was not transferred completely. Raft sends it again if it is still needed. */
-export class SnapshotTransferFailure extends Schema.TaggedError<SnapshotTransferFailure>()(
+export class SnapshotTransferFailure extends ReadableError.WithSchema<SnapshotTransferFailure>()(
   "SnapshotTransferFailure",
   {
     peer: Schema.Int,
@@ -74,7 +78,7 @@ export class SnapshotTransferFailure extends Schema.TaggedError<SnapshotTransfer
 }
 
 /** A connection to a peer broke, or could not be established. */
-export class PeerConnectionFailure extends Schema.TaggedError<PeerConnectionFailure>()(
+export class PeerConnectionFailure extends ReadableError.WithSchema<PeerConnectionFailure>()(
   "PeerConnectionFailure",
   { address: Schema.String, operation: Schema.String, cause: Schema.Defect() }
 ) {
@@ -84,13 +88,16 @@ export class PeerConnectionFailure extends Schema.TaggedError<PeerConnectionFail
 }
 
 /** The cluster refuses to admit this node. Retrying does not help. */
-export class AdmissionRefused extends Schema.TaggedError<AdmissionRefused>()("AdmissionRefused", {
-  /**
-   * The address of the refusing node, or the command-line flag (such as `--join`) that caused the refusal.
-   */
-  by: Schema.String,
-  reason: Schema.String
-}) {
+export class AdmissionRefused extends ReadableError.WithSchema<AdmissionRefused>()(
+  "AdmissionRefused",
+  {
+    /**
+     * The address of the refusing node, or the command-line flag (such as `--join`) that caused the refusal.
+     */
+    by: Schema.String,
+    reason: Schema.String
+  }
+) {
   override get message() {
     return `${this.by} does not admit this node: ${this.reason}`
   }
@@ -106,7 +113,7 @@ const listSentences = {
 } as const
 
 /** The --bootstrap list is invalid, so no cluster can be created from it. */
-export class BootstrapListRefused extends Schema.TaggedError<BootstrapListRefused>()(
+export class BootstrapListRefused extends ReadableError.WithSchema<BootstrapListRefused>()(
   "BootstrapListRefused",
   {
     reason: Schema.Literals(
@@ -125,7 +132,7 @@ export class BootstrapListRefused extends Schema.TaggedError<BootstrapListRefuse
  * This node does not know its own peer address. It was started without `--peer-listen`, and cannot look up
  * the address because its Raft log is still empty.
  */
-export class PeerAddressUnknown extends Schema.TaggedError<PeerAddressUnknown>()(
+export class PeerAddressUnknown extends ReadableError.WithSchema<PeerAddressUnknown>()(
   "PeerAddressUnknown",
   {}
 ) {
@@ -135,7 +142,7 @@ export class PeerAddressUnknown extends Schema.TaggedError<PeerAddressUnknown>()
 }
 
 /** This member was started with a different peer address from the one that the cluster has recorded. */
-export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()(
+export class PeerAddressDiffers extends ReadableError.WithSchema<PeerAddressDiffers>()(
   "PeerAddressDiffers",
   {
     given: Schema.String,
@@ -154,7 +161,7 @@ export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()
  * The node cannot listen on an address that other machines can reach, because it has no keys with which to
  * authenticate its peers.
  */
-export class PeerListenRefused extends Schema.TaggedError<PeerListenRefused>()(
+export class PeerListenRefused extends ReadableError.WithSchema<PeerListenRefused>()(
   "PeerListenRefused",
   { listen: Schema.String, reason: Schema.Literals(["noKeys", "keysLost"]) }
 ) {

@@ -1,12 +1,13 @@
 /** The errors of a scrub (SPEC §18). The operator can fix each cause and run the command again. */
 import * as Schema from "effect/Schema"
 import { LogIndex, NodeName } from "../Ids.ts"
+import * as ReadableError from "../ReadableError.ts"
 
 /**
  * The scrub is refused because the log is not encrypted yet. New plaintext entries would be written to the
  * scrubbed file.
  */
-export class ScrubTooEarly extends Schema.TaggedError<ScrubTooEarly>()("ScrubTooEarly", {}) {
+export class ScrubTooEarly extends ReadableError.WithSchema<ScrubTooEarly>()("ScrubTooEarly", {}) {
   override get message() {
     return "cannot scrub yet: the log is not encrypted, so new plaintext entries would be written to the scrubbed files. Run `sealog encryption enable-raft-envelope` first"
   }
@@ -20,7 +21,7 @@ const reasons = {
 } as const
 
 /** The scrub cannot start or continue, because of the members that are listed in `nodes`. */
-export class ScrubHeldUp extends Schema.TaggedError<ScrubHeldUp>()("ScrubHeldUp", {
+export class ScrubHeldUp extends ReadableError.WithSchema<ScrubHeldUp>()("ScrubHeldUp", {
   cutoverIndex: LogIndex,
   nodes: Schema.Array(
     Schema.Struct({
@@ -40,7 +41,7 @@ export class ScrubHeldUp extends Schema.TaggedError<ScrubHeldUp>()("ScrubHeldUp"
 }
 
 /** The disk has no room for the new files in addition to the old files. */
-export class ScrubSpaceLow extends Schema.TaggedError<ScrubSpaceLow>()("ScrubSpaceLow", {
+export class ScrubSpaceLow extends ReadableError.WithSchema<ScrubSpaceLow>()("ScrubSpaceLow", {
   nodeName: NodeName,
   neededBytes: Schema.Int,
   /** The free disk space, minus the space that the node must keep free. */
@@ -61,7 +62,7 @@ const failures = {
 } as const
 
 /** The scrub did not finish. The node's old log file or old state file may still be on its disk. */
-export class ScrubNotDone extends Schema.TaggedError<ScrubNotDone>()("ScrubNotDone", {
+export class ScrubNotDone extends ReadableError.WithSchema<ScrubNotDone>()("ScrubNotDone", {
   nodeName: NodeName,
   reason: Schema.Literals(["behind", "disk", "inProgress", "outpaced"]),
   /** With the reason `inProgress`: the member that is being scrubbed, if that is another member. */

@@ -1,8 +1,9 @@
 /** The errors for an unusable snapshot (SPEC §16). */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 
 /** The bytes are not a snapshot, or the snapshot is incomplete or damaged. */
-export class SnapshotCorrupted extends Schema.TaggedError<SnapshotCorrupted>()(
+export class SnapshotCorrupted extends ReadableError.WithSchema<SnapshotCorrupted>()(
   "SnapshotCorrupted",
   {
     reason: Schema.Literals([
@@ -31,7 +32,7 @@ export class SnapshotCorrupted extends Schema.TaggedError<SnapshotCorrupted>()(
 }
 
 /** The snapshot has a format that this release cannot read. Upgrade Sealog, and try again. */
-export class SnapshotVersionUnknown extends Schema.TaggedError<SnapshotVersionUnknown>()(
+export class SnapshotVersionUnknown extends ReadableError.WithSchema<SnapshotVersionUnknown>()(
   "SnapshotVersionUnknown",
   { version: Schema.Int }
 ) {
@@ -44,7 +45,7 @@ export class SnapshotVersionUnknown extends Schema.TaggedError<SnapshotVersionUn
 }
 
 /** The chunks of a snapshot are intact, but their content does not match the snapshot's header. */
-export class SnapshotInconsistent extends Schema.TaggedError<SnapshotInconsistent>()(
+export class SnapshotInconsistent extends ReadableError.WithSchema<SnapshotInconsistent>()(
   "SnapshotInconsistent",
   {
     ceiling: Schema.Int,
@@ -57,7 +58,7 @@ export class SnapshotInconsistent extends Schema.TaggedError<SnapshotInconsisten
 }
 
 /** The state was not copied, because it is damaged (SPEC §26). `detail` never contains the name of a key. */
-export class StateDamaged extends Schema.TaggedError<StateDamaged>()("StateDamaged", {
+export class StateDamaged extends ReadableError.WithSchema<StateDamaged>()("StateDamaged", {
   detail: Schema.String
 }) {
   override get message(): string {

@@ -1,9 +1,10 @@
 /** The failures of the state environment and the data directory. */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
+import * as ReadableError from "../ReadableError.ts"
 
 /** A commit or flush of the state environment failed; the node stops and replays from the log. */
-export class StateWriteFailure extends Schema.TaggedError<StateWriteFailure>()(
+export class StateWriteFailure extends ReadableError.WithSchema<StateWriteFailure>()(
   "StateWriteFailure",
   { operation: Schema.String, cause: Schema.Defect() }
 ) {
@@ -13,7 +14,7 @@ export class StateWriteFailure extends Schema.TaggedError<StateWriteFailure>()(
 }
 
 /** The data directory is already in use by another process, or by another Effect layer in this process. */
-export class DataDirectoryLocked extends Schema.TaggedError<DataDirectoryLocked>()(
+export class DataDirectoryLocked extends ReadableError.WithSchema<DataDirectoryLocked>()(
   "DataDirectoryLocked",
   { directory: Schema.String, isSameProcess: Schema.optionalKey(Schema.Boolean) }
 ) {
@@ -26,7 +27,7 @@ export class DataDirectoryLocked extends Schema.TaggedError<DataDirectoryLocked>
 }
 
 /** The data directory cannot be opened or used. */
-export class DataDirectoryFailure extends Schema.TaggedError<DataDirectoryFailure>()(
+export class DataDirectoryFailure extends ReadableError.WithSchema<DataDirectoryFailure>()(
   "DataDirectoryFailure",
   { directory: Schema.String, operation: Schema.String, cause: Schema.Defect() }
 ) {
@@ -39,11 +40,14 @@ export class DataDirectoryFailure extends Schema.TaggedError<DataDirectoryFailur
  * A commit would leave too little free space. The node stops, because LMDB must never fill the disk
  * (SPEC §8).
  */
-export class DiskFullFailure extends Schema.TaggedError<DiskFullFailure>()("DiskFullFailure", {
-  freeBytes: Schema.Int,
-  freeBytesHalt: Schema.Int,
-  nodeName: Schema.optionalKey(NodeName)
-}) {
+export class DiskFullFailure extends ReadableError.WithSchema<DiskFullFailure>()(
+  "DiskFullFailure",
+  {
+    freeBytes: Schema.Int,
+    freeBytesHalt: Schema.Int,
+    nodeName: Schema.optionalKey(NodeName)
+  }
+) {
   override get message() {
     const nodeSuffix = this.nodeName === undefined ? "" : ` of node ${this.nodeName}`
     return `only ${this.freeBytes} bytes are free on the disk of the data directory${nodeSuffix}, and the next write would leave less than the minimum of ${this.freeBytesHalt} bytes; free some space and start the node again`
@@ -51,7 +55,7 @@ export class DiskFullFailure extends Schema.TaggedError<DiskFullFailure>()("Disk
 }
 
 /** The file system under the data directory cannot make a commit durable (SPEC §17). */
-export class FileSystemNotDurable extends Schema.TaggedError<FileSystemNotDurable>()(
+export class FileSystemNotDurable extends ReadableError.WithSchema<FileSystemNotDurable>()(
   "FileSystemNotDurable",
   { directory: Schema.String, operation: Schema.String, cause: Schema.Defect() }
 ) {
@@ -61,7 +65,7 @@ export class FileSystemNotDurable extends Schema.TaggedError<FileSystemNotDurabl
 }
 
 /** The data directory was created under another node name (SPEC §3). */
-export class DirectoryOfAnotherNode extends Schema.TaggedError<DirectoryOfAnotherNode>()(
+export class DirectoryOfAnotherNode extends ReadableError.WithSchema<DirectoryOfAnotherNode>()(
   "DirectoryOfAnotherNode",
   { expected: Schema.String, found: Schema.String }
 ) {
@@ -71,7 +75,7 @@ export class DirectoryOfAnotherNode extends Schema.TaggedError<DirectoryOfAnothe
 }
 
 /** The state and the log in the data directory belong to different clusters (SPEC §3, §17). */
-export class DirectoryOfAnotherCluster extends Schema.TaggedError<DirectoryOfAnotherCluster>()(
+export class DirectoryOfAnotherCluster extends ReadableError.WithSchema<DirectoryOfAnotherCluster>()(
   "DirectoryOfAnotherCluster",
   { expected: Schema.String, found: Schema.String }
 ) {
@@ -81,7 +85,7 @@ export class DirectoryOfAnotherCluster extends Schema.TaggedError<DirectoryOfAno
 }
 
 /** The state's applied index is outside the range of the log in the same data directory (SPEC §17). */
-export class AppliedIndexOutsideLog extends Schema.TaggedError<AppliedIndexOutsideLog>()(
+export class AppliedIndexOutsideLog extends ReadableError.WithSchema<AppliedIndexOutsideLog>()(
   "AppliedIndexOutsideLog",
   { appliedIndex: Schema.Int, firstIndex: Schema.Int, lastIndex: Schema.Int }
 ) {
@@ -91,7 +95,7 @@ export class AppliedIndexOutsideLog extends Schema.TaggedError<AppliedIndexOutsi
 }
 
 /** An offline command was run on a directory in which no node has ever started. */
-export class NoNodeInDirectory extends Schema.TaggedError<NoNodeInDirectory>()(
+export class NoNodeInDirectory extends ReadableError.WithSchema<NoNodeInDirectory>()(
   "NoNodeInDirectory",
   { directory: Schema.String }
 ) {
@@ -104,7 +108,7 @@ export class NoNodeInDirectory extends Schema.TaggedError<NoNodeInDirectory>()(
  * The state is still empty. Either the node never joined a cluster, or the node stopped before it saved the
  * state.
  */
-export class EncryptionStateMissing extends Schema.TaggedError<EncryptionStateMissing>()(
+export class EncryptionStateMissing extends ReadableError.WithSchema<EncryptionStateMissing>()(
   "EncryptionStateMissing",
   { directory: Schema.String }
 ) {
@@ -120,7 +124,7 @@ export class EncryptionStateMissing extends Schema.TaggedError<EncryptionStateMi
 export const movedFormat = 0xffff
 
 /** The log or the state on disk has a format version that this release does not know (SPEC §17). */
-export class FormatVersionUnknown extends Schema.TaggedError<FormatVersionUnknown>()(
+export class FormatVersionUnknown extends ReadableError.WithSchema<FormatVersionUnknown>()(
   "FormatVersionUnknown",
   { environment: Schema.Literals(["log", "state"]), found: Schema.Int, known: Schema.Int }
 ) {

@@ -1,12 +1,13 @@
 /** The errors of watches and of the history. */
 import * as Schema from "effect/Schema"
 import { Revision } from "../Ids.ts"
+import * as ReadableError from "../ReadableError.ts"
 
 /**
  * The changes at revision `from` have been dropped from the history on every member. `oldest` is the first
  * revision that can still be watched.
  */
-export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", {
+export class Compacted extends ReadableError.WithSchema<Compacted>()("Compacted", {
   from: Revision,
   oldest: Revision
 }) {
@@ -16,7 +17,7 @@ export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", {
 }
 
 /** The requested size of the watch history is not between 8 MiB and 64 GiB. */
-export class HistoryBytesOutOfRange extends Schema.TaggedError<HistoryBytesOutOfRange>()(
+export class HistoryBytesOutOfRange extends ReadableError.WithSchema<HistoryBytesOutOfRange>()(
   "HistoryBytesOutOfRange",
   { bytes: Schema.Number, bytesMin: Schema.Int, bytesMax: Schema.Int }
 ) {
@@ -28,7 +29,7 @@ export class HistoryBytesOutOfRange extends Schema.TaggedError<HistoryBytesOutOf
 /**
  * The request uses a format that earlier releases cannot read, so the cluster's level must be raised first.
  */
-export class UpgradeUnfinished extends Schema.TaggedError<UpgradeUnfinished>()(
+export class UpgradeUnfinished extends ReadableError.WithSchema<UpgradeUnfinished>()(
   "UpgradeUnfinished",
   {
     /** Present if the expiry of keys was asked for. Says whether the level or the `KvStore` lacks it. */

@@ -11,7 +11,6 @@
  */
 import { existsSync } from "node:fs"
 import { join as joinPath } from "node:path"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
@@ -21,6 +20,7 @@ import * as BootstrapList from "../../domain/peer/BootstrapList.ts"
 import { AdmissionRefused } from "../../domain/peer/Errors.ts"
 import type { Join } from "../../domain/peer/Join.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { Admission } from "../../services/admission/Admission.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
 import * as AdmissionAlone from "./AdmissionAlone.ts"
@@ -28,21 +28,21 @@ import * as AdmissionBootstrap from "./AdmissionBootstrap.ts"
 import * as AdmissionJoin from "./AdmissionJoin.ts"
 
 /** Both `--bootstrap` and `--join` were passed. A node either founds a cluster or joins one. */
-export class TwoWaysIntoCluster extends Data.TaggedError("TwoWaysIntoCluster") {
+export class TwoWaysIntoCluster extends ReadableError.Tagged("TwoWaysIntoCluster") {
   override get message() {
     return "--bootstrap and --join were both given; use --bootstrap on the nodes that create a cluster, and --join on a node that is added later"
   }
 }
 
 /** `--join` was passed without `--peer-listen`, so the members would have no address for the new node. */
-export class PeerListenMissing extends Data.TaggedError("PeerListenMissing") {
+export class PeerListenMissing extends ReadableError.Tagged("PeerListenMissing") {
   override get message() {
     return "--join was given without --peer-listen; pass the address at which the other members will reach this node"
   }
 }
 
 /** `--join` points to the node's own address, so the node would wait for itself forever. */
-export class JoinOfItself extends Data.TaggedError("JoinOfItself") {
+export class JoinOfItself extends ReadableError.Tagged("JoinOfItself") {
   override get message() {
     return "--join points to this node's own peer address; pass the peer address of an existing member instead"
   }
@@ -52,7 +52,7 @@ export class JoinOfItself extends Data.TaggedError("JoinOfItself") {
  * The node's address differs from its address in the `--bootstrap` list. The two must match, because peers
  * dial the listed address.
  */
-export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")<{
+export class PeerListenNotListed extends ReadableError.Tagged("PeerListenNotListed")<{
   readonly given: string
   readonly listed: string
 }> {
@@ -62,7 +62,7 @@ export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")
 }
 
 /** `--peer-listen` is a wildcard address, which peers cannot dial, and `--peer-advertise` is missing. */
-export class PeerAdvertiseMissing extends Data.TaggedError("PeerAdvertiseMissing")<{
+export class PeerAdvertiseMissing extends ReadableError.Tagged("PeerAdvertiseMissing")<{
   readonly listen: string
 }> {
   override get message() {
@@ -74,7 +74,7 @@ export class PeerAdvertiseMissing extends Data.TaggedError("PeerAdvertiseMissing
  * The founding nodes are on several machines, but no secret was passed. Without a secret, any process at a
  * listed address would be trusted.
  */
-export class BootstrapSecretMissing extends Data.TaggedError("BootstrapSecretMissing")<{
+export class BootstrapSecretMissing extends ReadableError.Tagged("BootstrapSecretMissing")<{
   readonly address: string
 }> {
   override get message() {
@@ -86,7 +86,7 @@ export class BootstrapSecretMissing extends Data.TaggedError("BootstrapSecretMis
  * A secret was passed without `--bootstrap`. If the node started anyway, it would found a cluster of its own
  * instead of the intended one.
  */
-export class BootstrapMissing extends Data.TaggedError("BootstrapMissing") {
+export class BootstrapMissing extends ReadableError.Tagged("BootstrapMissing") {
   override get message() {
     return "--bootstrap-secret was given without --bootstrap; pass the same --bootstrap list as on the other founding nodes"
   }
@@ -96,7 +96,7 @@ export class BootstrapMissing extends Data.TaggedError("BootstrapMissing") {
  * The peer addresses mix loopback and remote addresses. This cannot work: a node on another machine would
  * dial the loopback address and reach its own machine.
  */
-export class PeerAddressLocal extends Data.TaggedError("PeerAddressLocal")<{
+export class PeerAddressLocal extends ReadableError.Tagged("PeerAddressLocal")<{
   readonly local: string
   readonly distant: string
 }> {
@@ -109,7 +109,7 @@ export class PeerAddressLocal extends Data.TaggedError("PeerAddressLocal")<{
  * The node joins from another machine, but has no invitation. Without an invitation, a process would be
  * trusted merely because of its address.
  */
-export class InvitationMissing extends Data.TaggedError("InvitationMissing")<{
+export class InvitationMissing extends ReadableError.Tagged("InvitationMissing")<{
   readonly address: string
 }> {
   override get message() {

@@ -5,6 +5,7 @@
  * Every promise settles, and a closed client does not keep its process alive, unless a function still holds a
  * lock. Proof: `test/layers/client/PromiseClient.test.ts`.
  */
+import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -13,9 +14,11 @@ import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
+import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
+import { LeaderLost } from "../../domain/engine/Errors.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type { TxnDone } from "../../domain/kv/Result.ts"
 import type { Span } from "../../domain/kv/Span.ts"
@@ -23,6 +26,7 @@ import * as Spans from "../../domain/kv/Span.ts"
 import type { AnyOperation, Compare, Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import { type Held, Locks } from "../../services/locks/Locks.ts"
 import {
@@ -63,7 +67,7 @@ export interface ConnectOptions extends Omit<SealogClient.Options, "access"> {
 
 /** The options that every call of a {@link Client} accepts. */
 export interface CallOptions {
-  /** Aborts the wait for this call. A write that was already sent may still be applied. */
+  /** Rejects the call with the signal's reason. A write that was already sent may still be applied. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -163,7 +167,7 @@ export interface Client extends AsyncDisposable {
 export interface SubscribingClient extends Client {
   /**
    * Starts a watch, as `watch` does, but returns a promise. The result's `changes` field is guaranteed to
-   * deliver every change that is made after the promise resolves.
+   * deliver every change that is made after the promise resolves. `signal` also ends a loop over `changes`.
    */
   readonly subscribe: (
     options?: WatchOptions & CallOptions
@@ -229,12 +233,18 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
   const overdue = Latch.makeUnsafe(false)
   const refuseCalls = Effect.andThen(overdue.open, Scope.close(leaseScope, Exit.void))
   const run = <A, E>(call: Effect.Effect<A, E>, { signal }: CallOptions = {}): Promise<A> =>
-    Effect.runPromise<A, unknown>(
-      overdue.isOpen() ? refusal : call,
-      signal === undefined ? {} : { signal }
+    settle<A>(overdue.isOpen() ? refusal : call, signal)
+  const iterate = <A, E>(
+    stream: Stream.Stream<A, E>,
+    { signal }: CallOptions = {}
+  ): AsyncIterable<A> => {
+    const closed = Effect.andThen(overdue.await, refusal)
+    return stream.pipe(
+      Stream.catchCause((cause) => Stream.fail(errorOf(cause))),
+      Stream.interruptWhen(signal ? Effect.raceFirst(failOnAbort(signal), closed) : closed),
+      Stream.toAsyncIterable
     )
-  const iterate = <A, E>(stream: Stream.Stream<A, E>): AsyncIterable<A> =>
-    Stream.toAsyncIterable(Stream.interruptWhen(stream, Effect.andThen(overdue.await, refusal)))
+  }
   const { changes } = Context.get(context, Watch)
   const shutDown = Effect.gen(function* () {
     const end = Effect.runFork(Effect.andThen(holders.close, Scope.close(scope, Exit.void)))
@@ -298,9 +308,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
     },
     watch: (input) => {
       const selection = OptionArguments.of("watch", input, OptionArguments.promiseWatch)
-      const sets = changes(watchOf(selection))
-      const { signal } = selection
-      return iterate(signal ? Stream.interruptWhen(sets, failOnAbort(signal)) : sets)
+      return iterate(changes(watchOf(selection)), selection)
     },
     subscribe: async (input) => {
       const selection = OptionArguments.of("subscribe", input, OptionArguments.promiseWatch)
@@ -310,7 +318,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
       // made in between.
       const start = Effect.provideContext(Effect.scoped(SealogWatch.subscribe(watch)), context)
       const { firstRevision: from } = await run(start, selection)
-      return { firstRevision: from, changes: iterate(changes({ ...watch, from })) }
+      return { firstRevision: from, changes: iterate(changes({ ...watch, from }), selection) }
     },
     withLock: async (name, use, input) => {
       const call = OptionArguments.of("withLock", input, OptionArguments.promiseLock)
@@ -331,6 +339,26 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
 const refusal: Effect.Effect<never, Error> = Effect.failSync(() =>
   ClientFailure.ofQuestion(Endpoints.clientClosed)
 )
+
+/** A call whose signal is already aborted does not start. */
+async function settle<A>(
+  call: Effect.Effect<A, unknown>,
+  signal: AbortSignal | undefined
+): Promise<A> {
+  if (signal?.aborted) throw signal.reason
+  const exit = await Effect.runPromiseExit(call, { signal })
+  if (Exit.isSuccess(exit)) return exit.value
+  throw signal?.aborted ? signal.reason : errorOf(exit.cause)
+}
+
+function errorOf(cause: Cause.Cause<unknown>): unknown {
+  // `close` has interrupted the call. `refusal` would claim that a write was not applied.
+  if (Cause.hasInterruptsOnly(cause))
+    return new LeaderLost({ leader: 0, cause: Endpoints.clientClosed.cause })
+  const error = Cause.squash(cause)
+  if (Cause.hasFails(cause) && Schema.isSchemaError(error)) ReadableError.showMessage(error)
+  return error
+}
 
 const readOptionsOf = ({ stale, withExpiry }: GetOptions): Kv.GetOptions => ({ stale, withExpiry })
 

@@ -4,17 +4,18 @@
  *
  * Proof: `test/layers/database-log/CallDeadline.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { defaultPatienceMillis, retry } from "./Retry.ts"
 
 const closingMillisMax = 1_000
 
-class SharedLogAbandoned extends Data.TaggedError("SharedLogAbandoned") {
+class SharedLogAbandoned extends ReadableError.Tagged("SharedLogAbandoned") {
   override readonly message =
     "the log was closed before the database answered; the last write may still commit"
 }

@@ -5,13 +5,14 @@
  * cancelled, the statement is retried as if its response had been lost.
  * Proof: `test/layers/database-log/Standby.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Predicate from "effect/Predicate"
 import type { Connection } from "effect/sql/SqlConnection"
 import type { SqlError } from "effect/sql/SqlError"
 import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as CancelledCommits from "./CancelledCommits.ts"
 import type { Pool, Problem } from "./Pool.ts"
@@ -38,7 +39,7 @@ export type Ask = (
   parameters?: ReadonlyArray<unknown>
 ) => Effect.Effect<ReadonlyArray<Row>, SharedLogUnavailable>
 
-class NoAnswer extends Data.TaggedError("NoAnswer")<{ readonly message: string }> {}
+class NoAnswer extends ReadableError.Tagged("NoAnswer")<{ readonly message: string }> {}
 
 type Failure = SqlError | NoAnswer
 type Answer = Effect.Effect<ReadonlyArray<Row>, Failure>

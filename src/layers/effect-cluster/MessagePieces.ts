@@ -12,10 +12,10 @@
  */
 import { createHash } from "node:crypto"
 import type * as Reply from "effect/cluster/Reply"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { Compare } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import type { Keys } from "./MessageRecords.ts"
 import { decodeJson, encodeJson, putJson } from "./Records.ts"
@@ -55,7 +55,9 @@ export interface StoredReply extends Writes.Found {
   readonly key: Uint8Array
 }
 
-export class ReplyDamaged extends Data.TaggedError("ReplyDamaged")<{ readonly requestId: string }> {
+export class ReplyDamaged extends ReadableError.Tagged("ReplyDamaged")<{
+  readonly requestId: string
+}> {
   override get message(): string {
     return `a piece of the reply to request ${this.requestId} is missing or was changed; restore the data from a backup, or reset the request`
   }

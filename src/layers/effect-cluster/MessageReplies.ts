@@ -9,11 +9,11 @@
  */
 import * as Reply from "effect/cluster/Reply"
 import * as Snowflake from "effect/cluster/Snowflake"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as Schema from "effect/Schema"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as MessagePieces from "./MessagePieces.ts"
 import type { Parts } from "./MessageReads.ts"
 import type { Chunk, Keys } from "./MessageRecords.ts"
@@ -30,7 +30,7 @@ import {
 } from "./Records.ts"
 import * as Writes from "./Writes.ts"
 
-export class AlreadyAnswered extends Data.TaggedError("AlreadyAnswered")<{
+export class AlreadyAnswered extends ReadableError.Tagged("AlreadyAnswered")<{
   readonly requestId: string
 }> {
   override get message(): string {

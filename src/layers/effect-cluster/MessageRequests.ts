@@ -9,11 +9,11 @@
  */
 import { type SaveResult, SaveResultEncoded } from "effect/cluster/MessageStorage"
 import * as Snowflake from "effect/cluster/Snowflake"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { Compare } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { Parts } from "./MessageReads.ts"
 import type { Keys, Request } from "./MessageRecords.ts"
 import * as MessageRecords from "./MessageRecords.ts"
@@ -26,7 +26,7 @@ interface Target {
   readonly tag: string
 }
 
-export class RequestIdTaken extends Data.TaggedError("RequestIdTaken")<{
+export class RequestIdTaken extends ReadableError.Tagged("RequestIdTaken")<{
   readonly requestId: string
 }> {
   override get message(): string {

@@ -10,15 +10,15 @@
  */
 import { PersistenceError } from "effect/cluster/ClusterError"
 import { Sharding } from "effect/cluster/Sharding"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as ReadableError from "../../domain/ReadableError.ts"
 
 /** How long a stopping runner waits for one storage call. This leaves time for a leader election. */
 const waitMillisMax = 2_000
 const stepMillis = 250
 
-class StoreAbandoned extends Data.TaggedError("StoreAbandoned") {
+class StoreAbandoned extends ReadableError.Tagged("StoreAbandoned") {
   override get message(): string {
     return `the runner is stopping, and the store did not answer within ${waitMillisMax} ms; another runner will process the unfinished requests`
   }

@@ -1,7 +1,6 @@
 /** Shared helpers for the storage layers of an Effect cluster: encodings, reads, retries and errors. */
 import { createHash } from "node:crypto"
 import { PersistenceError } from "effect/cluster/ClusterError"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
@@ -9,6 +8,7 @@ import type { Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
@@ -87,14 +87,14 @@ export const makeValuesOf = Effect.map(KvStore, (store) => {
 /** The maximum number of attempts at a write, if concurrent writers keep causing conflicts. */
 export const attemptsMax = 32
 /** Every attempt conflicted with another writer. Nothing was written, so a retry may succeed. */
-export class Contended extends Data.TaggedError("Contended")<{ readonly what: string }> {
+export class Contended extends ReadableError.Tagged("Contended")<{ readonly what: string }> {
   override get message(): string {
     return `cannot update ${this.what}: other processes keep changing it; try again`
   }
 }
 
 /** A message or a queue item exceeds its size limit. */
-export class TooLarge extends Data.TaggedError("TooLarge")<{
+export class TooLarge extends ReadableError.Tagged("TooLarge")<{
   readonly subject: string
   readonly bytes: number
   readonly bytesMax: number

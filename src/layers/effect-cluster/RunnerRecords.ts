@@ -7,9 +7,10 @@
  * alive.
  * Proof: `test/layers/effect-cluster/RunnerTable.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import type { LeaseId } from "../../domain/Ids.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as MachineNumbers from "./MachineNumbers.ts"
 import {
@@ -198,7 +199,7 @@ const makeListing = Effect.fnUntraced(function* (keys: Keys) {
   return { allocate, list }
 })
 
-class TooManyRunners extends Data.TaggedError("TooManyRunners") {
+class TooManyRunners extends ReadableError.Tagged("TooManyRunners") {
   override get message(): string {
     return `cannot register the runner: all ${MachineNumbers.countMax} machine numbers are taken, and each runner needs its own; stop or unregister some runners`
   }

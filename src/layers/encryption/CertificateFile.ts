@@ -7,12 +7,12 @@
  * Proof: `test/layers/encryption/CertificateFile.test.ts`, `test/e2e/Certificate.test.ts`.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as TextLines from "../../domain/bytes/TextLines.ts"
 import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { type Certificate, ServerCertificate } from "../../services/encryption/ServerCertificate.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
@@ -35,7 +35,7 @@ const problems = {
 }
 
 /** The certificate or its key cannot be used. A running node keeps serving the previous certificate. */
-export class CertificateUnusable extends Data.TaggedError("CertificateUnusable")<{
+export class CertificateUnusable extends ReadableError.Tagged("CertificateUnusable")<{
   readonly path: string
   readonly reason: keyof typeof problems
 }> {

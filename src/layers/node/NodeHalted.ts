@@ -11,12 +11,13 @@ import * as Schema from "effect/Schema"
 import type { SharedLogFenced } from "../../domain/database-log/Errors.ts"
 import { exitCode } from "../../domain/engine/Halt.ts"
 import { preferFenced } from "../../domain/log/Errors.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 
 /**
  * The node halted on an unexpected error. This is a bug in the node, or in a layer that the program provides.
  */
-export class NodeBug extends Schema.TaggedError<NodeBug>()("NodeBug", {
+export class NodeBug extends ReadableError.WithSchema<NodeBug>()("NodeBug", {
   cause: Schema.Defect()
 }) {
   override get message() {
@@ -34,7 +35,7 @@ export type HaltReason = EngineFailure | NodeBug | SharedLogFenced
  * `Effect.catchReason("NodeHalted", "RaftUnwrapFailed", …)` catches one reason and lets the others propagate.
  * `Effect.unwrapReason("NodeHalted")` replaces this error with its reason, for use with `Effect.catchTag`.
  */
-export class NodeHalted extends Schema.TaggedError<NodeHalted>()("NodeHalted", {
+export class NodeHalted extends ReadableError.WithSchema<NodeHalted>()("NodeHalted", {
   /** The original failure or defect. */
   cause: Schema.Defect()
 }) {

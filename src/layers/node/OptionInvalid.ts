@@ -1,8 +1,9 @@
 /** The error that a layer fails with if one of its options cannot be parsed. */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../../domain/ReadableError.ts"
 
 /** An option of a layer cannot be parsed. The layer fails with this error before it opens anything. */
-export class OptionInvalid extends Schema.TaggedError<OptionInvalid>()("OptionInvalid", {
+export class OptionInvalid extends ReadableError.WithSchema<OptionInvalid>()("OptionInvalid", {
   option: Schema.String,
   expected: Schema.String
 }) {

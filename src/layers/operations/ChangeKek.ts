@@ -7,7 +7,6 @@
  * Proof: `test/layers/operations/ChangeKek.test.ts`, `test/e2e/RotateKek.test.ts`.
  */
 
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type { EncryptionStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
@@ -15,6 +14,7 @@ import type { SuccessOf } from "../../domain/api/Operations.ts"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { type KeySlot, SlotName } from "../../domain/encryption/KeySlot.ts"
 import type { KeyId, LogIndex, NodeName } from "../../domain/Ids.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
@@ -79,7 +79,7 @@ export type Result = {
 } & Removal
 
 /** The listed members are unreachable or have not applied the new slot. No slot was removed. */
-export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
+export class KekNotTakenIn extends ReadableError.Tagged("KekNotTakenIn")<{
   readonly nodes: ReadonlyArray<string>
 }> {
   override get message() {
@@ -88,7 +88,7 @@ export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
 }
 
 /** The name of the new slot is invalid, or a slot to keep does not exist. No slot was removed. */
-export class SlotNameInvalid extends Data.TaggedError("SlotNameInvalid")<{
+export class SlotNameInvalid extends ReadableError.Tagged("SlotNameInvalid")<{
   readonly slotName: string
   /** The cluster's slots, if `slotName` was to be kept and is not among them. */
   readonly slotNames?: ReadonlyArray<string>

@@ -1,13 +1,14 @@
 /** Scans and compares the states of all members (SPEC §26). Proof: `test/e2e/Check.test.ts`. */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as Procedure from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
 
 /** The connected node runs an earlier release, so no member was checked. */
-export class CheckUnavailable extends Data.TaggedError("CheckUnavailable")<{
+export class CheckUnavailable extends ReadableError.Tagged("CheckUnavailable")<{
   /** The node that was asked. */
   readonly endpoint: string
 }> {

@@ -5,17 +5,18 @@
  * explains each problem.
  * Proof: `test/layers/command/encryption/AuditTable.test.ts`, `test/e2e/Audit.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import type { AuditedMember, ClusterAudit } from "../../domain/api/AuditApi.ts"
 import type * as FileHistory from "../../domain/audit/FileHistory.ts"
 import * as MemberAudit from "../../domain/audit/MemberAudit.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Connection from "../wire/Connection.ts"
 import type { Client } from "./ProcedureClient.ts"
 
 /** The connected node does not support audits, so no member was audited. */
-export class AuditUnavailable extends Data.TaggedError("AuditUnavailable")<{
+export class AuditUnavailable extends ReadableError.Tagged("AuditUnavailable")<{
   readonly endpoint: string
 }> {
   override get message() {

@@ -6,7 +6,7 @@
  * export is consistent. Success is reported only after the whole export is written.
  * Proof: `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import { PlatformError } from "effect/PlatformError"
 import * as Stream from "effect/Stream"
@@ -15,13 +15,14 @@ import { KeyTooLarge, ValueCorrupted } from "../../domain/kv/Errors.ts"
 import { type ExportSummary, ExportWriter } from "../../domain/kv/ExportFormat.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import * as Span from "../../domain/kv/Span.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
 import * as NewFile from "./NewFile.ts"
 import * as OneRevision from "./OneRevision.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
 import * as SystemReason from "./SystemReason.ts"
 
-export class ExportFileExists extends Data.TaggedError("ExportFileExists")<{
+export class ExportFileExists extends ReadableError.Tagged("ExportFileExists")<{
   readonly path: string
 }> {
   override get message() {
@@ -30,7 +31,7 @@ export class ExportFileExists extends Data.TaggedError("ExportFileExists")<{
 }
 
 /** Writing the export failed. Any partial output lacks the final checksum line, so importing it fails. */
-export class ExportWriteFailure extends Data.TaggedError("ExportWriteFailure")<{
+export class ExportWriteFailure extends ReadableError.Tagged("ExportWriteFailure")<{
   readonly to: string
   readonly cause: Error
 }> {
@@ -43,7 +44,7 @@ export class ExportWriteFailure extends Data.TaggedError("ExportWriteFailure")<{
 }
 
 /** The header announced an export without deadlines, and then a key had one. */
-export class ExportOvertaken extends Data.TaggedError("ExportOvertaken") {
+export class ExportOvertaken extends ReadableError.Tagged("ExportOvertaken") {
   override get message() {
     return "the export is incomplete: the store got its first key with a deadline meanwhile; export again"
   }

@@ -8,7 +8,6 @@
  */
 
 import * as Clock from "effect/Clock"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
@@ -22,6 +21,7 @@ import * as KeyValueCsv from "../../domain/kv/KeyValueCsv.ts"
 import { KeyValueReader } from "../../domain/kv/KeyValueLines.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as InputFile from "./InputFile.ts"
@@ -29,7 +29,7 @@ import * as Procedure from "./Procedure.ts"
 import * as SystemReason from "./SystemReason.ts"
 
 /** The input of an import could not be opened or read. */
-export class ImportReadFailure extends Data.TaggedError("ImportReadFailure")<{
+export class ImportReadFailure extends ReadableError.Tagged("ImportReadFailure")<{
   readonly from: string
   readonly cause: Error
 }> {
@@ -39,7 +39,7 @@ export class ImportReadFailure extends Data.TaggedError("ImportReadFailure")<{
 }
 
 /** The import stopped early. Keys that were already written are not rolled back. */
-export class ImportStopped extends Data.TaggedError("ImportStopped")<{
+export class ImportStopped extends ReadableError.Tagged("ImportStopped")<{
   readonly count: number
   readonly cause: Error
 }> {

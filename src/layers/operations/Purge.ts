@@ -4,7 +4,7 @@
  * The cluster counts a purge as unfinished until its closing check has passed.
  * Proof: `test/layers/operations/Purge.test.ts`, `test/e2e/Purge.test.ts`, `test/simulation/operators/`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { GraceMillis, type PurgeStatus } from "../../domain/api/PurgeApi.ts"
@@ -12,6 +12,7 @@ import type { LogIndex, MemberId, Revision } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { graceMillisDefault, graceMillisMax } from "../../domain/log/PurgeCommand.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { Purge } from "../../domain/state/PurgeRecord.ts"
 import { awaitsSweep } from "../../services/expiry/KeyExpiry.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
@@ -67,7 +68,7 @@ const refusals = {
 } as const
 
 /** The purge did not begin. */
-export class PurgeRefused extends Data.TaggedError("PurgeRefused")<{
+export class PurgeRefused extends ReadableError.Tagged("PurgeRefused")<{
   readonly reason: keyof typeof refusals
 }> {
   override get message(): string {
@@ -76,7 +77,7 @@ export class PurgeRefused extends Data.TaggedError("PurgeRefused")<{
 }
 
 /** The purge has begun, but deleted data may still be in the files of a member. */
-export class PurgeIncomplete extends Data.TaggedError("PurgeIncomplete")<{
+export class PurgeIncomplete extends ReadableError.Tagged("PurgeIncomplete")<{
   readonly problems: ReadonlyArray<string>
 }> {
   override get message(): string {

@@ -3,7 +3,6 @@
 import { access, constants, cp, mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { basename, join } from "node:path"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
@@ -13,6 +12,7 @@ import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped, KekMismatch } from "../../domain/encryption/Errors.ts"
 import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { DataDirectoryFailure, EncryptionStateMissing } from "../../domain/state/Errors.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -22,7 +22,7 @@ import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"
 
 /** The snapshot is plaintext, so any KEK would pass the check. */
-export class NothingToDecrypt extends Data.TaggedError("NothingToDecrypt")<{
+export class NothingToDecrypt extends ReadableError.Tagged("NothingToDecrypt")<{
   readonly path: string
 }> {
   override get message() {

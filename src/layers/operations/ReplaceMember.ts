@@ -5,9 +5,10 @@
  * returns a new invitation. Proof: `test/layers/operations/ReplaceMember.test.ts`,
  * `test/e2e/Replace.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Procedure from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
 
@@ -25,7 +26,7 @@ export type Result = {
 }
 
 /** The member is running. It might be the replacement from an earlier run, so it must not be removed. */
-export class MemberIsThere extends Data.TaggedError("MemberIsThere")<{
+export class MemberIsThere extends ReadableError.Tagged("MemberIsThere")<{
   readonly nodeName: NodeName
 }> {
   override get message() {

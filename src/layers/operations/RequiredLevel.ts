@@ -2,10 +2,11 @@
  * Makes sure that a cluster has the level that a procedure needs (SPEC §15). Raising the level ends rollback,
  * so the caller must ask for it. Proof: `test/layers/operations/NodeProcedures.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as Level from "../../domain/level/Level.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 
 /** The option of a procedure that needs a newer data format than the cluster may have. */
@@ -18,7 +19,7 @@ export interface Options {
 }
 
 /** The procedure did not begin, because it needs a data format that the cluster does not use yet. */
-export class LevelTooLow extends Data.TaggedError("LevelTooLow")<{
+export class LevelTooLow extends ReadableError.Tagged("LevelTooLow")<{
   readonly level: number
   readonly neededLevel: number
 }> {

@@ -5,12 +5,13 @@
  * If that status still describes an earlier rewrite, this module waits for the node to catch up.
  * Proof: `test/layers/operations/RewriteWait.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { LogIndex, NodeName } from "../../domain/Ids.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Idempotent from "../client/Idempotent.ts"
 import type * as Procedure from "./Procedure.ts"
 import { type Client, pause } from "./ProcedureClient.ts"
@@ -23,7 +24,7 @@ export type Progress = {
 }
 
 /** The client's deadline passed before the connected node applied the log entry that starts the rewrite. */
-export class RewriteNotSeen extends Data.TaggedError("RewriteNotSeen")<{
+export class RewriteNotSeen extends ReadableError.Tagged("RewriteNotSeen")<{
   readonly begunIndex: LogIndex
 }> {
   override get message() {
@@ -32,7 +33,7 @@ export class RewriteNotSeen extends Data.TaggedError("RewriteNotSeen")<{
 }
 
 /** The rewrite has ended, but some members are damaged. A rewrite leaves a damaged row as it is. */
-export class RewriteIncomplete extends Data.TaggedError("RewriteIncomplete")<{
+export class RewriteIncomplete extends ReadableError.Tagged("RewriteIncomplete")<{
   /** The damaged members. */
   readonly nodeNames: ReadonlyArray<NodeName>
 }> {

@@ -5,7 +5,7 @@
  * with the operator's permission.
  * Proof: `test/e2e/Snapshot.test.ts`, `test/security/ForgedSnapshot.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -13,6 +13,7 @@ import * as Stream from "effect/Stream"
 import type { DataKey, KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekMismatch } from "../../domain/encryption/Errors.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { SnapshotCorrupted } from "../../domain/snapshot/Errors.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotFile from "../../domain/snapshot/SnapshotFile.ts"
@@ -27,7 +28,7 @@ import * as InputFile from "./InputFile.ts"
 import * as SystemReason from "./SystemReason.ts"
 
 /** Reading the file failed, and nothing was created from it. */
-export class SnapshotFileUnreadable extends Data.TaggedError("SnapshotFileUnreadable")<{
+export class SnapshotFileUnreadable extends ReadableError.Tagged("SnapshotFileUnreadable")<{
   readonly path: string
   readonly cause: Error
 }> {
@@ -37,7 +38,7 @@ export class SnapshotFileUnreadable extends Data.TaggedError("SnapshotFileUnread
 }
 
 /** The snapshot is encrypted, but no KEK was provided. Provide a KEK of the cluster that saved it. */
-export class SnapshotKeyMissing extends Data.TaggedError("SnapshotKeyMissing") {
+export class SnapshotKeyMissing extends ReadableError.Tagged("SnapshotKeyMissing") {
   override get message() {
     return "the snapshot is sealed; pass the KEK of its cluster with --kek-file"
   }
@@ -47,7 +48,7 @@ export class SnapshotKeyMissing extends Data.TaggedError("SnapshotKeyMissing") {
  * Neither the KEK nor a fingerprint proves the file's origin. Anyone who has read a backup could have
  * forged such a file.
  */
-export class SnapshotNotAuthenticated extends Data.TaggedError("SnapshotNotAuthenticated")<{
+export class SnapshotNotAuthenticated extends ReadableError.Tagged("SnapshotNotAuthenticated")<{
   readonly path: string
   readonly reason: "notSealed" | "noProof" | "noProofForRecoveryKey" | "otherFingerprint"
 }> {

@@ -8,7 +8,6 @@
 import { randomBytes } from "node:crypto"
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs"
 import { dirname, resolve } from "node:path"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
@@ -26,6 +25,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import * as Level from "../../domain/level/Level.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { SnapshotCorrupted } from "../../domain/snapshot/Errors.ts"
 import { RestoredRows } from "../../domain/snapshot/RestoredRows.ts"
@@ -88,7 +88,7 @@ export type Restored = {
 }
 
 /** The target directory of a restore is not empty. A restore never overwrites anything. */
-export class DirectoryInUse extends Data.TaggedError("DirectoryInUse")<{
+export class DirectoryInUse extends ReadableError.Tagged("DirectoryInUse")<{
   readonly directory: string
 }> {
   override get message() {

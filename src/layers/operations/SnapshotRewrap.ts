@@ -9,13 +9,13 @@
  * Proof: `test/e2e/RecoveryKey.test.ts`.
  */
 import { randomFillSync, randomInt } from "node:crypto"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { DataKey, keyBytes } from "../../domain/encryption/DataKey.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import type { GroupId, KeyId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotFile from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
@@ -33,7 +33,7 @@ import * as SnapshotVerify from "./SnapshotVerify.ts"
 const groupId = 0 as GroupId
 
 /** The snapshot is plaintext, so no KEK protects it. */
-export class SnapshotInClear extends Data.TaggedError("SnapshotInClear")<{
+export class SnapshotInClear extends ReadableError.Tagged("SnapshotInClear")<{
   readonly path: string
 }> {
   override get message() {

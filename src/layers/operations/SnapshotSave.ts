@@ -3,8 +3,9 @@
  *
  * Proof: `test/e2e/Snapshot.test.ts`, `test/layers/operations/NodeProcedures.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { type Head, SnapshotFileReader } from "../../domain/snapshot/SnapshotFile.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as NewFile from "./NewFile.ts"
@@ -12,7 +13,7 @@ import * as ProgressMeter from "./ProgressMeter.ts"
 import * as SystemReason from "./SystemReason.ts"
 
 /** Writing the snapshot failed. A partial file is deleted, but a pipe may have received partial data. */
-export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
+export class SnapshotNotWritten extends ReadableError.Tagged("SnapshotNotWritten")<{
   readonly to: string
   readonly cause: Error
 }> {

@@ -2,7 +2,7 @@
  * Verifies a snapshot file by unwrapping every data key and decrypting every sealed value (SPEC §16). Proof:
  * `test/e2e/Snapshot.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { Reading } from "../../domain/apply/SealedValueStore.ts"
@@ -13,6 +13,7 @@ import type { GroupId, KeyId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import * as Value from "../../domain/kv/Value.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { SnapshotState } from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
@@ -22,7 +23,7 @@ import * as SnapshotReading from "./SnapshotReading.ts"
 const groupId = 0 as GroupId
 
 /** Some values cannot be decoded or decrypted, although the file itself is intact. */
-export class SnapshotValuesUnreadable extends Data.TaggedError("SnapshotValuesUnreadable")<{
+export class SnapshotValuesUnreadable extends ReadableError.Tagged("SnapshotValuesUnreadable")<{
   readonly unreadable: number
   readonly keyCount: number
 }> {

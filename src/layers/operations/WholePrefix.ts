@@ -3,10 +3,11 @@
  *
  * Proof: `test/layers/operations/SealogConfigProvider.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import type { RangeRefusal } from "../../domain/kv/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { KvReadFailure, KvStore, RangeOptions } from "../../services/requests/KvStore.ts"
 import * as OneRevision from "./OneRevision.ts"
 
@@ -16,7 +17,7 @@ const problems = {
   changing: "the node did not serve its keys at one revision; try again"
 } as const
 
-export class PrefixNotRead extends Data.TaggedError("PrefixNotRead")<{
+export class PrefixNotRead extends ReadableError.Tagged("PrefixNotRead")<{
   readonly reason: keyof typeof problems
 }> {
   override get message(): string {

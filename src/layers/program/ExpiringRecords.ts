@@ -19,7 +19,6 @@
  */
 import { isDeepStrictEqual } from "node:util"
 import * as Clock from "effect/Clock"
-import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -30,6 +29,7 @@ import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as Backoff from "../../domain/Backoff.ts"
 import type { Operation } from "../../domain/kv/Txn.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as KeyText from "./KeyText.ts"
@@ -85,7 +85,7 @@ const problems = {
 /**
  * An update could not finish. If `reason` is `timedOut` or `closed`, the update may still have been applied.
  */
-export class RecordUnavailable extends Data.TaggedError("RecordUnavailable")<{
+export class RecordUnavailable extends ReadableError.Tagged("RecordUnavailable")<{
   readonly reason: keyof typeof problems
 }> {
   override get message(): string {

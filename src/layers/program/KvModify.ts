@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Semaphore from "effect/Semaphore"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
@@ -17,7 +18,7 @@ import { isAbsent } from "../decorators/OptionArguments.ts"
 import * as KvSwap from "./KvSwap.ts"
 
 /** Every attempt of `modify` or `upsert` conflicted with another writer. This call changed nothing. */
-export class KeyContended extends Schema.TaggedError<KeyContended>()("KeyContended", {
+export class KeyContended extends ReadableError.WithSchema<KeyContended>()("KeyContended", {
   attemptCount: Schema.Int
 }) {
   override get message() {

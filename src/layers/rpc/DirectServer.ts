@@ -127,6 +127,7 @@ function encodeResponse(id: number, exit: Exit.Exit<SuccessOf<Tag>, FailureOf<Ta
   }
   try {
     if (Exit.isSuccess(exit)) return DirectMessage.encode({ _tag: "Answers", id, ...exit.value })
+    if (Cause.hasInterruptsOnly(exit.cause)) return encodeDefect("the node has stopped the request")
     const failure = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
     return failure === undefined
       ? encodeDefect(Cause.squash(exit.cause))

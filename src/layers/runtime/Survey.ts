@@ -6,10 +6,11 @@
  * silent, its `Reply` holds the error, and the survey still succeeds. Each member has its own time limit.
  * Proof: `test/layers/runtime/Survey.test.ts`.
  */
-import * as Data from "effect/Data"
+
 import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
 import type { Incarnation, NodeName } from "../../domain/Ids.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as RunningClock from "./RunningClock.ts"
 
 export interface Reply<Member, A, E> {
@@ -18,10 +19,10 @@ export interface Reply<Member, A, E> {
 }
 
 /** The member did not answer within the time limit. */
-export class TimedOut extends Data.TaggedError("TimedOut")<{ readonly message: string }> {}
+export class TimedOut extends ReadableError.Tagged("TimedOut")<{ readonly message: string }> {}
 
 /** The node that answered at the member's address is not that member. */
-export class OtherNode extends Data.TaggedError("OtherNode")<{ readonly message: string }> {}
+export class OtherNode extends ReadableError.Tagged("OtherNode")<{ readonly message: string }> {}
 
 /** Asks all members, and interrupts each question that is not answered within `answerMillisMax`. */
 export const run = <Member, A, E, R>(

@@ -1,5 +1,7 @@
 /** The client for programs without Effect. */
 import { once } from "node:events"
+import { setImmediate } from "node:timers/promises"
+import { format } from "node:util"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { type ConnectedClient, connect } from "../../../src/layers/client/PromiseClient.ts"
@@ -213,6 +215,72 @@ describe("a client of promises", () => {
         await tagOf(connect({ endpoints: ["127.0.0.1:1"] })),
         "EndpointUnreachable"
       )
+    })
+  )
+})
+
+describe("the errors of a client of promises", () => {
+  const first = <A>(items: AsyncIterable<A>) => items[Symbol.asyncIterator]().next()
+  const errorsOf = async (calls: ReadonlyArray<Promise<unknown>>) =>
+    (await Promise.allSettled(calls)).flatMap((end) =>
+      end.status === "rejected" ? [end.reason] : []
+    )
+  const everyCall = (client: ConnectedClient, options: { readonly signal?: AbortSignal }) => [
+    client.put("k", "v", options),
+    client.delete("other", options),
+    client.get("k", options),
+    client.getText("k", options),
+    client.range(options),
+    client.txn({ onSuccess: [], ...options }),
+    client.status(options),
+    first(client.watch({ key: "quiet", ...options })),
+    client.subscribe({ key: "quiet", ...options }).then(({ changes }) => first(changes)),
+    client.withLock("job", async () => {}, options),
+    client.withLockIfAvailable("job", async () => {}, options),
+    client.leases.keep("1 minute", options),
+    client.leases.grant("1 minute", options),
+    client.leases.list(options)
+  ]
+
+  it.live.each(["before", "during"])(
+    "are the reason of a signal that is aborted %s the call",
+    (moment) =>
+      withClient(async (client) => {
+        const [caller, reason] = [new AbortController(), Symbol()]
+        if (moment === "before") caller.abort(reason)
+        const calls = everyCall(client, { signal: caller.signal })
+        caller.abort(reason)
+        expect(await errorsOf(calls)).toEqual(calls.map(() => reason))
+        if (moment === "before") expect(await client.put("first", "v")).toEqual({ revision: 1 })
+      })
+  )
+
+  it.live("end a subscription at an abort, which has seen no key outside its prefix", () =>
+    withClient(async (client) => {
+      const caller = new AbortController()
+      const { changes } = await client.subscribe({ key: "a", prefix: "b", signal: caller.signal })
+      const errors = errorsOf([first(changes)])
+      const { revision } = await client.put("a", "1")
+      await first(client.watch({ key: "a", prefix: "a", revision }))
+      caller.abort("enough")
+      expect(await errors).toEqual(["enough"])
+    })
+  )
+
+  it.live("have a tag and print a message, whenever the client closes", () =>
+    withClient(async (_, address) => {
+      for (const turnCount of [0, 1, 2, 3, 5, 8, 13, 21, 55, 144]) {
+        const client = await connect({ endpoints: [address], deadline: 2_000 })
+        const start = () =>
+          errorsOf([...everyCall(client, {}), first(client.entries()), client.find("\ud800")])
+        const pending = start()
+        for (let turn = 0; turn < turnCount; turn++) await setImmediate()
+        await client.close()
+        for (const error of [...(await pending), ...(await start())]) {
+          expect(format(error)).toContain(`${error._tag}: ${error.message}`)
+          expect(error.message).not.toMatch(/fiber/i)
+        }
+      }
     })
   )
 })
