@@ -246,14 +246,17 @@ function collect<A>(
 }
 
 const envBytesMax = 2 * Limits.mebibyte
-/** The escapes in double quotes. Tools disagree on the others, so those are rejected. */
+/** The escapes in double quotes. Any other backslash is kept. */
 const escapes: Readonly<Record<string, string>> = { n: "\n", r: "\r", '"': '"', "\\": "\\", $: "$" }
+
+const listedLinesMax = 20
 
 /** Each variable becomes a key, with `prefix` before its name. */
 export function env(prefix: string): Reader {
   const pieces: Array<Uint8Array> = []
   let length = 0
   let referenceCount = 0
+  const disputedLines: Array<number> = []
   const entryOf = ({
     line,
     name,
@@ -264,15 +267,15 @@ export function env(prefix: string): Reader {
     const place: Place = { format: "env", line, path: "variable" }
     if (problem !== undefined) return refuse(place, problem)
     if (quote !== "'" && /(?<!\\)\$[{(A-Z_]/.test(value)) referenceCount += 1
-    if (quote !== '"') return textEntryOf(place, { key: prefix + name, value })
-    let isAmbiguous = false
-    const text = value.replace(/\\(.)/gs, (_, character: string) => {
-      isAmbiguous ||= !(character in escapes)
-      return escapes[character] ?? ""
-    })
-    return isAmbiguous
-      ? refuse(place, "a backslash in double quotes is ambiguous; double it, or use single quotes")
-      : textEntryOf(place, { key: prefix + name, value: text })
+    // dotenv and Node.js end an unquoted value at any `#`, and `\n` is the only escape that both decode.
+    const isDisputed =
+      quote === '"' ? /\\[r"\\$]/.test(value) : quote === undefined && value.includes("#")
+    if (isDisputed) disputedLines.push(line)
+    const text =
+      quote === '"'
+        ? value.replace(/\\(.)/gs, (pair, character: string) => escapes[character] ?? pair)
+        : value
+    return textEntryOf(place, { key: prefix + name, value: text })
   }
   return {
     push: (piece) => {
@@ -288,8 +291,18 @@ export function env(prefix: string): Reader {
         collect(EnvFile.parse(text, { escapesQuotes: true }), entryOf)
       ),
     warning: () =>
-      referenceCount === 0
-        ? undefined
-        : `a reference such as $NAME occurs in ${referenceCount} of the values; it is stored as written, not expanded`
+      [
+        referenceCount > 0 &&
+          `a reference such as $NAME occurs in ${referenceCount} of the values; it is stored as written, not expanded`,
+        disputedLines.length > 0 &&
+          `dotenv or Node.js would read another value in ${lineListOf(disputedLines)}; put a space before a comment, and single quotes around a value with # or a backslash`
+      ]
+        .filter(Boolean)
+        .join(". Also, ") || undefined
   }
+}
+
+function lineListOf(lines: ReadonlyArray<number>): string {
+  const rest = lines.length > listedLinesMax ? ` and ${lines.length - listedLinesMax} more` : ""
+  return `${lines.length === 1 ? "line" : "lines"} ${lines.slice(0, listedLinesMax).join(", ")}${rest}`
 }

@@ -177,17 +177,17 @@ export const make = (
     Effect.fnUntraced(function* (report: Procedure.Report<Event>) {
       const { bytes } = InputFile.reporting(input, report)
       const source: Bytes = Stream.mapError(bytes, readFailure(input.name))
-      let hasDeadlines: boolean | undefined
+      let deadlines: Deadlines | undefined
       if (input.isRepeatable) {
         yield* report({ _tag: "Step", step: "check" })
-        hasDeadlines = yield* Stream.runFold(
+        deadlines = yield* Stream.runFold(
           entriesOf(source, format.reader()),
-          () => false,
-          (isFound, entries) => isFound || entries.some(hasDeadline)
+          (): Deadlines => [],
+          widen
         )
       }
       yield* report({ _tag: "Step", step: "write" })
-      return yield* importAll(target, { source, format, report, hasDeadlines })
+      return yield* importAll(target, { source, format, report, deadlines })
     })
   )
 
@@ -202,25 +202,45 @@ const entriesOf = (source: Bytes, reader: ReturnType<Format["reader"]>) => {
 
 const hasDeadline = ({ expiresAt }: ExportedEntry): boolean => expiresAt !== undefined
 
-/** Fails unless the target can expire keys. The put is in the branch that never runs. */
-const requireExpiry = (target: Target, { key }: ExportedEntry): Effect.Effect<unknown, Error> =>
-  ExpiringWrites.txn(target, {
-    compares: [],
-    onSuccess: [],
-    onFailure: [ExpiringWrites.putOf(key, new Uint8Array(), { ttl: Limits.ttlMillisMin })]
-  })
+/** The earliest and the latest deadline of an input, if it has deadlines. */
+type Deadlines = readonly [] | readonly [earliest: number, latest: number]
+
+function widen(
+  [earliest = Infinity, latest = 0]: Deadlines,
+  entries: ReadonlyArray<ExportedEntry>
+): Deadlines {
+  for (const { expiresAt } of entries) {
+    earliest = Math.min(earliest, expiresAt ?? earliest)
+    latest = Math.max(latest, expiresAt ?? latest)
+  }
+  return earliest > latest ? [] : [earliest, latest]
+}
+
+/** Fails unless the target accepts these expiries by its own clock. The puts never run. */
+const requireExpiries = (
+  target: Target,
+  { key }: ExportedEntry,
+  expiries: ReadonlyArray<ExpiringWrites.LifetimeOptions>
+): Effect.Effect<unknown, Error> =>
+  Effect.forEach(expiries, (expiry) =>
+    ExpiringWrites.txn(target, {
+      compares: [],
+      onSuccess: [],
+      onFailure: [ExpiringWrites.putOf(key, new Uint8Array(), expiry)]
+    })
+  )
 
 interface Job {
   readonly source: Bytes
   readonly format: Format
   readonly report: Procedure.Report<Event>
   /** Known only if the input was read in full before. */
-  readonly hasDeadlines: boolean | undefined
+  readonly deadlines: Deadlines | undefined
 }
 
 const importAll = (
   target: Target,
-  { format, hasDeadlines, report, source }: Job
+  { deadlines, format, report, source }: Job
 ): Effect.Effect<Imported, ImportStopped> =>
   Effect.flatMap(Clock.currentTimeMillis, (nowMillis) => {
     const batches = new Batches()
@@ -245,13 +265,16 @@ const importAll = (
     }
     const inOrder = makeInOrder()
     const reader = format.reader()
+    const expiries = () =>
+      deadlines?.map((expiresAt) => ({ expiresAt })) ??
+      (reader.hasDeadlines?.() ? [{ ttl: Limits.ttlMillisMin }] : [])
     return entriesOf(source, reader).pipe(
       Stream.map((entries) => batches.add(entries)),
       Stream.concat(Stream.sync(() => batches.rest())),
       Stream.flattenIterable,
       Stream.mapEffect((batch, at) =>
-        at === 0 && (hasDeadlines ?? reader.hasDeadlines?.())
-          ? Effect.as(requireExpiry(target, batch.entries[0]!), batch)
+        at === 0
+          ? Effect.as(requireExpiries(target, batch.entries[0]!, expiries()), batch)
           : Effect.succeed(batch)
       ),
       Stream.map((batch) => inOrder(batch.keys, () => write(batch))),

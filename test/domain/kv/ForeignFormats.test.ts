@@ -1,4 +1,5 @@
 /** The samples have the shapes that etcd 3.4, Consul 1.7 and Vault 2.0 print. */
+import { parseEnv } from "node:util"
 import { expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as ForeignFormats from "../../../src/domain/kv/ForeignFormats.ts"
@@ -50,7 +51,7 @@ it.each([
     "env",
     env,
     { "p/A": "x#y", "p/B": '1\n"\n2', "p/C": "\\n$X", "p/D": "", "p/E": "$A" },
-    /in 1 of/
+    /in 1 of.* lines 2, 3;/
   ]
 ] as const)(
   "reads %s, sample %#, in any encoding and any pieces",
@@ -100,7 +101,6 @@ it.each([
   ["env", "A='1\n2'\nB: zqzq", /line 3/],
   ["env", 'A="zqzq', /never closed/],
   ["env", 'A="zqzq"x', /closing quote/],
-  ["env", 'A="C:\\zqzq"', /backslash/],
   ["env", "zqzq".repeat(2 ** 20), /more than/],
   ["jsonl", flagged, /--format consul/],
   ["jsonl", blank, /--format etcd/],
@@ -110,4 +110,20 @@ it.each([
   expect(entries).toEqual({})
   expect(error).toMatch(reason)
   expect(error).not.toContain("zqzq")
+})
+
+it("keeps unknown escapes, and names a line exactly if Node.js reads another value", () => {
+  const parts = ["", "x", " ", "#", "=", "\\d", "\\n", "\\r", "\\\\", "\\$", '\\"']
+  const values = parts.flatMap((first) => parts.map((second) => `${first}${second}z`))
+  for (const quote of ["", '"', "'", "`"]) {
+    for (const value of values) {
+      const text = `B=1\nA=${quote}${value}${quote}\n`
+      const { entries, error, warning = "" } = read("env", [Buffer.from(text)])
+      expect([error, warning.includes("in line 2;")], text).toEqual([
+        undefined,
+        entries["p/A"] !== parseEnv(text).A
+      ])
+    }
+  }
+  expect(read("env", [Buffer.from("A=1#\n".repeat(25))]).warning).toContain("20 and 5 more;")
 })

@@ -3,6 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { assert, describe, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { ConnectionLost } from "../../../src/domain/api/Errors.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
@@ -14,7 +15,8 @@ import * as KvExport from "../../../src/layers/operations/KvExport.ts"
 import * as KvImport from "../../../src/layers/operations/KvImport.ts"
 import * as Procedure from "../../../src/layers/operations/Procedure.ts"
 import type { TxnOptions } from "../../../src/services/requests/KvStore.ts"
-import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+import { assertRefused, sealog, succeed, temporaryDirectory } from "../../support/ProcessSealog.ts"
+import { servedNode } from "../../support/ServedNode.ts"
 
 const lost = new ConnectionLost({ endpoint: "127.0.0.1:1", cause: "it was cut" })
 const revision = (value: number) => value as Revision
@@ -237,3 +239,21 @@ describe("an import of one's own lines (SPEC §2)", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 })
+
+it.live("an import writes nothing if a late line has a deadline that the cluster refuses", () =>
+  Effect.gen(function* () {
+    const at = ["--endpoint", (yield* servedNode).address]
+    yield* succeed("upgrade", "finish", ...at)
+    const path = join(yield* temporaryDirectory, "lines")
+    const now = yield* Clock.currentTimeMillis
+    for (const mistake of [0, Math.floor(now / 1_000), 10 * now]) {
+      const deadlines = new Array<number>(1_000).fill(now + 86_400_000).with(899, mistake)
+      const lines = deadlines.map((expiresAt, index) =>
+        JSON.stringify({ key: `${index}`, value: "", expiresAt })
+      )
+      writeFileSync(path, lines.join("\n"))
+      assertRefused(yield* sealog("kv", "import", path, "--format", "jsonl", ...at), /not seconds/)
+    }
+    assert.strictEqual((yield* sealog("kv", "range", "--count", ...at)).stdout, "0\n")
+  })
+)
