@@ -13,7 +13,7 @@ import * as WholePrefix from "./WholePrefix.ts"
 
 /** Selects the keys of a provider. */
 export interface Options {
-  /** With the prefix `app/`, the path `["db", "password"]` reads the key `app/db/password`. */
+  /** With the prefix `app/`, the path `["db", "host"]` reads `app/db/host`, or else `app/db_host`. */
   readonly prefix: string
   /** By default, an empty value counts as missing, as it does in Effect's own providers. */
   readonly preserveEmptyStrings?: boolean | undefined
@@ -35,20 +35,17 @@ export const make = Effect.fnUntraced(function* (
     WholePrefix.read(yield* KvStore, ByteArguments.of(options.prefix, "prefix")),
     (cause) => new ConfigProvider.SourceError({ message: cause.message, cause })
   )
-  const root: Tree = { children: new Map() }
-  for (const { name, value } of settings) {
-    // No path leads to a key that is not text.
-    if (!isUtf8(name) || (value.length === 0 && options.preserveEmptyStrings !== true)) continue
-    name.toString().split("/").reduce(addChild, root).value = value
+  const prefix = JSON.stringify(options.prefix)
+  if (settings.length === 0) {
+    yield* Effect.logWarning(
+      `no key has the prefix ${prefix}; check the prefix and the cluster's address`
+    )
+  } else if (settings.some(({ name }) => name.toString().startsWith("/"))) {
+    yield* Effect.logWarning(`a key has a / after the prefix ${prefix}; add the / to the prefix`)
   }
-  return ConfigProvider.make((path) => {
-    const tree = path
-      .flatMap((part) => String(part).split("/"))
-      .reduce<Tree | undefined>((parent, part) => parent?.children.get(part), root)
-    if (tree?.value === undefined || isUtf8(tree.value)) return Effect.succeed(tree && nodeOf(tree))
-    const message = `the value at ${JSON.stringify(path)} is not UTF-8; store it in base64`
-    return Effect.fail(new ConfigProvider.SourceError({ message }))
-  })
+  // No path leads to a key that is not text.
+  const named = settings.filter(({ name }) => isUtf8(name))
+  return ConfigProvider.orElse(byPath(named, options), byVariable(named, options))
 })
 
 /**
@@ -57,6 +54,68 @@ export const make = Effect.fnUntraced(function* (
  */
 export const layer = (options: Options): Layer.Layer<never, ConfigProvider.SourceError, KvStore> =>
   ConfigProvider.layer(make(options))
+
+type Settings = ReadonlyArray<WholePrefix.Setting>
+
+const notText = "is not UTF-8; store it in base64"
+
+const refuse = (
+  path: ConfigProvider.Path,
+  problem: string
+): Effect.Effect<never, ConfigProvider.SourceError> =>
+  Effect.fail(
+    new ConfigProvider.SourceError({ message: `the value at ${JSON.stringify(path)} ${problem}` })
+  )
+
+/** Splits the keys at each slash. */
+function byPath(
+  settings: Settings,
+  { preserveEmptyStrings }: Options
+): ConfigProvider.ConfigProvider {
+  const root: Tree = { children: new Map() }
+  for (const { name, value } of settings) {
+    if (value.length === 0 && preserveEmptyStrings !== true) continue
+    name.toString().split("/").reduce(addChild, root).value = value
+  }
+  const reportedGaps = new Set<Tree>()
+  return ConfigProvider.make(
+    Effect.fnUntraced(function* (path) {
+      const tree = path
+        .flatMap((part) => String(part).split("/"))
+        .reduce<Tree | undefined>((parent, part) => parent?.children.get(part), root)
+      if (tree === undefined) return undefined
+      if (tree.value !== undefined && !isUtf8(tree.value)) return yield* refuse(path, notText)
+      const node = nodeOf(tree)
+      // A gap is not an error, because the program may want a record, such as `ports/80` and `ports/443`.
+      const hasGap = node?._tag === "Record" && [...node.keys].every((name) => /^\d+$/.test(name))
+      if (hasGap && !reportedGaps.has(tree)) {
+        reportedGaps.add(tree)
+        yield* Effect.logWarning(
+          `the keys at ${JSON.stringify(path)} form a record; for an array, number them from 0 without a gap`
+        )
+      }
+      return node
+    })
+  )
+}
+
+/** Reads the keys as a program under `sealog run` reads its environment. */
+function byVariable(settings: Settings, options: Options): ConfigProvider.ConfigProvider {
+  const variables = new Map<string, string>()
+  const problems = new Map<string, string>()
+  for (const { name, value } of settings) {
+    const [variable, text] = [WholePrefix.variableOf(name.toString()), value.toString()]
+    if (!isUtf8(value)) problems.set(variable, notText)
+    else if ((variables.get(variable) ?? text) !== text)
+      problems.set(variable, "is set by two keys; rename one of them")
+    variables.set(variable, text)
+  }
+  const environment = ConfigProvider.fromEnvRecord(Object.fromEntries(variables), options)
+  return ConfigProvider.make((path) => {
+    const problem = problems.get(path.join("_"))
+    return problem === undefined ? environment.load(path) : refuse(path, problem)
+  })
+}
 
 function addChild({ children }: Tree, name: string): Tree {
   if (!children.has(name)) children.set(name, { children: new Map() })

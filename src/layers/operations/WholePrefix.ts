@@ -7,6 +7,7 @@
 import * as Effect from "effect/Effect"
 import type { RangeRefusal } from "../../domain/kv/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
+import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import type { KvReadFailure, KvStore, RangeOptions } from "../../services/requests/KvStore.ts"
 import * as OneRevision from "./OneRevision.ts"
@@ -31,6 +32,13 @@ export interface Setting {
   readonly value: Buffer
 }
 
+/** Returns the environment variable for the name of a setting. */
+export const variableOf = (name: string): string => name.replaceAll(/[/.-]/g, "_")
+
+/** Consul stores a folder as an empty key that ends in a slash. */
+const isFolder = ({ key, value }: KeyedValue): boolean =>
+  value.length === 0 && key.at(-1) === "/".charCodeAt(0)
+
 export const read = Effect.fnUntraced(function* (
   store: Pick<KvStore["Service"], "range">,
   prefix: Uint8Array
@@ -52,8 +60,10 @@ export const read = Effect.fnUntraced(function* (
   const result = yield* OneRevision.read(range, { span: { _tag: "Prefix", prefix } })
   yield* checkSize
   if (result === undefined) return yield* new PrefixNotRead({ reason: "changing" })
-  return result.entries.map(({ key, value }) => ({
-    name: Buffer.from(key.subarray(prefix.length)),
-    value: Buffer.from(value)
-  }))
+  return result.entries
+    .filter((entry) => !isFolder(entry))
+    .map(({ key, value }) => ({
+      name: Buffer.from(key.subarray(prefix.length)),
+      value: Buffer.from(value)
+    }))
 })

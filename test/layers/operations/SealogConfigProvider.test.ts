@@ -1,15 +1,20 @@
 /** Effect's `Config` on the keys of a prefix. */
 import { expect, it } from "@effect/vitest"
 import * as Config from "effect/Config"
+import * as ConfigProvider from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
+import * as Variables from "../../../src/layers/command/run/Variables.ts"
 import * as SealogConfigProvider from "../../../src/layers/operations/SealogConfigProvider.ts"
+import * as WholePrefix from "../../../src/layers/operations/WholePrefix.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const prefix = "app/"
@@ -88,3 +93,69 @@ it.live("refuses a prefix that is too large", () => {
     })
   )
 })
+
+it.live("gives a program what `sealog run` gives it, also among Consul's folders", () =>
+  withKeys(
+    {
+      "": "",
+      "DB/": "",
+      DB_HOST: "h",
+      "DB/PORT": "5",
+      "log.max-size": "9",
+      IDS_0: "a",
+      IDS_1: "b",
+      PYTHONUNBUFFERED: "1"
+    },
+    Effect.gen(function* () {
+      const config = Config.all([
+        Config.nested(Config.String("HOST"), "DB"),
+        Config.Int("DB_PORT"),
+        Config.Int("log_max_size"),
+        Config.schema(Schema.Struct({ HOST: Schema.String, PORT: Schema.Int }), "DB"),
+        Config.schema(Schema.Struct({ IDS: Schema.Array(Schema.String) }))
+      ])
+      const settings = yield* WholePrefix.read(yield* KvStore, Buffer.from(prefix))
+      const { env } = yield* Effect.fromResult(
+        Variables.of(settings, { prefix, env: {}, override: false, allow: [] })
+      )
+      expect(yield* config.parse(yield* SealogConfigProvider.make({ prefix }))).toEqual(
+        yield* config.parse(ConfigProvider.fromEnvRecord(env))
+      )
+    })
+  )
+)
+
+it.live("prefers the exact key, and does not guess between two others", () =>
+  withKeys(
+    { "a/b": "1", a_b: "2", "c-d": "3", "c.d": "4", e_f: Uint8Array.of(0xff) },
+    Effect.gen(function* () {
+      const read = (...path: Array<string>) => Config.schema(Schema.String, path)
+      expect([yield* read("a", "b"), yield* read("a_b"), yield* read("c-d")]).toEqual([
+        "1",
+        "2",
+        "3"
+      ])
+      expect((yield* Effect.flip(read("c_d"))).message).toContain("two keys")
+      expect((yield* Effect.flip(read("e", "f"))).message).toContain("not UTF-8")
+    }).pipe(Effect.provide(SealogConfigProvider.layer({ prefix })))
+  )
+)
+
+it.live("warns of a prefix without keys or without its slash, and of a gap in an array", () =>
+  withKeys(
+    { "hosts/1": "a", "hosts/2": "b", "good_hosts/0": "a" },
+    Effect.gen(function* () {
+      const lines = new LogLines()
+      const hosts = Config.option(Config.schema(Schema.Array(Schema.String), "hosts"))
+      for (const prefix of ["ap/", "app", "app/", "app/good_"]) {
+        yield* Effect.all([hosts, hosts]).pipe(
+          Effect.provide(SealogConfigProvider.layer({ prefix })),
+          Effect.provide(Logger.layer([lines.logger]))
+        )
+      }
+      expect(lines.all.map(({ message }) => message)).toEqual(
+        [/no key has/, /add the \//, /"hosts".*from 0/].map((text) => expect.stringMatching(text))
+      )
+    })
+  )
+)

@@ -34,4 +34,12 @@ const pattern = new RegExp(
   "i"
 )
 
-export const has = (name: string): boolean => pattern.test(name)
+/** Common settings that match a family, but name no code, path or address. */
+const harmless: ReadonlySet<string> = new Set(
+  `PYTHONUNBUFFERED PYTHONDONTWRITEBYTECODE PYTHONFAULTHANDLER PYTHONHASHSEED PYTHONIOENCODING PYTHONUTF8
+  PIP_NO_CACHE_DIR PIP_DISABLE_PIP_VERSION_CHECK PIP_DEFAULT_TIMEOUT PIP_ROOT_USER_ACTION
+  NPM_CONFIG_LOGLEVEL NPM_CONFIG_FUND NPM_CONFIG_UPDATE_NOTIFIER DENO_NO_UPDATE_CHECK`.split(/\s+/)
+)
+
+export const has = (name: string): boolean =>
+  pattern.test(name) && !harmless.has(name.toUpperCase())

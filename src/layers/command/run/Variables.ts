@@ -6,7 +6,7 @@
 import { isUtf8 } from "node:buffer"
 import * as Data from "effect/Data"
 import * as Result from "effect/Result"
-import type { Setting } from "../../operations/WholePrefix.ts"
+import { type Setting, variableOf } from "../../operations/WholePrefix.ts"
 import * as Output from "../Output.ts"
 import * as CodeVariables from "./CodeVariables.ts"
 
@@ -46,7 +46,7 @@ export function of(
   const keptNames: Array<string> = []
   for (const setting of settings) {
     const text = setting.name.toString()
-    const name = text.replaceAll(/[/.-]/g, "_")
+    const name = variableOf(text)
     // A mistaken `NAME=VALUE` as a key would hold the secret itself.
     const key = Output.printable(Buffer.from(prefix + text.replace(/=.*/s, "=…")))
     const refuse = (problem: string) => Result.fail(new VariableRefused({ key, problem }))
