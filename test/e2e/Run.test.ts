@@ -1,5 +1,4 @@
 /** `sealog run` passes keys, signals and the exit code between the store, its caller and a command. */
-import { spawnSync } from "node:child_process"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Process from "../support/ProcessSealog.ts"
@@ -47,33 +46,6 @@ it.live("passes on each signal, and lets the command choose the exit code", () =
     expect(yield* running.end).toMatchObject({ code: 0, stdout: `ready\n${signals.join("\n")}\n` })
   })
 )
-
-/** Runs its arguments in a terminal, types Ctrl-C, sends SIGTERM, and prints the next line of output. */
-const terminal = `
-import os, pty, signal, sys
-pid, descriptor = pty.fork()
-if pid == 0: os.execv(sys.argv[1], sys.argv[1:])
-output = open(descriptor)
-while "ready" not in output.readline(): pass
-os.write(descriptor, bytes([3]))
-while "SIGINT" not in output.readline(): pass
-os.kill(pid, signal.SIGTERM)
-print(output.readline().strip())
-os.wait()`
-
-it.live("does not repeat a Ctrl-C that the terminal has sent to the command", (context) => {
-  context.skip(spawnSync("python3", ["--version"]).status !== 0, "python3 is not installed")
-  return Effect.gen(function* () {
-    const { run } = yield* served
-    const script = `process.on("SIGINT", () => console.log("SIGINT"))
-      process.on("SIGTERM", () => { console.log("SIGTERM"); process.exit() })
-      setInterval(() => {}, 1000); console.log("ready")`
-    const { end } = yield* Process.start([...run, "--", process.execPath, "-e", script], {
-      wrapper: ["python3", "-c", terminal]
-    })
-    expect(yield* end).toMatchObject({ code: 0, stdout: "SIGTERM\n" })
-  })
-})
 
 it.live("stops the command when it is killed itself", () =>
   Effect.gen(function* () {

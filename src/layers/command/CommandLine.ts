@@ -99,6 +99,8 @@ const parseAndRun = Effect.gen(function* () {
 export const run: Effect.Effect<void, unknown, Command.Environment> = Effect.gen(function* () {
   yield* Arguments.arrived
   const usage = Usage.of(sealog, yield* Arguments.typed)
+  const warning = Usage.warningOf(usage)
+  if (warning !== undefined) yield* Output.complain(warning)
   const findings = yield* ConfigFile.applied
   // A node reports the findings in its own log format.
   for (const finding of usage.command.name === "serve" ? [] : findings) {

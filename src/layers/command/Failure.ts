@@ -38,7 +38,7 @@ import type { CommandProcess } from "./Process.ts"
 import { FailureWithAbsence } from "./QuorumDiagnosis.ts"
 import * as Usage from "./Usage.ts"
 
-const exitCodeInterrupted = 130
+export const exitCodeInterrupted = 130
 const exitCodeRefused = 1
 /** The exit code for a temporary failure (`EX_TEMPFAIL` in `sysexits.h`). The command can be run again. */
 const exitCodeTemporary = 75

@@ -6,6 +6,7 @@
  * lock.
  * Proof: `test/e2e/Leases.test.ts`, `test/e2e/LockedCommand.test.ts`.
  */
+import type { ChildProcess } from "node:child_process"
 import * as Context from "effect/Context"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -23,10 +24,13 @@ import { OutageReport } from "../runtime/OutageRetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as ChildExit from "./ChildExit.ts"
 import * as Client from "./Client.ts"
+import * as Failure from "./Failure.ts"
 import * as Flags from "./Flags.ts"
+import * as Keyboard from "./Keyboard.ts"
 import { CommandProcess } from "./Process.ts"
 import * as ProcessTree from "./ProcessTree.ts"
 import * as Progress from "./Progress.ts"
+import * as Signals from "./Signals.ts"
 
 /**
  * How long the child command gets to exit after SIGTERM, before it is killed. `sealog` keeps the lock during
@@ -43,10 +47,11 @@ interface Run {
   readonly env: NodeJS.ProcessEnv
   readonly graceMillis: number
   readonly lost: Effect.Effect<void>
+  readonly keyboard: Keyboard.Keyboard
 }
 
 /** Runs the command. On interruption, stops all of the command's processes and waits for them to exit. */
-const run = ({ env, graceMillis, line: [name = "", ...args], lost }: Run) =>
+const run = ({ env, graceMillis, keyboard, line: [name = "", ...args], lost }: Run) =>
   Effect.gen(function* () {
     const processes = yield* ProcessTree.guarded(Math.floor(graceMillis / 1_000))
     const deadline = Effect.raceFirst(
@@ -60,19 +65,37 @@ const run = ({ env, graceMillis, line: [name = "", ...args], lost }: Run) =>
       Effect.flatMap((isStopped) => (isStopped ? Effect.void : processes.stop("SIGKILL"))),
       Effect.timeoutOption(stopMillisMax + killMillis)
     )
-    yield* ChildExit.wait(name, () => processes.start(name, args, env), stopProcesses)
+    let child: ChildProcess | undefined
+    let restoreSignals = () => {}
+    const start = () => {
+      restoreSignals = Signals.forward(["SIGINT"], (signal) =>
+        keyboard.deliver(signal, child, terminate)
+      )
+      child = processes.start(name, args, env)
+      return child
+    }
+    yield* Effect.addFinalizer(() => Effect.sync(restoreSignals))
+    // The background jobs of a shell ignore Ctrl-C, and must not continue without the lock.
+    yield* Effect.uninterruptibleMask((restore) =>
+      Effect.gen(function* () {
+        const end = yield* Effect.result(restore(ChildExit.wait(name, start, stopProcesses)))
+        if (!(yield* keyboard.hasInterrupted)) return yield* Effect.fromResult(end)
+        yield* stopProcesses
+        return yield* new Failure.ChildEnded({ code: Failure.exitCodeInterrupted })
+      })
+    )
   }).pipe(Effect.scoped)
+
+const terminate = (): void => void process.kill(process.pid, "SIGTERM")
 
 /** Treats a closed terminal (SIGHUP) and Ctrl-\ (SIGQUIT) like SIGTERM, which stops the command. */
 const forwardStopSignals = Effect.acquireRelease(
   Effect.sync(() => {
-    const onSignal = () => void process.kill(process.pid, "SIGTERM")
-    for (const signal of extraStopSignals) process.on(signal, onSignal)
-    return onSignal
+    for (const signal of extraStopSignals) process.on(signal, terminate)
   }),
-  (onSignal) =>
+  () =>
     Effect.sync(() => {
-      for (const signal of extraStopSignals) process.off(signal, onSignal)
+      for (const signal of extraStopSignals) process.off(signal, terminate)
     })
 )
 const extraStopSignals = ["SIGHUP", "SIGQUIT"] as const
@@ -124,6 +147,7 @@ export const command = Command.make(
     const { env } = yield* CommandProcess
     const graceMillis = graceShare * ttlMillis
     yield* forwardStopSignals
+    const keyboard = yield* Keyboard.watch
     const services = yield* Client.services(options)
     const layer = LocksLive.layer({ ttl: ttlMillis, grace: graceMillis })
     const locks = Context.get(yield* Effect.provideContext(Layer.build(layer), services), Locks)
@@ -135,7 +159,13 @@ export const command = Command.make(
       .withLock(name, ({ fencing, lost = Effect.never }) =>
         Effect.andThen(
           Scope.close(progressScope, Exit.void),
-          run({ line, lost, graceMillis, env: { ...env, SEALOG_FENCING: String(fencing) } })
+          run({
+            line,
+            lost,
+            graceMillis,
+            keyboard,
+            env: { ...env, SEALOG_FENCING: String(fencing) }
+          })
         )
       )
       .pipe(Effect.ensuring(Scope.close(progressScope, Exit.void)))

@@ -21,6 +21,8 @@ interface TypedFlag {
   readonly declaration: CommandSpec.Flag | undefined
   /** True if the argument stands where the previous flag needs its value. */
   readonly isMisplaced: boolean
+  /** The number of positional arguments before the flag. */
+  readonly operandCount: number
 }
 
 /** The structure of a command line. It is known even for a line that the parser rejects. */
@@ -31,6 +33,7 @@ export interface Usage {
   readonly operandCount: number
   /** The number of arguments after `--`. */
   readonly literalCount: number
+  readonly hasSeparator: boolean
 }
 
 const builtIns: ReadonlyArray<GlobalFlag.BuiltIn> = [
@@ -56,7 +59,7 @@ export function of(root: Command.Command.Any, line: ReadonlyArray<string>): Usag
       const declaration = command.flags.find(({ name, negation = name }) =>
         [`--${name}`, `--${negation}`].includes(nameOf(text))
       )
-      flags.push({ text, position: at + 1, declaration, isMisplaced: needsValue })
+      flags.push({ text, position: at + 1, declaration, isMisplaced: needsValue, operandCount })
       needsValue =
         declaration !== undefined && declaration.type._tag !== "Boolean" && !text.includes("=")
     } else if (needsValue) needsValue = false
@@ -64,7 +67,35 @@ export function of(root: Command.Command.Any, line: ReadonlyArray<string>): Usag
       command = resolve([...command.path, text])
     } else operandCount += 1
   }
-  return { command, flags, operandCount, literalCount: line.slice(end + 1).length }
+  return {
+    command,
+    flags,
+    operandCount,
+    literalCount: line.slice(end + 1).length,
+    hasSeparator: end < line.length
+  }
+}
+
+/** Whether the first positional arguments include the name of another program. */
+const namesProgram = (command: CommandSpec.Spec, operandCount: number): boolean =>
+  command.arguments.slice(0, operandCount).some(({ name }) => name === "COMMAND")
+
+/** Returns a warning if the parser takes arguments that stand after the name of another program. */
+export function warningOf({
+  command,
+  flags,
+  hasSeparator,
+  operandCount
+}: Usage): string | undefined {
+  const lateFlags = flags.filter((flag) => namesProgram(command, flag.operandCount))
+  const isRefused = ({ declaration }: TypedFlag): boolean =>
+    declaration === undefined || ["help", "version", "completions"].includes(declaration.name)
+  if (lateFlags.some(isRefused)) return undefined
+  const names = new Set(lateFlags.map(({ text }) => nameOf(text)))
+  if (hasSeparator && namesProgram(command, operandCount)) names.add("the first --")
+  return names.size === 0
+    ? undefined
+    : `the command does not receive the arguments that sealog takes as its own (${[...names].join(", ")}); to pass them on, put \`--\` before the command's name`
 }
 
 /** Returns the built-in flags that the parser may obey on this line. */
@@ -77,7 +108,7 @@ function isQuestion({ isMisplaced, text }: TypedFlag, usage: Usage): boolean {
   if (isMisplaced) return false
   if (text === "--help") {
     // After the name of another program, the flag is meant for that program.
-    return !command.arguments.slice(0, operandCount).some(({ name }) => name === "COMMAND")
+    return !namesProgram(command, operandCount)
   }
   if (command.arguments.length > 0 && operandCount + literalCount > 0) return false
   // Next to the command's own flags, `-v` usually stands for "verbose".

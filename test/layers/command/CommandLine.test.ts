@@ -109,3 +109,22 @@ it.live("counts and deletes only the keys that satisfy the prefix and the bounds
     expect(yield* kv("range --keys-only")).toBe("a\nb/1\nc\n")
   })
 )
+
+it.live.each(["run --prefix app/", "lock job"])(
+  "`%s` warns of each argument that it takes from its command",
+  (start) =>
+    Effect.gen(function* () {
+      const at = `--endpoint ${(yield* servedNode).address}`
+      yield* run(`kv put app/A 1 ${at}`)
+      for (const [rest, names] of [
+        ["true --json x --log-level=error", "--json, --log-level"],
+        ["true --config /dev/null", "--config"],
+        ["true x -- --watch", "the first --"],
+        ["true x", undefined],
+        ["--json -- true --json -- x", undefined]
+      ]) {
+        const { code, stderr } = yield* run(`${start} ${at} ${rest}`)
+        expect([code, /\((.*)\).*put `--` before/.exec(stderr)?.[1]], stderr).toEqual([0, names])
+      }
+    })
+)

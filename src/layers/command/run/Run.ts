@@ -15,10 +15,11 @@ import * as WholePrefix from "../../operations/WholePrefix.ts"
 import * as ChildExit from "../ChildExit.ts"
 import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
+import * as Keyboard from "../Keyboard.ts"
 import * as Output from "../Output.ts"
 import { CommandProcess } from "../Process.ts"
 import * as ProcessTree from "../ProcessTree.ts"
-import * as Signals from "./Signals.ts"
+import * as Signals from "../Signals.ts"
 import * as Variables from "./Variables.ts"
 
 class PrefixEmpty extends Data.TaggedError("PrefixEmpty") {
@@ -34,14 +35,17 @@ const exitCodes = { notExecutable: 126, notFound: 127 } as const
 
 const run = Effect.fnUntraced(function* (
   [name = "", ...args]: ReadonlyArray<string>,
-  env: NodeJS.ProcessEnv
+  env: NodeJS.ProcessEnv,
+  keyboard: Keyboard.Keyboard
 ) {
   const processes = yield* ProcessTree.guarded(graceSeconds)
   let child: ChildProcess | undefined
   let restoreSignals = () => {}
   // Take over the signals and start the command in one step, so that no signal is lost in between.
   const start = () => {
-    restoreSignals = Signals.forward((signal) => child?.kill(signal))
+    restoreSignals = Signals.forward(Signals.all, (signal) =>
+      keyboard.deliver(signal, child, () => child?.kill(signal))
+    )
     child = processes.start(name, args, env)
     return child
   }
@@ -82,6 +86,7 @@ export const command = Command.make(
     ...Client.flags
   },
   Effect.fnUntraced(function* ({ line, ...options }) {
+    const keyboard = yield* Keyboard.watch
     // Close the connection before the command starts, which may run for months.
     const settings = yield* Client.service(options, KvStore).pipe(
       Effect.flatMap((store) => WholePrefix.read(store, Buffer.from(options.prefix))),
@@ -95,6 +100,6 @@ export const command = Command.make(
         `these variables are already set, and keep their values: ${variables.keptNames.join(", ")}; to use the stored values, pass --override`
       )
     }
-    yield* run(line, variables.env)
-  })
+    yield* run(line, variables.env, keyboard)
+  }, Effect.scoped)
 ).pipe(Command.withDescription("Run a command with the keys of a prefix as environment variables"))
