@@ -1,15 +1,16 @@
 /** The errors of the KV store. */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 
 /** A key must have at least one byte. */
-export class KeyEmpty extends Schema.TaggedError<KeyEmpty>()("KeyEmpty", {}) {
+export class KeyEmpty extends ReadableError.WithSchema<KeyEmpty>()("KeyEmpty", {}) {
   override get message() {
     return "the key is empty; a key needs at least one byte"
   }
 }
 
 /** The key is longer than 1,024 bytes. */
-export class KeyTooLarge extends Schema.TaggedError<KeyTooLarge>()("KeyTooLarge", {
+export class KeyTooLarge extends ReadableError.WithSchema<KeyTooLarge>()("KeyTooLarge", {
   bytes: Schema.Int,
   bytesMax: Schema.Int
 }) {
@@ -19,7 +20,7 @@ export class KeyTooLarge extends Schema.TaggedError<KeyTooLarge>()("KeyTooLarge"
 }
 
 /** The value is longer than 1 MiB. */
-export class ValueTooLarge extends Schema.TaggedError<ValueTooLarge>()("ValueTooLarge", {
+export class ValueTooLarge extends ReadableError.WithSchema<ValueTooLarge>()("ValueTooLarge", {
   bytes: Schema.Int,
   bytesMax: Schema.Int
 }) {
@@ -29,17 +30,20 @@ export class ValueTooLarge extends Schema.TaggedError<ValueTooLarge>()("ValueToo
 }
 
 /** The encoded request is longer than 4 MiB. */
-export class RequestTooLarge extends Schema.TaggedError<RequestTooLarge>()("RequestTooLarge", {
-  bytes: Schema.Int,
-  bytesMax: Schema.Int
-}) {
+export class RequestTooLarge extends ReadableError.WithSchema<RequestTooLarge>()(
+  "RequestTooLarge",
+  {
+    bytes: Schema.Int,
+    bytesMax: Schema.Int
+  }
+) {
   override get message() {
     return `the request has ${this.bytes} bytes, but at most ${this.bytesMax} are allowed; split it into several requests`
   }
 }
 
 /** A transaction has more than 128 items in `compares`, `onSuccess` or `onFailure`. */
-export class TooManyOperations extends Schema.TaggedError<TooManyOperations>()(
+export class TooManyOperations extends ReadableError.WithSchema<TooManyOperations>()(
   "TooManyOperations",
   { count: Schema.Int, countMax: Schema.Int }
 ) {
@@ -52,14 +56,14 @@ export class TooManyOperations extends Schema.TaggedError<TooManyOperations>()(
  * Two operations in one branch of a transaction use the same key. This is rejected, because the result would
  * depend on the order of the operations.
  */
-export class KeyRepeated extends Schema.TaggedError<KeyRepeated>()("KeyRepeated", {}) {
+export class KeyRepeated extends ReadableError.WithSchema<KeyRepeated>()("KeyRepeated", {}) {
   override get message() {
     return "a branch of the transaction uses the same key twice; use each key at most once per branch"
   }
 }
 
 /** The revision is not a whole number from 0 to 2^48 − 1. A watch cannot start at revision 0. */
-export class RevisionOutOfRange extends Schema.TaggedError<RevisionOutOfRange>()(
+export class RevisionOutOfRange extends ReadableError.WithSchema<RevisionOutOfRange>()(
   "RevisionOutOfRange",
   { revision: Schema.Number, revisionMax: Schema.Int }
 ) {
@@ -69,7 +73,7 @@ export class RevisionOutOfRange extends Schema.TaggedError<RevisionOutOfRange>()
 }
 
 /** The `limit` of a range is not a whole number from 1 to 10,000. */
-export class RangeLimitOutOfRange extends Schema.TaggedError<RangeLimitOutOfRange>()(
+export class RangeLimitOutOfRange extends ReadableError.WithSchema<RangeLimitOutOfRange>()(
   "RangeLimitOutOfRange",
   { limit: Schema.Number, limitMax: Schema.Int }
 ) {
@@ -82,9 +86,12 @@ export class RangeLimitOutOfRange extends Schema.TaggedError<RangeLimitOutOfRang
  * The `get` operations and conditions of a transaction would together read more than 4 MiB. Nothing was
  * changed. A range request never fails with this error: it returns a shorter page instead.
  */
-export class TxnReadTooLarge extends Schema.TaggedError<TxnReadTooLarge>()("TxnReadTooLarge", {
-  bytesMax: Schema.Int
-}) {
+export class TxnReadTooLarge extends ReadableError.WithSchema<TxnReadTooLarge>()(
+  "TxnReadTooLarge",
+  {
+    bytesMax: Schema.Int
+  }
+) {
   override get message() {
     return `the transaction would read more than ${this.bytesMax} bytes of values, so nothing was changed; compare revisions instead of values, and read large values in separate requests`
   }
@@ -128,7 +135,7 @@ const exportProblems = {
 const exportReasons = Object.keys(exportProblems) as ReadonlyArray<keyof typeof exportProblems>
 
 /** The input is not a complete export of the key-value store. Line numbers start at 1. */
-export class ExportInvalid extends Schema.TaggedError<ExportInvalid>()("ExportInvalid", {
+export class ExportInvalid extends ReadableError.WithSchema<ExportInvalid>()("ExportInvalid", {
   line: Schema.Int,
   reason: Schema.Literals(exportReasons)
 }) {
@@ -140,7 +147,7 @@ export class ExportInvalid extends Schema.TaggedError<ExportInvalid>()("ExportIn
 /**
  * A line in the user's input does not hold a valid key and value. Line numbers start at 1.
  */
-export class KeyValueLineInvalid extends Schema.TaggedError<KeyValueLineInvalid>()(
+export class KeyValueLineInvalid extends ReadableError.WithSchema<KeyValueLineInvalid>()(
   "KeyValueLineInvalid",
   {
     line: Schema.Int,
@@ -159,7 +166,7 @@ export class KeyValueLineInvalid extends Schema.TaggedError<KeyValueLineInvalid>
 }
 
 /** The description of a transaction does not have the shape that `kv txn` reads. */
-export class TxnDescriptionInvalid extends Schema.TaggedError<TxnDescriptionInvalid>()(
+export class TxnDescriptionInvalid extends ReadableError.WithSchema<TxnDescriptionInvalid>()(
   "TxnDescriptionInvalid",
   { path: Schema.String, reason: Schema.String }
 ) {
@@ -174,7 +181,7 @@ export class TxnDescriptionInvalid extends Schema.TaggedError<TxnDescriptionInva
  * was written after encryption was enabled. With the revision 0, `tagMismatch` stands for any row that fails
  * its checksum or cannot be read, encrypted or not.
  */
-export class ValueCorrupted extends Schema.TaggedError<ValueCorrupted>()("ValueCorrupted", {
+export class ValueCorrupted extends ReadableError.WithSchema<ValueCorrupted>()("ValueCorrupted", {
   groupId: Schema.Int,
   revision: Schema.Int,
   reason: Schema.Literals([
