@@ -18,7 +18,7 @@ const meta = { pageBytes: 48, freeTree: 48, mainTree: 96, transaction: 152, end:
 const rootAt = 40
 const flags = { branchPage: 1, overflowNode: 1, tableNode: 2 }
 
-function pagesInUse(file: Buffer, pageBytes: number): ReadonlyArray<Page> {
+export function pagesInUse(file: Buffer, pageBytes: number): ReadonlyArray<Page> {
   const numberAt = (at: number) => Number(file.readBigInt64LE(at))
   const newest = numberAt(pageBytes + meta.transaction) > numberAt(meta.transaction) ? 1 : 0
   const pages: Array<Page> = [{ number: newest, what: "header", gap: [meta.end, pageBytes] }]

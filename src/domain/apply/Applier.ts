@@ -11,6 +11,7 @@
  */
 
 import * as Result from "effect/Result"
+import { RecordCorrupted } from "../bytes/Errors.ts"
 import type { Command } from "../encryption/Command.ts"
 import type { KeyLookup } from "../encryption/Envelope.ts"
 import * as KeyDates from "../encryption/KeyDates.ts"
@@ -34,7 +35,7 @@ import type * as SessionRecord from "../session/SessionRecord.ts"
 import * as SessionTable from "../session/SessionTable.ts"
 import { SessionWrites } from "../session/SessionWrites.ts"
 import type { Purge } from "../state/PurgeRecord.ts"
-import type { StateReader, StateTransaction } from "../state/StateTransaction.ts"
+import type { StateReader, StateTransaction, Table } from "../state/StateTransaction.ts"
 import type { Counters } from "../telemetry/Counters.ts"
 import { ChangeFeed } from "../watch/ChangeFeed.ts"
 import * as ChangeReading from "../watch/ChangeReading.ts"
@@ -258,14 +259,25 @@ export class Applier {
    * unreadable or causes an exception. Use this dry run to check an untrusted request before proposing it.
    */
   tryApply(request: Uint8Array): boolean {
-    if (!this.canApply(request)) return false
+    return this.canApply(request) && this.rehearse(request) === undefined
+  }
+
+  /** Returns false if the write's session answers it. Throws `RecordCorrupted` and `ValueCorrupted`. */
+  isNewWrite(write: SessionSequence): boolean {
+    return this.writes.find(this.parts.store.reader, this.context(this.state), write)._tag === "New"
+  }
+
+  /** Returns what applying and storing a request would throw now, if anything. Changes nothing. */
+  rehearse(request: Uint8Array): { readonly error: unknown } | undefined {
     try {
-      return this.parts.store.transact((transaction): never => {
-        this.applyContent(request, this.state.copy(), transaction)
+      return this.parts.store.transact((plain): never => {
+        const [state, transaction] = [this.state.copy(), reachingRows(plain)]
+        this.applyContent(request, state, transaction)
+        StoreChanges.trimHistory(this.changing(state, transaction))
         throw rollback
       })
     } catch (error) {
-      return error === rollback
+      return error === rollback ? undefined : { error }
     } finally {
       this.feed.drop()
     }
@@ -519,6 +531,30 @@ export class Applier {
   private context({ members, sidecar }: ReplicatedState) {
     const { groupId, keys } = this.parts
     return { groupId, keys, sidecar, gathers: members.level >= Level.packedResults }
+  }
+}
+
+/** Looks up each row that is written, as the store will. The row may be damaged, but not the way to it. */
+function reachingRows(transaction: StateTransaction): StateTransaction {
+  const reach = (table: Table, key: Uint8Array): StateTransaction => {
+    try {
+      transaction.get(table, key, 1)
+    } catch (error) {
+      const isOfRow =
+        error instanceof RecordCorrupted &&
+        error.record.startsWith(table) &&
+        error.reason !== "inconsistent"
+      if (!isOfRow) throw error
+    }
+    return transaction
+  }
+  return {
+    get: (table, key, bytesMax) => transaction.get(table, key, bytesMax),
+    range: (table, range) => transaction.range(table, range),
+    createRevisionOf: (key) => transaction.createRevisionOf?.(key),
+    put: (table, key, value) => reach(table, key).put(table, key, value),
+    putLate: (table, key, length, make) => reach(table, key).putLate(table, key, length, make),
+    remove: (table, key) => reach(table, key).remove(table, key)
   }
 }
 

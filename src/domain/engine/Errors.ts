@@ -84,9 +84,14 @@ export class SpaceLow extends ReadableError.WithSchema<SpaceLow>()("SpaceLow", {
   /** The node whose disk is low. */
   nodeName: Schema.optionalKey(NodeName),
   /** Present if the store's quota is the cause. `freeBytes` and `freeBytesMin` are then 0. */
-  quota: Schema.optionalKey(Schema.Struct({ bytes: Schema.Int, bytesMax: Schema.Int }))
+  quota: Schema.optionalKey(Schema.Struct({ bytes: Schema.Int, bytesMax: Schema.Int })),
+  /** True if the write needs a damaged row of a single node. `freeBytes` and `freeBytesMin` are then 0. */
+  isDamaged: Schema.optionalKey(Schema.Boolean)
 }) {
   override get message() {
+    if (this.isDamaged === true) {
+      return "the write was refused, because it needs a damaged row and no other member has a copy; run `sealog check`, and follow its advice"
+    }
     if (this.quota !== undefined) {
       return `the store has reached its quota: it holds ${this.quota.bytes} bytes, the limit is ${this.quota.bytesMax}; delete keys, or raise --store-bytes-max`
     }

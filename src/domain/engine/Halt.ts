@@ -14,6 +14,8 @@ export const Halt = Schema.Struct({
   /** The message of the error. */
   reason: Schema.String,
   /** The index of the entry that failed. After a restart, the node tries that entry again. */
-  index: Schema.optionalKey(Schema.Int)
+  index: Schema.optionalKey(Schema.Int),
+  /** True if damage has halted a node that has the last copy. Such a node still answers stale reads. */
+  servesStaleReads: Schema.optionalKey(Schema.Boolean)
 })
 export type Halt = typeof Halt.Type

@@ -23,6 +23,10 @@ export const isConvicted = (reason: Reason | undefined): boolean =>
 /** True if the member may keep voting, and serving the rows that it can verify. */
 export const allowsServing = (reason: Reason): boolean => !isGraver(reason, "scan")
 
+/** What to do with a last copy that cannot be repaired in place. */
+export const recoverAdvice =
+  "Stop the node, run `sealog recover --data-dir DIRECTORY --into NEW --skip-damaged`, and start the node on NEW"
+
 const rebuilds =
   "`sealog check` names the keys. The member rebuilds its state if a healthy member can provide it, at most once a day; --rebuild-state lifts that limit"
 

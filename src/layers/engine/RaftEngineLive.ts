@@ -23,6 +23,7 @@ import { TooManyProposals } from "../../domain/engine/Errors.ts"
 import type { Halt } from "../../domain/engine/Halt.ts"
 import type { RegistrationOutcome } from "../../domain/engine/Outcome.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
+import { recoverAdvice } from "../../domain/integrity/Mark.ts"
 import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { preferFenced } from "../../domain/log/Errors.ts"
@@ -50,6 +51,7 @@ import {
   type TransferFailure
 } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { makeIsLastCopy } from "../../services/integrity/LastCopy.ts"
 import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -88,7 +90,8 @@ const make = Effect.gen(function* () {
   depths.inboxCount = () => Queue.sizeUnsafe(inbox)
   yield* reportOpened(raft)
   const parts = { driver, inbox, inHand: new RoundInputs(), failure, moments, replay }
-  const { halted, onExit } = makeEnd({ ...parts, report })
+  const isLastCopy = yield* makeIsLastCopy(yield* Applier)
+  const { halted, onExit } = makeEnd({ ...parts, isLastCopy, report })
   /** Waits for the driver's answer. Every input that enters the inbox gets an answer. */
   const ask = <A, E>(
     input: (resume: (answer: Effect.Effect<A, E | TooManyProposals>) => void) => Question
@@ -211,6 +214,7 @@ const makeEnd = (parts: {
   readonly failure: Deferred.Deferred<never, EngineFailure>
   readonly moments: BetweenRounds
   readonly replay: Replay
+  readonly isLastCopy: () => boolean
   readonly report: (event: NodeEvent) => void
 }) => {
   const { driver, failure, inbox, inHand, moments, replay, report } = parts
@@ -218,7 +222,7 @@ const makeEnd = (parts: {
   const onExit = (exit: Exit.Exit<never, EngineFailure>) =>
     Effect.gen(function* () {
       const isShutDown = exit._tag === "Success" || Cause.hasInterruptsOnly(exit.cause)
-      if (!isShutDown) halt = haltOf(exit.cause)
+      if (!isShutDown) halt = haltOf(exit.cause, parts.isLastCopy())
       const stack = isShutDown ? undefined : stackOf(Cause.squash(exit.cause))
       report(halt === undefined ? { _tag: "Stopping" } : { _tag: "Halted", ...halt, stack })
       driver.stop(halt?.reason ?? "it is shutting down")
@@ -289,12 +293,16 @@ const reportOpened = Effect.fnUntraced(function* (raft: Raft) {
   report({ _tag: "Opened", ...identity, ...logState, phase, cutoverIndex, hasKek })
 })
 
-const haltOf = (cause: Cause.Cause<EngineFailure>): Halt => {
+const haltOf = (cause: Cause.Cause<EngineFailure>, isLastCopy: boolean): Halt => {
   const reason = messageOf(cause)
   const failure = Option.getOrUndefined(Cause.findErrorOption(cause))
   if (failure === undefined) return { error: "Bug", reason }
   const place = "index" in failure && failure.index !== 0 ? { index: failure.index } : {}
-  return { error: preferFenced(failure)._tag, reason, ...place }
+  const halt = { error: preferFenced(failure)._tag, reason, ...place }
+  if (!isLastCopy || !StateDamage.isDamage(failure)) return halt
+  // Drop the advice after the semicolon, which needs a running cluster.
+  const advised = `${reason.split(";")[0]}; this node has the last copy, and now serves only stale reads. ${recoverAdvice}`
+  return { ...halt, reason: advised, servesStaleReads: true }
 }
 
 /** Returns the stack trace if the error is a bug in Sealog or in the state machine. */

@@ -2,9 +2,9 @@
  * Implements `Replica`, which sends requests and queries to this node's state machine. Requests go through
  * the coordinator, and queries wait for a read index (SPEC §7, §9).
  *
- * A linearizable read waits until the log is applied up to its read index. A halted node answers no reads. A
- * request whose outcome is unknown is never repeated. A request that the state machine cannot apply is never
- * proposed.
+ * A linearizable read waits until the log is applied up to its read index. A halted node answers no reads,
+ * except for stale reads of a damaged last copy. A request whose outcome is unknown is never repeated. A
+ * request that the state machine cannot apply is never proposed.
  * Proof: `test/layers/requests/Replica.test.ts`, `test/layers/engine/Halting.test.ts`,
  * `test/security/ProposedBytes.test.ts`.
  */
@@ -29,7 +29,9 @@ import {
 } from "../../services/requests/Replica.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import { unlessRefused } from "../decorators/WriteMethods.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as DamageGuard from "./DamageGuard.ts"
 
 /**
  * Builds the replica, without retries (`ReplicaFront` adds those). The result also has `view`, through which
@@ -42,17 +44,27 @@ export const make = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { counters } = yield* Telemetry
   const { readTimeoutMillis: timeoutMillis } = yield* NodeConfig
+  const damageIn = yield* DamageGuard.make
+  let isOpen = true
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      isOpen = false
+    })
+  )
+  const servesStaleReads = (): boolean => isOpen && engine.halted()?.servesStaleReads === true
 
   const awaitReadIndex = RunningClock.timeoutOrElse(engine.readIndex, {
     duration: timeoutMillis,
     orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
   })
   /** Reads this node's current applied state, without asking a quorum. */
-  const view = <A>(read: (applied: AppliedState["Service"]) => A) =>
+  const view = <A>(read: (applied: AppliedState["Service"]) => A, needsEngine = false) =>
     Effect.suspend((): Effect.Effect<A, NodeStopped | ValueCorrupted | Malformed> => {
       counters.reads += 1
       const intake = engine.intake()
-      return intake._tag === "Shut" && intake.reason instanceof NodeStopped
+      return intake._tag === "Shut" &&
+        intake.reason instanceof NodeStopped &&
+        (needsEngine || !servesStaleReads())
         ? Effect.fail(intake.reason)
         : answerOf(() => read(applied), mark)
     })
@@ -81,12 +93,22 @@ export const make = Effect.gen(function* () {
 
   return {
     propose: (request: Uint8Array): Effect.Effect<Uint8Array, ReplicaWriteFailure> =>
-      ifApplicable(request, () => coordinator.propose(request)),
+      ifApplicable(request, () =>
+        // Only a write in a session can get `SessionUnknown`.
+        unlessRefused(
+          damageIn({ content: request, session: undefined }) as ProposeFailure | undefined,
+          () => coordinator.propose(request)
+        )
+      ),
     proposeOnce: (
       request: Uint8Array,
       write: SessionSequence
     ): Effect.Effect<Uint8Array, ReplicaWriteFailure | SessionRefusal | SequenceOutOfRange> =>
-      ifApplicable(request, () => coordinator.proposeOnce(request, write)),
+      ifApplicable(request, () =>
+        unlessRefused(damageIn({ content: request, session: write }), () =>
+          coordinator.proposeOnce(request, write)
+        )
+      ),
     openSession: coordinator.openSession,
     /**
      * Ends a session. This node must be a leader that is ready to serve, because only such a node is sure to

@@ -72,7 +72,7 @@ const make = Effect.gen(function* () {
    */
   const page = ({ span }: WatchOptions, from: Revision) => {
     const read = Effect.flatMap(
-      view(() => compactedAt(from) ?? applied.readChanges({ span, from })),
+      view(() => compactedAt(from) ?? applied.readChanges({ span, from }), true),
       (result) => (result instanceof Compacted ? Effect.fail(result) : Effect.succeed(result))
     )
     return from >= applied.feed.since ? read : thread.run(() => read)

@@ -20,6 +20,7 @@ import { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { ExpiryFailure } from "../../services/requests/KvStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as DamageGuard from "./DamageGuard.ts"
 import * as StoreQuota from "./StoreQuota.ts"
 
 /** Builds the step in which the leader turns each time to live into a deadline (SPEC §28). */
@@ -62,7 +63,7 @@ const makeHoldOf = Effect.gen(function* () {
 })
 
 /** The write to propose, or else the result or the failure that the caller gets without a proposal. */
-export type Admission = KvFrame.Write | Uint8Array | ProposeRejection | SpaceLow | ExpiryFailure
+export type Admission = KvFrame.Write | Uint8Array | DamageGuard.Refusal | SpaceLow | ExpiryFailure
 
 export const isAdmitted = (admission: Admission): admission is KvFrame.Write =>
   "content" in admission
@@ -73,6 +74,9 @@ export const make = Effect.gen(function* () {
   const inQuota = yield* StoreQuota.make
   const holdOf = yield* makeHoldOf
   const withDeadlines = yield* makeWithDeadlines
+  const damageIn = yield* DamageGuard.make
+  const unlessDamaged = (admission: Admission): Admission =>
+    isAdmitted(admission) ? (damageIn(admission) ?? admission) : admission
   /**
    * Returns `LeaseUnknown` if a command uses a lease before the cluster's level supports leases. Such a
    * command must not be proposed, because it would halt a member that runs an earlier release.
@@ -95,7 +99,7 @@ export const make = Effect.gen(function* () {
               missingLeaseIn(write.command) ??
               overQuota[at] ??
               holdOf(write.command) ??
-              withDeadlines(write)
+              unlessDamaged(withDeadlines(write))
           )
         )
       )

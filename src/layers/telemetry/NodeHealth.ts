@@ -47,7 +47,8 @@ export class NodeHealth {
   }
 
   health(): Verdict {
-    if (this.unready?.reason === "Halted") return bad("halted")
+    if (this.unready?.reason === "Halted" && this.node?.read().halted?.servesStaleReads !== true)
+      return bad("halted")
     return this.isStopping ? bad("stopping") : good
   }
 

@@ -158,10 +158,11 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
 /** Closes a node that has halted on a damaged state. */
 class MustReopen extends Error {}
 
-/** Fails when the node halts. */
+/** Fails when the node halts, unless it still serves stale reads. */
 const halted: Effect.Effect<never, Error, RaftEngine | Rebuilds> = Effect.gen(function* () {
-  const { stopped } = yield* RaftEngine
+  const { halted: haltOf, stopped } = yield* RaftEngine
   const error = Cause.squash(yield* Effect.flip(Effect.sandbox(stopped)))
+  if (haltOf()?.servesStaleReads === true) return yield* Effect.never
   const obstacle = (yield* Rebuilds).obstacle()
   if (StateDamage.isDamage(error) && obstacle !== "noPeers") {
     if (obstacle === undefined) return yield* Effect.fail(new MustReopen())
@@ -239,7 +240,8 @@ const runNode = Effect.fnUntraced(function* (options: ServeOptions, state: Proce
   const engine = Context.get(node, RaftEngine)
   const awaitHalt = Effect.provideContext(halted, node)
   // If the node halted while replaying the Raft log, fail now, before the ready line is printed.
-  if (engine.halted() !== undefined) return yield* awaitHalt
+  const halt = engine.halted()
+  if (halt !== undefined && halt.servesStaleReads !== true) return yield* awaitHalt
   const otherAddresses = addressesOf({
     peer: Context.get(node, PeerAddress).address,
     metrics: metricsServer?.address

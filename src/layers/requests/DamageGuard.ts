@@ -1,0 +1,44 @@
+/**
+ * Refuses a write that would halt the last copy of a state (SPEC §26). Only a marked node pays for this.
+ *
+ * Proof: `test/layers/integrity/LastCopyWrites.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import { SpaceLow } from "../../domain/engine/Errors.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
+import { isDamage } from "../../domain/integrity/StateDamage.ts"
+import type { Request } from "../../domain/log/Request.ts"
+import { SessionUnknown } from "../../domain/session/Errors.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { type ProposeRejection, RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { makeIsLastCopy } from "../../services/integrity/LastCopy.ts"
+
+export type Refusal = ProposeRejection | SessionUnknown | SpaceLow
+
+export const make: Effect.Effect<
+  (write: Request) => Refusal | undefined,
+  never,
+  AppliedState | DamageMark | RaftEngine
+> = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const engine = yield* RaftEngine
+  const mark = yield* DamageMark
+  const isLastCopy = yield* makeIsLastCopy(applied)
+  return ({ content, session }) => {
+    if (!Mark.isConvicted(mark.current()) || !isLastCopy()) return undefined
+    const intake = engine.intake()
+    if (intake._tag === "Shut") return intake.reason
+    if (session !== undefined) {
+      const isNew = mark.unlessDamaged(() => applied.isNewWrite(session))
+      // This error makes the client open another session.
+      if (isNew === undefined) return new SessionUnknown({ sessionId: session.sessionId })
+      // A refusal of a repeated write would deny that it was applied.
+      if (!isNew) return undefined
+    }
+    // Of the released errors of every write, only `SpaceLow` means "not applied, and do not retry".
+    return isDamage(applied.rehearse(content)?.error)
+      ? new SpaceLow({ freeBytes: 0, freeBytesMin: 0, isDamaged: true })
+      : undefined
+  }
+})
