@@ -1,8 +1,5 @@
 /** A damaged or differing place in one member's state (SPEC §26). */
 import * as Schema from "effect/Schema"
-import * as DeadlineIndex from "../expiry/DeadlineIndex.ts"
-import * as LeaseRecord from "../lease/LeaseRecord.ts"
-import * as HistoryRecord from "../watch/HistoryRecord.ts"
 
 /** One damaged or differing place in a member's state. */
 export const Finding = Schema.Struct({
@@ -34,13 +31,4 @@ export class Findings {
     this.count += 1
     if (this.count <= listedMax) this.listed.push({ ...finding, key: Uint8Array.from(finding.key) })
   }
-}
-
-/** Returns the name of the stored key that a row belongs to, or `undefined` for an internal record. */
-export function nameIn({ key, table }: Pick<Finding, "key" | "table">): Uint8Array | undefined {
-  if (table === "kv") return key
-  if (table === "history") return HistoryRecord.keyOf({ key })
-  if (table !== "leases") return undefined
-  const isAttachment = key[0] === LeaseRecord.keysFrom[0]
-  return isAttachment ? LeaseRecord.keyIn({ key }) : DeadlineIndex.deadlineIn({ key })?.key
 }

@@ -103,7 +103,7 @@ export class StateScan {
     if (hasViewFailed && this.repeatCount++ < repeatsMax) return
     this.repeatCount = 0
     if (hasViewFailed) this.findings.add({ problem: "unreadable", table, key: from })
-    else for (const row of damaged ?? []) this.findings.add(findingOf(table, row))
+    else for (const row of damaged ?? []) this.findings.add(findingOf(table, row, reading))
     this.seenCount += rows?.length ?? 0
     const last = rows?.at(-1)
     if (last !== undefined && Buffer.compare(last.key, from) >= 0) {
@@ -116,8 +116,11 @@ export class StateScan {
   }
 }
 
-function findingOf(table: RowCheck.CheckedTable, { isOnDamagedPage, key, lost }: Row): Finding {
-  if (isOnDamagedPage) return { problem: "unreadable", table, key, until: behind(key) }
+function findingOf(table: RowCheck.CheckedTable, row: Row, reading: Reading): Finding {
+  const { isOnDamagedPage, key, lost } = row
+  // No delete reaches such a row. A sound row is a finding only because a lookup misses it.
+  if (isOnDamagedPage || RowCheck.isSound(table, row, reading))
+    return { problem: "unreadable", table, key, until: behind(key) }
   if (lost === undefined) return { problem: "damaged", table, key }
   const { from = noKey, until } = lost
   return { problem: "unreadable", table, key: from, ...(until && { until }) }

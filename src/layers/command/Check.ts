@@ -1,12 +1,14 @@
 /**
  * `sealog check` scans and compares the states of all members (SPEC §26). The exit code is 0 only if every
- * member was checked without a finding. Proof: `test/e2e/Check.test.ts`.
+ * member was checked without a finding. Proof: `test/e2e/Check.test.ts`, `test/e2e/CheckAdvice.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type { CheckedMember, ClusterCheck } from "../../domain/api/CheckApi.ts"
-import * as Finding from "../../domain/integrity/Finding.ts"
+import type * as Finding from "../../domain/integrity/Finding.ts"
+import { recoverAdvice } from "../../domain/integrity/Mark.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
+import { behind } from "../../domain/state/StateTransaction.ts"
 import * as CheckCluster from "../operations/CheckCluster.ts"
 import * as Client from "./Client.ts"
 import { AnswerIsNo } from "./Failure.ts"
@@ -21,16 +23,14 @@ const problems: Readonly<Record<Finding.Finding["problem"], string>> = {
   differs: "differs between the members"
 }
 
-function placeOf(finding: Finding.Finding): string {
-  const { key, problem, table, until } = finding
-  if (problem === "unreadable") {
-    if (table !== "kv") return `a part of the table ${table}`
-    const start = key.length === 0 ? "the first key" : Output.printable(key)
-    return `the range from ${start} to ${until === undefined ? "the last key" : Output.printable(until)}`
-  }
-  const name = Finding.nameIn(finding)
-  if (name === undefined) return `a record in the table ${table}`
-  return `the key ${Output.printable(name)}${table === "kv" ? "" : ` in the table ${table}`}`
+/** Names only current keys. A key can be sound although its row in another table is damaged. */
+function placeOf({ key, problem, table, until }: Finding.Finding): string {
+  if (table !== "kv")
+    return `${problem === "unreadable" ? "a part of" : "a record in"} the table ${table}`
+  if (problem !== "unreadable" || (until && Buffer.compare(until, behind(key)) === 0))
+    return `the key ${Output.printable(key)}`
+  const start = key.length === 0 ? "the first key" : Output.printable(key)
+  return `the range from ${start} to ${until === undefined ? "the last key" : Output.printable(until)}`
 }
 
 const linesOf = ({ findingCount, findings, nodeName, reason }: CheckedMember): Array<string> =>
@@ -40,17 +40,32 @@ const linesOf = ({ findingCount, findings, nodeName, reason }: CheckedMember): A
     ...(reason === undefined ? [] : [`not checked to the end: ${PrintableText.inLine(reason)}`])
   ].map((line) => `${nodeName}: ${line}`)
 
-function conclusionOf(check: ClusterCheck): string {
+/** Only a sole member can delete a key with a damaged header. Any other member would halt at that entry. */
+function adviceOnDamage(members: ReadonlyArray<CheckedMember>, isHalted: boolean): string {
+  if (members.some(({ result }) => result !== "damaged"))
+    return "A damaged member rebuilds its state if a healthy member can provide it, at most once a day. Check again; if the finding stays, see docs/operate/damage.md."
+  if (members.length > 1)
+    return "No member has an undamaged state. Do not write or delete the named keys, because that can halt the members. Stop all writers, run `sealog kv export --skip-damaged --out FILE`, and import FILE into a new cluster. The export takes each key from a member that can read it. See docs/operate/damage.md."
+  const { findings } = members[0]!
+  const canDelete =
+    !isHalted &&
+    findings.length > 0 &&
+    findings.every(({ problem, table }) => problem === "damaged" && table === "kv")
+  return canDelete
+    ? "This node has the last copy. Delete the named keys, write them again, and check again. If a finding stays, see docs/operate/damage.md."
+    : `This node has the last copy, and deleting keys does not repair it. ${recoverAdvice}. See docs/operate/damage.md.`
+}
+
+function conclusionOf(check: ClusterCheck, isHalted: boolean): string {
   const { comparedCount, isClean, isConfirmed, members, writtenCount } = check
   const has = (result: CheckedMember["result"]) =>
     members.some((member) => member.result === result)
+  if (has("damaged")) return adviceOnDamage(members, isHalted)
   if (has("differs")) {
-    return "The members differ, and no majority is right about every row. Overwrite the named keys, or restart each wrong member with --rebuild-state."
-  }
-  if (has("damaged")) {
-    return members.every(({ result }) => result === "damaged")
-      ? "No member has an undamaged state. Delete the named keys and write them again, or save the rest with `sealog kv export --skip-damaged`. See docs/operate/damage.md."
-      : "A damaged member rebuilds its state if a healthy member can provide it, at most once a day. Check again; if the finding stays, see docs/operate/damage.md."
+    const canOverwrite = members.every(({ findings }) =>
+      findings.every(({ table }) => table === "kv")
+    )
+    return `The members differ, and no majority is right about every row. ${canOverwrite ? "Overwrite the named keys, or restart" : "Restart"} each wrong member with --rebuild-state.`
   }
   if (!isConfirmed) return "The check is incomplete: no leader has confirmed this list of members."
   if (!isClean) return "The check is incomplete, because not every member was checked."
@@ -59,7 +74,7 @@ function conclusionOf(check: ClusterCheck): string {
   return `No damage was found. ${comparedCount} rows are equal on all members${skipped}.`
 }
 
-function textOf(check: ClusterCheck): string {
+function textOf(check: ClusterCheck, isHalted: boolean): string {
   const table = Output.columns([
     ["member", "result", "rows", "findings"],
     ...check.members.map(({ findingCount, nodeName, result, rowCount }) => [
@@ -70,7 +85,7 @@ function textOf(check: ClusterCheck): string {
     ])
   ])
   const lines = check.members.flatMap(linesOf).join("\n")
-  return [table, lines, conclusionOf(check)].filter((part) => part !== "").join("\n\n")
+  return [table, lines, conclusionOf(check, isHalted)].filter((part) => part !== "").join("\n\n")
 }
 
 const jsonOf = (check: ClusterCheck): object => ({
@@ -95,7 +110,9 @@ export const command = Command.make(
       (all) => MemberProgress.passOf(all, "comparison") ?? MemberProgress.passOf(all, "scan")
     )
     const check = yield* Progress.during("scanning, then comparing", look)(CheckCluster.run(client))
-    yield* Output.answer({ json: jsonOf(check), text: textOf(check) })
+    const isHalted =
+      !check.isClean && check.members.length === 1 && (yield* client.status).halted !== undefined
+    yield* Output.answer({ json: jsonOf(check), text: textOf(check, isHalted) })
     if (!check.isClean) return yield* new AnswerIsNo()
   }, Effect.scoped)
 ).pipe(
