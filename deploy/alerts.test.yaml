@@ -2,6 +2,19 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 15s
 tests:
+  # n1 repairs itself between two scrapes.
+  - interval: 15s
+    input_series:
+      - { series: 'sealog_state_rebuilt{job="sealog",node="n1"}', values: 0x8 1x8 }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: SealogStateRebuilt }
+      - eval_time: 3m
+        alertname: SealogStateRebuilt
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sealog, node: n1 }
+            exp_annotations:
+              summary: n1 has repaired damage in its data within the last day
+              do: Check the node's disk. The node repairs itself only once a day.
   # The clock of n1 goes wrong.
   - interval: 15s
     input_series:

@@ -78,6 +78,12 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has found damage in its data ({{ $labels.reason }})"
           do: Run `sealog status` and `sealog check`, and check the node's disk.
+      - alert: SealogStateRebuilt
+        expr: sealog_state_rebuilt > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has repaired damage in its data within the last day"
+          do: Check the node's disk. The node repairs itself only once a day.
       - alert: SealogStateLags
         expr: sealog_committed_index - sealog_applied_index > 10000
         for: 5m

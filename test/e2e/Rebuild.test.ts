@@ -85,9 +85,11 @@ describe("a damaged state", () => {
 
       yield* Process.stop(nodes[2]!, "SIGTERM")
       yield* damageHeaders(n3)
+      // The key service answers only once.
+      const kekOnce = `mkdir ${n3.directory}-login || exit 77; echo $KEK`
       const third = yield* ProcessCluster.serveAt(
         n3,
-        [...kek, "--metrics-listen", "127.0.0.1:0"],
+        ["--kek-command", kekOnce, "--metrics-listen", "127.0.0.1:0"],
         launch
       )
       yield* Process.sealog("check", "--endpoint", n1.listen)
@@ -101,6 +103,8 @@ describe("a damaged state", () => {
       yield* holds(n3, "1")
       const { metrics } = JSON.parse(yield* third.firstLine) as { readonly metrics: string }
       assert.isTrue((yield* Effect.promise(() => fetch(`http://${metrics}/healthz`))).ok)
+      const scrape = yield* Effect.promise(() => fetch(`http://${metrics}/metrics`))
+      assert.match(yield* Effect.promise(() => scrape.text()), /^sealog_state_rebuilt\S* 1$/m)
       assert.include(Process.json(yield* Process.stop(third, "SIGTERM")), { ready: true })
     })
   )

@@ -101,6 +101,8 @@ export const NodeStatus = Schema.Struct({
   comparison: Schema.optionalKey(Pass),
   /** Present if this node's data is damaged. `detail` says what happens next. */
   damage: Schema.optionalKey(Schema.Struct({ reason: Schema.String, detail: Schema.String })),
+  /** When this node replaced its damaged state by itself, in Unix milliseconds. Present for a day. */
+  rebuiltAtMillis: Schema.optionalKey(Schema.Finite),
   /** Present if a clock or a setting disturbs the expiry of keys on this node. */
   expiryFault: Schema.optionalKey(Schema.Struct({ reason: Schema.String, detail: Schema.String })),
   /** The procedures that have begun and not ended, according to this node's state and files. */

@@ -5,6 +5,8 @@
  * case the source now holds a new KEK.
  * Proof: `test/layers/encryption/HeldKeks.test.ts`.
  */
+
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { AskedKey } from "../../domain/capability/Challenge.ts"
@@ -45,7 +47,14 @@ export interface HeldKeks {
   readonly opening: (wrapped: Uint8Array) => Effect.Effect<ReadonlyArray<KeyEncryptionKey>>
 }
 
+/** Carries the KEKs from a node to its successor in the same process, so a rebuild needs no key service. */
+export const Carried: Context.Reference<{ keks?: HeldKeks } | undefined> = Context.Reference<
+  { keks?: HeldKeks } | undefined
+>("sealog/CarriedKeks", { defaultValue: () => undefined })
+
 export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"]) {
+  const carried = yield* Carried
+  if (carried?.keks !== undefined) return carried.keks
   const first = yield* loadKek(provider)
   const initialKeks = first === undefined ? [] : [first]
   let keks = initialKeks
@@ -89,6 +98,7 @@ export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"
         return Effect.map(reload, () => (keks === triedKeks ? result : unwrapAll(keks, rows)))
       })
   }
+  if (carried !== undefined) carried.keks = held
   return held
 })
 

@@ -125,6 +125,9 @@ const makeRebuilds = Effect.fnUntraced(function* (
   let peers = body && Result.getOrUndefined(PeersNote.decode(body))
   let failedAtMillis = Number.NaN
   const millisSince = (atMillis: number) => Math.abs(clock.currentTimeMillisUnsafe() - atMillis)
+  let rebuiltAtMillis = Number(read("note/rebuilt")?.toString())
+  const recentAtMillis = () =>
+    millisSince(rebuiltAtMillis) < intervalMillis ? rebuiltAtMillis : undefined
   const rebuilds: Omit<Rebuilds["Service"], "retryOldState"> = {
     peers: () => peers,
     keepPeers: (next) =>
@@ -137,13 +140,13 @@ const makeRebuilds = Effect.fnUntraced(function* (
     obstacle: () => {
       if (!canPull || peers === undefined || peers.members.length < 2) return "noPeers"
       if (millisSince(failedAtMillis) < retryMillis) return "noDonor"
-      return millisSince(Number(read("note/rebuilt")?.toString())) < intervalMillis
-        ? "tooSoon"
-        : undefined
+      return recentAtMillis() === undefined ? undefined : "tooSoon"
     },
-    succeeded: Effect.suspend(() =>
-      local.writeNote("note/rebuilt", Buffer.from(String(clock.currentTimeMillisUnsafe())))
-    ),
+    recentAtMillis,
+    succeeded: Effect.suspend(() => {
+      rebuiltAtMillis = clock.currentTimeMillisUnsafe()
+      return local.writeNote("note/rebuilt", Buffer.from(String(rebuiltAtMillis)))
+    }),
     failed: () => {
       failedAtMillis = clock.currentTimeMillisUnsafe()
     },

@@ -23,6 +23,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { type Newcomer, Newcomers } from "../../services/peer/Newcomers.ts"
@@ -43,6 +44,7 @@ const make = Effect.gen(function* () {
   const unready = yield* makeUnready
   const stored = yield* makeStored
   const mark = yield* DamageMark
+  const rebuilds = yield* Rebuilds
   const damage = () => {
     const reason = mark.current()
     if (engine.isRolledBack())
@@ -57,6 +59,7 @@ const make = Effect.gen(function* () {
       const candidacyRenounced = engine.candidacyRenounced()
       const halted = engine.halted()
       const reason = unready()
+      const rebuiltAtMillis = rebuilds.recentAtMillis()
       const waiting = introductions.waiting()
       const unconfirmed = newcomers?.unanswered() ?? []
       const { expiryFault, scrubWaitsFor, snapshotReceivedBytes } = counters
@@ -83,6 +86,7 @@ const make = Effect.gen(function* () {
         ...(unconfirmed.length === 0 ? {} : { unconfirmed: unconfirmed.map(unconfirmedOf) }),
         ...stored(),
         ...damage(),
+        ...(rebuiltAtMillis === undefined ? {} : { rebuiltAtMillis }),
         ...(expiryFault && {
           expiryFault: { reason: expiryFault, detail: ExpiryFault.details[expiryFault] }
         }),

@@ -26,6 +26,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -336,6 +337,7 @@ const certificate = Effect.gen(function* () {
 })
 const integrity = Effect.gen(function* () {
   const { current } = yield* DamageMark
+  const { recentAtMillis } = yield* Rebuilds
   const { isRolledBack } = yield* RaftEngine
   const { counters } = yield* Telemetry
   return [
@@ -347,6 +349,11 @@ const integrity = Effect.gen(function* () {
         isRolledBack() ? "rolledBack" : current()
       )
     },
+    gauge(
+      "sealog_state_rebuilt",
+      "1 for a day after this node has replaced its damaged state by itself",
+      () => Number(recentAtMillis() !== undefined)
+    ),
     counter(
       "sealog_state_scans_total",
       "Completed scans of the state for damage",

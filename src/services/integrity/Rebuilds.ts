@@ -14,6 +14,8 @@ export class Rebuilds extends Context.Service<
     readonly keepPeers: (peers: PeersNote) => Effect.Effect<void, LogWriteFailure>
     /** Returns what prevents an automatic rebuild now. */
     readonly obstacle: () => Obstacle | undefined
+    /** Returns the time of the last automatic rebuild, if it was within a day. */
+    readonly recentAtMillis: () => number | undefined
     /** Records that an automatic rebuild has succeeded. */
     readonly succeeded: Effect.Effect<void, LogWriteFailure>
     /** Records that this start has found no donor. */

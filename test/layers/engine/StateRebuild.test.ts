@@ -21,6 +21,7 @@ import { Cutover } from "../../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
 import type { RebuildPolicy } from "../../../src/services/integrity/RebuildPolicy.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { LeftoverFiles } from "../../../src/services/storage/LeftoverFiles.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
@@ -121,6 +122,23 @@ describe("the mark", () => {
 })
 
 describe("a rebuild", () => {
+  it.effect("shows in the status for a day, across restarts", () =>
+    Effect.gen(function* () {
+      const { cluster, lose, one, reopen } = yield* setUp
+      const rebuiltAt = () => Context.get(cluster.services(one), NodeStatus).read().rebuiltAtMillis
+      expect(rebuiltAt()).toBeUndefined()
+      yield* Effect.andThen(lose(one), reopen(one))
+      const atMillis = rebuiltAt()
+      expect(atMillis).toBeDefined()
+      for (const expected of [atMillis, undefined]) {
+        for (const name of cluster.openNames) yield* cluster.stop(name)
+        yield* TestClock.adjust("23 hours")
+        yield* inTime(cluster.start(one))
+        expect(rebuiltAt()).toBe(expected)
+      }
+    })
+  )
+
   it.effect("follows a halt on damage, once a day unless it is forced", () =>
     Effect.gen(function* () {
       const { breakTree, caughtUp, cluster, lose, markOf, one, read, rebuild, reopen, write } =

@@ -31,6 +31,7 @@ import { Rebuilds } from "../../../services/integrity/Rebuilds.ts"
 import * as AdmissionProgress from "../../admission/AdmissionProgress.ts"
 import * as PeerOptions from "../../admission/PeerOptions.ts"
 import * as CertificateFile from "../../encryption/CertificateFile.ts"
+import * as HeldKeks from "../../encryption/HeldKeks.ts"
 import * as NodeFront from "../../front/NodeFront.ts"
 import * as Node from "../../node/Node.ts"
 import { NodeHalted } from "../../node/NodeHalted.ts"
@@ -139,19 +140,15 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
     yield* LogOutput.warnAtOnce(ConfigFile.warningOf(finding))
   }
   const state: Process = { releaseLog, announced: undefined }
-  // Loading a KEK deletes its environment variable, but a reopened node needs that KEK again.
-  const { env } = yield* CommandProcess
-  const { kekVariable: variable } = options
-  const kekText = variable && env[variable]
+  const withSameKeks = Effect.provideService(HeldKeks.Carried, {})
   // The limit of one automatic rebuild a day bounds this loop.
   for (let spent = {}; ; spent = { rebuildState: false, forgetRollback: false }) {
     const opening = runNode({ ...options, ...state.announced, ...spent }, state)
     yield* Effect.catchIf(
-      opening,
+      withSameKeks(opening),
       (error) => error instanceof MustReopen,
       () => Effect.void
     )
-    if (variable && kekText) env[variable] = kekText
   }
 }, Effect.scoped)
 
