@@ -21,6 +21,7 @@ export type Kind =
   | "halted"
   | "learner"
   | "noLeader"
+  | "rebuilt"
   | "unconfirmed"
   | "unready"
   | "waiting"
@@ -144,6 +145,9 @@ function ofStatus(status: NodeStatus): ReadonlyArray<Finding> {
   }
   if (damage !== undefined) {
     add("damage", `reports damage: ${damage.detail}`, "see docs/operate/damage.md")
+  }
+  if (status.rebuiltAtMillis !== undefined) {
+    add("rebuilt", "has repaired damage in its data within the last day", "check its disk")
   }
   if (expiryFault !== undefined) {
     const text = `has a problem with the expiry of keys: ${expiryFault.detail}`

@@ -90,6 +90,9 @@ export const jsonOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<object> =
             : { softwareVersion: status.softwareVersion }),
           ...(status.unready === undefined ? {} : { unready: status.unready }),
           ...(status.damage === undefined ? {} : { damage: status.damage }),
+          ...(status.rebuiltAtMillis === undefined
+            ? {}
+            : { rebuiltAtMillis: status.rebuiltAtMillis }),
           ...(status.expiryFault && { expiryFault: status.expiryFault })
         })
   }))

@@ -40,6 +40,7 @@ const cases: Record<Health.Kind, readonly [answers: Health.Answers, error?: stri
   halted: [cluster({ halted: fault, unready: fault })],
   learner: [cluster({ level: 11 }, "VL")],
   noLeader: [cluster({ role: "Follower" })],
+  rebuilt: [cluster({ rebuiltAtMillis: 1 })],
   unconfirmed: [cluster({ unconfirmed: [{ nodeName: "n4", memberId: 4 }] })],
   unready: [cluster({ unready: fault })],
   waiting: [cluster({ waiting: [{ nodeName: "n4", address: "h:1" }] })]

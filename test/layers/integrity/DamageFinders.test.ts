@@ -1,0 +1,64 @@
+/** SPEC §26: an audit marks its member, and a damaged page convicts and blocks no other row. */
+import { randomBytes } from "node:crypto"
+import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
+import { StateScan } from "../../../src/domain/integrity/StateScan.ts"
+import { RandomIds } from "../../../src/domain/names/RandomIds.ts"
+import type { StateReader } from "../../../src/domain/state/StateTransaction.ts"
+import { Counters } from "../../../src/domain/telemetry/Counters.ts"
+import { Audit } from "../../../src/services/cleanup/Audit.ts"
+import { Keystore } from "../../../src/services/encryption/Keystore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { encrypted, flip } from "../../support/FlippedRows.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+import { groupId } from "../../support/SealingRows.ts"
+
+const damage = new RecordCorrupted({ record: "kv", groupId, reason: "inconsistent" })
+
+it.effect("an audit that counts a damaged row marks the member", () =>
+  Effect.gen(function* () {
+    const { cluster, leader, marks } = yield* encrypted(12)
+    const audit = inTime(Context.get(cluster.services(leader), Audit).read)
+    yield* audit
+    expect([...marks]).toEqual([])
+    yield* inTime(cluster.on(leader, flip("kv", "b", 0)))
+    expect((yield* audit).values.unreadableCount).toBe(1)
+    expect([...marks]).toEqual([leader])
+  })
+)
+
+it.effect("a scan reads a page again if its view has failed", () =>
+  Effect.gen(function* () {
+    const { cluster, leader } = yield* encrypted(12)
+    const { reader } = Context.get(cluster.services(leader), StateStore)
+    const { get: keys } = Context.get(cluster.services(leader), Keystore)
+    let hasFailed = false
+    const failing: StateReader = {
+      range: reader.range,
+      get: (table, key) => {
+        hasFailed ||= table === "kv"
+        if (hasFailed) throw damage
+        return reader.get(table, key)
+      }
+    }
+    const scan = new StateScan({ counters: new Counters(), groupId, keys })
+    scan.advance(failing, () => false)
+    scan.advance(reader, () => false)
+    expect([hasFailed, scan.isComplete, scan.findings.listed]).toEqual([true, true, []])
+  })
+)
+
+it("a new row avoids damaged pages, unless it finds no other", () => {
+  const rowIdAfter = (failureCount: number): number => {
+    let drawCount = 0
+    const range = () => {
+      if (drawCount++ < failureCount) throw damage
+      return []
+    }
+    return new RandomIds({ get: () => undefined, range }, randomBytes).rowId("kv", new Set())
+  }
+  expect(() => rowIdAfter(3)).not.toThrow()
+  expect(() => rowIdAfter(1_000)).toThrow(damage)
+})
