@@ -30,6 +30,7 @@ const usual: ReadonlyArray<string> = [
 const tooSlow: ReadonlyArray<string> = [
   "test/domain/cutover/CutoverModel.test.ts",
   "test/layers/database-log/Failover.test.ts",
+  "test/layers/operations/Rescue.test.ts",
   "test/scripts/ScriptCommand.test.ts"
 ]
 

@@ -1,5 +1,5 @@
 /** Damages an LMDB file at a random place that its newest commit uses. It shares no code with the product. */
-import { closeSync, ftruncateSync, openSync, readFileSync, writeSync } from "node:fs"
+import { closeSync, ftruncateSync, openSync, readFileSync, writeFileSync, writeSync } from "node:fs"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 
 export const kinds = ["bit", "bit", "bit", "zeros", "noise", "cut"] as const
@@ -12,6 +12,9 @@ interface Page {
   /** The half-open range of bytes that hold nothing. */
   readonly gap: readonly [from: number, until: number]
 }
+
+/** Selects one of the pages in use. The leaves of a table are in the order of their keys. */
+export type Choice = (pages: ReadonlyArray<Page>) => Page
 
 const headerBytes = 24
 const meta = { pageBytes: 48, freeTree: 48, mainTree: 96, transaction: 152, end: 160 }
@@ -56,11 +59,16 @@ export function pagesInUse(file: Buffer, pageBytes: number): ReadonlyArray<Page>
 }
 
 /** No process may write to the file meanwhile. Returns a description of the damage. */
-export function inflict(path: string, kind: Kind, { below }: SeededNumbers): string {
+export function inflict(
+  path: string,
+  kind: Kind,
+  { below }: SeededNumbers,
+  choose: Choice = (pages) => pages[below(pages.length)]!
+): string {
   const file = readFileSync(path)
   const pageBytes = file.readUInt32LE(meta.pageBytes)
   const pages = pagesInUse(file, pageBytes)
-  const { gap, number, what } = pages[below(pages.length)]!
+  const { gap, number, what } = choose(pages)
   const start = number * pageBytes
   const place = `page ${number} (${what})`
   const descriptor = openSync(path, "r+")
@@ -89,6 +97,18 @@ export function inflict(path: string, kind: Kind, { below }: SeededNumbers): str
   } finally {
     closeSync(descriptor)
   }
+}
+
+/** Fills pages with zeros. `places` count among the pages of one kind, such as `leaf of kv`. */
+export function zero(path: string, what: string, ...places: ReadonlyArray<number>): void {
+  const file = readFileSync(path)
+  const pageBytes = file.readUInt32LE(meta.pageBytes)
+  const pages = pagesInUse(file, pageBytes).filter((page) => page.what === what)
+  for (const place of places) {
+    const start = pages.at(place)!.number * pageBytes
+    file.fill(0, start, start + pageBytes)
+  }
+  writeFileSync(path, file)
 }
 
 /** Flips a bit in the entry of `table` in the list of tables. No process may write to the file meanwhile. */

@@ -114,8 +114,8 @@ describe("a damaged state", () => {
       const [place] = (yield* ProcessCluster.places(1)) as [Place]
       yield* Process.stop(yield* ProcessCluster.serveAt(place, kek, launch), "SIGTERM")
       yield* cutAndCrash(place)
-      for (let starts = 0; starts < 2; starts++)
-        Process.assertRefused(yield* runToEnd(place), /SIGBUS.*from a backup/)
+      yield* cutAndCrash(place)
+      Process.assertRefused(yield* runToEnd(place), /SIGBUS.*sealog recover/)
       assert.strictEqual(statSync(fileOf(place)).size, 2 * lmdbPageBytes)
     })
   )

@@ -69,6 +69,10 @@ export class TextUnreadable extends Schema.TaggedError<TextUnreadable>()("TextUn
   }
 }
 
+/** What to do about a damaged data directory. A member's directory must never come from a backup. */
+export const damageAdvice: string =
+  "if the cluster has other members, replace this node. Otherwise run `sealog recover --skip-damaged`, or restore the cluster from a backup"
+
 /**
  * A small checksummed record is damaged (SPEC §8). The field `record` holds the record's label. The reason
  * `malformed` means that the checksum is valid but the content cannot be decoded. The reason `inconsistent`
@@ -81,7 +85,7 @@ export class RecordCorrupted extends Schema.TaggedError<RecordCorrupted>()("Reco
   reason: Schema.Literals(["truncated", "checksumMismatch", "malformed", "inconsistent", "missing"])
 }) {
   override get message() {
-    return `the internal record ${this.record} of group ${this.groupId} is damaged (${this.reason}); restore this node from its peers, or the cluster from a backup`
+    return `the internal record ${this.record} of group ${this.groupId} is damaged (${this.reason}); ${damageAdvice}`
   }
 }
 

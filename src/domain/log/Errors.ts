@@ -1,5 +1,6 @@
 /** The failures of the log environment. Each of them stops the node (SPEC §8, §11). */
 import * as Schema from "effect/Schema"
+import { damageAdvice } from "../bytes/Errors.ts"
 import { SharedLogFenced } from "../database-log/Errors.ts"
 
 /** A log entry is missing, fails its checksum or cannot be decoded. */
@@ -9,7 +10,7 @@ export class LogCorrupted extends Schema.TaggedError<LogCorrupted>()("LogCorrupt
   reason: Schema.Literals(["truncated", "checksumMismatch", "badKind", "outOfRange", "missing"])
 }) {
   override get message() {
-    return `log entry ${this.index} of group ${this.groupId} is damaged (${this.reason}); restore this node from its peers, or the cluster from a backup`
+    return `log entry ${this.index} of group ${this.groupId} is damaged (${this.reason}); ${damageAdvice}`
   }
 }
 

@@ -44,6 +44,7 @@ export const command = Command.make(
     const { index: lastIndex, term: lastTerm } = position
     const missing =
       "if this member lagged behind the lost members, the most recent writes are missing"
+    const source = result.lostRecords?.includes("log") ? "state" : "log"
     const open =
       lastIndex > commitIndex
         ? `; entries ${commitIndex + 1} to ${lastIndex} are kept too, although it is unknown whether they were acknowledged to clients`
@@ -61,7 +62,7 @@ export const command = Command.make(
         ...(yield* SkipDamaged.report(result)),
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
-      text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s log up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess, result)}`
+      text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess, result)}`
     })
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
   })

@@ -17,17 +17,37 @@ export const flag: Flag.Flag<boolean> = Flag.Boolean("skip-damaged").pipe(
 interface Losses {
   readonly lost?: ReadonlyArray<LostKeys>
   readonly damagedLeases?: ReadonlyArray<LeaseId>
+  readonly lostCount?: number
+  readonly lostRecords?: ReadonlyArray<keyof typeof recordTexts>
 }
 
+const recordTexts = {
+  log: "the log. The keys come from the state alone, so the latest writes may be missing",
+  members: "the records of the members and of the clients' access. Create new access files",
+  sidecar:
+    "the progress of a rewrite or purge, the dates of the data keys, and the setting of the history. Repeat an unfinished rewrite or purge"
+} as const
+
 /** Prints one line on stderr for each loss. Returns the fields for the command's JSON. */
-export const report = Effect.fnUntraced(function* ({ damagedLeases, lost }: Losses) {
+export const report = Effect.fnUntraced(function* ({
+  damagedLeases,
+  lost,
+  lostCount,
+  lostRecords
+}: Losses) {
   for (const keys of lost ?? []) yield* Output.complain(`lost: ${textOf(keys)}`)
+  if (lostCount) yield* Output.complain(`lost: ${lostCount} of the keys in all`)
+  for (const name of lostRecords ?? []) yield* Output.complain(`lost: ${recordTexts[name]}`)
   for (const leaseId of damagedLeases ?? []) {
     yield* Output.complain(
       `lost: the time to live of lease ${leaseId}. The lease now has the longest time; revoke it if its holder is gone`
     )
   }
-  return { ...(lost && { lost: lost.map(jsonOf) }), ...(damagedLeases && { damagedLeases }) }
+  return {
+    ...(lost && { lost: lost.map(jsonOf) }),
+    ...(damagedLeases && { damagedLeases }),
+    ...(lostRecords && { lostCount, lostRecords })
+  }
 })
 
 function textOf({ after, before, key }: LostKeys): string {

@@ -28,6 +28,7 @@ import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { StateMachine } from "../../services/requests/StateMachine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { scanCondition } from "../../services/storage/StateCondition.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
@@ -136,6 +137,8 @@ const guardCutover = Effect.fnUntraced(function* (state: ReplicatedState.Head) {
 /** SPEC §17: if the state says that encryption is off, the state must not contain encrypted data. */
 const guardSealing = Effect.fnUntraced(function* (state: ReplicatedState.Head) {
   const store = yield* StateStore
+  // The check walks the values. Without it, a read of an encrypted value still fails.
+  if ((yield* scanCondition).walkRisk() === "proven" && store.names() === undefined) return
   const problem =
     state.sidecar.storageEnvelopeIndex === 0 && store.names() !== undefined
       ? new SealedStateNotEnabled({ found: "value", appliedIndex: state.applied.index })

@@ -19,6 +19,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Integrity } from "../../services/integrity/Integrity.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { scanCondition } from "../../services/storage/StateCondition.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as Survey from "../runtime/Survey.ts"
@@ -40,6 +41,7 @@ const make = Effect.gen(function* () {
   const { checkIntervalMillis, readTimeoutMillis, scanDelayMillis } = yield* NodeConfig
   const { passes } = (yield* Telemetry).counters
   const { own, scanSlowly } = yield* OwnCheck.make
+  const { walkRisk } = yield* scanCondition
   const calls = yield* CheckCalls.make(own)
   const checkLock = yield* Semaphore.make(1)
   const respondToMarks = yield* MarkResponse.make(calls, checkLock)
@@ -89,6 +91,7 @@ const make = Effect.gen(function* () {
   }).pipe(Effect.ensuring(Effect.sync(() => delete passes.comparison)), checkLock.withPermit)
 
   const checkSlowly = Effect.gen(function* () {
+    if (walkRisk() !== undefined) return
     yield* scanSlowly
     if (engine.status().role !== "Leader") return
     // A sole member has no list to confirm, and an idle node must not query the database of its log.

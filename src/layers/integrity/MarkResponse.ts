@@ -12,6 +12,7 @@ import { successorsOf } from "../../domain/raft/Successor.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { scanCondition } from "../../services/storage/StateCondition.ts"
 import type { CheckCalls } from "./CheckCalls.ts"
 
 const pauseMillis = 2_000
@@ -47,6 +48,7 @@ export const make = Effect.fnUntraced(function* (
   const engine = yield* RaftEngine
   const mark = yield* DamageMark
   const { memberId: self } = yield* Boot
+  const { walkRisk } = yield* scanCondition
   const scanAt = (member: MemberId) => ask(member, (check) => check.CheckScan())
 
   const handOver = Effect.gen(function* () {
@@ -70,6 +72,7 @@ export const make = Effect.fnUntraced(function* (
     if (!Mark.isConvicted(mark.current()) || engine.halted() !== undefined) return
     yield* handOver
     if (mark.current() === "outvoted") return yield* stopIfStillDue
+    if (walkRisk() !== undefined) return
     if (mark.current() === "read") yield* scanAt(self)
     if (mark.current() !== "scan" || !(yield* mark.canRebuild)) return
     const donor = yield* findDonor

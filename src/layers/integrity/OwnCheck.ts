@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
 import type { Scanned } from "../../domain/api/CheckApi.ts"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import * as PageDigests from "../../domain/integrity/PageDigests.ts"
@@ -23,6 +24,7 @@ import type { MemberCheck } from "../../services/integrity/Integrity.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import { StateMachine } from "../../services/requests/StateMachine.ts"
+import { scanCondition } from "../../services/storage/StateCondition.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as StateScrub from "../cleanup/StateScrub.ts"
@@ -71,6 +73,7 @@ const makeScans = Effect.gen(function* () {
   const { counters } = yield* Telemetry
   const nowMillis = yield* MonotonicClock.now
   const opening = yield* makeOpening
+  const { scanning, walkRisk } = yield* scanCondition
   const turn = yield* Semaphore.make(1)
   /** While a caller waits, the running scan uses half of the thread, or all of it on an idle node. */
   let callerCount = 0
@@ -122,9 +125,18 @@ const makeScans = Effect.gen(function* () {
     return { rowCount: scan.seenCount, findingCount, findings, hasChecksums } satisfies Scanned
   }).pipe(Effect.ensuring(Effect.sync(() => delete counters.passes.scan)))
 
+  const runUnlessFatal = Effect.gen(function* () {
+    if (walkRisk() !== "proven") return yield* scanning(run)
+    return yield* new RecordCorrupted({
+      record: "state",
+      groupId: opening.groupId,
+      reason: "inconsistent"
+    })
+  })
+
   // Counting the rows and opening a view also read the file, so they can meet damage too.
   const scanSlowly = Effect.catchTag(
-    turn.withPermit(mark.reading(run)),
+    turn.withPermit(mark.reading(runUnlessFatal)),
     "RecordCorrupted",
     (): Effect.Effect<Scanned> => {
       mark.set("scan")
@@ -156,6 +168,7 @@ const makeComparisons = Effect.gen(function* () {
   const mark = yield* DamageMark
   const scrub = yield* Scrub
   const store = yield* StateStore
+  const { walkRisk } = yield* scanCondition
   const { readTimeoutMillis } = yield* NodeConfig
   const opening = yield* makeOpening
   // A program's own machine may be nondeterministic. A rebuild would hide that, and not cure it.
@@ -188,7 +201,7 @@ const makeComparisons = Effect.gen(function* () {
         .pipe(RunningClock.timeout(readTimeoutMillis), Effect.option)
       const halt = engine.halted()
       if (halt !== undefined) return yield* new NodeStopped({ reason: halt.reason })
-      if (Option.isNone(reached)) return undefined
+      if (Option.isNone(reached) || walkRisk() === "proven") return undefined
       const answer = mark.unlessDamaged(() => answerOf(request))
       if (answer?.page?.digests.includes(PageDigests.damaged)) mark.set("read")
       return answer

@@ -17,14 +17,21 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
+import * as Result from "effect/Result"
 import { ApplyFailed } from "../../domain/apply/Errors.ts"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
+import { damageAdvice, RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import { RaftUnwrapFailed, SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
-import type { LogIndex, NodeName, Term } from "../../domain/Ids.ts"
+import { type LogIndex, NodeName, type Term } from "../../domain/Ids.ts"
 import * as StateDamage from "../../domain/integrity/StateDamage.ts"
+import { LogCorrupted, LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { StateDamaged } from "../../domain/snapshot/Errors.ts"
-import { NoNodeInDirectory } from "../../domain/state/Errors.ts"
+import {
+  AppliedIndexOutsideLog,
+  DataDirectoryFailure,
+  NoNodeInDirectory
+} from "../../domain/state/Errors.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
@@ -34,12 +41,15 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import * as KeystoreLive from "../encryption/KeystoreLive.ts"
 import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
+import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as Ballast from "../storage/Ballast.ts"
 import * as CrashProbe from "../storage/CrashProbe.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
 import * as LogEnvironmentLmdb from "../storage/LogEnvironmentLmdb.ts"
+import * as StateEnvironmentLmdb from "../storage/StateEnvironmentLmdb.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
+import * as Rescue from "./Rescue.ts"
 import * as SalvagedSnapshot from "./SalvagedSnapshot.ts"
 import * as SnapshotRestore from "./SnapshotRestore.ts"
 
@@ -80,11 +90,11 @@ export class RecoveryIncomplete extends Data.TaggedError("RecoveryIncomplete")<{
 }> {
   override get message() {
     const { cause, directory, missingFrom, missingTo, nodeName } = this
-    return `the recovered data in ${directory} lacks entries ${missingFrom} to ${missingTo} of ${nodeName}'s log: ${cause.message}. Try to recover from each of the other surviving members too, and use the result with the most entries`
+    return `the recovered data in ${directory} lacks entries ${missingFrom} to ${missingTo} of ${nodeName}'s log: ${cause.message.replace(`; ${damageAdvice}`, "")}. Try to recover from each of the other surviving members too, and use the result with the most entries`
   }
 }
 
-const notCopied = [Ballast.fileName, LocalSocket.fileName, "LOCK"]
+const notCopied = [Ballast.fileName, LocalSocket.fileName, "LOCK", "lost+found"]
 
 /** The survivor's state is damaged, so nothing was created. */
 export class SurvivorDamaged extends Data.TaggedError("SurvivorDamaged")<{
@@ -97,7 +107,7 @@ export class SurvivorDamaged extends Data.TaggedError("SurvivorDamaged")<{
     const advice = this.canSkip
       ? "Recover from another member, or pass --skip-damaged to save the other keys. On a running node, `sealog check` names the damaged keys"
       : "Even --skip-damaged cannot read it. Keep this directory, and recover from another member or restore a backup"
-    return `the state in ${this.directory} is damaged (${this.detail}). ${advice}`
+    return `the data in ${this.directory} is damaged (${this.detail}). ${advice}`
   }
 }
 
@@ -105,40 +115,46 @@ export const recover = Effect.fnUntraced(function* (options: Options) {
   const { directory, into, skipsDamaged = false } = options
   yield* SnapshotRestore.requireUnused(into)
   const copy = `${resolve(into)}.recovering-${process.pid}`
-  yield* Effect.acquireRelease(copyDirectory(directory, copy), () =>
+  yield* Effect.addFinalizer(() =>
     Effect.sync(() => rmSync(copy, { recursive: true, force: true }))
   )
-  yield* requireWalkable(directory, copy)
-  const survivor = yield* takenForCommitted.pipe(
-    Effect.provide(Node.storesOffline({ directory: copy })),
-    Effect.scoped,
-    explainDamage(directory, false)
-  )
-  const { nodeName } = survivor
-  const node = { directory: copy, nodeName }
-  const restoration = yield* Effect.gen(function* () {
-    return skipsDamaged ? yield* restoreRest(options, node) : yield* restoreAll(options, node)
+  yield* copyDirectory(directory, copy)
+  const restoration: Restoration = yield* Effect.gen(function* () {
+    return skipsDamaged ? yield* restoreRest(options, copy) : yield* restoreAll(options, copy)
   }).pipe(
     explainDamage(directory, !skipsDamaged),
     silently,
-    ProgressMeter.during(`creating a new cluster from the data of ${nodeName}`)
+    ProgressMeter.during(`creating a new cluster from the data of ${directory}`)
   )
-  const { halt: cause, kept: position } = restoration
-  if (cause === undefined || position.index === survivor.lastIndex)
-    return { ...restoration, survivor, incomplete: undefined }
+  const { halt: cause, kept: position, survivor } = restoration
+  const { nodeName } = survivor
+  if (cause === undefined || position.index >= survivor.lastIndex)
+    return { ...restoration, incomplete: undefined }
   const missing = { missingFrom: Position.after(position.index), missingTo: survivor.lastIndex }
   const incomplete = new RecoveryIncomplete({ directory: into, nodeName, ...missing, cause })
-  return { ...restoration, survivor, incomplete }
+  return { ...restoration, incomplete }
 })
 
-/** The node in the copy of the survivor's directory. */
-interface Copy {
-  readonly directory: string
-  readonly nodeName: NodeName
+export interface Restoration extends SnapshotRestore.Restored {
+  readonly survivor: Survivor
+  /** Why the replay ended early. */
+  readonly halt: Error | undefined
+  readonly kept: Position.Position
+  /** With `skipsDamaged`: the number of keys that were left out. */
+  readonly lostCount?: number
+  /** With `skipsDamaged`: what was left out besides keys. */
+  readonly lostRecords?: ReadonlyArray<SalvagedSnapshot.LostRecords | "log">
 }
 
-const restoreAll = ({ directory, into, keepsAccess }: Options, copy: Copy) =>
-  Effect.gen(function* () {
+const restoreAll = Effect.fnUntraced(function* (
+  { directory, into, keepsAccess }: Options,
+  copy: string
+) {
+  const { generation } = (yield* readLog(copy)).pointer
+  yield* requireWalkable(copy, `state/${generation}`)
+  const survivor = yield* Effect.provide(takenForCommitted, Node.storesOffline({ directory: copy }))
+  const { nodeName } = survivor
+  return yield* Effect.gen(function* () {
     const halt = yield* replay
     const position = (yield* AppliedState).position
     const bytes = yield* Effect.flatMap(SnapshotSaver, ({ saveOwn }) => saveOwn)
@@ -146,11 +162,12 @@ const restoreAll = ({ directory, into, keepsAccess }: Options, copy: Copy) =>
     const created = yield* SnapshotRestore.restore({
       input,
       directory: into,
-      nodeName: copy.nodeName,
+      nodeName,
       keepsAccess
     })
-    return { ...created, halt, kept: position }
-  }).pipe(Effect.provide(Node.layerCutOff(copy)), Effect.scoped)
+    return { ...created, survivor, halt, kept: position }
+  }).pipe(Effect.provide(Node.layerCutOff({ directory: copy, nodeName })), Effect.scoped)
+})
 
 /**
  * Restores the sound rows, even if the node cannot start. The replay ends at an entry that needs a damaged
@@ -158,61 +175,102 @@ const restoreAll = ({ directory, into, keepsAccess }: Options, copy: Copy) =>
  */
 const restoreRest = Effect.fnUntraced(function* (
   { directory, into, keepsAccess }: Options,
-  copy: Copy
+  copy: string
 ) {
-  const halt: Error | undefined = yield* replay.pipe(
-    Effect.tap(StateStore.use(({ flush }) => flush)),
-    Effect.provide(Node.layerCutOff(copy)),
-    Effect.scoped,
-    Effect.catchCause((cause) => {
-      const damage = damageIn(cause)
-      return damage === undefined ? Effect.failCause(cause) : Effect.succeed(damage)
-    })
-  )
-  const parts = Layer.merge(
-    Node.storesOffline(copy),
-    Layer.provide(KeystoreLive.layer, CsprngNode.layer)
-  )
+  const log = Result.getOrUndefined(yield* unlessDamaged(readLog(copy)))
+  const place = {
+    directory: copy,
+    generation: log?.pointer.generation ?? (yield* Rescue.generationIn(copy))
+  }
+  const reachable = yield* unlessDamaged(Rescue.state(place))
+  // A log that was never compacted holds every write.
+  const rescued =
+    Result.isFailure(reachable) && log?.pointer.index === Position.noIndex
+      ? yield* Rescue.emptyState(place)
+      : yield* Effect.mapError(Effect.fromResult(reachable), (damage) =>
+          survivorDamaged(directory, false, damage)
+        )
+  const halt = rescued.obstacle ?? (log && Result.merge(yield* unlessDamaged(replayIn(copy))))
   return yield* Effect.gen(function* () {
-    const { bytes, lost, position } = yield* SalvagedSnapshot.open(Node.groupId)
+    const { bytes, losses, state } = yield* SalvagedSnapshot.open(Node.groupId, place, rescued)
+    const { index, term } = state.applied
+    // Only the log says which member this is. The new cluster can use any name.
+    const [member] = state.members.byId.values()
+    const survivor: Survivor = {
+      nodeName: member?.nodeName ?? NodeName.make("n1"),
+      lastIndex: index,
+      lastTerm: term,
+      ...log?.survivor,
+      commitIndex: Position.larger(rescued.appliedIndex, log?.survivor.commitIndex ?? index)
+    }
     const created = yield* SnapshotRestore.restore({
       input: { name: directory, bytes, isRepeatable: false },
       authentication: { allowsUnauthenticated: true },
       directory: into,
-      nodeName: copy.nodeName,
+      nodeName: survivor.nodeName,
       keepsAccess,
       skipsDamaged: true
     })
-    return { ...created, lost, halt, kept: position }
-  }).pipe(Effect.scoped, Effect.provide(parts, { local: true }))
+    const isLogLost = log === undefined || survivor.lastIndex < rescued.appliedIndex
+    const lostRecords = [...losses().lostRecords, ...(isLogLost ? (["log"] as const) : [])]
+    return { ...created, ...losses(), lostRecords, survivor, halt, kept: state.applied }
+  }).pipe(
+    Effect.scoped,
+    Effect.provide(Layer.provide(KeystoreLive.layer, CsprngNode.layer), { local: true })
+  )
 })
 
-/** Walks the state in a child process first, because a zeroed page or a cut file can end in a signal. */
-const requireWalkable = Effect.fnUntraced(function* (directory: string, copy: string) {
+const replayIn = Effect.fnUntraced(function* (directory: string) {
+  const { nodeName } = yield* Effect.provide(takenForCommitted, Node.storesOffline({ directory }))
+  return yield* replay.pipe(
+    Effect.tap(StateStore.use(({ flush }) => flush)),
+    Effect.provide(Node.layerCutOff({ directory, nodeName })),
+    Effect.scoped
+  )
+})
+
+const readLog = Effect.fnUntraced(function* (directory: string) {
+  yield* requireWalkable(directory, "log")
   const log = LogEnvironmentLmdb.layer({ groupId: Node.groupId, mapSizeBytes: Node.mapSizeBytes })
-  const { generation } = yield* Effect.provide(
-    RaftLogStore.useSync(({ snapshotPointer }) => snapshotPointer()),
-    Layer.provide(log, DataDirectoryLock.layer({ directory: copy }))
+  const pointer = RaftLogStore.useSync(({ snapshotPointer }) => snapshotPointer())
+  return yield* Effect.provide(
+    Effect.all({ pointer, survivor: survivorOfLog }),
+    Layer.provide(log, DataDirectoryLock.layer({ directory }))
   )
-  const signal = yield* CrashProbe.walk(resolve(copy, "state", String(generation))).pipe(
-    ProgressMeter.during(`reading the state of ${directory}`)
-  )
-  if (signal === undefined || signal === "incomplete") return
-  return yield* new SurvivorDamaged({
-    directory,
-    detail: `reading its file ends in ${signal}`,
-    canSkip: false
-  })
 })
 
+/** Walks a file in a child process first, because a zeroed page or a cut file can end in a signal. */
+const requireWalkable = Effect.fnUntraced(function* (copy: string, folder: string) {
+  const finding = yield* CrashProbe.walk(resolve(copy, folder))
+  if (!CrashProbe.isSignal(finding)) return
+  return yield* new StateDamaged({ detail: `reading ${folder}/data.mdb ends in ${finding}` })
+})
+
+const damageClasses = [
+  AppliedIndexOutsideLog,
+  LogCorrupted,
+  RecordCorrupted,
+  SealedStateNotEnabled,
+  StateDamaged
+]
+
+/** Returns the error if it shows damage to the state or to the log. */
 function damageIn(cause: Cause.Cause<unknown>): Error | undefined {
-  const error = Cause.squash(cause)
+  const outer = Cause.squash(cause)
+  const isWrapped = outer instanceof DataDirectoryFailure || outer instanceof LogWriteFailure
+  const error = isWrapped ? outer.cause : outer
   const isDamage =
-    error instanceof StateDamaged ||
-    error instanceof SealedStateNotEnabled ||
-    StateDamage.isDamage(error)
+    damageClasses.some((kind) => error instanceof kind) || StateDamage.isDamageIn(error)
   return isDamage ? (error as Error) : undefined
 }
+
+const unlessDamaged = <A, E, R>(
+  step: Effect.Effect<A, E, R>
+): Effect.Effect<Result.Result<A, Error>, E, R> =>
+  Effect.catchCause(Effect.map(step, Result.succeed), (cause) => {
+    const damage = damageIn(cause)
+    return damage === undefined ? Effect.failCause(cause) : Effect.succeed(Result.fail(damage))
+  })
 
 const explainDamage =
   (directory: string, canSkip: boolean) =>
@@ -220,10 +278,14 @@ const explainDamage =
     Effect.catchCause(step, (cause): Effect.Effect<never, E | SurvivorDamaged> => {
       const damage = damageIn(cause)
       if (damage === undefined) return Effect.failCause(cause)
-      // Drop the advice after the semicolon, which is meant for a running cluster.
-      const detail = damage instanceof StateDamaged ? damage.detail : damage.message.split(";")[0]!
-      return Effect.fail(new SurvivorDamaged({ directory, detail, canSkip }))
+      return Effect.fail(survivorDamaged(directory, canSkip, damage))
     })
+
+function survivorDamaged(directory: string, canSkip: boolean, damage: Error): SurvivorDamaged {
+  // Drop the advice after the semicolon, which is meant for a running cluster.
+  const detail = damage instanceof StateDamaged ? damage.detail : damage.message.split(";")[0]!
+  return new SurvivorDamaged({ directory, detail, canSkip })
+}
 
 /**
  * Applies as much of the log as possible.
@@ -251,14 +313,19 @@ const silently = Effect.provideService(References.MinimumLogLevel, "None")
  * Copies the survivor's data directory. Holds that directory's lock meanwhile, so that no node can open it.
  */
 const copyDirectory = Effect.fnUntraced(function* (directory: string, copy: string) {
-  if (!existsSync(`${directory}/log`)) return yield* new NoNodeInDirectory({ directory })
-  const copying = Effect.promise(() =>
-    cp(directory, copy, {
-      recursive: true,
-      mode: constants.COPYFILE_FICLONE,
-      filter: (path) => !notCopied.includes(basename(path))
-    })
-  )
+  if (!existsSync(`${directory}/log`) && !StateEnvironmentLmdb.isThere(directory))
+    return yield* new NoNodeInDirectory({ directory })
+  const copying = Effect.tryPromise({
+    try: () =>
+      cp(directory, copy, {
+        recursive: true,
+        // Through a copied link, the replay would write to the original.
+        dereference: true,
+        mode: constants.COPYFILE_FICLONE,
+        filter: (path) => !notCopied.includes(basename(path)) && existsSync(path)
+      }),
+    catch: (cause) => new DataDirectoryFailure({ directory, operation: "copy", cause })
+  })
   // `cp` cannot be cancelled. Wait for it even after an interruption, so that the cleanup does not remove the
   // copy while it is still being written.
   yield* Effect.uninterruptible(copying).pipe(
@@ -267,23 +334,29 @@ const copyDirectory = Effect.fnUntraced(function* (directory: string, copy: stri
   )
 })
 
+const survivorOfLog = Effect.gen(function* () {
+  const log = yield* RaftLogStore
+  const record = yield* attempt((yield* LocalStore).read)
+  if (record?.admitted === undefined) return yield* new NeverAMember()
+  const lastIndex = log.reader.lastIndex()
+  // The node was admitted, but never received an entry.
+  if (lastIndex === Position.noIndex) return yield* new NeverAMember()
+  const lastTerm = log.reader.term(lastIndex) ?? Position.noTerm
+  const { nodeName } = record
+  return { nodeName, lastTerm, lastIndex, commitIndex: log.hardState().commit } satisfies Survivor
+})
+
 /**
  * Raises the stored commit index to the last log index, so that the replay applies every entry. Returns the
  * log's indexes as they were before this change.
  */
 export const takenForCommitted = Effect.gen(function* () {
   const log = yield* RaftLogStore
-  const record = (yield* LocalStore).read()
-  if (record?.admitted === undefined) return yield* new NeverAMember()
-  const lastIndex = log.reader.lastIndex()
-  // The node was admitted, but never received an entry.
-  if (lastIndex === Position.noIndex) return yield* new NeverAMember()
-  const lastTerm = log.reader.term(lastIndex) ?? Position.noTerm
+  const survivor = yield* survivorOfLog
   const hardState = log.hardState()
   const { reader } = yield* StateStore
   const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(reader, Node.groupId))
   const commitIndex = Position.larger(hardState.commit, applied?.index ?? hardState.commit)
-  yield* log.persist({ entries: [], hardState: { ...hardState, commit: lastIndex } })
-  const { nodeName } = record
-  return { nodeName, lastTerm, lastIndex, commitIndex } satisfies Survivor
+  yield* log.persist({ entries: [], hardState: { ...hardState, commit: survivor.lastIndex } })
+  return { ...survivor, commitIndex } satisfies Survivor
 })

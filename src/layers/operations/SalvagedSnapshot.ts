@@ -7,49 +7,91 @@
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
+import * as Level from "../../domain/level/Level.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import * as Salvage from "../../domain/snapshot/Salvage.ts"
 import { SnapshotFileWriter } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
 import { SnapshotEncoder, type TableRow } from "../../domain/snapshot/SnapshotStream.ts"
-import { behind, type Table } from "../../domain/state/StateTransaction.ts"
+import { behind, type StateReader, type Table } from "../../domain/state/StateTransaction.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
-import { StateStore } from "../../services/storage/StateStore.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
+import * as Rescue from "./Rescue.ts"
 
-/** Returns the file's bytes and its position in the log. `lost` is complete once the bytes have ended. */
-export const open = Effect.fnUntraced(function* (groupId: GroupId) {
+/** Returns the file's bytes and its position in the log. The losses are complete once the bytes end. */
+export const open = Effect.fnUntraced(function* (
+  groupId: GroupId,
+  place: Rescue.Place,
+  { losses }: Rescue.Rescued
+) {
   const keystore = yield* Keystore
-  const store = yield* StateStore
-  const head = yield* Effect.fromResult(ReplicatedState.loadHead(store.reader, groupId))
+  const environment = yield* Rescue.open(place)
+  const { file } = environment
+  const head = yield* Effect.fromResult(
+    ReplicatedState.loadHead(without(file.reader, ["writers"]), groupId)
+  )
   if (head === undefined)
     return yield* new RecordCorrupted({ record: "applied", groupId, reason: "missing" })
   if (head.sidecar.keys.length > 0) yield* keystore.unwrap(head.sidecar.keys)
-  yield* attempt(() => store.unlock(keystore.get))
-  const { reader, rowCountOf } = yield* store.snapshot
-  const state = (yield* Effect.fromResult(ReplicatedState.load(reader, groupId)))!
+  yield* attempt(() => file.unlock(keystore.get))
+  const { reader, rowCountOf } = yield* environment.reading
+  const { lostRecords, state } = yield* attempt(() => soundState(reader, groupId))
   const source = {
     reader,
     reading: CopyCheck.readingOf(state, keystore.get),
-    hasSealedNames: store.names() !== undefined
+    hasSealedNames: file.head !== undefined
   }
   const lost: Array<LostKeys> = []
+  const loss = losses.find(({ table }) => table === "kv")
+  let lostCount = 0
   function* rows(): Generator<TableRow> {
     yield* SnapshotState.rowsOf(state)
     const count = yield* soundRows(source, "kv", lost)
     // Rows can vanish without a trace, except in the count.
-    if (lost.every(({ key }) => key) && count + lost.length < rowCountOf("kv")) lost.push({})
+    lostCount = Math.max(lost.length, rowCountOf("kv") + (loss?.rowCount ?? 0) - count)
+    const areNamed = lost.every(({ key }) => key)
+    if (areNamed && source.hasSealedNames) lostCount = lost.length
+    if (areNamed && lost.length < lostCount) lost.push({})
     yield* soundRows(source, "leases", [])
   }
   const frames = framesOf(state, rows(), yield* Clock.currentTimeMillis)
-  return { bytes: Stream.fromIteratorSucceed(frames, 1), position: state.applied, lost }
+  const bytes = Stream.fromIteratorSucceed(frames, 1)
+  return { bytes, state, losses: () => ({ lost, lostCount, lostRecords }) }
 })
+
+/** Hides these tables. Of `sidecar`, the first record stays, which holds the wrapped keys. */
+const without = (reader: StateReader, hidden: ReadonlyArray<Table>): StateReader => ({
+  get: (table, key) =>
+    hidden.includes(table) && key[0] !== 0 ? undefined : reader.get(table, key),
+  range: (table, range) => (hidden.includes(table) ? [] : reader.range(table, range))
+})
+
+/** The tables of metadata without which the keys can still be saved. */
+export type LostRecords = "members" | "sidecar"
+
+/** Loads the metadata without its damaged parts. A restore drops the writers anyway. */
+function soundState(
+  reader: StateReader,
+  groupId: GroupId
+): { state: ReplicatedState.ReplicatedState; lostRecords: ReadonlyArray<LostRecords> } {
+  const load = (...hidden: ReadonlyArray<Table>) =>
+    ReplicatedState.load(without(reader, ["writers", ...hidden]), groupId)
+  const lostRecords: Array<LostRecords> = []
+  if (Result.isFailure(load("members"))) lostRecords.push("sidecar")
+  if (!Result.getOrUndefined(load("sidecar"))?.members.byId.size) lostRecords.push("members")
+  const state = Result.getOrThrow(load(...lostRecords))!
+  // The lost records may have denied access to local users.
+  if (lostRecords.includes("members"))
+    state.members = { ...state.members, level: Level.newest, isClosed: true }
+  return { state, lostRecords }
+}
 
 /** Yields the table's sound rows, and returns their number. */
 function* soundRows(

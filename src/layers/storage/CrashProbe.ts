@@ -1,5 +1,5 @@
 /**
- * Finds a state file that crashes the process (SPEC §26). LMDB trusts its pages, so a zeroed page or a cut
+ * Finds a file that crashes the process (SPEC §26). LMDB trusts its pages, so a zeroed page or a cut
  * file can end in a signal, which no code can catch.
  *
  * A note counts the starts that did not end in an orderly stop. After two of them, a child process walks the
@@ -7,42 +7,34 @@
  * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/e2e/Rebuild.test.ts`.
  */
 
-import { execFile } from "node:child_process"
-import { createRequire } from "node:module"
-import { basename } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import * as PeersNote from "../../domain/integrity/PeersNote.ts"
+import type { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Note from "../../domain/log/Note.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
+import * as LmdbChild from "./LmdbChild.ts"
 import * as LmdbFile from "./LmdbFile.ts"
+import * as Underway from "./Underway.ts"
 
 const uncleanCountMax = 2
 const walkMillisMax = 300_000
-const crashSignals: ReadonlySet<unknown> = new Set([
-  "SIGABRT",
-  "SIGBUS",
-  "SIGFPE",
-  "SIGILL",
-  "SIGSEGV"
-])
+/** A damaged file that no peer replaces gets this many starts to stay up for `trialMillis`. */
+const trialsMax = 2
+const trialMillis = 10_000
 
 /**
- * The child's program. It is text, so that it needs no file of its own in a bundle. It reads every row, and
- * changes nothing: its write, which reads the list of free pages, is aborted. It copies each value, because a
- * damaged length crashes only a reader that touches the bytes. The map reaches beyond any such length, so
- * that the copy cannot succeed by reading other memory.
+ * The child's program. It reads every row, and changes nothing: its write, which reads the list of free
+ * pages, is aborted. It copies each value, because a damaged length crashes only a reader that touches the
+ * bytes.
  */
 const program = `
-const [, lmdb, path] = process.argv
-const { ABORT, open } = require(lmdb)
-const options = { keyEncoding: "binary", encoding: "binary" }
-const say = (word) => require("node:fs").writeSync(1, word)
+const say = (word) => fs.writeSync(1, word)
 const attempt = (work) => { try { work() } catch { root.resetReadTxn() } }
-const mapSize = require("node:fs").statSync(path + "/data.mdb").size + 2 ** 33
 say("walking")
-const root = open({ path, mapSize, noSubdir: false, maxDbs: 64, overlappingSync: false, ...options })
+const root = openRoot()
 for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
   const table = root.openDB({ name: String(key).replace("\\0", ""), create: false, ...options })
   const { entryCount } = table.getStats()
@@ -57,52 +49,104 @@ for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
 root.transactionSync(() => { root.put(Buffer.from("probe"), Buffer.alloc(1 << 24)); return ABORT })
 `
 
-/** Walks a file in a child process. Returns the signal of a crash, or `incomplete` if rows are lost. */
-export const walk = (path: string): Effect.Effect<string | undefined> =>
-  Effect.callback((resume, signal) => {
-    // In a packaged application, the executable would start the application instead of the walk.
-    if (!basename(process.execPath).startsWith("node")) return resume(Effect.undefined)
+/** The signal of a crash, `incomplete` if rows are lost, or `unknown` if the walk proved nothing. */
+export type Finding = `SIG${string}` | "incomplete" | "unknown"
+
+export const isDamage = (finding: Finding | undefined): finding is Exclude<Finding, "unknown"> =>
+  finding !== undefined && finding !== "unknown"
+
+export const isSignal = (finding: Finding | undefined): finding is `SIG${string}` =>
+  isDamage(finding) && finding !== "incomplete"
+
+export const describe = (finding: Finding): string =>
+  isSignal(finding) ? `reading it ends in ${finding}` : "some of its rows cannot be read"
+
+/** Walks a file in a child process. Returns `undefined` for a sound file. */
+export const walk = (path: string): Effect.Effect<Finding | undefined> =>
+  Effect.callback((resume, interruption) => {
     try {
       LmdbFile.requireNotEmpty(path)
-      const lmdb = createRequire(import.meta.url).resolve("lmdb")
-      // On Linux without `/proc`, `execPath` can be a bare name, which is found through PATH.
-      const env = { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH, PATH: process.env.PATH }
-      const options = { env, signal, timeout: walkMillisMax, killSignal: "SIGKILL" } as const
-      execFile(process.execPath, ["-e", program, lmdb, path], options, (error, output) => {
-        const hasCrashed = output.startsWith("walking") && crashSignals.has(error?.signal)
-        const finding = output.includes("incomplete") ? "incomplete" : undefined
-        resume(Effect.succeed(hasCrashed ? String(error?.signal) : finding))
+      const child = LmdbChild.start(program, path)
+      const kill = () => child.kill("SIGKILL")
+      const timer = setTimeout(kill, walkMillisMax)
+      interruption.addEventListener("abort", kill)
+      let output = ""
+      child.stdout.on("data", (text) => {
+        output += text
+      })
+      child.once("close", (code, signal) => {
+        clearTimeout(timer)
+        const hasCrashed = output.startsWith("walking") && LmdbChild.isCrash(signal)
+        const otherwise = code === 0 ? undefined : "unknown"
+        const finding = output.includes("incomplete") ? "incomplete" : otherwise
+        resume(Effect.succeed(hasCrashed ? (signal as Finding) : finding))
       })
     } catch {
-      resume(Effect.undefined)
+      resume(Effect.succeed("unknown"))
     }
   })
 
 interface Options {
-  /** The directory of the environment. */
+  /** The directory of the state's environment. */
   readonly path: string
+  readonly logPath: string
   /** If true, the file is walked however the last runs ended. */
   readonly isForced: boolean
 }
 
-/** Counts this start until the scope closes, and walks the file if that is due. Returns the walk's signal. */
+export interface Verdict {
+  /** Set if the node must not use this file now. */
+  readonly refusal?: { readonly environment: "log" | "state"; readonly cause: FileDamaged }
+  /** See `StateCondition.walkRisk`. */
+  readonly walkRisk?: "proven" | "suspected" | undefined
+}
+
+/** Counts this start until the scope closes, and walks both files if that is due. */
 export const guard = Effect.fnUntraced(function* ({
   isForced,
+  logPath,
   path
-}: Options): Effect.fn.Return<string | undefined, LogWriteFailure, LocalStore | Scope.Scope> {
+}: Options): Effect.fn.Return<Verdict, LogWriteFailure, LocalStore | Scope.Scope> {
   const local = yield* LocalStore
   const store = (count: number) => local.writeNote("note/starts", Buffer.of(count))
   const read = (name: Note.Name) => Result.getOrUndefined(Result.try(() => local.readNote(name)))
   const count = read("note/starts")?.[0] ?? 0
-  const isDue = isForced || count >= uncleanCountMax
+  const peers = read(Note.peers)
+  const isSole =
+    ((peers && Result.getOrUndefined(PeersNote.decode(peers)))?.members.length ?? 1) < 2
+  const wasScanning = Underway.has(path, "scan")
+  const isDue = isForced || wasScanning || count >= uncleanCountMax
   const finding = isDue ? yield* walk(path) : undefined
-  const signal = finding === "incomplete" ? undefined : finding
-  // Such a file can crash the replay before any scan runs. With this mark it still opens as the last copy.
-  if (finding === "incomplete" && String(read(Note.damage)) !== "outvoted") {
-    yield* local.writeNote(Note.damage, Buffer.from("scan"))
+  const refusalOf = (environment: "log" | "state", reason: Finding) => {
+    const file = LmdbFile.dataFileOf(environment === "log" ? logPath : path)
+    return { environment, cause: LmdbFile.damaged(file, describe(reason)) }
   }
   // After a crash of the child, every start walks the file until a walk succeeds.
-  if (signal !== undefined) yield* store(uncleanCountMax)
-  else yield* Effect.acquireRelease(store(isDue ? 1 : count + 1), () => Effect.ignore(store(0)))
-  return signal
+  const keepProbing = store(uncleanCountMax)
+  if (isSignal(finding) && !isSole)
+    return yield* Effect.as(keepProbing, { refusal: refusalOf("state", finding) })
+  // Such a file can crash the replay before any scan runs. With this mark it still opens as the last copy.
+  if (isDamage(finding) && String(read(Note.damage)) !== "outvoted") {
+    yield* local.writeNote(Note.damage, Buffer.from("scan"))
+  }
+  const isSuspected = isSole && wasScanning && finding !== undefined
+  if (!isSuspected) Underway.end(path, "scan")
+
+  const logFinding = count >= uncleanCountMax ? yield* walk(logPath) : undefined
+  const ofLog = isDamage(logFinding) ? refusalOf("log", logFinding) : undefined
+  const refusal = isSole && isDamage(finding) ? refusalOf("state", finding) : ofLog
+  // One refusal ends a loop of crashes with advice. The next start tries again, so nothing is locked.
+  if (refusal && count >= uncleanCountMax + trialsMax)
+    return yield* Effect.as(keepProbing, { refusal })
+  const next = refusal ? Math.max(count, uncleanCountMax) + 1 : isDue ? 1 : count + 1
+  yield* Effect.acquireRelease(store(next), () => Effect.ignore(refusal ? keepProbing : store(0)))
+  if (refusal !== undefined) {
+    yield* Effect.logWarning(refusal.cause.message)
+    yield* Effect.forkScoped(Effect.delay(Effect.ignore(keepProbing), trialMillis))
+  } else if (isSuspected) {
+    yield* Effect.logWarning(
+      "the process ended during a scan, so scans are paused until you run `sealog check`"
+    )
+  }
+  return { walkRisk: isSignal(finding) ? "proven" : isSuspected ? "suspected" : undefined }
 })

@@ -19,11 +19,13 @@ import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import type { StateCondition } from "../../services/storage/StateCondition.ts"
 import * as CrashProbe from "./CrashProbe.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 import * as StateEnvironmentLmdb from "./StateEnvironmentLmdb.ts"
+import * as Underway from "./Underway.ts"
 
 export type Damage = DataDirectoryFailure | RecordCorrupted
 
@@ -33,16 +35,26 @@ export const asideName = "damaged"
 const pathOf = (directory: string, generation: StateGeneration): string =>
   LmdbEnvironment.pathOf({ directory, environment: "state", generation })
 
-/** Returns a function that opens the file unless it would crash LMDB, and returns damage as a value. */
+/** `open` opens the file unless it would crash LMDB, and returns damage as a value. */
 export const guard = Effect.fnUntraced(function* (directory: string, generation: StateGeneration) {
   const { isForced } = yield* RebuildPolicy
   const local = Option.getOrThrow(yield* Effect.serviceOption(LocalStore))
   const path = pathOf(directory, generation)
-  const signal = yield* Effect.provideService(
-    CrashProbe.guard({ path, isForced }),
+  const logPath = LmdbEnvironment.pathOf({ directory, environment: "log" })
+  const verdict = yield* Effect.provideService(
+    CrashProbe.guard({ path, logPath, isForced }),
     LocalStore,
     local
   )
+  const { refusal } = verdict
+  const refused =
+    refusal &&
+    new DataDirectoryFailure({
+      directory,
+      operation: `open ${refusal.environment}`,
+      cause: refusal.cause
+    })
+  if (refused && refusal.environment === "log") return yield* refused
   const damaged = (reason: string) =>
     new DataDirectoryFailure({
       directory,
@@ -61,9 +73,8 @@ export const guard = Effect.fnUntraced(function* (directory: string, generation:
     )
     return yield* new DataDirectoryFailure({ directory, operation: "open state", cause })
   }
-  return <A, E>(opening: Effect.Effect<A, E>): Effect.Effect<Result.Result<A, Damage>, E> => {
-    if (signal !== undefined)
-      return Effect.succeed(Result.fail(damaged(`reading it ends in ${signal}`)))
+  const open = <A, E>(opening: Effect.Effect<A, E>): Effect.Effect<Result.Result<A, Damage>, E> => {
+    if (refused !== undefined) return Effect.succeed(Result.fail(refused))
     return Effect.catchCause(Effect.map(opening, Result.succeed), (cause) => {
       const error = Cause.squash(cause)
       // An empty `state` may be an unmounted volume. Another generation may be newer than the log.
@@ -73,7 +84,43 @@ export const guard = Effect.fnUntraced(function* (directory: string, generation:
       return Effect.succeed(Result.fail(isTyped ? error : damaged(String(error))))
     })
   }
+  return { open, walkRisk: verdict.walkRisk }
 })
+
+/** Remembers a running scan on disk, so that the next start knows whether the process died in one. */
+export function scansOf(
+  directory: string,
+  generation: () => StateGeneration,
+  riskAtStart: CrashProbe.Verdict["walkRisk"]
+): Pick<StateCondition["Service"], "scanning" | "walkRisk"> {
+  let risk = riskAtStart
+  return {
+    walkRisk: () => risk,
+    scanning: (scan) =>
+      Effect.suspend(() => {
+        const path = pathOf(directory, generation())
+        Underway.begin(path, "scan")
+        return Effect.onExit(scan, (exit) =>
+          Effect.sync(() => {
+            if (exit._tag === "Success") risk = undefined
+            if (risk === undefined) Underway.end(path, "scan")
+          })
+        )
+      })
+  }
+}
+
+/** Says on disk whether a generation is still being staged, for a recovery that has lost the log. */
+export const noteStaging = (
+  directory: string,
+  generation: StateGeneration,
+  step: "begin" | "end"
+): void => {
+  const path = pathOf(directory, generation)
+  if (step === "begin") Underway.begin(path, "staging")
+  else Underway.end(path, "staging")
+  Result.try(() => LmdbFile.syncDirectory(path))
+}
 
 /** Gives the file a second name, so that it stays in place until the log points to another generation. */
 export const setAside = (

@@ -15,6 +15,7 @@ import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import * as Ballast from "./Ballast.ts"
 import * as NodeIdentityFile from "./NodeIdentityFile.ts"
 import * as PeerKeysFile from "./PeerKeysFile.ts"
+import * as Underway from "./Underway.ts"
 
 const remainsMax = 256
 
@@ -28,7 +29,7 @@ const ownNames = [
   "log",
   "state"
 ]
-const environmentNames = ["data.mdb", "lock.mdb"]
+const environmentNames = ["data.mdb", "lock.mdb", ...Underway.keptNames]
 /**
  * The directory in which fsck puts recovered files. It exists if the data directory is on its own disk.
  * Recovered files may hold old data, so they count as leftovers.

@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { type Database, open, type RootDatabase } from "lmdb"
 import type { StateGeneration } from "../../domain/Ids.ts"
+import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { sayOnce } from "./LmdbFailure.ts"
@@ -175,19 +176,22 @@ function openFile<Name extends string>(
 ): LmdbEnvironment<Name> {
   LmdbFile.requireNotEmpty(path)
   const file = LmdbFile.dataFileOf(path)
-  LmdbHeader.check(file)
+  LmdbHeader.check(file, options.environment)
   OwnerOnly.makeFile(LmdbFile.lockFileOf(path))
   try {
     return openAt(path, options)
   } catch (cause) {
-    const isDamage = cause instanceof Error && "code" in cause && damageCodes.has(cause.code)
+    const isDamage =
+      cause instanceof Error &&
+      "code" in cause &&
+      (damageCodes.has(cause.code) || hasCorruptionCode(cause))
     throw isDamage ? LmdbFile.damaged(file, cause.message) : cause
   }
 }
 
 function openAt<Name extends string>(
   path: string,
-  options: Pick<Options<Name>, "environment" | "tables" | "mapSizeBytes">
+  options: Pick<Options<Name>, "tables" | "mapSizeBytes">
 ): LmdbEnvironment<Name> {
   const root = open<Uint8Array, Uint8Array>({
     path,
@@ -203,7 +207,7 @@ function openAt<Name extends string>(
   })
   sayOnce(root)
   try {
-    if (options.environment === "state") checkTableNames(path, root, options.tables)
+    checkTableNames(path, root, options.tables)
     const tables = Object.fromEntries(
       options.tables.map((name) => [
         name,

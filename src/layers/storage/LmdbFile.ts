@@ -18,9 +18,11 @@ import {
   statSync
 } from "node:fs"
 import { dirname, join } from "node:path"
+import { damageAdvice } from "../../domain/bytes/Errors.ts"
 import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import * as DataDisks from "./DataDisks.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
+import * as Underway from "./Underway.ts"
 
 /**
  * Creates an environment at `path` if none exists. The environment is built under a temporary name, and
@@ -94,6 +96,7 @@ export function succeed(successor: string, path: string): void {
 /** Removes the unfinished files that a crash left in an environment. */
 export function removeUnfinished(path: string): void {
   for (const name of readdirSync(path)) {
+    if (Underway.keptNames.includes(name)) continue
     if (name.endsWith(unfinishedSuffix)) rmSync(join(path, name), { recursive: true })
   }
 }
@@ -127,7 +130,7 @@ export function requireNotEmpty(path: string): void {
 
 /** Builds the error for a data file that cannot be used. */
 export const damaged = (file: string, reason: string): Error =>
-  new FileDamaged(`${file} is damaged (${reason}); restore the data directory from a backup`)
+  new FileDamaged(`${file} is damaged (${reason}); ${damageAdvice}`)
 
 /** Syncs a directory. LMDB flushes its own file, but not the directory entries that lead to the file. */
 export function syncDirectory(path: string): void {

@@ -1,52 +1,98 @@
 /**
- * Validates the page size in the header of an LMDB file before LMDB opens it.
+ * Validates the two headers of an LMDB file before LMDB opens it (SPEC §26).
  *
- * LMDB validates the header itself, except for the page size. A bad size makes LMDB divide by zero (SIGFPE)
- * or report that it is out of memory. This check never refuses a file that LMDB would open. Damaged records
- * are detected separately, by their checksums.
+ * LMDB validates only the first header, and not its page size. A bad size makes LMDB divide by zero (SIGFPE)
+ * or report that it is out of memory. Damaged records are detected separately, by their checksums.
  * Proof: `test/layers/storage/LmdbHeader.test.ts`.
  */
-import { closeSync, openSync, readSync } from "node:fs"
+import { closeSync, existsSync, fstatSync, openSync, readSync, writeSync } from "node:fs"
+import * as Limits from "../../domain/Limits.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 
 /** How many bytes to read from each of the first two pages: the page header, and LMDB's meta record. */
 const headerBytes = 160
+const magicAt = 24
+const magic = 0xbeefc0de
 const pageBytesAt = 48
+const lastPageAt = 144
 const transactionAt = 152
 
 const pageBytesMin = 256
 const pageBytesMax = 65536
 
-/** Throws if the file has an invalid page size. LMDB itself refuses a file with a truncated header. */
-export function check(path: string): void {
-  const descriptor = openSync(path, "r")
+/**
+ * Throws if the file has an invalid page size, or if a log may have lost its newest commit. A state may lose
+ * that commit, because the log repeats it. LMDB itself refuses a file with a truncated header.
+ */
+export function check(path: string, environment: "log" | "state"): void {
+  const problem = withFile(path, "r", (descriptor) => problemOf(descriptor, environment === "log"))
+  if (problem !== undefined) throw LmdbFile.damaged(path, problem)
+}
+
+/** Returns the headers that LMDB could use, the newest first. */
+export const soundOnesIn = (path: string): ReadonlyArray<Buffer> =>
+  (existsSync(path) ? [0, Limits.lmdbPageBytes] : [])
+    .flatMap((position) => withFile(path, "r", (file) => headerAt(file, position)) ?? [])
+    .filter(
+      (header) => hasMagic(header) && header.readUInt32LE(pageBytesAt) === Limits.lmdbPageBytes
+    )
+    .toSorted((a, b) => Number(idOf(b) - idOf(a)))
+
+/** True if the file ends before its last page. So can a sound file, because LMDB skips free pages. */
+export function isShort(path: string): boolean {
+  const [newest] = soundOnesIn(path)
+  if (newest === undefined) return false
+  const pageCount = Number(newest.readBigUInt64LE(lastPageAt)) + 1
+  return withFile(path, "r", (file) => fstatSync(file).size) < pageCount * Limits.lmdbPageBytes
+}
+
+/** Makes LMDB open the commit of this header. Use it only on a copy. */
+export const impose = (path: string, header: Buffer): void =>
+  withFile(path, "r+", (descriptor) => {
+    for (const at of [0, Limits.lmdbPageBytes]) writeSync(descriptor, header, 0, headerBytes, at)
+  })
+
+function withFile<A>(path: string, flags: string, use: (descriptor: number) => A): A {
+  const descriptor = openSync(path, flags)
   try {
-    const problem = problemOf(descriptor)
-    if (problem !== undefined) throw LmdbFile.damaged(path, problem)
+    return use(descriptor)
   } finally {
     closeSync(descriptor)
   }
 }
 
-function problemOf(descriptor: number): string | undefined {
+function problemOf(descriptor: number, isLog: boolean): string | undefined {
   const first = headerAt(descriptor, 0)
   if (first === undefined) return undefined
   const pageBytes = first.readUInt32LE(pageBytesAt)
   if (!isPageSize(pageBytes)) return `invalid page size ${pageBytes}`
   const second = headerAt(descriptor, pageBytes)
-  if (second === undefined || !isNewer(second, first)) return undefined
+  if (second === undefined) return undefined
+  if (isLog && !areConsecutive(idOf(first), idOf(second)))
+    return `its headers are of the commits ${idOf(first)} and ${idOf(second)}, so the latest write may be lost`
+  if (!isNewer(second, first)) return undefined
   const newerBytes = second.readUInt32LE(pageBytesAt)
   return newerBytes === pageBytes
     ? undefined
     : `conflicting page sizes ${pageBytes} and ${newerBytes}`
 }
 
+/**
+ * Both headers of a new file have the id 0. Commit N then writes header N mod 2, within one sector. An
+ * interrupted or failed commit therefore leaves either the id N or the id N − 2 there.
+ */
+const areConsecutive = (first: bigint, second: bigint): boolean =>
+  first % 2n === 0n && (second === first + 1n || second === first - 1n || first + second === 0n)
+
+const idOf = (header: Buffer): bigint => header.readBigUInt64LE(transactionAt)
+
+const hasMagic = (header: Buffer): boolean => header.readUInt32LE(magicAt) === magic
+
 const isPageSize = (bytes: number): boolean =>
   (bytes & (bytes - 1)) === 0 && bytes >= pageBytesMin && bytes <= pageBytesMax
 
 /** Returns whether the second meta record is newer than the first. LMDB uses the newer record. */
-const isNewer = (second: Buffer, first: Buffer): boolean =>
-  second.readBigUInt64LE(transactionAt) > first.readBigUInt64LE(transactionAt)
+const isNewer = (second: Buffer, first: Buffer): boolean => idOf(second) > idOf(first)
 
 /** Reads the header at `position`. Returns `undefined` if the file ends before the header does. */
 function headerAt(descriptor: number, position: number): Buffer | undefined {

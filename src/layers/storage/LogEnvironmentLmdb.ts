@@ -12,19 +12,27 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import { isDamageIn } from "../../domain/integrity/StateDamage.ts"
+import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import * as FileCreationRecord from "../../domain/state/FileCreationRecord.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import type { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import * as CrashProbe from "./CrashProbe.ts"
+import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import { causeOf, observeLater } from "./LmdbFailure.ts"
+import * as LmdbFile from "./LmdbFile.ts"
+import * as LmdbHeader from "./LmdbHeader.ts"
 import * as LogEnvironment from "./LogEnvironment.ts"
 import * as LogFileLmdb from "./LogFileLmdb.ts"
 import * as LogRowsLmdb from "./LogRowsLmdb.ts"
 import * as StateEnvironmentLmdb from "./StateEnvironmentLmdb.ts"
+import * as Underway from "./Underway.ts"
 
 export interface Options extends LogEnvironment.Opening {
   readonly groupId: GroupId
@@ -46,6 +54,7 @@ export const layer = (
   Layer.effectContext(
     Effect.gen(function* () {
       const { path } = yield* DataDirectory
+      const onCommit = yield* guardOpening(path)
       const opening = LogFileLmdb.open({
         directory: path,
         environment: "log",
@@ -54,14 +63,40 @@ export const layer = (
         mapSizeBytes: options.mapSizeBytes
       })
       const file = yield* Effect.acquireRelease(opening, ({ close }) => close)
-      const { groupId, over = (tables) => tables, shortage } = options
-      return yield* LogEnvironment.make(groupId, over(logTables(file, shortage)), options)
+      const { groupId, over = (tables) => tables } = options
+      return yield* LogEnvironment.make(groupId, over(logTables(file, options, onCommit)), options)
     })
   )
 
+/**
+ * Refuses a file that would crash the process before `CrashProbe.guard` can count the start. Returns a
+ * function to call after each commit. Only the probe convicts a file, so a sound one is never refused.
+ */
+const guardOpening = Effect.fnUntraced(function* (directory: string) {
+  const path = LmdbEnvironment.pathOf({ directory, environment: "log" })
+  const file = LmdbFile.dataFileOf(path)
+  let isOpening = true
+  const end = (): void => {
+    if (isOpening) Underway.end(path, "opening")
+    isOpening = false
+  }
+  yield* Effect.addFinalizer(() => Effect.sync(end))
+  // The opening itself reports a file that cannot be read.
+  const isShort = Result.getOrUndefined(Result.try(() => LmdbHeader.isShort(file)))
+  const finding =
+    isShort || Underway.has(path, "opening") ? yield* CrashProbe.walk(path) : undefined
+  if (CrashProbe.isDamage(finding)) {
+    const cause = LmdbFile.damaged(file, CrashProbe.describe(finding))
+    return yield* new DataDirectoryFailure({ directory, operation: "open log", cause })
+  }
+  Underway.begin(path, "opening")
+  return end
+})
+
 function logTables(
   file: LogFileLmdb.LogFile,
-  shortage: Options["shortage"] = () => undefined
+  { groupId, shortage = () => undefined }: Options,
+  onCommit: () => void
 ): LogEnvironment.LogTables {
   const tableOf = (name: LogEnvironment.RecordName) =>
     name === "local" ? file.tables.local : file.tables.meta
@@ -80,12 +115,31 @@ function logTables(
     observeLater(entries)
     const [results] = await Promise.all([Promise.all(writes), Promise.all(removals ?? [])])
     invariant(!results.includes(false), "LMDB has done every write of a commit")
+    onCommit()
+  }
+
+  const corrupted = (record: string) =>
+    new RecordCorrupted({ record, groupId, reason: "inconsistent" })
+  /** LMDB's own error would count as a bug, or as damage to the state. */
+  const reading = <A>(read: () => A): A => {
+    try {
+      return read()
+    } catch (error) {
+      throw isDamageIn(error) || error instanceof RangeError ? corrupted("pages/log") : error
+    }
+  }
+  const recordOf = (name: LogEnvironment.RecordName): Uint8Array | undefined => {
+    const record = tableOf(name).get(Buffer.from(name))
+    // A node that misses this record would take itself for a new one.
+    if (name === "local" && !record && LmdbEnvironment.rowCountOf(file.tables.local) > 0)
+      throw corrupted(name)
+    return record
   }
 
   return {
-    entry: (index) => LogRowsLmdb.read(file.tables, index),
-    extent: () => LogRowsLmdb.extentOf(file.tables),
-    record: (name) => tableOf(name).get(Buffer.from(name)),
+    entry: (index) => reading(() => LogRowsLmdb.read(file.tables, index)),
+    extent: () => reading(() => LogRowsLmdb.extentOf(file.tables)),
+    record: (name) => reading(() => recordOf(name)),
     commit: (changes) =>
       Effect.callback<void, unknown>((resume) => {
         const onError = (error: unknown) => {

@@ -11,7 +11,7 @@
  * Proof: `test/layers/storage/LogRowsLmdb.test.ts`, `test/contracts/RaftLogStore.ts`.
  */
 import type { LogIndex } from "../../domain/Ids.ts"
-import { invariant } from "../../domain/Invariant.ts"
+import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import type { LogChanges } from "./LogTables.ts"
 
@@ -56,7 +56,7 @@ function pieceKey(index: number, number: number): Buffer {
 const piecesFrom = (index: number): Buffer => indexInto(Buffer.alloc(indexBytes), index)
 
 function indexOf(key: Uint8Array): LogIndex {
-  invariant(key.length >= indexBytes, "the key of an entry begins with 8 bytes")
+  if (key.length < indexBytes) throw new FileDamaged("the key of an entry is too short")
   const bytes = Buffer.from(key)
   return (bytes.readUInt32BE(0) * 2 ** 32 + bytes.readUInt32BE(4)) as LogIndex
 }

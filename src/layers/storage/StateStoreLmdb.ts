@@ -102,7 +102,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
     : undefined
   const first = Effect.map(opening, withWriteBehind)
   let opened: Result.Result<Current, DamagedStateLmdb.Damage> = yield* Effect.acquireRelease(
-    guard?.(first) ?? Effect.map(first, Result.succeed),
+    guard?.open(first) ?? Effect.map(first, Result.succeed),
     () =>
       Result.isFailure(opened)
         ? Effect.void
@@ -126,6 +126,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const stage = Effect.gen(function* () {
     newest = (newest + 1) as StateGeneration
     const environment = yield* StateEnvironmentLmdb.openStaged(place, newest)
+    DamagedStateLmdb.noteStaging(directory, environment.generation, "begin")
     environment.file.unlock((keyId) => keys(keyId))
     const rows = new StagedRows({ environment, broken, space })
     const staging = stagingOf(environment, rows, staged)
@@ -143,6 +144,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       invariant(next?.rows.isComplete === true, "the state to install is complete and still staged")
       // `decide` is about to make this state current, so the finalizer must no longer delete the state.
       staged.delete(staging)
+      DamagedStateLmdb.noteStaging(directory, staging.generation, "end")
       yield* Effect.onError(decide, () => Scope.addFinalizer(storeScope, next.environment.close))
       const previous = opened
       opened = Result.succeed(withWriteBehind(next.environment))
@@ -180,6 +182,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
     failed: Deferred.await(broken)
   })
   return Context.add(Context.make(StateStore, store), StateCondition, {
+    ...DamagedStateLmdb.scansOf(directory, () => current().environment.generation, guard?.walkRisk),
     failure: Result.isFailure(opened) ? opened.failure : undefined,
     setAside: Effect.suspend(() =>
       DamagedStateLmdb.setAside(directory, current().environment.generation)

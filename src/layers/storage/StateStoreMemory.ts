@@ -66,6 +66,8 @@ const conditionOf = (
   disk: MemoryDisk,
   damage: RecordCorrupted | undefined
 ): StateCondition["Service"] => ({
+  walkRisk: () => undefined,
+  scanning: (scan) => scan,
   failure: disk.state.isLost
     ? new DataDirectoryFailure({
         directory: "(memory)",

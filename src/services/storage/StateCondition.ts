@@ -1,6 +1,7 @@
-/** The part of the state store that only a rebuild uses (SPEC §26). */
+/** The part of the state store that only a rebuild and a scan use (SPEC §26). */
 import * as Context from "effect/Context"
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 
@@ -11,5 +12,20 @@ export class StateCondition extends Context.Service<
     readonly failure: DataDirectoryFailure | RecordCorrupted | undefined
     /** Keeps the current state file as `state/damaged`, until `StateStore.removeOld` runs. */
     readonly setAside: Effect.Effect<void, DataDirectoryFailure>
+    /**
+     * Set on a sole member if a walk over the file kills the process (`proven`), or may have done so
+     * (`suspected`). The node then starts no walk by itself.
+     */
+    readonly walkRisk: () => "proven" | "suspected" | undefined
+    /** Runs a scan. A scan that ends clears `walkRisk`. */
+    readonly scanning: <A, E, R>(scan: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
   }
 >()("sealog/StateCondition") {}
+
+type Scans = Pick<StateCondition["Service"], "scanning" | "walkRisk">
+
+/** A program's own store has no `StateCondition`. */
+export const scanCondition: Effect.Effect<Scans> = Effect.map(
+  Effect.serviceOption(StateCondition),
+  Option.getOrElse((): Scans => ({ walkRisk: () => undefined, scanning: (scan) => scan }))
+)

@@ -171,11 +171,11 @@ const lmdbDecoder: Decoder = {
   run: (bytes) => {
     writeFileSync(headPath(), bytes)
     try {
-      LmdbHeader.check(headPath())
+      LmdbHeader.check(headPath(), "log")
       return { _tag: "Accepted", kind: "", spelling: undefined }
     } catch (cause) {
       // By contract, `check` reports damage by throwing this sentence.
-      const damage = /is damaged \((.*)\); restore/.exec(String(cause))?.[1]
+      const damage = /is damaged \((.*)\); /.exec(String(cause))?.[1]
       if (damage === undefined) throw cause
       return { _tag: "Refused", refusal: "damaged", reached: damage.slice(0, 20) }
     }

@@ -62,11 +62,11 @@ it.live("kv export fails with advice, and exports the rest with the flag", () =>
   })
 )
 
-it.live("recover ends with advice if the state file is cut", () =>
+it.live("recover ends with advice if both files are cut", () =>
   Effect.gen(function* () {
     const [directory, into] = [yield* temporaryDirectory, join(yield* temporaryDirectory, "new")]
     yield* Effect.provide(fill, nodeIn(directory, 11))
-    truncateSync(join(directory, "state/0/data.mdb"), 8192)
+    for (const folder of ["log", "state/0"]) truncateSync(join(directory, folder, "data.mdb"), 8192)
     const { stderr } = yield* run([
       "recover",
       "--data-dir",

@@ -74,11 +74,16 @@ describe("the crash probe", () => {
         const { file, path } = yield* setUp
         const sound = readFileSync(file)
         truncateSync(file, 3 * lmdbPageBytes)
-        const guard = CrashProbe.guard({ path, isForced: false })
+        const guard = Effect.map(
+          CrashProbe.guard({ path, logPath: join(path, "none"), isForced: false }),
+          ({ refusal, walkRisk }) => refusal?.environment ?? walkRisk
+        )
         const clean = Effect.scoped(guard)
         const unclean = Scope.provide(guard, yield* Scope.make())
         for (const run of [unclean, clean, unclean, unclean]) expect(yield* run).toBeUndefined()
-        for (const run of [clean, clean]) expect(yield* run).toBe("SIGBUS")
+        for (const run of [clean, unclean, unclean]) expect(yield* run).toBe("proven")
+        // A loop of crashes ends with one refusal, which locks nothing.
+        expect([yield* clean, yield* clean]).toEqual(["state", "proven"])
         writeFileSync(file, sound)
         expect(yield* clean).toBeUndefined()
       }).pipe(Effect.provide(LogEnvironmentMemory.layer({ groupId, disk: new MemoryDisk() })))

@@ -16,6 +16,8 @@ const second = 8192
 
 /** A file that LMDB has written. The second meta record is the newer. */
 let file: Buffer
+let newFile: Buffer
+const earlierFiles: Array<Buffer> = []
 beforeAll(async () => {
   mkdirSync(join(directory, "log"))
   const environment = open({
@@ -23,7 +25,12 @@ beforeAll(async () => {
     pageSize: second,
     overlappingSync: false
   })
-  while (!isSecondNewer()) await environment.put("key", "value")
+  newFile = readFileSync(dataFile)
+  const table = environment.openDB({ name: "a" })
+  for (let count = 0; count < 8 || !isSecondNewer(); count++) {
+    earlierFiles.push(readFileSync(dataFile))
+    await table.put("key", count)
+  }
   await environment.close()
   file = readFileSync(dataFile)
 })
@@ -65,9 +72,14 @@ const withBytes = (value: number, from: number, until: number) =>
   Buffer.from(file).fill(value, from, until)
 
 describe("a data file of LMDB", () => {
-  it("is opened as LMDB has written it, also if its older header is gone", () => {
-    const withoutOlder = withBytes(0, second + transactionAt, second + transactionAt + 8)
-    expect(opened(file, withoutOlder)).toEqual(["opened", "opened"])
+  it("is opened when it is new, after each commit, and before each commit's header", () => {
+    const files = [newFile, ...earlierFiles, file]
+    const interrupted = files
+      .slice(1)
+      .map((next, at) =>
+        Buffer.concat([files[at]!.subarray(0, 2 * second), next.subarray(2 * second)])
+      )
+    expect(new Set(opened(...files, ...interrupted))).toEqual(new Set(["opened"]))
   })
 
   it("is refused when its header is damaged, with what to do", () => {
@@ -76,6 +88,9 @@ describe("a data file of LMDB", () => {
     const damages: ReadonlyArray<readonly [Uint8Array, string]> = [
       [file.subarray(0, 100), none],
       [file.subarray(0, second), none],
+      [withBytes(0, second, second + 4096), "its headers are of the commits 8 and 0"],
+      [withBytes(0, transactionAt, transactionAt + 1), "its headers are of the commits 0 and 9"],
+      [withBytes(8, second + transactionAt, second + transactionAt + 1), "its headers"],
       [withBytes(0, 18, 20), none],
       [withBytes(9, 28, 29), "MDB_VERSION_MISMATCH"],
       [file.map(() => below(256)), "invalid page size"],
@@ -88,7 +103,7 @@ describe("a data file of LMDB", () => {
     expect(results).toHaveLength(damages.length)
     for (const [at, [, reason]] of damages.entries()) {
       expect(results[at]).toContain(`log/data.mdb is damaged (${reason}`)
-      expect(results[at]).toContain("; restore the data directory from a backup")
+      expect(results[at]).toMatch(/replace this node.*sealog recover/)
     }
   })
 })

@@ -1,0 +1,206 @@
+/**
+ * Copies the reachable rows of a damaged state file into a new file, whose pages are sound (SPEC §26). The
+ * rows keep their stored bytes, so this needs no key, and their readers still verify them.
+ *
+ * A table is walked from both ends, and then from keys inside each remaining gap. In a table of names, an
+ * empty row stands for each gap. That row fails its checksum, so a key in the gap does not look absent.
+ * Proof: `test/layers/operations/Rescue.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Limits from "../../domain/Limits.ts"
+import * as RowChecksum from "../../domain/names/RowChecksum.ts"
+import { prefixOf, type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
+import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import { ChildWalker, type Walk, type WalkedRow } from "./ChildWalker.ts"
+import * as LmdbEnvironment from "./LmdbEnvironment.ts"
+
+/** What a table lacks. */
+export interface Loss {
+  readonly table: StoredTable
+  /** The old file's count of rows less the new file's, or `undefined` if the old count is lost too. */
+  readonly rowCount: number | undefined
+  /** True if an empty row stands wherever rows are missing. */
+  readonly isLocated: boolean
+}
+
+/** Rows may be missing between these two keys. `undefined` is the table's edge. */
+interface Gap {
+  readonly after: string | undefined
+  readonly before: string | undefined
+}
+
+/** The search inside the gaps of one table starts at most this many walks. Each can cost a process. */
+const searchesMax = 4_096
+const searchedTables: ReadonlyArray<StoredTable> = ["kv", "names", "leases"]
+const sharesPerGap = 8n
+const doubtfulBytesMax = 64 * Limits.mebibyte
+
+type Target = Omit<LmdbEnvironment.Options<StoredTable>, "environment" | "tables">
+
+/** Copies the environment at `path` to `target`, which must not exist. */
+export const copy: (
+  path: string,
+  target: Target
+) => Effect.Effect<ReadonlyArray<Loss>, DataDirectoryFailure> = Effect.fnUntraced(function* (
+  path: string,
+  target: Target
+) {
+  const { directory } = target
+  const { tables } = yield* LmdbEnvironment.acquire({
+    ...target,
+    environment: "state",
+    tables: storedTables
+  })
+  const walker = yield* Effect.acquireRelease(
+    Effect.sync(() => new ChildWalker(path)),
+    (open) => Effect.promise(() => open.close())
+  )
+  const losses = yield* Effect.forEach(storedTables, (table) =>
+    Effect.tryPromise({
+      try: () => new TableCopy(walker, table, tables[table]).run(),
+      catch: (cause) => new DataDirectoryFailure({ directory, operation: "copy the rows", cause })
+    })
+  )
+  return losses.filter((loss) => loss !== undefined)
+}, Effect.scoped)
+
+class TableCopy {
+  private readonly walker: ChildWalker
+  private readonly table: StoredTable
+  private readonly target: LmdbEnvironment.TableDatabase
+  private readonly batch = new Map<string, Buffer>()
+  private batchBytes = 0
+  /** True once a row was out of order. Its true place is then unknown. */
+  private isDisordered = false
+  private hasMetDamage = false
+
+  constructor(walker: ChildWalker, table: StoredTable, target: LmdbEnvironment.TableDatabase) {
+    this.walker = walker
+    this.table = table
+    this.target = target
+  }
+
+  async run(): Promise<Loss | undefined> {
+    const { table, target } = this
+    const after = await this.walk({ reverse: false })
+    const expected = this.walker.rowCounts.get(table)
+    if (expected === undefined) return { table, rowCount: undefined, isLocated: false }
+    const missingCount = (): number => expected - LmdbEnvironment.rowCountOf(target)
+    if (missingCount() === 0 && !this.isDisordered) return undefined
+    const gaps = await this.search({
+      after,
+      before: await this.walk({ reverse: true, end: after })
+    })
+    if (missingCount() <= 0 && !this.isDisordered) return undefined
+    // A walk also reaches the table's end if a page has silently dropped rows.
+    const isLocated =
+      prefixOf(table) !== 0 &&
+      missingCount() < expected &&
+      !this.isDisordered &&
+      (this.hasMetDamage || gaps.every(({ before }) => before))
+    for (const gap of isLocated ? gaps : []) {
+      const key = `${gap.after ?? ""}00`
+      if (key !== gap.before) this.batch.set(key, Buffer.alloc(0))
+    }
+    this.flush()
+    return { table, rowCount: missingCount(), isLocated }
+  }
+
+  /** Copies the rows that lie between damaged pages. Returns the gaps that remain. */
+  private async search(first: Gap): Promise<ReadonlyArray<Gap>> {
+    const gaps = new Set([first])
+    let remaining = searchedTables.includes(this.table) ? searchesMax : 0
+    for (const gap of gaps) {
+      const { after, before } = gap
+      for (const start of keysInside(gap)) {
+        if (remaining-- <= 0) break
+        const highest = await this.walk({ reverse: false, start, end: before })
+        const lowest = await this.walk({ reverse: true, start: highest ?? start, end: after })
+        if (highest === undefined && lowest === undefined) continue
+        gaps.delete(gap)
+        gaps.add({ after, before: lowest ?? start }).add({ after: highest ?? start, before })
+        break
+      }
+    }
+    return [...gaps]
+  }
+
+  /**
+   * Copies the rows of one walk, and returns the farthest key. A row that no lookup finds is kept only if it
+   * lies in order between two rows that a lookup does find.
+   */
+  private async walk(walk: Omit<Walk, "table">): Promise<string | undefined> {
+    const precedes = (a: string, b: string): boolean => (walk.reverse ? a > b : a < b)
+    let doubtful: Array<WalkedRow> = []
+    let doubtfulBytes = 0
+    let previous: string | undefined
+    const settle = (next: string | undefined): void => {
+      for (const row of doubtful) {
+        const isBetween =
+          !(previous && precedes(row.key, previous)) && !(next && precedes(next, row.key))
+        if (isBetween && (next !== undefined || previous !== undefined)) this.add(row)
+      }
+      doubtful = []
+      doubtfulBytes = 0
+    }
+    const isBroken = await this.walker.walk({ ...walk, table: this.table }, (row) => {
+      if (!row.isConfirmed) {
+        this.isDisordered = true
+        doubtfulBytes += row.key.length + row.value.length
+        if (doubtfulBytes <= doubtfulBytesMax) doubtful.push(row)
+        return
+      }
+      this.isDisordered ||= previous !== undefined && !precedes(previous, row.key)
+      this.add(row)
+      settle(row.key)
+      previous = row.key
+    })
+    this.hasMetDamage ||= isBroken
+    settle(walk.end)
+    this.flush()
+    return previous && walk.start && precedes(previous, walk.start) ? undefined : previous
+  }
+
+  /** A damaged key can equal a sound one. The checksum decides between them, and then the lookup. */
+  private add({ isConfirmed, key: hex, value }: WalkedRow): void {
+    const key = Buffer.from(hex, "hex")
+    const other = this.isDisordered ? (this.batch.get(hex) ?? this.target.get(key)) : undefined
+    if (other !== undefined) {
+      const isSound = RowChecksum.hasSoundHead(this.table, { key, value })
+      const isOtherSound = RowChecksum.hasSoundHead(this.table, { key, value: other })
+      if (!(isSound === isOtherSound ? isConfirmed : isSound)) return
+    }
+    this.batch.set(hex, value)
+    this.batchBytes += hex.length + value.length
+    if (this.batchBytes >= Limits.stagedBatchBytes) this.flush()
+  }
+
+  private flush(): void {
+    const { batch, target } = this
+    if (batch.size === 0) return
+    target.transactionSync(() => {
+      for (const [key, value] of batch) target.put(Buffer.from(key, "hex"), value)
+    })
+    batch.clear()
+    this.batchBytes = 0
+  }
+}
+
+/** Returns evenly spaced keys, which suit random ids, and the borders of prefixes, which suit text. */
+function keysInside({ after = "", before = "ff".repeat(8) }: Gap): ReadonlyArray<string> {
+  let shared = 0
+  while (shared < after.length && before.startsWith(after.slice(0, shared + 2))) shared += 2
+  const numberOf = (key: string): bigint =>
+    BigInt(`0x${key.slice(shared, shared + 12).padEnd(12, "0")}`)
+  const [low, high] = [numberOf(after), numberOf(before)]
+  const keys: Array<string> = []
+  for (let share = 1n; share < sharesPerGap; share++) {
+    const number = low + ((high - low) * share) / sharesPerGap
+    keys.push(after.slice(0, shared) + number.toString(16).padStart(12, "0"))
+  }
+  for (let length = shared + 2; length <= shared + 16; length += 2) {
+    if (length < after.length) keys.push(`${after.slice(0, length)}ff`)
+    if (length < before.length) keys.push(before.slice(0, length))
+  }
+  return keys.filter((key) => after < key && key < before)
+}

@@ -1,0 +1,132 @@
+/** `recover --skip-damaged` saves the keys around damaged pages, and without a log (SPEC §26). */
+import * as fs from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { afterAll, describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
+import * as Node from "../../../src/layers/node/Node.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { zero } from "../../damage-rounds/FileDamage.ts"
+import { fileOf, keyCount, optionsOf, prepare } from "../../damage-rounds/SingleRounds.ts"
+import { copied } from "../../support/CopiedDirectory.ts"
+import * as Process from "../../support/ProcessSealog.ts"
+
+const folder = fs.mkdtempSync(join(tmpdir(), "sealog-rescue-"))
+afterAll(() => fs.rmSync(folder, { recursive: true }))
+
+const setUp = Effect.fnUntraced(function* (isEncrypted: boolean, isKilled = false) {
+  const directory = join(yield* Process.temporaryDirectory, "n1")
+  copied(yield* prepare(folder, { isEncrypted, isKilled }), directory)
+  return { directory, log: fileOf(directory, "log"), state: fileOf(directory, "state") }
+})
+
+const recover = (directory: string, flags = ["--skip-damaged"]) =>
+  Effect.map(
+    Process.sealog(
+      ...["recover", "--json", "--data-dir", directory, "--into", `${directory}-new`],
+      ...["--kek-file", join(folder, "kek"), ...flags]
+    ),
+    ({ code, stderr, stdout }) => ({ code, stderr, ...JSON.parse(stdout) })
+  )
+
+const whole = { code: 0, keyCount, lostCount: 0, lost: [], lostRecords: [] }
+
+describe.each([false, true])("encrypted: %s", (isEncrypted) => {
+  it.live("saves the keys between zeroed pages, and counts the rest", () =>
+    Effect.gen(function* () {
+      const { directory, state } = yield* setUp(isEncrypted)
+      zero(state, "leaf of kv", 0, 5, -2)
+      expect((yield* recover(directory, [])).message).toContain("pass --skip-damaged")
+      const result = yield* recover(directory)
+      expect(result.keyCount + result.lostCount).toBe(keyCount)
+      // A page holds at most 50 of these rows.
+      expect(result.lostCount).toBeLessThanOrEqual(3 * 50)
+      expect(result.lost).toHaveLength(isEncrypted ? result.lostCount : 3)
+    })
+  )
+
+  it.live("replays the log despite a lost page of the history, and changes no linked source", () =>
+    Effect.gen(function* () {
+      const { directory, log, state } = yield* setUp(isEncrypted, true)
+      zero(state, "leaf of history", 3)
+      for (const name of ["log", "state"]) {
+        fs.renameSync(join(directory, name), `${directory}-${name}`)
+        fs.symlinkSync(`${directory}-${name}`, join(directory, name))
+      }
+      const bytes = () => Buffer.concat([log, state].map((file) => fs.readFileSync(file)))
+      const before = bytes()
+      expect(yield* recover(directory)).toMatchObject(whole)
+      expect(bytes().equals(before)).toBe(true)
+    })
+  )
+})
+
+it.live.each([
+  "header",
+  "leaf of the list of tables",
+  "leaf of applied",
+  "leaf of sessions",
+  "leaf of writers"
+])("saves every key without the %s", (what) =>
+  Effect.gen(function* () {
+    const { directory, state } = yield* setUp(true)
+    zero(state, what, 0)
+    expect(yield* recover(directory)).toMatchObject(whole)
+  })
+)
+
+it.live("denies access to local users if the records of access are lost", () =>
+  Effect.gen(function* () {
+    const { directory, state } = yield* setUp(true)
+    zero(state, "leaf of members", 0)
+    expect(yield* recover(directory)).toMatchObject({ ...whole, lostRecords: ["members"] })
+    const { address } = yield* Process.serve(optionsOf(folder, `${directory}-new`))
+    expect((yield* Process.sealog("kv", "get", "k/1000", "--endpoint", address)).stderr).toContain(
+      "access"
+    )
+  })
+)
+
+const activeKeysIn = (directory: string) =>
+  StateStore.useSync(({ reader }) =>
+    Object.values(Result.getOrThrow(ReplicatedState.loadHead(reader, Node.groupId))!.sidecar.active)
+  ).pipe(Effect.provide(Node.storesOffline({ directory })))
+
+it.live("without the log, warns of the latest writes, and draws new data keys", () =>
+  Effect.gen(function* () {
+    const { directory, log } = yield* setUp(true)
+    const oldKeys = yield* activeKeysIn(directory)
+    fs.truncateSync(log, 3 * 8192)
+    const stderr = expect.stringContaining("the latest writes may be missing")
+    expect(yield* recover(directory)).toMatchObject({ ...whole, lostRecords: ["log"], stderr })
+    expect(new Set([...oldKeys, ...(yield* activeKeysIn(`${directory}-new`))]).size).toBe(4)
+  })
+)
+
+it.live("without the log, never takes a half-staged generation", () =>
+  Effect.gen(function* () {
+    const { directory } = yield* setUp(false)
+    const [both, onlyStaged] = [`${directory}-both`, `${directory}-staged`]
+    const current = yield* Effect.gen(function* () {
+      const { generation } = yield* (yield* StateStore).stage
+      for (const image of [both, onlyStaged]) copied(join(directory, "state"), join(image, "state"))
+      return generation - 1
+    }).pipe(Effect.scoped, Effect.provide(Node.storesOffline({ directory })))
+    fs.rmSync(join(onlyStaged, "state", `${current}`), { recursive: true })
+    expect(yield* recover(both)).toMatchObject(whole)
+    expect((yield* recover(onlyStaged)).message).toContain("no complete state")
+  })
+)
+
+it.live("without the state, replays a log that was never compacted", () =>
+  Effect.gen(function* () {
+    const directory = `${(yield* setUp(false)).directory}-young`
+    const node = yield* Process.serve(optionsOf(folder, directory))
+    yield* Process.succeed("kv", "put", "a", "1", "--endpoint", node.address)
+    yield* Process.stop(node, "SIGTERM")
+    fs.truncateSync(fileOf(directory, "state"), 8192)
+    expect(yield* recover(directory)).toMatchObject({ ...whole, keyCount: 1 })
+  })
+)
