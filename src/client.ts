@@ -241,16 +241,52 @@ export { Compacted, HistoryBytesOutOfRange, UpgradeUnfinished } from "./domain/w
 // The compiler needs these exports to write your `.d.ts` files when your code infers a type from a service.
 // It must be able to name the original declaration of that type. The usual exports, such as `KvSpan`, are
 // only aliases.
+
+export type { Answer as InferredKvAnswer } from "./domain/api/KvFrame.ts"
+export type {
+  Ended as InferredCutoverEnded,
+  Preceding as InferredCutoverPreceding
+} from "./domain/cutover/CutoverTimings.ts"
+export type { AccessRefused as InferredAccessRefused } from "./domain/grants/Errors.ts"
 export type { Span as InferredKvSpan } from "./domain/kv/Span.ts"
 export type {
   Compare as InferredKvCompare,
-  Operation as InferredKvOperation
+  Expiry as InferredKvExpiry,
+  Operation as InferredKvOperation,
+  Operator as InferredKvOperator
 } from "./domain/kv/Txn.ts"
+export type {
+  PromoteRefusal as InferredPromoteRefusal,
+  RemoveRefusal as InferredRemoveRefusal,
+  TransferRefusal as InferredTransferRefusal
+} from "./domain/members/Administration.ts"
+export type { NewcomerUnknown as InferredNewcomerUnknown } from "./domain/members/Errors.ts"
+export type { MemberResult as InferredCompactMemberResult } from "./layers/operations/Compact.ts"
+export type {
+  Event as InferredScrubEvent,
+  MemberResult as InferredScrubMemberResult,
+  Result as InferredScrubResult
+} from "./layers/operations/RollingScrub.ts"
+export type { Entry as InferredKvEntry } from "./layers/program/Kv.ts"
+export type {
+  CapabilityRefusal as InferredCapabilityRefusal,
+  ChangeFailure as InferredChangeFailure,
+  RemoveRequest as InferredRemoveRequest
+} from "./services/administration/ClusterAdmin.ts"
+export type { RewriteFailure as InferredRewriteFailure } from "./services/cleanup/Rewriter.ts"
+export type { Failure as InferredOperationFailure } from "./services/client/ClusterOperations.ts"
+export type { SlotFailure as InferredSlotFailure } from "./services/encryption/EncryptionAdmin.ts"
 export type { LockFailure as InferredLockFailure } from "./services/locks/Locks.ts"
 export type {
   KvReadFailure as InferredKvReadFailure,
-  KvWriteFailure as InferredKvWriteFailure
+  KvWriteFailure as InferredKvWriteFailure,
+  Together as InferredKvTogether
 } from "./services/requests/KvStore.ts"
+export type { LeaseFailure as InferredLeaseFailure } from "./services/requests/Leases.ts"
+export type {
+  KeepFailure as InferredHistoryKeepFailure,
+  Kept as InferredHistoryKept
+} from "./services/requests/Watch.ts"
 
 // ── The check for damage ─────────────────────────────────────────────────────────────────────────
 

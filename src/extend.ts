@@ -52,3 +52,22 @@ export * as SidecarState from "./domain/encryption/SidecarState.ts"
 /** The default `Sidecar`, which reads the encryption state from the node's applied state. */
 export * as SidecarLive from "./layers/engine/SidecarLive.ts"
 export { type AppliedEncryption, Sidecar } from "./services/engine/Sidecar.ts"
+
+// The compiler needs these names to write your `.d.ts` files when your code infers a type from a service.
+
+export type { KeyProof as InferredKeyProof } from "./domain/capability/CapabilityAnswer.ts"
+export type { AskedKey as InferredAskedKey } from "./domain/capability/Challenge.ts"
+export type { Subject as InferredProofSubject } from "./domain/capability/Proof.ts"
+export type { Barrier as InferredBarrier } from "./domain/cutover/Barrier.ts"
+export type { EnvelopeRefused as InferredEnvelopeRefused } from "./domain/encryption/Errors.ts"
+export type {
+  SidecarState as InferredSidecarState,
+  WrappedKey as InferredWrappedKey
+} from "./domain/encryption/SidecarState.ts"
+export type { Slotted as InferredSlottedDek } from "./domain/encryption/SlottedDek.ts"
+export type {
+  Row as InferredWriterRow,
+  Writer as InferredWriter,
+  WriterRegistry as InferredWriterRegistry
+} from "./domain/encryption/WriterRegistry.ts"
+export type { KeystoreSlots as InferredKeystoreSlots } from "./services/encryption/Keystore.ts"

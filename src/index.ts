@@ -431,18 +431,52 @@ export type { EngineFailure } from "./services/engine/EngineFailure.ts"
 // ── Names for the compiler ───────────────────────────────────────────────────────────────────────
 
 // The compiler needs these exports to write your `.d.ts` files when your code infers a type from a service.
-// Each `InferredX` exports the original declaration of a type. The public type `X` is only an alias of that
+// Each `InferredX` exports the original declaration of a type. A public type `X` is only an alias of that
 // declaration.
+
+export type { Answer as InferredKvAnswer } from "./domain/api/KvFrame.ts"
+export type {
+  Ended as InferredCutoverEnded,
+  Preceding as InferredCutoverPreceding
+} from "./domain/cutover/CutoverTimings.ts"
 export type { Span as InferredKvSpan } from "./domain/kv/Span.ts"
 export type {
   Compare as InferredKvCompare,
-  Operation as InferredKvOperation
+  Expiry as InferredKvExpiry,
+  Operation as InferredKvOperation,
+  Operator as InferredKvOperator
 } from "./domain/kv/Txn.ts"
+export type {
+  PromoteRefusal as InferredPromoteRefusal,
+  RemoveRefusal as InferredRemoveRefusal,
+  TransferRefusal as InferredTransferRefusal
+} from "./domain/members/Administration.ts"
+export type { Slot as InferredSnapshotSlot } from "./domain/snapshot/SnapshotFile.ts"
+export type { Origin as InferredSnapshotOrigin } from "./domain/snapshot/SnapshotProof.ts"
+export type { MemberResult as InferredCompactMemberResult } from "./layers/operations/Compact.ts"
+export type {
+  Event as InferredScrubEvent,
+  MemberResult as InferredScrubMemberResult,
+  Result as InferredScrubResult
+} from "./layers/operations/RollingScrub.ts"
+export type {
+  CapabilityRefusal as InferredCapabilityRefusal,
+  ChangeFailure as InferredChangeFailure,
+  RemoveRequest as InferredRemoveRequest
+} from "./services/administration/ClusterAdmin.ts"
+export type { RewriteFailure as InferredRewriteFailure } from "./services/cleanup/Rewriter.ts"
+export type { SlotFailure as InferredSlotFailure } from "./services/encryption/EncryptionAdmin.ts"
 export type { LockFailure as InferredLockFailure } from "./services/locks/Locks.ts"
 export type {
   KvReadFailure as InferredKvReadFailure,
-  KvWriteFailure as InferredKvWriteFailure
+  KvWriteFailure as InferredKvWriteFailure,
+  Together as InferredKvTogether
 } from "./services/requests/KvStore.ts"
+export type { LeaseFailure as InferredLeaseFailure } from "./services/requests/Leases.ts"
+export type {
+  KeepFailure as InferredHistoryKeepFailure,
+  Kept as InferredHistoryKept
+} from "./services/requests/Watch.ts"
 
 // ── The check for damage ─────────────────────────────────────────────────────────────────────────
 

@@ -32,3 +32,18 @@ export * as SharedNode from "./layers/node/SharedNode.ts"
 /** Moves the log of a `MovableNode`. */
 export { LogMove } from "./services/database-log/LogMove.ts"
 export { SharedLog } from "./services/database-log/SharedLog.ts"
+
+// The compiler needs these names to write your `.d.ts` files when your code infers a type from a service.
+
+export type {
+  Entry as InferredLogEntry,
+  EntryKind as InferredLogEntryKind
+} from "./domain/raft/Entry.ts"
+export type { Position as InferredLogPosition } from "./domain/raft/Position.ts"
+export type { StartFailure as InferredStartFailure } from "./layers/node/SharedNode.ts"
+export type {
+  Head as InferredLogHead,
+  Lead as InferredLogLead,
+  Page as InferredLogPage,
+  Snapshot as InferredLogSnapshot
+} from "./services/database-log/SharedLog.ts"

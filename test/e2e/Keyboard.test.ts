@@ -6,10 +6,8 @@ import * as Process from "../support/ProcessSealog.ts"
 import { servedNode } from "../support/ServedNode.ts"
 
 beforeEach((context) => {
-  context.skip(
-    spawnSync("bash", ["-c", "python3 -V"]).status !== 0,
-    "bash or python3 is not installed"
-  )
+  const { status } = spawnSync("bash", ["-c", "python3 -V"])
+  context.skip(status !== 0, "bash or python3 is not installed")
 })
 
 /** Runs its arguments in a terminal, and prints their output. Types Ctrl-C at a line that asks for it. */

@@ -16,6 +16,7 @@ import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as Manual from "../support/Manual.ts"
 import * as Consumer from "./Consumer.ts"
 import * as GitInstall from "./GitInstall.ts"
+import * as Results from "./Results.ts"
 import * as Tarball from "./Tarball.ts"
 
 const { root, run, tsc } = Consumer
@@ -314,6 +315,13 @@ describe("the package in use", () => {
     "type-checks where it is used, its declarations included: $moduleResolution",
     async ({ module }) => {
       expect(await tsc(consumer, `tsconfig.${module}.json`)).toEqual(Consumer.clean)
+    }
+  )
+
+  it.each(Object.keys(Results.projects))(
+    "lets a program export every result: %s",
+    async (project) => {
+      expect(await tsc(consumer, Results.write(consumer, project))).toEqual(Consumer.clean)
     }
   )
 

@@ -43,6 +43,7 @@ import { proposeFailures } from "./ProposeFailures.ts"
 
 /** One write. `content` is the encoded write that goes into the log. `command` is the decoded form. */
 export interface Write extends Request.Request {
+  /** The write to apply. */
   readonly command: Command.Put | Command.Delete | Txn.Txn
 }
 

@@ -17,6 +17,7 @@ import type { Load } from "../shares/Quotas.ts"
 import type { SealogApi } from "./SealogApi.ts"
 
 type Rpcs = RpcGroup.Rpcs<typeof SealogApi>
+/** The name of an operation. */
 export type Tag = Rpcs["_tag"]
 export type RpcOf<T extends Tag> = Extract<Rpcs, { readonly _tag: T }>
 export type PayloadOf<T extends Tag> = Rpc.Payload<RpcOf<T>>

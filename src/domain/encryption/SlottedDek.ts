@@ -31,6 +31,7 @@ import * as WrappedDek from "./WrappedDek.ts"
 
 /** The part of a wrapped data key that is readable without a KEK. */
 export interface Slotted {
+  /** The data key, wrapped once for each KEK. */
   readonly slots: ReadonlyArray<KeySlot.KeySlot>
   /**
    * True if the data key was once wrapped for a KEK that has since been removed. Anyone with that KEK and an

@@ -11,7 +11,9 @@ import * as Limits from "../Limits.ts"
 
 /** A node's name and the id of its data directory. A wiped node is a new writer, even under its old name. */
 export interface WriterIdentity {
+  /** The name of the writer's node. */
   readonly nodeName: NodeName
+  /** Distinguishes the data directories that have had this name. */
   readonly incarnation: Incarnation
 }
 

@@ -20,17 +20,21 @@ import * as WriterIdentity from "./WriterIdentity.ts"
 
 /** A writer with its allocated id. */
 export interface Writer extends WriterIdentity.WriterIdentity {
+  /** The id that the registry assigned to the writer. */
   readonly writerId: WriterId
 }
 
 /** Identifies a {@link Row} by its raft data key and its writer. */
 export interface RowKey {
+  /** The data key that the writer uses. */
   readonly keyId: KeyId
+  /** The writer that uses the data key. */
   readonly writerId: WriterId
 }
 
 /** The epochs that one writer has registered under one raft data key. */
 export interface Row extends RowKey {
+  /** The first registered epoch. */
   readonly firstEpoch: LocalEpoch
   /** The highest registered epoch. */
   readonly lastEpoch: LocalEpoch

@@ -42,6 +42,7 @@ export interface Request {
 
 /** The kinds of plaintext that a member's files can still hold after a scrub. */
 export const plaintextKinds = ["values", "names", "nodeKey"] as const
+/** A kind of plaintext that a member can still hold. */
 export type PlaintextKind = (typeof plaintextKinds)[number]
 
 type Unanswered = Pick<ScrubHeldUp["nodes"][number], "detail"> & {

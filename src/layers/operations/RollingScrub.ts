@@ -54,8 +54,11 @@ export type MemberResult = {
   readonly removedDamaged?: boolean
 }
 
+/** The outcome of a scrub of all members. */
 export type Result = {
+  /** The log index above which every entry is encrypted. */
   readonly cutoverIndex: LogIndex
+  /** The outcome at each member. */
   readonly members: ReadonlyArray<MemberResult>
 }
 

@@ -32,6 +32,7 @@ export type Waiting = {
 /** A wait has ended, and the member is copying its state. */
 export type Resumed = { readonly _tag: "ScrubResumed"; readonly nodeName: NodeName }
 
+/** Reports that a scrub has begun to wait, or continues. */
 export type Event = Waiting | Resumed
 
 /** Describes a wait to the operator. */

@@ -43,7 +43,7 @@ export interface Schemas<Request, Result, Query, Answer, Refusal extends Tagged>
 }
 
 /** A refusal needs a `_tag`, which distinguishes it from a result. */
-interface Tagged {
+type Tagged = {
   readonly _tag: string
 }
 
