@@ -12,10 +12,10 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Cluster from "../scripts/processes/Cluster.ts"
+import * as PlainClient from "../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as Endpoint from "../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../src/layers/client/SealogClient.ts"
 import { KvStore } from "../src/services/requests/KvStore.ts"
 import { summaryOf } from "../test/support/Summary.ts"
@@ -70,7 +70,7 @@ const run = Effect.fnUntraced(function* (rounds: number) {
   const directory = yield* TemporaryDirectory.make("client-bench")
   const cluster = yield* Cluster.start({ directory: join(directory, "data"), names: ["n1"] })
   const endpoint = cluster.endpointOf(yield* cluster.leader)
-  const lone = yield* RpcClientSocket.connect(endpoint)
+  const lone = yield* PlainClient.connect(endpoint)
   const client = SealogClient.layer({ endpoints: [Endpoint.format(endpoint)] })
   const store = Context.get(yield* Layer.build(client), KvStore)
   for (const callers of [1, 64, 256]) {

@@ -11,9 +11,9 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Cluster from "../scripts/processes/Cluster.ts"
 import * as NodeProcess from "../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
-import * as RpcClientSocket from "../src/layers/client/RpcClientSocket.ts"
 import { summaryOf } from "../test/support/Summary.ts"
 
 class Unmeasured extends Data.TaggedError("Unmeasured")<{ readonly message: string }> {}
@@ -31,7 +31,7 @@ const startSealed = Effect.fnUntraced(function* (hasPins: boolean) {
   const { code, stderr } = yield* NodeProcess.run("kek", "generate", "--out", kekFile)
   if (code !== 0) return yield* new Unmeasured({ message: stderr.trim() })
   const cluster = yield* Cluster.start({ directory, names, kekFile })
-  const client = yield* RpcClientSocket.connect(cluster.endpointOf(yield* cluster.leader))
+  const client = yield* PlainClient.connect(cluster.endpointOf(yield* cluster.leader))
   yield* client.enableStorageEnvelope
   yield* client.enableRaftEnvelope
   if (hasPins) yield* client.finishUpgrade
@@ -39,7 +39,7 @@ const startSealed = Effect.fnUntraced(function* (hasPins: boolean) {
 })
 
 /** Runs one round, and returns the puts per second. */
-const round = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
+const round = Effect.fnUntraced(function* (client: PlainClient.Client) {
   const value = Buffer.alloc(valueBytes, 0x5a)
   const startedAt = performance.now()
   let puts = 0
@@ -53,7 +53,7 @@ const round = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
 
 const run = Effect.fnUntraced(function* (rounds: number) {
   const [withoutTls, withTls] = [yield* startSealed(false), yield* startSealed(true)]
-  const results: ReadonlyArray<[RpcClientSocket.Client, Array<number>]> = [
+  const results: ReadonlyArray<[PlainClient.Client, Array<number>]> = [
     [withoutTls, []],
     [withTls, []]
   ]

@@ -10,10 +10,10 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../src/layers/client/RpcClientSocket.ts"
 import { summaryOf } from "../test/support/Summary.ts"
 import * as Cluster from "./processes/Cluster.ts"
 import { electionMillis, inTimeouts } from "./processes/ElectionTimeouts.ts"
+import * as PlainClient from "./processes/PlainClient.ts"
 import * as TemporaryDirectory from "./processes/TemporaryDirectory.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
@@ -24,7 +24,7 @@ const medianMax = 2
 const names = ["n1", "n2", "n3"]
 
 /** Retries a write until this node accepts it, and returns the time at which it did. */
-const putUntilAccepted = (client: RpcClientSocket.Client, key: string) =>
+const putUntilAccepted = (client: PlainClient.Client, key: string) =>
   Effect.gen(function* () {
     for (;;) {
       const answer = yield* Effect.result(client.put(key, key))
@@ -41,7 +41,7 @@ const round = Effect.fnUntraced(function* (
   const leader = yield* cluster.leader
   const survivors = [...cluster.nodes].filter(([name]) => name !== leader)
   const clients = yield* Effect.forEach(survivors, ([, { endpoint }]) =>
-    RpcClientSocket.connect(endpoint)
+    PlainClient.connect(endpoint)
   )
   const killedAt = performance.now()
   yield* cluster.kill(leader)
@@ -58,7 +58,7 @@ const countLost = Effect.fnUntraced(function* (
   keys: ReadonlyArray<string>
 ) {
   const leader = cluster.nodes.get(yield* cluster.leader)!
-  const client = yield* RpcClientSocket.connect(leader.endpoint)
+  const client = yield* PlainClient.connect(leader.endpoint)
   const values = yield* Effect.forEach(keys, (key) => client.get(key))
   return values.filter((value) => value === undefined).length
 }, Effect.scoped)

@@ -15,11 +15,11 @@ import * as Effect from "effect/Effect"
 import * as Endpoint from "../src/domain/Endpoint.ts"
 import { NodeName } from "../src/domain/Ids.ts"
 import * as Limits from "../src/domain/Limits.ts"
-import * as RpcClientSocket from "../src/layers/client/RpcClientSocket.ts"
 import * as NodeConfigLive from "../src/layers/node/NodeConfigLive.ts"
 import * as Cluster from "./processes/Cluster.ts"
 import { keptPorts } from "./processes/KeptPort.ts"
 import * as NodeProcess from "./processes/NodeProcess.ts"
+import * as PlainClient from "./processes/PlainClient.ts"
 import * as TemporaryDirectory from "./processes/TemporaryDirectory.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
@@ -40,8 +40,8 @@ const anonymousMebibytes = (pid: number): number => {
 
 /** Writes to the leader until the learner has `lastKey`. Returns the slowest write, in milliseconds. */
 const writeUntilInstalled = Effect.fnUntraced(function* (
-  leader: RpcClientSocket.Client,
-  learner: RpcClientSocket.Client,
+  leader: PlainClient.Client,
+  learner: PlainClient.Client,
   lastKey: string
 ) {
   let slowestMillis = 0
@@ -55,10 +55,7 @@ const writeUntilInstalled = Effect.fnUntraced(function* (
   }
 })
 
-const countWrongValues = Effect.fnUntraced(function* (
-  client: RpcClientSocket.Client,
-  count: number
-) {
+const countWrongValues = Effect.fnUntraced(function* (client: PlainClient.Client, count: number) {
   let wrongCount = 0
   for (let at = 0; at < count; at++) {
     const entry = yield* client.get(keyOf(at))
@@ -75,7 +72,7 @@ const run = Effect.fnUntraced(function* (mebibytes: number) {
   })
   const [port, ownPort] = (yield* keptPorts(2)) as [number, number]
   const leaderNode = yield* NodeProcess.serve(nodeOf("n1", ["--peer-listen", `127.0.0.1:${port}`]))
-  const leader = yield* RpcClientSocket.connect(leaderNode.endpoint)
+  const leader = yield* PlainClient.connect(leaderNode.endpoint)
   const count = Math.ceil((mebibytes * Limits.mebibyte) / valueBytes)
   const numbers = Array.from({ length: count }, (_, at) => at)
   const put = (at: number) => leader.put(keyOf(at), valueOf(at))
@@ -93,7 +90,7 @@ const run = Effect.fnUntraced(function* (mebibytes: number) {
   )
   const startedAt = performance.now()
   const { listen } = JSON.parse(yield* learnerNode.firstLine) as { readonly listen: string }
-  const learner = yield* RpcClientSocket.connect(Endpoint.parse(listen)!)
+  const learner = yield* PlainClient.connect(Endpoint.parse(listen)!)
   const slowestMillis = yield* writeUntilInstalled(leader, learner, keyOf(count - 1))
   const seconds = (performance.now() - startedAt) / 1000
   const memory = [leaderNode, learnerNode].map(({ pid }) => anonymousMebibytes(pid))

@@ -5,9 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 
@@ -34,7 +34,7 @@ export const start = Effect.fnUntraced(function* (stage: Stage, program?: string
   const leaderName = yield* cluster.leader
   const leader = cluster.endpointOf(leaderName)
   // The admin client gets all endpoints, so that it survives an election.
-  const admin = yield* RpcClientSocket.connect(names.map(cluster.endpointOf))
+  const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
   if (stage !== "plaintext") yield* admin.enableStorageEnvelope
   if (stage === "log sealed" || stage === "members over TLS") yield* admin.enableRaftEnvelope
   if (stage === "members over TLS" || stage === "plaintext") yield* admin.finishUpgrade
@@ -43,7 +43,7 @@ export const start = Effect.fnUntraced(function* (stage: Stage, program?: string
     admin,
     leaderName,
     /** A client that sends to the leader and never retries. */
-    leaderClient: yield* RpcClientSocket.connect(leader),
+    leaderClient: yield* PlainClient.connect(leader),
     /** The store of a default client that is also connected to the leader. */
     store: yield* storeAt(leader)
   }

@@ -7,10 +7,10 @@ import { performance } from "node:perf_hooks"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Cluster from "../processes/Cluster.ts"
 import { hangMillis } from "../processes/HangGuard.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
+import * as PlainClient from "../processes/PlainClient.ts"
 import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
 import * as Report from "./Report.ts"
 import * as Scenes from "./Scenes.ts"
@@ -51,7 +51,7 @@ const openStage = Effect.fnUntraced(function* (say: Say, { cluster: options, isA
     { concurrency: "unbounded" }
   )
   const cluster = yield* Cluster.start({ directory, names, kekFile, ...options })
-  const operator = yield* RpcClientSocket.connect(names.map(cluster.endpointOf))
+  const operator = yield* PlainClient.connect(names.map(cluster.endpointOf))
   const leader = yield* cluster.leader
   yield* say(`${names.join(", ")} are one cluster, ${leader} leads; ${clientCount} clients begin`)
   const ledger = new Writers.Ledger()

@@ -12,10 +12,10 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import { NodeName } from "../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Cluster from "../processes/Cluster.ts"
 import * as DiskScan from "../processes/DiskScan.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
+import * as PlainClient from "../processes/PlainClient.ts"
 import { randomWord } from "../processes/Scanner.ts"
 import type * as Writers from "./Writers.ts"
 
@@ -28,7 +28,7 @@ export interface Stage {
   readonly cluster: Effect.Success<ReturnType<typeof Cluster.start>>
   readonly ledger: Writers.Ledger
   /** A client that sends to any node that answers. */
-  readonly operator: RpcClientSocket.Client
+  readonly operator: PlainClient.Client
   readonly say: (text: string) => Effect.Effect<void>
   readonly kekFile: string
   readonly wrongKekFile: string
@@ -59,7 +59,7 @@ export const otherThan = ({ cluster }: Stage, ...names: ReadonlyArray<string>) =
 
 /** Asks one node for its own encryption status. */
 export const encryptionAt = ({ cluster }: Stage, nodeName: string) =>
-  RpcClientSocket.connect(cluster.endpointOf(nodeName)).pipe(
+  PlainClient.connect(cluster.endpointOf(nodeName)).pipe(
     Effect.flatMap(({ encryptionStatus }) => encryptionStatus),
     Effect.scoped
   )
@@ -138,7 +138,7 @@ export const cutOver = Effect.fnUntraced(function* (stage: Stage) {
   const { cluster, ledger, say } = stage
   const leader = yield* cluster.leader
   const follower = otherThan(stage, leader)[0]!
-  const operator = yield* RpcClientSocket.connect(cluster.endpointOf(follower))
+  const operator = yield* PlainClient.connect(cluster.endpointOf(follower))
   const askedAt = performance.now()
   const result = yield* retryTemporary(stage, operator.enableRaftEnvelope)
   const interval = { askedAt, answeredAt: performance.now() }
@@ -206,7 +206,7 @@ export const invitedFlags = Effect.fnUntraced(function* (
   nodeName: string,
   by: string
 ) {
-  const { inviteMember } = yield* RpcClientSocket.connect(cluster.endpointOf(by))
+  const { inviteMember } = yield* PlainClient.connect(cluster.endpointOf(by))
   const { join } = yield* inviteMember
   return ["--join", join, "--peer-listen", cluster.peerOf(nodeName)]
 }, Effect.scoped)

@@ -13,10 +13,10 @@ import * as Option from "effect/Option"
 import { open } from "lmdb"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
 import type * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
@@ -66,7 +66,7 @@ const makeStage = Effect.fnUntraced(function* ({ isPlanted, seed }: Options) {
   const cluster = yield* Cluster.start({ directory, names, kekFile, launch })
   yield* cluster.leader
   const members = yield* Effect.forEach(names, (name) =>
-    Effect.map(RpcClientSocket.connect(cluster.endpointOf(name)), (client) => {
+    Effect.map(PlainClient.connect(cluster.endpointOf(name)), (client) => {
       const lives: Array<NodeProcess.Running> = [cluster.nodes.get(name)!]
       return { name: name as NodeName, client, lives, logFrom: 0 }
     })
@@ -91,7 +91,7 @@ const makeStage = Effect.fnUntraced(function* ({ isPlanted, seed }: Options) {
 type Stage = Effect.Success<ReturnType<typeof makeStage>>
 type Member = Stage["members"][number]
 
-const cleanCheckAt = (client: RpcClientSocket.Client) =>
+const cleanCheckAt = (client: PlainClient.Client) =>
   Effect.flatMap(client.call("ClusterCheck"), ({ isClean }) =>
     isClean ? Effect.succeed(true) : Effect.as(Effect.sleep(500), undefined)
   )

@@ -3,9 +3,9 @@
  * write once. So it knows the exact answer to every call, including the revisions.
  */
 import * as Effect from "effect/Effect"
+import type { Client } from "../../scripts/processes/PlainClient.ts"
 import type { Revision } from "../../src/domain/Ids.ts"
 import type { StoredValue } from "../../src/domain/machine/ValueStore.ts"
-import type { Client } from "../../src/layers/client/RpcClientSocket.ts"
 import type { KvStore } from "../../src/services/requests/KvStore.ts"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 

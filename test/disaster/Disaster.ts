@@ -13,9 +13,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 
 export class DisasterWon extends Data.TaggedError("DisasterWon")<{ readonly message: string }> {}
@@ -47,7 +47,7 @@ const command = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
 })
 
 /** Writes the same counter to two keys in turn, so at any moment they differ by at most one. */
-const makePairWriter = (client: RpcClientSocket.Client) => {
+const makePairWriter = (client: PlainClient.Client) => {
   const written = { count: 0, slowestMillis: 0 }
   const timedPut = Effect.fnUntraced(function* (key: string, count: number) {
     const startedAt = performance.now()
@@ -65,7 +65,7 @@ const makePairWriter = (client: RpcClientSocket.Client) => {
 
 /** Reads everything back, and returns the number of values compared. */
 const readBack = Effect.fnUntraced(function* (
-  client: RpcClientSocket.Client,
+  client: PlainClient.Client,
   count: number,
   pairsMin: number
 ) {
@@ -105,7 +105,7 @@ export const run = Effect.fnUntraced(function* (
   const cluster = yield* Cluster.start({
     ...{ directory, names, kekFile, flags: ["--bootstrap-secret", secret] }
   })
-  const connect = (name: string) => RpcClientSocket.connect(cluster.endpointOf(name))
+  const connect = (name: string) => PlainClient.connect(cluster.endpointOf(name))
   const count = Math.ceil((mebibytes * Limits.mebibyte) / valueBytes)
   const client = yield* connect("n1")
   yield* client.enableStorageEnvelope
@@ -171,7 +171,7 @@ export const run = Effect.fnUntraced(function* (
   // The recovered node keeps the name of the surviving member.
   const survivorOptions = { directory: cluster.directoryOf("n1"), nodeName: "n3", kekFile }
   const recovered = yield* NodeProcess.serve({ ...survivorOptions, ...alone("n1") })
-  const recoveredClient = yield* RpcClientSocket.connect(recovered.endpoint)
+  const recoveredClient = yield* PlainClient.connect(recovered.endpoint)
   compared += yield* readBack(recoveredClient, count, pairsMin)
   if ((yield* recoveredClient.get("after")) === undefined) {
     return yield* new DisasterWon({ message: "a write after the restore is lost" })

@@ -10,9 +10,9 @@ import { join } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 
 export class KeyDisasterWon extends Data.TaggedError("KeyDisasterWon")<{
@@ -37,7 +37,7 @@ export const run = Effect.fnUntraced(function* (say: (text: string) => Effect.Ef
   const cluster = yield* Cluster.start({ directory, names, flags: ["--kek-file", kekFile] })
   const endpoints = names.map(cluster.endpointOf)
   const at = ["--endpoint", endpoints.map(Endpoint.format).join(",")]
-  const connect = RpcClientSocket.connect(endpoints)
+  const connect = PlainClient.connect(endpoints)
   const client = yield* connect
   yield* client.enableStorageEnvelope
   yield* client.enableRaftEnvelope

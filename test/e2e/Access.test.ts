@@ -7,8 +7,8 @@ import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 
@@ -77,7 +77,7 @@ describe("clients with access files", () => {
       })
 
       const clientsOfApp = yield* Effect.forEach(file.endpoints, (endpoint) =>
-        RpcClientSocket.connect(endpoint, { credentials: file })
+        PlainClient.connect(endpoint, { credentials: file })
       )
       for (const client of clientsOfApp) yield* client.put("orders/2", "pen")
       yield* done("access", "remove", "app", ...asOps, "--endpoint", two.listen)

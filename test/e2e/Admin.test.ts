@@ -1,8 +1,8 @@
 /** Runs `sealog status` and `sealog encryption …` through all phases, then dumps the stopped node's files. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
@@ -56,7 +56,7 @@ const lines = ({
 const throughAllPhases = Effect.fnUntraced(function* (endpoint: Endpoint.Endpoint) {
   const at = ["--endpoint", Endpoint.format(endpoint), "--json"]
   const encryption = (command: string) => sealog("encryption", command, ...at)
-  const client = yield* RpcClientSocket.connect(endpoint)
+  const client = yield* PlainClient.connect(endpoint)
   yield* client.put("k", "plain value")
   const [status, tooEarly] = yield* Effect.all(
     [sealog("status", ...at), encryption("enable-raft-envelope")],
@@ -154,12 +154,12 @@ describe("sealog status, encryption, log dump and sidecar dump", () => {
       const { directory } = options
       const { state } = StoppedDirectory.environments(directory)
       const first = yield* Process.serve(options)
-      const before = yield* RpcClientSocket.connect(first.endpoint)
+      const before = yield* PlainClient.connect(first.endpoint)
       yield* before.enableStorageEnvelope
       yield* stop(first, "SIGTERM")
       yield* StoppedDirectory.replace(`${state}-old`, state)
       const second = yield* Process.serve(options)
-      const after = yield* RpcClientSocket.connect(second.endpoint)
+      const after = yield* PlainClient.connect(second.endpoint)
       const { cutoverIndex } = yield* after.enableRaftEnvelope
       yield* after.put("k", "sealed value")
       yield* stop(second, "SIGTERM")

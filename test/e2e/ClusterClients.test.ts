@@ -1,7 +1,7 @@
 /** SPEC §9: a client of a real cluster may send any request to any member. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -11,12 +11,10 @@ describe("clients of a cluster", () => {
       const { kekFile } = yield* Process.fresh
       const { endpoints, names, ...cluster } = yield* ProcessCluster.start({ kekFile })
       const leader = yield* cluster.leader
-      const clients = yield* Effect.forEach(endpoints, (endpoint) =>
-        RpcClientSocket.connect(endpoint)
-      )
+      const clients = yield* Effect.forEach(endpoints, (endpoint) => PlainClient.connect(endpoint))
       const [follower, third] = clients.filter((_, at) => names[at] !== leader) as [
-        RpcClientSocket.Client,
-        RpcClientSocket.Client
+        PlainClient.Client,
+        PlainClient.Client
       ]
       for (const [at, client] of clients.entries()) {
         assert.deepStrictEqual(yield* client.put("k", `${at}`), { revision: (at + 1) as never })

@@ -5,8 +5,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -20,7 +20,7 @@ const killedInMidCutover = Effect.gen(function* () {
   const options = yield* Process.fresh
   const node = yield* serve({ ...options, launch })
   const at = ["--endpoint", Endpoint.format(node.endpoint), "--json"]
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   yield* client.put("k", "before")
   json(yield* sealog("encryption", "enable-storage-envelope", ...at))
   const operator = yield* start(["encryption", "enable-raft-envelope", ...at])
@@ -72,7 +72,7 @@ describe("a client that is killed in the middle of a cutover", () => {
         const { node, options } = yield* killedInMidCutover
         yield* stop(node, "SIGKILL")
         const again = yield* serve(options)
-        const client = yield* RpcClientSocket.connect(again.endpoint)
+        const client = yield* PlainClient.connect(again.endpoint)
         const entry = yield* client.get("k")
         assert.strictEqual(Buffer.from(entry!.value).toString(), "before")
         assert.include(yield* client.encryptionStatus, { phase: 1, isBarrierClosed: false })

@@ -4,9 +4,9 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -19,7 +19,7 @@ describe("a frozen node", () => {
         const leader = yield* cluster.leader
         const [follower, third] = names.filter((name) => name !== leader) as [NodeName, NodeName]
         const inTurn = [follower, leader, third].map((name) => cluster.placeOf(name).listen)
-        const client = yield* RpcClientSocket.connect(inTurn.map((at) => Endpoint.parse(at)!))
+        const client = yield* PlainClient.connect(inTurn.map((at) => Endpoint.parse(at)!))
         yield* client.put("before", "1")
         assert.strictEqual(client.endpoint(), inTurn[0])
 

@@ -21,8 +21,8 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { serveArguments } from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as Mount from "../support/Mount.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -64,7 +64,7 @@ const shrink = Effect.fnUntraced(function* ({ path, remount }: Mount.Mounted) {
   }
 })
 
-type Client = Effect.Success<ReturnType<typeof RpcClientSocket.connect>>
+type Client = Effect.Success<ReturnType<typeof PlainClient.connect>>
 
 /** Each writer puts its own keys, one at a time, until it is refused or disconnected. */
 class Writers {
@@ -131,7 +131,7 @@ describe("sealog serve on a disk that fills up", () => {
         if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
         const { options, path } = disk
         const node = yield* serve(options)
-        const client = yield* RpcClientSocket.connect(node.endpoint)
+        const client = yield* PlainClient.connect(node.endpoint)
         const writers = new Writers({ valueBytes: 5000 })
 
         const running = yield* writers.run(client, { count: 16, atLeast: 200 })
@@ -183,7 +183,7 @@ describe("sealog serve on a disk that fills up", () => {
 
         unfill(path)
         const again = yield* serve(options)
-        const reader = yield* RpcClientSocket.connect(again.endpoint)
+        const reader = yield* PlainClient.connect(again.endpoint)
         yield* writers.readBack(reader)
         assert.strictEqual((yield* stop(again, "SIGTERM")).code, 0)
       })
@@ -195,7 +195,7 @@ describe("sealog serve on a disk that fills up", () => {
       if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
       const { options, path } = disk
       const node = yield* serve(options)
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       for (const valueBytes of [64 * Limits.kibibyte, 100]) {
         const writers = new Writers({ valueBytes })
         const running = yield* writers.run(client, { count: 64 })
@@ -206,7 +206,7 @@ describe("sealog serve on a disk that fills up", () => {
       }
       assert.strictEqual((yield* stop(node, "SIGKILL")).signal, "SIGKILL")
       const again = yield* serve(options)
-      const reader = yield* RpcClientSocket.connect(again.endpoint)
+      const reader = yield* PlainClient.connect(again.endpoint)
       assert.strictEqual((yield* Effect.flip(reader.put("k", Buffer.alloc(1))))._tag, "SpaceLow")
       assert.strictEqual((yield* stop(again, "SIGTERM")).code, 0)
     })
@@ -220,7 +220,7 @@ describe("sealog serve on a disk that fills up", () => {
       const ballast = join(options.directory, "BALLAST")
       const ballastBytes = 64 * Limits.mebibyte
       const node = yield* serve({ ...options, ballastBytes })
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("k", "v")
       const isWhole = () => existsSync(ballast) && statSync(ballast).size === ballastBytes
       while (!isWhole()) yield* nextTurn
@@ -231,7 +231,7 @@ describe("sealog serve on a disk that fills up", () => {
       assertRefused(refused, /data directory \S+ cannot be used .*full/)
       rmSync(ballast)
       const again = yield* serve(options)
-      const reader = yield* RpcClientSocket.connect(again.endpoint)
+      const reader = yield* PlainClient.connect(again.endpoint)
       assert.strictEqual(Buffer.from((yield* reader.get("k"))!.value).toString(), "v")
       assert.strictEqual((yield* Effect.flip(reader.put("k", "w")))._tag, "SpaceLow")
       unfill(path)
@@ -248,7 +248,7 @@ describe("sealog serve on a disk that fills up", () => {
       const writers = new Writers({ valueBytes: 64 * Limits.kibibyte })
       for (let round = 0; round < 2; round++) {
         const node = yield* serve(options)
-        const client = yield* RpcClientSocket.connect(node.endpoint)
+        const client = yield* PlainClient.connect(node.endpoint)
         const atLeast = writers.acknowledged.size + 100
         const running = yield* writers.run(client, { count: 64, atLeast })
         yield* running.enough
@@ -270,7 +270,7 @@ describe("sealog serve on a disk that fills up", () => {
         assert.isUndefined(yield* disk.remount("size=512m"))
       }
       const node = yield* serve(options)
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("k", "room again")
       yield* writers.readBack(client)
       assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
@@ -288,9 +288,7 @@ describe("a cluster whose leader's disk fills up", () => {
         if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
       }
       const nodes = yield* ProcessCluster.bootstrap(places)
-      const clients = yield* Effect.forEach(nodes, ({ endpoint }) =>
-        RpcClientSocket.connect(endpoint)
-      )
+      const clients = yield* Effect.forEach(nodes, ({ endpoint }) => PlainClient.connect(endpoint))
       yield* clients[0]!.put("before", "there is room")
       const statuses = yield* Effect.forEach(clients, (client) => client.status)
       const leader = statuses.findIndex(({ role }) => role === "Leader")

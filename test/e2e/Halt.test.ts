@@ -9,13 +9,13 @@ import { assert, layer } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as RaftEnvelope from "../../src/domain/encryption/RaftEnvelope.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
 import type { ProposalId, Term } from "../../src/domain/Ids.ts"
 import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
@@ -37,7 +37,7 @@ class Crashed extends Context.Service<
       const options = yield* Process.fresh
       const { state } = environments(options.directory)
       const first = yield* serve(options)
-      const before = yield* RpcClientSocket.connect(first.endpoint)
+      const before = yield* PlainClient.connect(first.endpoint)
       yield* before.enableStorageEnvelope
       yield* before.enableRaftEnvelope
       // The change of the node's key ends with an entry, which must not come after the two puts.
@@ -46,7 +46,7 @@ class Crashed extends Context.Service<
       yield* replace(`${state}-old`, state)
 
       const second = yield* serve(options)
-      const after = yield* RpcClientSocket.connect(second.endpoint)
+      const after = yield* PlainClient.connect(second.endpoint)
       yield* after.put("k", "sealed value")
       yield* after.put("l", "another")
       yield* stop(second, "SIGTERM")
@@ -180,7 +180,7 @@ const assertHalts = Effect.fnUntraced(function* (
 /** Asserts that the node replays the entry at which it had halted, and continues. */
 const assertContinues = Effect.fnUntraced(function* (options: Node, at: Pick<Entry, "index">) {
   const node = yield* serve(options)
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   const read = (key: string) =>
     Effect.map(client.get(key), (entry) => Buffer.from(entry!.value).toString())
   assert.strictEqual(yield* read("k"), "sealed value")

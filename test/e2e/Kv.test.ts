@@ -1,7 +1,7 @@
 /** Runs `sealog kv …` against a real node, and checks the errors for a bad command line or a missing node. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const { assertRefused, json, sealog } = Process
@@ -34,7 +34,7 @@ describe("sealog kv", () => {
       assert.deepStrictEqual(json(stale), expectedEntry)
       assert.strictEqual(text.stdout, "Zürich\n")
 
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("binary", Uint8Array.of(0xff, 0x00))
       const [binary, missing, missingText] = yield* Effect.all(
         [

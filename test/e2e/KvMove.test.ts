@@ -3,10 +3,10 @@ import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import { importKeys, runProcedure } from "../../src/client.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as KvExport from "../../src/layers/operations/KvExport.ts"
 import { clientAt } from "../layers/operations/Program.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -75,7 +75,7 @@ it.live(
 it.live("an export shows one revision, and gives way to a scrub", () =>
   Effect.gen(function* () {
     const { at, endpoint } = yield* filled()
-    const client = yield* RpcClientSocket.connect(endpoint)
+    const client = yield* PlainClient.connect(endpoint)
     yield* succeed("encryption", "enable", "--yes", ...at)
     const changesDuring = (pause: Effect.Effect<unknown, Error>) =>
       KvExport.toWriter(client, "", (text) =>
@@ -114,7 +114,7 @@ it.live(
         const { code, stderr } = yield* sealog("kv", "import", old.out, ...target)
         expect([code, stderr]).toEqual([0, expect.stringMatching(/level cannot raise it/)])
       }
-      yield* (yield* RpcClientSocket.connect(endpoint)).openSession("ab".repeat(16) as never)
+      yield* (yield* PlainClient.connect(endpoint)).openSession("ab".repeat(16) as never)
       yield* succeed("snapshot", "save", "--out", out, ...at)
       const directory = `${out}.restored`
       yield* released(

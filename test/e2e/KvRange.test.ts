@@ -3,7 +3,7 @@ import { writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as SharedNode from "../support/SharedNode.ts"
 
@@ -20,7 +20,7 @@ describe("sealog kv range", () => {
       const directory = yield* Process.temporaryDirectory
       const node = yield* Process.serve({ directory, nodeName: "a" })
       const at = ["--endpoint", node.address]
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       for (const key of ["a", "b1", "b2", "b3"]) yield* client.put(key, `of ${key}`)
       yield* client.put("tab\there", Uint8Array.of(0xff))
 
@@ -81,7 +81,7 @@ describe("sealog kv txn", () => {
     Effect.gen(function* () {
       const directory = yield* Process.temporaryDirectory
       const { address, endpoint, prefix } = yield* sharedNode
-      const client = yield* RpcClientSocket.connect(endpoint)
+      const client = yield* PlainClient.connect(endpoint)
       const revision = (yield* client.put(`${prefix}earlier`, "")).revision + 1
       const txn = ["kv", "txn", "--endpoint", address]
       const create = `{

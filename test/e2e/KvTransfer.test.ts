@@ -3,15 +3,15 @@ import { readFile, stat, writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Span from "../../src/domain/kv/Span.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 
 const { assertRefused, json, sealog, sealogReading } = Process
 
 /** Every key with its value, in order. */
-const contents = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
+const contents = Effect.fnUntraced(function* (client: PlainClient.Client) {
   const found: Array<readonly [string, string]> = []
   let continuation: Uint8Array | undefined
   do {
@@ -29,7 +29,7 @@ const contents = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
 })
 
 /** Keys and values of all lengths and bytes, among them the largest. */
-const fill = Effect.fnUntraced(function* (client: RpcClientSocket.Client, count: number) {
+const fill = Effect.fnUntraced(function* (client: PlainClient.Client, count: number) {
   const { below } = seededNumbers(5)
   const bytes = (length: number) => Uint8Array.from({ length }, () => below(256))
   const puts = Array.from({ length: count }, () => ({
@@ -50,7 +50,7 @@ describe("sealog kv export and import", () => {
       const { directory, kekFile, nodeName } = yield* Process.fresh
       const sealed = yield* Process.serve({ directory, kekFile, nodeName })
       const from = ["--endpoint", sealed.address]
-      const source = yield* RpcClientSocket.connect(sealed.endpoint)
+      const source = yield* PlainClient.connect(sealed.endpoint)
       yield* fill(source, 1_500)
       json(yield* sealog("encryption", "enable-storage-envelope", ...from, "--json"))
       yield* fill(source, 700)
@@ -73,7 +73,7 @@ describe("sealog kv export and import", () => {
         nodeName: "b"
       })
       const to = ["--endpoint", plain.address, "--json"]
-      const target = yield* RpcClientSocket.connect(plain.endpoint)
+      const target = yield* PlainClient.connect(plain.endpoint)
       const imported = json(yield* sealog("kv", "import", ...to, "--in", out))
       assert.deepInclude(imported, { count })
       assert.deepStrictEqual(yield* contents(target), expected)
@@ -97,7 +97,7 @@ describe("sealog kv export and import", () => {
       const directory = yield* Process.temporaryDirectory
       const node = yield* Process.serve({ directory: join(directory, "data"), nodeName: "a" })
       const at = ["--endpoint", node.address]
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       for (let at = 0; at < 300; at++) yield* client.put(`k${at}`, "old")
       const file = join(directory, "export.jsonl")
       json(yield* sealog("kv", "export", ...at, "--out", file, "--json"))
@@ -140,7 +140,7 @@ describe("sealog kv export and import", () => {
       yield* Effect.promise(() => writeFile(file, `\u{feff}${lines.join("\r\n")}`, "utf16le"))
       const imported = json(yield* sealog(...own, "--in", file, "--json"))
       assert.deepStrictEqual(imported, { count: 3, revision: 1 })
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       const expected: Array<readonly [string, string]> = [
         ["61", "31"],
         ["63697479", Buffer.from("Zürich").toString("hex")],

@@ -7,9 +7,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { answered } from "../../scripts/processes/Asking.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Link from "../nemesis/Link.ts"
 import * as Proxy from "../nemesis/Proxy.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -42,16 +42,15 @@ const collectingPromptly = {
   }
 }
 
-const connect = ({ listen }: ProcessCluster.Place) =>
-  RpcClientSocket.connect(Endpoint.parse(listen)!)
+const connect = ({ listen }: ProcessCluster.Place) => PlainClient.connect(Endpoint.parse(listen)!)
 
 describe("a node that is asked for much at once", () => {
   it.live("answers one client 600 values of 1 MiB, in bounded memory", () =>
     Effect.gen(function* () {
       const node = yield* Process.serve({ ...(yield* Process.fresh), launch: collectingPromptly })
       const proxy = yield* Proxy.open({ target: node.endpoint, random: () => 0 })
-      const client = yield* RpcClientSocket.connect(proxy.address)
-      const other = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(proxy.address)
+      const other = yield* PlainClient.connect(node.endpoint)
       yield* client.put("large", new Uint8Array(Limits.valueBytesMax))
       proxy.set(Link.joined({ toClient: Link.hold }))
       const start = Effect.forkChild({ startImmediately: true })

@@ -2,7 +2,7 @@
 import { readFile } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Canary from "../support/Canary.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -18,7 +18,7 @@ const canaryValue = "canary value nobody may read"
 const life = Effect.fnUntraced(function* (...flags: ReadonlyArray<string>) {
   const options = yield* Process.fresh
   const node = yield* serve({ ...options, flags })
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   const everyday = Effect.gen(function* () {
     yield* client.put(canaryKey, canaryValue)
     yield* client.get(canaryKey)

@@ -6,10 +6,10 @@ import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import { version } from "../../src/domain/Version.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -58,7 +58,7 @@ describe("sealog member, leader and status", () => {
       Process.assertRefused(last, /no member is called n9; the members are n1, n2, n3/)
 
       const joining = yield* cluster.join(newcomer)
-      const client = yield* RpcClientSocket.connect(cluster.endpoints)
+      const client = yield* PlainClient.connect(cluster.endpoints)
       const nodeName = newcomer.nodeName as NodeName
       const peers = Endpoint.parse(newcomer.peer)!
       const learner = yield* answered(client.addMember({ nodeName, address: peers, learner: true }))
@@ -91,7 +91,7 @@ describe("sealog member, leader and status", () => {
       const { names, ...cluster } = yield* ProcessCluster.start()
       const leader = yield* cluster.leader
       const [follower, third] = names.filter((name) => name !== leader) as [NodeName, NodeName]
-      const client = yield* RpcClientSocket.connect(
+      const client = yield* PlainClient.connect(
         names
           .filter((name) => name !== third)
           .map((name) => cluster.endpoints[names.indexOf(name)]!)
@@ -128,7 +128,7 @@ describe("sealog member, leader and status", () => {
       const added = yield* answered(client.addMember(newcomer))
       assert.deepStrictEqual(added, { id: 4 as never, role: "voter", wasAlready: false })
       yield* back.firstLine
-      const node = yield* RpcClientSocket.connect(cluster.endpoints[names.indexOf(third)]!)
+      const node = yield* PlainClient.connect(cluster.endpoints[names.indexOf(third)]!)
       const entry = yield* node.get("k")
       assert.strictEqual(Buffer.from(entry!.value).toString(), "v")
     })

@@ -4,7 +4,7 @@ import { get } from "node:https"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as PrometheusText from "../support/PrometheusText.ts"
 
@@ -43,7 +43,7 @@ describe("sealog serve --metrics-listen", () => {
       }
       assert.strictEqual(PrometheusText.valueOf(first, "sealog_boot_count"), 1)
 
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("k", "1")
       yield* client.enableStorageEnvelope
       const { cutoverIndex } = yield* client.enableRaftEnvelope

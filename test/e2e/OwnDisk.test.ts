@@ -4,8 +4,8 @@ import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { serveArguments } from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import type { MemberId } from "../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Mount from "../support/Mount.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -22,17 +22,17 @@ const newDisk = Effect.fnUntraced(function* (path: string) {
 /** Starts the node, runs `use`, and stops the node cleanly. */
 const during = <A, E>(
   options: Parameters<typeof Process.serve>[0],
-  use: (client: Effect.Success<ReturnType<typeof RpcClientSocket.connect>>) => Effect.Effect<A, E>
+  use: (client: Effect.Success<ReturnType<typeof PlainClient.connect>>) => Effect.Effect<A, E>
 ) =>
   Effect.gen(function* () {
     const node = yield* Process.serve(options)
-    const answer = yield* use(yield* RpcClientSocket.connect(node.endpoint))
+    const answer = yield* use(yield* PlainClient.connect(node.endpoint))
     assert.strictEqual((yield* Process.stop(node, "SIGTERM")).code, 0)
     return answer
   }).pipe(Effect.scoped)
 
 /** Scrubs the node. Each file must be rewritten on its own disk, because a rename cannot cross disks. */
-const scrubbed = (client: RpcClientSocket.Client) =>
+const scrubbed = (client: PlainClient.Client) =>
   Effect.gen(function* () {
     yield* client.enableStorageEnvelope
     yield* client.enableRaftEnvelope

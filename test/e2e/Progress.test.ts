@@ -8,8 +8,8 @@ import * as Effect from "effect/Effect"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
 import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -100,7 +100,7 @@ it.live("a copy says how much there is at most or about, and how long that takes
     context.skip(isMissing, missing)
     const { directory, nodeName } = yield* Process.fresh
     const node = yield* Process.serve({ directory, nodeName })
-    const client = yield* RpcClientSocket.connect(node.endpoint)
+    const client = yield* PlainClient.connect(node.endpoint)
     const keys = Array.from({ length: 2_500 }, (_, at) => `key ${at}`)
     const put = (key: string) => client.put(key, "x".repeat(400))
     yield* Effect.forEach(keys, put, { concurrency: 256, discard: true })

@@ -3,7 +3,7 @@ import { cp, rename, writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone", () =>
@@ -14,7 +14,7 @@ it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone",
       Process.serve({ directory: from, nodeName: "n1", kekFile: kek })
     const node = yield* serve(directory, kekFile)
     const at = ["--endpoint", node.address]
-    const client = yield* RpcClientSocket.connect(node.endpoint)
+    const client = yield* PlainClient.connect(node.endpoint)
     yield* client.enableStorageEnvelope
     yield* client.put("k", "kept")
     const sealog = (...given: ReadonlyArray<string>) =>
@@ -96,9 +96,7 @@ it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone",
     const restore = ["restore", again, "--data-dir", restored, "--name", "n1"]
     yield* sealog("snapshot", ...restore, ...onPaper, ...fingerprint)
     const found = yield* serve(restored, paper)
-    const kept = yield* Effect.flatMap(RpcClientSocket.connect(found.endpoint), ({ get }) =>
-      get("k")
-    )
+    const kept = yield* Effect.flatMap(PlainClient.connect(found.endpoint), ({ get }) => get("k"))
     assert.strictEqual(`${kept && Buffer.from(kept.value)}`, "kept")
   })
 )

@@ -3,8 +3,8 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as PrometheusText from "../support/PrometheusText.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
@@ -15,7 +15,7 @@ const { json, sealog, serve, stop } = Process
 const renouncedNode = Effect.gen(function* () {
   const options = { ...(yield* Process.fresh), flags: ["--metrics-listen", "127.0.0.1:0"] }
   const first = yield* serve(options)
-  const before = yield* RpcClientSocket.connect(first.endpoint)
+  const before = yield* PlainClient.connect(first.endpoint)
   yield* before.enableStorageEnvelope
   yield* before.enableRaftEnvelope
   const status = yield* sealog("status", "--endpoint", first.address)
@@ -27,7 +27,7 @@ const renouncedNode = Effect.gen(function* () {
   )
   assert.strictEqual(rewritten, 1)
   const node = yield* serve(options)
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   const renounced = yield* client.status
   return { node, client, renounced, metrics: JSON.parse(node.readyLine).metrics as string }
 })

@@ -2,7 +2,7 @@
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
@@ -17,7 +17,7 @@ describe("sealog serve after a crash", () => {
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const first = yield* serve(options)
-      const before = yield* RpcClientSocket.connect(first.endpoint)
+      const before = yield* PlainClient.connect(first.endpoint)
       yield* before.enableStorageEnvelope
       for (let at = 0; at < putCount; at++) yield* before.put(`k${at}`, value)
       yield* before.enableRaftEnvelope
@@ -27,7 +27,7 @@ describe("sealog serve after a crash", () => {
       yield* Effect.promise(() => rm(state, { recursive: true }))
 
       const second = yield* serve(options)
-      const after = yield* RpcClientSocket.connect(second.endpoint)
+      const after = yield* PlainClient.connect(second.endpoint)
       const { phase, revision, role } = yield* after.status
       assert.deepEqual([phase, revision, role], [2, putCount, "Leader"])
       const entry = yield* after.get(`k${putCount - 1}`, { stale: true })

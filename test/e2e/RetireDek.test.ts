@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -97,7 +97,7 @@ it.live(
       )
 
       const file = AccessFile.parse(readFileSync(before))!
-      const client = yield* RpcClientSocket.connect(file.endpoints, { credentials: file })
+      const client = yield* PlainClient.connect(file.endpoints, { credentials: file })
       yield* client.put("k", "v")
       const renewed = yield* Process.sealog("access", "renew-key", "--json", ...operator)
       const { fingerprint } = Process.json(renewed) as { readonly fingerprint: string }

@@ -6,9 +6,9 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog, stop } from "../support/ProcessSealog.ts"
@@ -47,7 +47,7 @@ it.live.each(others)("among members of %s", ([, program], context) =>
     const transfer = sealog("leader", "transfer", "n4", "--endpoint", two.listen)
     yield* answered(Effect.map(transfer, ({ code }) => code === 0 || undefined))
     // Write an entry that only n4 has, so that no other member can lead from here on.
-    const client = yield* RpcClientSocket.connect(Endpoint.parse(four.listen)!)
+    const client = yield* PlainClient.connect(Endpoint.parse(four.listen)!)
     const { lastIndex } = yield* client.status
     for (const node of nodes.slice(0, 2)) yield* stop(node, "SIGKILL")
     yield* Effect.forkScoped(Effect.ignore(client.put("k", "of n4")))

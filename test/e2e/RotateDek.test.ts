@@ -4,8 +4,8 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import type { KeyStatus as Key } from "../../src/domain/api/AdminApi.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 type KeyStatus = typeof Key.Type
@@ -35,7 +35,7 @@ describe("sealog encryption rotate-dek", () => {
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const node = yield* Process.serve(options)
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       for (const purpose of purposes) {
         const refused = yield* rotateDek(node.address, purpose)
         Process.assertRefused(refused, /run `sealog encryption enable-storage-envelope` first/)
@@ -70,7 +70,7 @@ describe("sealog encryption rotate-dek", () => {
       yield* Process.stop(node, "SIGKILL")
 
       const restarted = yield* Process.serve(options)
-      const reader = yield* RpcClientSocket.connect(restarted.endpoint)
+      const reader = yield* PlainClient.connect(restarted.endpoint)
       yield* reader.put("after the restart", "value of after the restart")
       for (const key of [...written, "after the restart"]) {
         assert.strictEqual(text((yield* reader.get(key))?.value), `value of ${key}`)

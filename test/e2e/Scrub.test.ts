@@ -6,10 +6,10 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -32,12 +32,12 @@ const revisionOf = <E, R>(write: Effect.Effect<{ readonly revision: number }, E,
   Effect.map(write, ({ revision }) => revision)
 
 /** Some keys whose values were in clear, and are sealed by now. */
-const writeInClear = (client: RpcClientSocket.Client) =>
+const writeInClear = (client: PlainClient.Client) =>
   Effect.forEach(
     Array.from({ length: 50 }, (_, at) => `key-${at}`),
     (key) => revisionOf(client.put(key, `${canary}, as ${key}, `.repeat(100)))
   )
-const sealAgain = (client: RpcClientSocket.Client) =>
+const sealAgain = (client: PlainClient.Client) =>
   Effect.forEach(
     Array.from({ length: 50 }, (_, at) => `key-${at}`),
     (key) => revisionOf(client.put(key, `sealed, as ${key}`))
@@ -54,7 +54,7 @@ describe("sealog encryption scrub", () => {
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const node = yield* Process.serve(options)
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       const writers = yield* SessionWriters.start([node.endpoint, node.endpoint])
       yield* writeInClear(client)
       const tooEarly = yield* scrub(node.endpoint)
@@ -76,7 +76,7 @@ describe("sealog encryption scrub", () => {
       yield* writers.more(5, "all of them")
       yield* Process.stop(node, "SIGKILL")
       const restarted = yield* Process.serve(options)
-      const reader = yield* RpcClientSocket.connect(restarted.endpoint)
+      const reader = yield* PlainClient.connect(restarted.endpoint)
       const found = yield* reader.get("key-7")
       assert.strictEqual(Buffer.from(found!.value).toString(), "sealed, as key-7")
       const clean = yield* scrub(restarted.endpoint)
@@ -89,14 +89,14 @@ describe("sealog encryption scrub", () => {
     Effect.gen(function* () {
       const options = yield* Process.fresh
       let node = yield* Process.serve(options)
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       yield* writeInClear(client)
       yield* client.enableStorageEnvelope
       yield* client.enableRaftEnvelope
       yield* sealAgain(client)
       // The kill comes after so many further writes, which its client is answered until then.
       for (const count of [0, 3, 10, 30, 60]) {
-        const writer = yield* RpcClientSocket.connect(node.endpoint)
+        const writer = yield* PlainClient.connect(node.endpoint)
         const command = yield* NodeProcess.start([
           ...["encryption", "scrub", "--again"],
           ...["--endpoint", node.address]
@@ -107,7 +107,7 @@ describe("sealog encryption scrub", () => {
         // It would ask again for a minute, at an address that is gone.
         yield* Process.stop(command, "SIGKILL")
         node = yield* Process.serve(options)
-        const reader = yield* RpcClientSocket.connect(node.endpoint)
+        const reader = yield* PlainClient.connect(node.endpoint)
         const found = yield* reader.get("key-7")
         assert.strictEqual(Buffer.from(found!.value).toString(), "sealed, as key-7")
         const last = yield* reader.get("last")
@@ -158,7 +158,7 @@ describe("sealog encryption scrub", () => {
         yield* writers.more(5, `SIGKILL of ${name}`)
         yield* cluster.restart(name)
       }
-      yield* writers.wroteOnce(yield* RpcClientSocket.connect(endpoints), own)
+      yield* writers.wroteOnce(yield* PlainClient.connect(endpoints), own)
     })
   )
 
@@ -175,7 +175,7 @@ describe("sealog encryption scrub", () => {
         kekFile
       })
       yield* cluster.leader
-      const client = yield* RpcClientSocket.connect(endpoints)
+      const client = yield* PlainClient.connect(endpoints)
       yield* client.enableStorageEnvelope
       yield* client.enableRaftEnvelope
       const old = yield* scrub(endpoints[0]!)

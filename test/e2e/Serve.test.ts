@@ -2,7 +2,7 @@
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const { assertRefused, sealogProcess, serve, stop } = Process
@@ -14,7 +14,7 @@ describe("sealog serve", () => {
       const node = yield* serve(options)
       assert.deepStrictEqual(JSON.parse(node.readyLine), { ready: true, listen: node.address })
       assert.isAbove(node.endpoint.port, 0)
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("kept", "over a stop")
       const ended = yield* stop(node, "SIGTERM")
       assert.deepStrictEqual(
@@ -23,7 +23,7 @@ describe("sealog serve", () => {
       )
 
       const again = yield* serve(options)
-      const reader = yield* RpcClientSocket.connect(again.endpoint)
+      const reader = yield* PlainClient.connect(again.endpoint)
       assert.strictEqual(Buffer.from((yield* reader.get("kept"))!.value).toString(), "over a stop")
       assert.strictEqual((yield* reader.status).bootCount, 2)
       assert.strictEqual((yield* stop(again, "SIGINT")).code, 0)
@@ -34,7 +34,7 @@ describe("sealog serve", () => {
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const node = yield* serve(options)
-      const client = yield* RpcClientSocket.connect(node.endpoint)
+      const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("before", "plain")
       yield* client.enableStorageEnvelope
       const { cutoverIndex } = yield* client.enableRaftEnvelope
@@ -42,7 +42,7 @@ describe("sealog serve", () => {
       assert.strictEqual((yield* stop(node, "SIGKILL")).signal, "SIGKILL")
 
       const again = yield* serve(options)
-      const reader = yield* RpcClientSocket.connect(again.endpoint)
+      const reader = yield* PlainClient.connect(again.endpoint)
       assert.strictEqual(Buffer.from((yield* reader.get("before"))!.value).toString(), "plain")
       assert.strictEqual(Buffer.from((yield* reader.get("after"))!.value).toString(), "sealed")
       const { cutoverIndex: kept, phase } = yield* reader.encryptionStatus

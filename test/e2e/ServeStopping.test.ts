@@ -1,8 +1,8 @@
 /** `sealog serve` stops on request whatever its clients do, and frees the memory that they used (SPEC §9). */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { memoryOf } from "../support/HostileSockets.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as UnreadingClient from "../support/UnreadingClient.ts"
@@ -12,7 +12,7 @@ const requestCount = 1_500
 /** Starts a node with a 20 kB value, and connects a client that reads its answers. */
 const serving = Effect.gen(function* () {
   const node = yield* Process.serve(yield* Process.fresh)
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   yield* client.put("large", new Uint8Array(20_000))
   /**
    * Connects a client that never reads. Returns once the node has its requests and is writing the answers.

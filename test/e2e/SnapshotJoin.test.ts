@@ -4,8 +4,8 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog, stop } from "../support/ProcessSealog.ts"
 
@@ -16,7 +16,7 @@ const compacting = ["--compaction-entries", "20", "--compaction-tail-entries", "
 /** Writes each key in its own log entry. */
 const putMany = ({ listen }: ProcessCluster.Place, keys: ReadonlyArray<string>) =>
   Effect.scoped(
-    Effect.flatMap(RpcClientSocket.connect(Endpoint.parse(listen)!), (client) =>
+    Effect.flatMap(PlainClient.connect(Endpoint.parse(listen)!), (client) =>
       Effect.forEach(keys, (key) => client.put(key, `value of ${key}`), { discard: true })
     )
   )

@@ -9,6 +9,7 @@ import { assert, layer } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Record from "../../src/domain/bytes/Record.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as SidecarState from "../../src/domain/encryption/SidecarState.ts"
@@ -18,7 +19,6 @@ import * as SnapshotPointer from "../../src/domain/log/SnapshotPointer.ts"
 import * as SnapshotPointerRecord from "../../src/domain/log/SnapshotPointerRecord.ts"
 import * as Position from "../../src/domain/raft/Position.ts"
 import * as FormatVersion from "../../src/domain/state/FormatVersion.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
 import { heldAddress } from "../support/Ports.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -47,7 +47,7 @@ class Stopped extends Context.Service<
       const phases = { 0: `${directory}-0`, 1: `${directory}-1`, 2: `${directory}-2` }
       for (const phase of [0, 1, 2] as const) {
         const node = yield* serve(options)
-        const client = yield* RpcClientSocket.connect(node.endpoint)
+        const client = yield* PlainClient.connect(node.endpoint)
         if (phase === 1) yield* client.enableStorageEnvelope
         if (phase === 2) yield* client.enableRaftEnvelope
         yield* client.put(`phase ${phase}`, "value")

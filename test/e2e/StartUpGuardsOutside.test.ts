@@ -7,7 +7,7 @@ import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Mount from "../support/Mount.ts"
 import { heldAddress } from "../support/Ports.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -82,12 +82,12 @@ describe("sealog serve and its KEK (SPEC §4)", () => {
       )
       const { listen } = JSON.parse(yield* node.firstLine) as { readonly listen: string }
       const [host, port] = listen.split(":")
-      const client = yield* RpcClientSocket.connect({ host: host!, port: Number(port) })
+      const client = yield* PlainClient.connect({ host: host!, port: Number(port) })
       yield* client.enableStorageEnvelope
       yield* client.put("k", "v")
       yield* stop(node, "SIGTERM")
       const again = yield* serve({ directory, kekFile, nodeName })
-      const reader = yield* RpcClientSocket.connect(again.endpoint)
+      const reader = yield* PlainClient.connect(again.endpoint)
       assert.strictEqual(Buffer.from((yield* reader.get("k"))!.value).toString(), "v")
       yield* stop(again, "SIGTERM")
     })

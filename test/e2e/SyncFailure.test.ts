@@ -8,8 +8,8 @@ import { join } from "node:path"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { copied } from "../support/CopiedDirectory.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import { environments as placesOf } from "../support/StoppedDirectory.ts"
@@ -39,7 +39,7 @@ const filler = { value: "x".repeat(1_000_000), count: 5 }
 const stoppedNode = Effect.gen(function* () {
   const options = yield* Process.fresh
   const node = yield* Process.serve(options)
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   yield* client.put(before[0]!, before[0]!)
   yield* client.enableStorageEnvelope
   yield* client.put(before[1]!, before[1]!)
@@ -56,7 +56,7 @@ const putUntilFailure = Effect.fnUntraced(function* (
 ) {
   const acknowledged: Array<string> = []
   const failure = yield* Effect.gen(function* () {
-    const client = yield* RpcClientSocket.connect(endpoint)
+    const client = yield* PlainClient.connect(endpoint)
     for (let at = 0; at < putsMax; at += 1) {
       yield* client.put(`put-${at}`, `put-${at}`)
       acknowledged.push(`put-${at}`)
@@ -104,7 +104,7 @@ const assertWhole = Effect.fnUntraced(function* (
   { kept, put }: { readonly kept: ReadonlyArray<string>; readonly put: ReadonlyArray<string> }
 ) {
   const node = yield* Process.serve(options)
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   const read = (key: string) =>
     Effect.map(client.get(key), (entry) =>
       entry === undefined ? undefined : Buffer.from(entry.value).toString()

@@ -8,8 +8,8 @@ import { join } from "node:path"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as PlantedLogOptions from "../support/PlantedLogOptions.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StraceProcess from "../support/StraceProcess.ts"
@@ -28,7 +28,7 @@ const calls = [
 const canariesOf = (name: string, count: number) =>
   Array.from({ length: count }, (_, at) => `${name}-${at}-canary`)
 
-const putInOrder = (client: RpcClientSocket.Client, canaries: ReadonlyArray<string>) =>
+const putInOrder = (client: PlainClient.Client, canaries: ReadonlyArray<string>) =>
   Effect.forEach(canaries, (canary) => client.put(canary, "v"), { discard: true })
 
 /** Runs `body` against a traced node, stops the node, and parses the trace. */
@@ -57,7 +57,7 @@ describe("an acknowledgement leaves after the sync", () => {
       const [plain, sealed] = [canariesOf("plain", 8), canariesOf("sealed", 8)]
       const { events, file } = yield* traced(
         Effect.fnUntraced(function* ({ endpoint }) {
-          const client = yield* RpcClientSocket.connect(endpoint)
+          const client = yield* PlainClient.connect(endpoint)
           yield* putInOrder(client, plain)
           yield* client.enableStorageEnvelope
           yield* client.enableRaftEnvelope
@@ -93,7 +93,7 @@ describe("an acknowledgement leaves after the sync", () => {
           clients,
           (canaries) =>
             Effect.scoped(
-              Effect.flatMap(RpcClientSocket.connect(endpoint), (client) =>
+              Effect.flatMap(PlainClient.connect(endpoint), (client) =>
                 putInOrder(client, canaries)
               )
             ),
@@ -115,7 +115,7 @@ describe("planted: a log that is opened", () => {
       const canaries = canariesOf("planted", 6)
       const { events, file } = yield* traced(
         Effect.fnUntraced(function* ({ endpoint }) {
-          yield* putInOrder(yield* RpcClientSocket.connect(endpoint), canaries)
+          yield* putInOrder(yield* PlainClient.connect(endpoint), canaries)
         }, Effect.scoped),
         PlantedLogOptions.environment(options)
       )

@@ -5,9 +5,9 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Tracer from "effect/Tracer"
 import { answered } from "../../scripts/processes/Asking.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import { ClusterAdmin, Kv, SealogClient } from "../../src/client.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as TraceCollector from "../support/TraceCollector.ts"
@@ -18,7 +18,7 @@ it.live("serve sends a span for each request to a collector, without keys and va
     const directory = join(yield* Process.temporaryDirectory, "data")
     const flags = ["--otlp-endpoint", url]
     const node = yield* Process.serve({ directory, nodeName: "a", flags })
-    const client = yield* RpcClientSocket.connect(Endpoint.parse(node.address)!)
+    const client = yield* PlainClient.connect(Endpoint.parse(node.address)!)
     yield* client.put("secret-key", "secret-value")
     yield* client.status
     const sent = yield* answered(

@@ -10,8 +10,8 @@ import { createInterface } from "node:readline"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import type * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as EncryptionAudit from "../../src/layers/operations/EncryptionAudit.ts"
 import * as Browser from "../support/Browser.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
@@ -57,7 +57,7 @@ const started = Effect.fnUntraced(function* (environment: Readonly<Record<string
   return {
     address,
     /** Once they serve. */
-    connect: Effect.suspend(() => RpcClientSocket.connect(endpoints)),
+    connect: Effect.suspend(() => PlainClient.connect(endpoints)),
     kill: (name: string) =>
       Effect.sync(() => {
         const of = ["-P", String(running.pid), "-f", "--", `--data-dir ${join(directory, name)} `]

@@ -12,10 +12,10 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as Span from "../../src/domain/kv/Span.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { Watch } from "../../src/services/requests/Watch.ts"
@@ -75,7 +75,7 @@ describe("watching a cluster", () => {
         )
       )
       yield* write(30)
-      const admin = yield* RpcClientSocket.connect(names.map(cluster.endpointOf))
+      const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
       yield* admin.enableStorageEnvelope
       const leader = yield* cluster.leader
       yield* cluster.kill(leader)

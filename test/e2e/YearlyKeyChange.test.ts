@@ -10,9 +10,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as Level from "../../src/domain/level/Level.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 
@@ -52,7 +52,7 @@ const written = (file: string, count: number) =>
   Effect.scoped(
     Effect.gen(function* () {
       const { endpoints, ...credentials } = AccessFile.parse(readFileSync(file))!
-      const client = yield* RpcClientSocket.connect(endpoints, { credentials })
+      const client = yield* PlainClient.connect(endpoints, { credentials })
       yield* client.put("count", `${count}`)
     })
   )

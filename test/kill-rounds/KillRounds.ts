@@ -13,8 +13,8 @@ import * as Fiber from "effect/Fiber"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 import { Ledger } from "./Ledger.ts"
 import * as Load from "./Load.ts"
@@ -65,7 +65,7 @@ interface Life {
 }
 
 type Node = Effect.Success<ReturnType<typeof NodeProcess.serve>>
-type Client = RpcClientSocket.Client
+type Client = PlainClient.Client
 
 const enableStorage = (life: Life, client: Client) =>
   Effect.map(client.enableStorageEnvelope, ({ index }) => {
@@ -148,7 +148,7 @@ const playRound = Effect.fnUntraced(function* (life: Life, round: Plan.Round) {
   const { delayMillis, keyToken, startKilledAfterMillis, valueToken } = round
   if (startKilledAfterMillis !== undefined) yield* killStart(life, startKilledAfterMillis)
   const node = yield* NodeProcess.serve(life.options)
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   const found = yield* judge(life, node, client)
   const { course, phase } = yield* courseOf(life, client, { course: round.course, found })
 
@@ -184,7 +184,7 @@ const playRound = Effect.fnUntraced(function* (life: Life, round: Plan.Round) {
 /** Restarts the node a last time, reads everything back, and stops it cleanly. */
 const finalCheck = Effect.fnUntraced(function* (life: Life) {
   const node = yield* NodeProcess.serve(life.options)
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   yield* judge(life, node, client)
   // Read twice, to check that an unanswered write keeps the outcome that was first observed.
   yield* judge(life, node, client)

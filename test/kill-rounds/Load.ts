@@ -6,9 +6,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import type { Ledger, Value } from "./Ledger.ts"
 
 export interface LoadOptions {
@@ -38,7 +38,7 @@ const nextWrite = (options: LoadOptions, keys: Array<string>, client: number, se
 
 const clientOf = Effect.fnUntraced(function* (options: LoadOptions, client: number) {
   const { ledger } = options
-  const connection = yield* RpcClientSocket.connect(options.endpoint)
+  const connection = yield* PlainClient.connect(options.endpoint)
   const keys: Array<string> = []
   for (let sequence = 0; ; sequence += 1) {
     const { key, value } = yield* nextWrite(options, keys, client, sequence)
@@ -80,7 +80,7 @@ const examplesMax = 5
 
 /** Reads every key that was ever written, linearizably. */
 export const readBack = Effect.fnUntraced(function* (endpoint: Endpoint, ledger: Ledger) {
-  const connection = yield* RpcClientSocket.connect(endpoint)
+  const connection = yield* PlainClient.connect(endpoint)
   const counts = { right: 0, lost: 0, wrong: 0 }
   const examples: Array<string> = []
   yield* Effect.forEach(

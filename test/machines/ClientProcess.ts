@@ -5,8 +5,8 @@
 import { readFileSync } from "node:fs"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 
 const [path, prefix] = process.argv.slice(2) as [string, string]
 
@@ -16,7 +16,7 @@ const stride = 10
 const program = Effect.gen(function* () {
   const file = AccessFile.parse(readFileSync(path))
   if (file === undefined) return yield* Effect.die(`${path} is no access file`)
-  const client = yield* RpcClientSocket.connect(file.endpoints, { credentials: file })
+  const client = yield* PlainClient.connect(file.endpoints, { credentials: file })
   let writeCount = 0
   const write = Effect.suspend(() => client.put(`${prefix}${writeCount}`, `said-by-${prefix}`))
   const failure = yield* Effect.flip(

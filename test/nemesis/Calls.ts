@@ -3,9 +3,9 @@
  * each key, and the revision that it created or observed.
  */
 import * as Effect from "effect/Effect"
+import type { Client } from "../../scripts/processes/PlainClient.ts"
 import type { Revision } from "../../src/domain/Ids.ts"
 import type { SessionSequence } from "../../src/domain/log/Request.ts"
-import type { Client } from "../../src/layers/client/RpcClientSocket.ts"
 import type {
   KvStore,
   RangeOptions,

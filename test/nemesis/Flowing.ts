@@ -6,7 +6,7 @@
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Calls from "./Calls.ts"
 import type { Nodes } from "./Nodes.ts"
 import type { Recorder } from "./Recorder.ts"
@@ -22,7 +22,7 @@ export const again = Effect.fnUntraced(function* (
   recorder: Recorder
 ) {
   const acknowledgedAt = yield* Deferred.make<number>()
-  const put = (client: RpcClientSocket.Client, key: string) =>
+  const put = (client: PlainClient.Client, key: string) =>
     Effect.flatMap(
       recorder.run(
         {
@@ -35,7 +35,7 @@ export const again = Effect.fnUntraced(function* (
         answer === undefined ? Effect.void : Deferred.succeed(acknowledgedAt, performance.now())
     )
   const probe = Effect.fnUntraced(function* (name: string) {
-    const client = yield* RpcClientSocket.connect(nodes.endpointOf(name))
+    const client = yield* PlainClient.connect(nodes.endpointOf(name))
     for (let at = 1; ; at++) {
       const attempt = put(client, `flow-${name}-${at}`)
       yield* Effect.forkScoped(Effect.timeoutOption(attempt, answerMillisMax))

@@ -7,10 +7,10 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import { ConnectionLost } from "../../src/domain/api/Errors.ts"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 
 export interface Options {
   readonly endpoints: () => ReadonlyArray<Endpoint.Endpoint>
@@ -19,7 +19,7 @@ export interface Options {
 }
 
 interface Connection {
-  readonly client: RpcClientSocket.Client
+  readonly client: PlainClient.Client
   readonly scope: Scope.Closeable
 }
 
@@ -59,7 +59,7 @@ export const make = Effect.fnUntraced(function* ({ below, endpoints }: Options) 
     const existing = connections.get(name)
     if (existing !== undefined) return existing.client
     const scope = yield* Scope.fork(parentScope)
-    const client = yield* RpcClientSocket.connect(endpoint).pipe(
+    const client = yield* PlainClient.connect(endpoint).pipe(
       Scope.provide(scope),
       Effect.onError((cause) => Scope.close(scope, Exit.failCause(cause)))
     )
@@ -70,7 +70,7 @@ export const make = Effect.fnUntraced(function* ({ below, endpoints }: Options) 
   return {
     /** Makes one attempt at one node. Fails with `ConnectionLost` if the request gets no answer. */
     call: <A, E extends { readonly _tag: string }>(
-      use: (client: RpcClientSocket.Client) => Effect.Effect<A, E>,
+      use: (client: PlainClient.Client) => Effect.Effect<A, E>,
       at?: Endpoint.Endpoint
     ) =>
       Effect.suspend(() => {

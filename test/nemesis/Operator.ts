@@ -5,9 +5,9 @@
  */
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
+import type { Client } from "../../scripts/processes/PlainClient.ts"
 import type { NodeStatus } from "../../src/domain/api/AdminApi.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import type { Client } from "../../src/layers/client/RpcClientSocket.ts"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 import type { Nodes } from "./Nodes.ts"
 import * as NodeWay from "./NodeWay.ts"

@@ -9,9 +9,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { isFree } from "../../scripts/processes/KeptPort.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import { Scanner } from "../../scripts/processes/Scanner.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -104,12 +104,12 @@ describe("npm start", () => {
       const first = yield* start(...args)
       yield* first.says(/all three nodes serve/)
       const endpoints = [0, 1, 2].map((at) => ({ host: "127.0.0.1", port: port + at }))
-      const client = yield* RpcClientSocket.connect(endpoints)
+      const client = yield* PlainClient.connect(endpoints)
       const leading = yield* answered(
         Effect.map(client.members, (members) => members.find(({ isLeader }) => isLeader))
       )
       const follower = endpoints.find((_, at) => at + 1 !== leading.id)!
-      const followerClient = yield* RpcClientSocket.connect(follower)
+      const followerClient = yield* PlainClient.connect(follower)
       assert.deepStrictEqual(yield* followerClient.put("k", "v"), { revision: 1 })
 
       const name = leading.nodeName
@@ -120,7 +120,7 @@ describe("npm start", () => {
       const restartedEndpoint = Endpoint.parse(`127.0.0.1:${port + leading.id - 1}`)!
       const entry = yield* answered(
         Effect.scoped(
-          Effect.flatMap(RpcClientSocket.connect(restartedEndpoint), (node) => node.get("k"))
+          Effect.flatMap(PlainClient.connect(restartedEndpoint), (node) => node.get("k"))
         )
       )
       assert.strictEqual(Buffer.from(entry.value).toString(), "again")
@@ -132,7 +132,7 @@ describe("npm start", () => {
       const second = yield* start(...args, "--reset")
       yield* second.says(/removed .*n1, .*n2, .*n3, .*kek/)
       yield* second.says(/all three nodes serve/)
-      const freshClient = yield* RpcClientSocket.connect(endpoints)
+      const freshClient = yield* PlainClient.connect(endpoints)
       assert.isUndefined(yield* freshClient.get("k"))
       assert.isTrue(existsSync(join(directory, "n1")))
       assert.strictEqual(yield* second.end("SIGTERM"), 0)

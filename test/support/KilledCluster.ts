@@ -1,16 +1,16 @@
 /** Three real nodes whose leader is killed repeatedly while the scope is open. */
 import * as Effect from "effect/Effect"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 
 const names = ["n1", "n2", "n3"]
 
 export const make = Effect.gen(function* () {
   const directory = yield* TemporaryDirectory.make("killed-cluster")
   const cluster = yield* Cluster.start({ directory, names })
-  const admin = yield* RpcClientSocket.connect(names.map(cluster.endpointOf))
+  const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
   yield* admin.finishUpgrade
   let kills = 0
   const killing = Effect.gen(function* () {

@@ -15,9 +15,9 @@ import {
   serveArguments,
   start as startProcess
 } from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { fresh, json, sealog, serve, temporaryDirectory } from "./ProcessSealog.ts"
 
 export interface Place {
@@ -166,7 +166,7 @@ const reachesOthers = (place: Place, count: number) =>
   answered(
     Effect.scoped(
       Effect.gen(function* () {
-        const { statusSurvey } = yield* RpcClientSocket.connect(endpointOf(place))
+        const { statusSurvey } = yield* PlainClient.connect(endpointOf(place))
         const others = yield* Effect.timeout(statusSurvey, 2_000)
         return others.length === count ? true : undefined
       })
@@ -260,7 +260,7 @@ export const startWithKek = Effect.fnUntraced(function* (launch?: Launch) {
   const endpointOfName = (name: string) => endpoints[names.indexOf(name as NodeName)]!
   /** Connects a client that uses whichever of these nodes respond. */
   const clientOf = (...nodeNames: ReadonlyArray<string>) =>
-    RpcClientSocket.connect(nodeNames.map(endpointOfName))
+    PlainClient.connect(nodeNames.map(endpointOfName))
   return {
     ...cluster,
     kekFile,

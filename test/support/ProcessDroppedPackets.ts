@@ -9,7 +9,7 @@ import { spawnSync } from "node:child_process"
 import { connect, createServer, type Socket } from "node:net"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as ProcessCluster from "./ProcessCluster.ts"
 
 /**
@@ -52,7 +52,7 @@ const main = Effect.gen(function* () {
   yield* run("ip", "link", "set", "lo", "up")
   const { endpoints, ...cluster } = yield* ProcessCluster.start()
   yield* cluster.leader
-  const client = yield* RpcClientSocket.connect(endpoints)
+  const client = yield* PlainClient.connect(endpoints)
   yield* client.put("before", "1")
   const { heard, near } = yield* witness
   yield* drop
@@ -60,7 +60,7 @@ const main = Effect.gen(function* () {
   yield* Effect.sleep(droppedMillis)
   yield* heal
   const written = Effect.gen(function* () {
-    const newClient = yield* RpcClientSocket.connect(endpoints)
+    const newClient = yield* PlainClient.connect(endpoints)
     yield* newClient.put("after", "1")
     return "leader"
   })

@@ -319,11 +319,12 @@ export const isReported = (tag: string): boolean => {
 
 /**
  * Returns the retry rule of a request. If the request is a write in a session, the rule is `never`, because
- * the session does its own retries.
+ * the session does its own retries. A rotation is safe to repeat only if it names the key to replace.
  */
 export const repeatOf = <T extends Tag>(tag: T, payload: PayloadOf<T>): Repeat => {
-  const { session } = (payload ?? {}) as { readonly session?: unknown }
+  const { replaces, session } = (payload ?? {}) as Readonly<Record<string, unknown>>
   if (session !== undefined) return "never"
+  if (tag === "RotateDek" && replaces === undefined) return "ifNotProposed"
   const isRead =
     tag === "KvTxn" && Txn.isReadOnly({ _tag: "Txn", ...(payload as PayloadOf<"KvTxn">) })
   return isRead ? "always" : operations[tag].repeat

@@ -2,9 +2,8 @@
  * Implements a node's administration services for a remote client.
  *
  * A synchronous getter such as `status` cannot ask a node, so it returns a cached value. The matching effect,
- * such as `readStatus`, asks the node and updates the cache. Idempotent changes are retried until their
- * outcome is known.
- * Proof: `test/layers/client/AdministrationClient.test.ts`.
+ * such as `readStatus`, asks the node and updates the cache. `ClusterOperations` does the retries.
+ * Proof: `test/layers/client/AdministrationClient.test.ts`, `test/layers/client/Rotation.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -25,13 +24,14 @@ import {
 } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
+import { ClusterOperations } from "../../services/client/ClusterOperations.ts"
 import { Cutover } from "../../services/cutover/Cutover.ts"
 import {
   EncryptionAdmin,
   type EncryptionStatus
 } from "../../services/encryption/EncryptionAdmin.ts"
 import type { ReadRejection } from "../../services/engine/RaftEngine.ts"
-import * as Calls from "./Calls.ts"
+import * as Connection from "../wire/Connection.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientTransport } from "./ClientTransport.ts"
 import * as Idempotent from "./Idempotent.ts"
@@ -49,19 +49,27 @@ const cached = <A, E>(first: A, request: Effect.Effect<A, E>) => {
   }
 }
 
-const makeAsk = Effect.map(ClientTransport, ({ deadlineMillis, way }) => ({
-  call: Calls.make(way),
-  way,
-  /** Retries a read or an idempotent change until its outcome is known. */
-  untilKnown: <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>
-    Idempotent.ask(request, { deadlineMillis }),
-  question: <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>
-    Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofQuestion)
-}))
+/** Narrows the type of a method that changes nothing, and so never fails with `LeaderLost`. */
+const question = <A, E extends Failure>(request: Effect.Effect<A, E>) =>
+  Effect.mapError(request, ClientFailure.ofQuestion)
+
+/** Makes the node catch up with the leader. A node that lacks `CatchUp` does so for the read of any key. */
+const catchUp = (node: Connection.Rpc) =>
+  node.CatchUp().pipe(
+    Effect.filterOrFail(
+      ({ isConfirmed }) => isConfirmed,
+      () => new NotLeader({ leader: undefined })
+    ),
+    Effect.catchDefect((defect) =>
+      Connection.saysUnknownRequest(String(defect))
+        ? node.KvGet({ key: Uint8Array.of(0), stale: false })
+        : Effect.die(defect)
+    )
+  )
 
 const makeCutover = Effect.gen(function* () {
-  const { call, question, untilKnown } = yield* makeAsk
-  const progress = question(call("CutoverProgress"))
+  const operations = yield* ClusterOperations
+  const progress = question(operations.cutoverProgress())
   const state = cached(
     CutoverMachine.idle,
     Effect.map(progress, (answer) => answer.state)
@@ -73,11 +81,10 @@ const makeCutover = Effect.gen(function* () {
     )
   )
   return Cutover.of({
-    enableRaftEnvelope: untilKnown(call("EnableRaftEnvelope")).pipe(
-      Effect.mapError(ClientFailure.ofWrite),
-      Effect.catchTag("LeaderLost", () => Effect.fail(new CutoverOutcomeUnknown({})))
-    ),
-    dryRun: Effect.map(question(call("CutoverDryRun")), ({ cutoverIndex, nodes }) => ({
+    enableRaftEnvelope: operations
+      .enableRaftEnvelope()
+      .pipe(Effect.catchTag("LeaderLost", () => Effect.fail(new CutoverOutcomeUnknown({})))),
+    dryRun: Effect.map(question(operations.cutoverDryRun()), ({ cutoverIndex, nodes }) => ({
       cutoverIndex,
       nodes: nodes.map(({ nodeName, reason, softwareVersion }) => ({
         nodeName,
@@ -93,17 +100,17 @@ const makeCutover = Effect.gen(function* () {
 })
 
 const makeEncryption = Effect.gen(function* () {
-  const { call, question, untilKnown, way } = yield* makeAsk
-  const request = question(call("EncryptionStatus"))
+  const operations = yield* ClusterOperations
+  const { deadlineMillis, way } = yield* ClientTransport
+  const request = question(operations.encryptionStatus())
   const status = cached<EncryptionStatus, NotLeader | AccessDenied>(yield* request, request)
   /**
-   * Reads an up-to-date encryption status. A `KvGet` is sent first, only to make the node catch up with the
-   * leader. The key of that `KvGet` is arbitrary, and its result is discarded.
+   * Reads an up-to-date encryption status. Both requests must reach the same node, which two calls of
+   * `operations` would not ensure. An outdated key would turn a rotation into "already done".
    */
-  const latest = question(
-    way.ask("always", (node) =>
-      Effect.andThen(node.KvGet({ key: Uint8Array.of(0), stale: false }), node.EncryptionStatus())
-    )
+  const latest = Idempotent.ask(
+    way.ask("always", (node) => Effect.andThen(catchUp(node), node.EncryptionStatus())),
+    { deadlineMillis }
   ).pipe(Effect.mapError(toReadIndexFailure))
   const activeDek = Effect.fnUntraced(function* (purpose: KeyPurpose) {
     const { keys } = yield* latest
@@ -114,25 +121,21 @@ const makeEncryption = Effect.gen(function* () {
     status: status.last,
     readStatus: status.now,
     activeDek,
-    enableStorageEnvelope: Effect.mapError(
-      untilKnown(call("EnableStorageEnvelope")),
-      ClientFailure.ofWrite
-    ),
-    rewrite: Effect.mapError(untilKnown(call("Rewrite")), ClientFailure.ofWrite),
-    addSlot: (slot) =>
-      Effect.mapError(untilKnown(call("SlotAdd", { slot })), ClientFailure.ofWrite),
-    removeSlots: (names) =>
-      Effect.mapError(untilKnown(call("SlotsRemove", { names })), ClientFailure.ofWrite),
+    enableStorageEnvelope: operations.enableStorageEnvelope(),
+    rewrite: operations.rewrite(),
+    addSlot: (slot) => operations.slotAdd({ slot }),
+    removeSlots: (names) => operations.slotsRemove({ names }),
     rotateDek: Effect.fnUntraced(function* ({ purpose, ...options }) {
       // Decide up front which data key to replace, so that a retry cannot cause a second rotation.
       const replaces = options.replaces ?? (yield* activeDek(purpose))
       const rotation = { purpose, replaces }
-      return yield* untilKnown(call("RotateDek", rotation)).pipe(
-        Effect.mapError(ClientFailure.ofWrite),
-        Effect.catchTag("LeaderLost", ({ cause }) =>
-          Effect.fail(new RotationOutcomeUnknown({ ...rotation, cause }))
+      return yield* operations
+        .rotateDek(rotation)
+        .pipe(
+          Effect.catchTag("LeaderLost", ({ cause }) =>
+            Effect.fail(new RotationOutcomeUnknown({ ...rotation, cause }))
+          )
         )
-      )
     })
   })
 })
@@ -159,12 +162,10 @@ const toReadIndexFailure = (failure: Failure): ReadRejection | AccessDenied => {
 }
 
 const makeCluster = Effect.gen(function* () {
-  const { call, question, untilKnown } = yield* makeAsk
-  const asWrite = <A, E extends { readonly _tag: string }>(change: Effect.Effect<A, E>) =>
-    Effect.mapError(change, ClientFailure.ofWrite)
+  const operations = yield* ClusterOperations
   const members = cached<ReadonlyArray<MemberStatus>, NotLeader | AccessDenied>(
     [],
-    Effect.map(question(call("MemberList")), (list) =>
+    Effect.map(question(operations.memberList()), (list) =>
       list.map(({ address, endpoint, lag, match, ...requiredFields }) => ({
         ...requiredFields,
         address,
@@ -178,18 +179,18 @@ const makeCluster = Effect.gen(function* () {
     members: members.last,
     readMembers: members.now,
     add: ({ address, learner, nodeName }) =>
-      asWrite(call("MemberAdd", { nodeName, learner, address: Endpoint.format(address) })),
-    promote: (nodeName) => asWrite(call("MemberPromote", { nodeName })),
-    remove: (nodeName) => asWrite(call("MemberRemove", { nodeName })),
-    raiseLevel: asWrite(untilKnown(call("UpgradeFinish"))),
-    transferLeadership: (nodeName) => asWrite(call("LeaderTransfer", { nodeName }))
+      operations.memberAdd({ nodeName, learner, address: Endpoint.format(address) }),
+    promote: (nodeName) => operations.memberPromote({ nodeName }),
+    remove: (nodeName) => operations.memberRemove({ nodeName }),
+    raiseLevel: operations.upgradeFinish(),
+    transferLeadership: (nodeName) => operations.leaderTransfer({ nodeName })
   })
 })
 
 export const layer: Layer.Layer<
   ClusterAdmin | Cutover | EncryptionAdmin,
   NotLeader | AccessDenied,
-  ClientTransport
+  ClientTransport | ClusterOperations
 > = Layer.mergeAll(
   Layer.effect(ClusterAdmin, makeCluster),
   Layer.effect(Cutover, makeCutover),

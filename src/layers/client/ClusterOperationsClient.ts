@@ -32,9 +32,9 @@ const make = Effect.gen(function* () {
   const { deadlineMillis, way } = yield* ClientTransport
   const call = Calls.make(way)
   type AnyCall = (tag: Tag, payload: unknown) => ReturnType<typeof call<Tag>>
-  const methodOf = (tag: Tag) => (payload: unknown) => {
+  const methodOf = (tag: Tag) => (payload: Operations.PayloadOf<Tag>) => {
     const answer = (call as unknown as AnyCall)(tag, payload)
-    const { repeat } = Operations.operations[tag]
+    const repeat = Operations.repeatOf(tag, payload)
     if (repeat === "ifNotProposed") return Effect.mapError(answer, ClientFailure.ofWrite)
     const outcome = Idempotent.ask(answer, { deadlineMillis })
     return repeat === "always"

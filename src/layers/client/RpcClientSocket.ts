@@ -2,8 +2,8 @@
  * A low-level client that reaches a cluster through one or several of its nodes. Every failure is typed.
  *
  * The client checks the size of a request before sending it, because an oversized request would break the
- * connection for every later call. A write that may have been applied is never resent, because only the
- * caller knows whether a retry is safe. Use `SealogClient` to retry writes safely. Proof:
+ * connection for every later call. `Operations.repeatOf` decides which requests are resent. Writes of keys
+ * need a session, so they are in `KeyWrites`. Proof:
  * `test/layers/rpc/RpcSocket.test.ts`, `test/layers/client/Endpoints.test.ts`.
  */
 
@@ -16,16 +16,10 @@ import type { Grant } from "../../domain/grants/Access.ts"
 import type { KeyId, LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
-import type { SessionId } from "../../domain/log/Request.ts"
 import type { AddRequest } from "../../services/administration/ClusterAdmin.ts"
 import type { RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import type { RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
-import type {
-  RangeOptions,
-  ReadOptions,
-  TxnOptions,
-  WriteOptions
-} from "../../services/requests/KvStore.ts"
+import type { RangeOptions, ReadOptions } from "../../services/requests/KvStore.ts"
 import * as ReadPayloads from "../wire/ReadPayloads.ts"
 import * as Calls from "./Calls.ts"
 import * as Endpoints from "./Endpoints.ts"
@@ -70,26 +64,15 @@ export const clientOf = ({ ask, endpoint }: Endpoints.Sender) => {
  * Sends the request only if it passed validation, and otherwise fails with `refusal`. The client must
  * validate first, because an oversized request would break the connection.
  */
-const unlessRefused = <Refusal, A, E, R>(
+export const unlessRefused = <Refusal, A, E, R>(
   refusal: Refusal | undefined,
   answer: Effect.Effect<A, E, R>
 ) => (refusal === undefined ? answer : Effect.fail(refusal))
 
-const bytesOf = (text: string | Uint8Array) =>
+export const bytesOf = (text: string | Uint8Array) =>
   typeof text === "string" ? new TextEncoder().encode(text) : text
 
 const keysBy = (call: Calls.Call) => ({
-  put: (keyText: string | Uint8Array, valueText: string | Uint8Array, write?: WriteOptions) => {
-    const pair = { key: bytesOf(keyText), value: bytesOf(valueText) }
-    return unlessRefused(
-      Command.putRefusalOf(pair),
-      call("KvPut", { ...pair, ...sessionOf(write) })
-    )
-  },
-  delete: (keyText: string | Uint8Array, write?: WriteOptions) => {
-    const key = bytesOf(keyText)
-    return unlessRefused(Txn.keyRefusalOf(key), call("KvDelete", { key, ...sessionOf(write) }))
-  },
   /** Returns `undefined` if the key does not exist. The read is linearizable unless `stale` is set. */
   get: (keyText: string | Uint8Array, options?: ReadOptions) => {
     const key = bytesOf(keyText)
@@ -107,14 +90,7 @@ const keysBy = (call: Calls.Call) => ({
     unlessRefused(
       Command.rangeRefusalOf({ continuation: undefined, ...options }),
       call("KvRange", ReadPayloads.ofRange(options))
-    ),
-  txn: ({ session, ...txn }: TxnOptions & WriteOptions) =>
-    unlessRefused(
-      Command.txnRefusalOf({ _tag: "Txn", ...txn }),
-      call("KvTxn", { ...txn, ...sessionOf({ session }) })
-    ),
-  openSession: (sessionId: SessionId) => call("KvOpenSession", { sessionId }),
-  closeSession: (sessionId: SessionId) => call("KvCloseSession", { sessionId })
+    )
 })
 
 const stateBy = (call: Calls.Call) => ({
@@ -171,9 +147,3 @@ const membersBy = (call: Calls.Call) => ({
   removeMember: (nodeName: NodeName) => call("MemberRemove", { nodeName }),
   transferLeadership: (nodeName: NodeName) => call("LeaderTransfer", { nodeName })
 })
-
-/**
- * Returns the `session` field of a request. Without a session the field is omitted, because the RPC schema
- * does not accept `undefined`.
- */
-const sessionOf = ({ session }: WriteOptions = {}) => (session === undefined ? {} : { session })

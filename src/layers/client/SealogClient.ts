@@ -132,8 +132,7 @@ export const layer = (options: Options): Layer.Layer<AllServices, StartFailure> 
         KvStoreClient.layer,
         WatchClient.layer,
         LeasesClient.layer,
-        AdministrationClient.layer,
-        ClusterOperationsClient.layer
+        Layer.provideMerge(AdministrationClient.layer, ClusterOperationsClient.layer)
       )
     ),
     Layer.provideMerge(Layer.unwrap(Effect.map(decodeOptions(options), ClientTransport.layer)))

@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import type { AuditedMember } from "../../domain/api/AuditApi.ts"
-import { RequestDied } from "../../domain/api/Errors.ts"
 import type { MemberAudit } from "../../domain/audit/MemberAudit.ts"
 import type { NodeStopped, NotLeader, TooManyProposals } from "../../domain/engine/Errors.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
@@ -18,7 +17,7 @@ import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { type AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Survey from "../runtime/Survey.ts"
-import * as Connection from "../wire/Connection.ts"
+import * as MemberFailure from "../wire/MemberFailure.ts"
 
 type Unanswered = NonNullable<AuditedMember["unanswered"]>
 type Failure = AskFailure | NodeStopped | NotLeader | Survey.OtherNode | TooManyProposals
@@ -32,7 +31,7 @@ const unansweredOf = (failure: Failure): Unanswered => {
   // Report `TooManyProposals` as `RequestDied`, because a new value of `reason` would fail to decode on an
   // earlier release.
   if (reason === "TooManyProposals") return { reason: "RequestDied", message }
-  if (failure instanceof RequestDied && Connection.isUnknownRequest(failure)) {
+  if (MemberFailure.isEarlierRelease(failure)) {
     return {
       reason: "EarlierRelease",
       message:

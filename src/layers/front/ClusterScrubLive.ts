@@ -10,7 +10,6 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
-import { ConnectionLost, EndpointUnknown, EndpointUnreachable } from "../../domain/api/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
 import * as Position from "../../domain/raft/Position.ts"
@@ -26,22 +25,14 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Survey from "../runtime/Survey.ts"
-import * as Connection from "../wire/Connection.ts"
+import * as MemberFailure from "../wire/MemberFailure.ts"
 import * as Routes from "./Routes.ts"
 import * as ScrubTurn from "./ScrubTurn.ts"
 
-/**
- * Translates a failure into the reason that `ScrubHeldUp` reports for the member. The messages of connection
- * errors advise a client, and members reach each other at other addresses. So only the cause is passed on.
- */
+/** Translates a failure into the reason that `ScrubHeldUp` reports for the member. */
 const unansweredOf = (asker: NodeName, failure: AskFailure | Error) => {
-  if (Connection.saysUnknownRequest(failure.message)) return { reason: "outdated" } as const
-  const cause =
-    failure instanceof EndpointUnreachable || failure instanceof ConnectionLost
-      ? failure.cause
-      : failure instanceof EndpointUnknown
-        ? "there is no connection"
-        : failure.message
+  const { cause, kind } = MemberFailure.of(failure)
+  if (kind === "earlierRelease") return { reason: "outdated" } as const
   return { reason: "silent", detail: `asked by ${asker}: ${cause}` } as const
 }
 

@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import type { ClusterAudit } from "../../domain/api/AuditApi.ts"
-import { RequestDied } from "../../domain/api/Errors.ts"
 import type { SealCount } from "../../domain/audit/SealCount.ts"
 import { DekNeeded, type DekPlace } from "../../domain/encryption/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
@@ -24,7 +23,7 @@ import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Survey from "../runtime/Survey.ts"
-import * as Connection from "../wire/Connection.ts"
+import * as MemberFailure from "../wire/MemberFailure.ts"
 import * as Routes from "./Routes.ts"
 
 const countOf = ({ sealed }: SealCount, keyId: KeyId): number =>
@@ -68,8 +67,6 @@ export const makeRecordUsers = Effect.gen(function* () {
   const connection = yield* MemberConnection
   const node = yield* NodeStatus
   const { surveyTimeoutMillis } = yield* NodeConfig
-  const isEarlierRelease = (failure: unknown) =>
-    failure instanceof RequestDied && Connection.isUnknownRequest(failure)
   return Effect.fnUntraced(function* (keyId: KeyId) {
     if (access.current().size === 0) return
     const { memberId: self } = node.read()
@@ -82,7 +79,7 @@ export const makeRecordUsers = Effect.gen(function* () {
       Result.isFailure(answer) ? [{ nodeName, failure: answer.failure }] : []
     )
     const places = failures
-      .filter(({ failure }) => !isEarlierRelease(failure))
+      .filter(({ failure }) => !MemberFailure.isEarlierRelease(failure))
       .map(
         ({ failure, nodeName }): DekPlace => ({
           nodeName,

@@ -10,11 +10,10 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import { RequestDied } from "../../domain/api/Errors.ts"
 import type { MembershipVerdict } from "../../domain/members/MembershipVerdict.ts"
 import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { type Ask, Newcomers } from "../../services/peer/Newcomers.ts"
-import * as Connection from "../wire/Connection.ts"
+import * as MemberFailure from "../wire/MemberFailure.ts"
 
 const make = Effect.gen(function* () {
   const connection = yield* MemberConnection
@@ -32,10 +31,7 @@ const make = Effect.gen(function* () {
       .ask(member, (node) => node.MemberStanding({ id, incarnation, pin }))
       .pipe(
         Effect.map(({ standing }): MembershipVerdict => standing),
-        Effect.catchIf(
-          (failure) => failure instanceof RequestDied && Connection.isUnknownRequest(failure),
-          () => standingByList
-        ),
+        Effect.catchIf(MemberFailure.isEarlierRelease, () => standingByList),
         Effect.catchCause(() => Effect.undefined)
       )
   }

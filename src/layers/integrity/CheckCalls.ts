@@ -2,7 +2,6 @@
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import type { Health } from "../../domain/api/CheckApi.ts"
-import { ConnectionLost, EndpointUnknown, EndpointUnreachable } from "../../domain/api/Errors.ts"
 import type { FailureOf } from "../../domain/api/Operations.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
@@ -12,7 +11,7 @@ import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { MemberCheck } from "../../services/integrity/Integrity.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as Survey from "../runtime/Survey.ts"
-import * as Connection from "../wire/Connection.ts"
+import * as MemberFailure from "../wire/MemberFailure.ts"
 
 type Failure = FailureOf<"CheckScan"> | AccessDenied | RpcClientError
 
@@ -32,13 +31,14 @@ export interface CheckCalls {
   readonly healths: Effect.Effect<ReadonlyMap<MemberId, Health>, never, MemberConnection>
 }
 
-/** The messages of connection errors advise a client, so only their cause is passed on. */
 function reasonOf(failure: Unanswered): string {
-  if (Connection.saysUnknownRequest(failure.message))
-    return "it runs an earlier release, which has no check"
-  if (failure instanceof EndpointUnknown) return "there is no connection to it"
-  const isSilent = failure instanceof EndpointUnreachable || failure instanceof ConnectionLost
-  return isSilent ? `it does not answer (${failure.cause})` : failure.message
+  const { cause, kind } = MemberFailure.of(failure)
+  return {
+    earlierRelease: "it runs an earlier release, which has no check",
+    unconnected: "there is no connection to it",
+    silent: `it does not answer (${cause})`,
+    other: cause
+  }[kind]
 }
 
 export const make = Effect.fnUntraced(function* (own: MemberCheck) {

@@ -6,10 +6,10 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import { ConnectionLost, EndpointUnreachable } from "../../../src/domain/api/Errors.ts"
 import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
 import { NotLeader, ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import type * as Stub from "../../support/ProcessStubServices.ts"
 import { proxy, serve } from "../../support/StubNode.ts"
 
@@ -37,9 +37,9 @@ describe("a client of several nodes", () => {
   it.live("connects to the first that answers, and says so if none does", () =>
     Effect.gen(function* () {
       const dead = yield* gone
-      const client = yield* RpcClientSocket.connect([dead, yield* serve(counting().script)])
+      const client = yield* PlainClient.connect([dead, yield* serve(counting().script)])
       assert.deepStrictEqual(yield* client.put("k", "v"), { revision: 1 })
-      const failure = yield* Effect.flip(RpcClientSocket.connect([dead, yield* gone]))
+      const failure = yield* Effect.flip(PlainClient.connect([dead, yield* gone]))
       assert.instanceOf(failure, EndpointUnreachable)
       assert.match(failure.message, /127\.0\.0\.1:\d+, 127\.0\.0\.1:\d+ \(.*ECONNREFUSED/)
     })
@@ -49,7 +49,7 @@ describe("a client of several nodes", () => {
     Effect.gen(function* () {
       const first = yield* proxy(yield* serve(counting().script))
       const second = yield* serve(counting().script)
-      const client = yield* RpcClientSocket.connect([first.endpoint, second])
+      const client = yield* PlainClient.connect([first.endpoint, second])
       yield* client.put("only", "at the first")
       yield* first.close
       assert.isUndefined(yield* client.get("only"), "answered by the second")
@@ -63,7 +63,7 @@ describe("a client of several nodes", () => {
       const node = counting(Effect.andThen(Deferred.succeed(started, undefined), Effect.never))
       const first = yield* proxy(yield* serve(node.script, { proposalTimeoutMillis: 100 }))
       const other = counting()
-      const client = yield* RpcClientSocket.connect([first.endpoint, yield* serve(other.script)])
+      const client = yield* PlainClient.connect([first.endpoint, yield* serve(other.script)])
       const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
         startImmediately: true
       })
@@ -80,7 +80,7 @@ describe("a client of several nodes", () => {
     Effect.gen(function* () {
       const lost = counting(Effect.fail(new NotLeader({ leader: undefined })))
       const other = counting()
-      const client = yield* RpcClientSocket.connect([
+      const client = yield* PlainClient.connect([
         yield* serve(lost.script, { proposalTimeoutMillis: 50 }),
         yield* serve(other.script)
       ])
@@ -99,7 +99,7 @@ describe("a client of several nodes", () => {
         })
       )
       const other = counting()
-      const client = yield* RpcClientSocket.connect([
+      const client = yield* PlainClient.connect([
         yield* serve(held.script, { proposalTimeoutMillis: 0 }),
         yield* serve(other.script)
       ])
@@ -113,7 +113,7 @@ describe("a client of several nodes", () => {
       const slow = counting(Effect.fail(new ProposalTimedOut({ timeoutMillis: 5 })))
       const other = counting()
       const endpoints = [yield* serve(slow.script), yield* serve(other.script)]
-      const client = yield* RpcClientSocket.connect(endpoints)
+      const client = yield* PlainClient.connect(endpoints)
       assert.instanceOf(yield* Effect.flip(client.put("k", "v")), ProposalTimedOut)
       assert.deepStrictEqual([slow.writes, other.writes], [1, 0])
     })
@@ -128,7 +128,7 @@ describe("a client of several nodes", () => {
       )
       const scope = yield* Scope.make()
       const first = yield* Scope.provide(serve(stops.script), scope)
-      const client = yield* RpcClientSocket.connect([first, yield* serve(counting().script)])
+      const client = yield* PlainClient.connect([first, yield* serve(counting().script)])
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
       yield* Deferred.await(started)
       const stopping = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
@@ -145,7 +145,7 @@ describe("a client of several nodes", () => {
     Effect.gen(function* () {
       const first = yield* proxy(yield* serve(counting().script))
       const second = yield* gone
-      const client = yield* RpcClientSocket.connect([first.endpoint, second], {
+      const client = yield* PlainClient.connect([first.endpoint, second], {
         deadlineMillis: 100
       })
       yield* first.close
@@ -158,7 +158,7 @@ describe("a client of several nodes", () => {
     Effect.gen(function* () {
       const lost = counting(Effect.fail(new NotLeader({ leader: undefined })))
       const at = yield* serve(lost.script, { proposalTimeoutMillis: 0 })
-      const client = yield* RpcClientSocket.connect(at)
+      const client = yield* PlainClient.connect(at)
       assert.instanceOf(yield* Effect.flip(client.put("k", "v")), NotLeader)
       assert.strictEqual(lost.writes, 1)
     })
@@ -200,7 +200,7 @@ describe("a client of nodes of which one is frozen", () => {
       const { endpoints, first, writes } = yield* two
       yield* first.freeze
       const request = Effect.gen(function* () {
-        const client = yield* RpcClientSocket.connect(endpoints)
+        const client = yield* PlainClient.connect(endpoints)
         return [yield* client.get("k"), yield* client.put("k", "v")]
       })
       const answers = yield* within(1_000, request, () => first.acceptedCount() > 0)
@@ -212,7 +212,7 @@ describe("a client of nodes of which one is frozen", () => {
   it.effect("sends no write to one that froze since it has answered last", () =>
     Effect.gen(function* () {
       const { endpoints, first, writes } = yield* two
-      const client = yield* RpcClientSocket.connect(endpoints)
+      const client = yield* PlainClient.connect(endpoints)
       yield* client.put("k", "at the first")
       yield* first.freeze
       yield* TestClock.adjust(1_000)
@@ -225,7 +225,7 @@ describe("a client of nodes of which one is frozen", () => {
   it.effect("goes on elsewhere with what it had asked it, and leaves a write open", () =>
     Effect.gen(function* () {
       const { endpoints, first, writes } = yield* two
-      const client = yield* RpcClientSocket.connect(endpoints)
+      const client = yield* PlainClient.connect(endpoints)
       yield* client.put("only", "at the first")
       yield* first.freeze
       const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
@@ -242,7 +242,7 @@ describe("a client of nodes of which one is frozen", () => {
     Effect.gen(function* () {
       const { first } = yield* two
       yield* first.freeze
-      const connecting = Effect.flip(RpcClientSocket.connect([first.endpoint, first.endpoint]))
+      const connecting = Effect.flip(PlainClient.connect([first.endpoint, first.endpoint]))
       const failure = yield* within(15_000, connecting, () => first.acceptedCount() > 0)
       assert.instanceOf(failure, EndpointUnreachable)
       assert.match(failure.message, /\(no answer: the connection went silent\)/)

@@ -9,7 +9,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as SocketServer from "effect/socket/SocketServer"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
@@ -33,7 +33,7 @@ const serve = Effect.fnUntraced(function* ({ context }: Stages.StagedNode) {
 /** Connects a client. `leave` closes its connection. */
 const connect = Effect.fnUntraced(function* (endpoint: { host: string; port: number }) {
   const scope = yield* Scope.fork(yield* Effect.scope)
-  const client = yield* Scope.provide(RpcClientSocket.connect(endpoint), scope)
+  const client = yield* Scope.provide(PlainClient.connect(endpoint), scope)
   return { client, leave: Scope.close(scope, Exit.void) }
 })
 

@@ -10,6 +10,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import * as Tracer from "effect/Tracer"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import {
   Cutover,
   EncryptionAdmin,
@@ -20,7 +21,6 @@ import {
   Replica,
   Sealog
 } from "../../../src/index.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as ServiceSpans from "../../../src/layers/decorators/ServiceSpans.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { text } from "../../support/NodeCalls.ts"
@@ -109,7 +109,7 @@ describe("spans of the public services", () => {
     Effect.gen(function* () {
       const { spans, tracer } = recording()
       const { endpoint } = yield* Effect.withTracer(servedNode, tracer)
-      const client = yield* RpcClientSocket.connect(endpoint)
+      const client = yield* PlainClient.connect(endpoint)
       yield* client.call("KvPut", { key, value })
       yield* client.call("KvGet", { key, stale: false })
       yield* Effect.flip(client.call("KvGet", { key: text(""), stale: false }))

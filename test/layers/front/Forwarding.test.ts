@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import type { Endpoint } from "../../../src/domain/Endpoint.ts"
 import {
   CutoverInFlight,
@@ -19,7 +20,6 @@ import {
   ProposalTimedOut
 } from "../../../src/domain/engine/Errors.ts"
 import type { KeyId, LogIndex } from "../../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import type {
   DekRotated,
   EncryptionAdmin,
@@ -40,7 +40,7 @@ const clientOfFollower = Effect.fnUntraced(function* (
     following(() => at),
     options.follower
   )
-  return yield* RpcClientSocket.connect(follower)
+  return yield* PlainClient.connect(follower)
 })
 
 const rotated = {
@@ -58,8 +58,8 @@ describe("a node that does not lead", () => {
         marks.push(isForwarded)
       })
       const at = yield* serve({ beforeWrite })
-      const leader = yield* RpcClientSocket.connect(at)
-      const follower = yield* RpcClientSocket.connect(yield* serve(following(() => at)))
+      const leader = yield* PlainClient.connect(at)
+      const follower = yield* PlainClient.connect(yield* serve(following(() => at)))
       assert.deepStrictEqual(yield* follower.put("k", "1"), { revision: 1 })
       assert.deepStrictEqual(yield* leader.put("k", "2"), { revision: 2 })
       assert.deepStrictEqual(yield* follower.delete("k"), { revision: 3, deleted: true })
@@ -117,7 +117,7 @@ describe("a node that does not lead", () => {
           })
         )
       })
-      const client = yield* RpcClientSocket.connect(follower)
+      const client = yield* PlainClient.connect(follower)
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
       yield* Effect.promise(async () => {
         while (attempts < 2) await new Promise((resolve) => setImmediate(resolve))
@@ -154,7 +154,7 @@ describe("a node that does not lead", () => {
       })
       const way = yield* proxy(at)
       let endpoint = way.endpoint
-      const client = yield* RpcClientSocket.connect(yield* serve(following(() => endpoint)))
+      const client = yield* PlainClient.connect(yield* serve(following(() => endpoint)))
       const rotating = yield* Effect.forkChild(client.rotateDek({ purpose: "raft" }), {
         startImmediately: true
       })
@@ -186,7 +186,7 @@ describe("a node that does not lead", () => {
       })
       const way = yield* proxy(at)
       let endpoint = way.endpoint
-      const client = yield* RpcClientSocket.connect(yield* serve(following(() => endpoint)))
+      const client = yield* PlainClient.connect(yield* serve(following(() => endpoint)))
       const enabling = yield* Effect.forkChild(client.enableStorageEnvelope, {
         startImmediately: true
       })
@@ -205,7 +205,7 @@ describe("a node that does not lead", () => {
         following(() => leader),
         { proposalTimeoutMillis: 1 }
       )
-      const client = yield* RpcClientSocket.connect(follower)
+      const client = yield* PlainClient.connect(follower)
       const request = { purpose: "raft", replaces: 9 as KeyId } as const
       const failure = yield* Effect.flip(client.rotateDek(request))
       assert.instanceOf(failure, RotationOutcomeUnknown)
@@ -230,7 +230,7 @@ describe("a node that does not lead", () => {
       )
       const way = yield* proxy(leader)
       const follower = yield* serve(following(() => way.endpoint))
-      const client = yield* RpcClientSocket.connect(follower)
+      const client = yield* PlainClient.connect(follower)
       const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
         startImmediately: true
       })
@@ -265,7 +265,7 @@ describe("a node that does not lead", () => {
           })
         )
       })
-      const client = yield* RpcClientSocket.connect(follower)
+      const client = yield* PlainClient.connect(follower)
       const first = yield* Effect.forkChild(client.put("k", "1"), { startImmediately: true })
       yield* Deferred.await(started)
       const closing = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
@@ -291,7 +291,7 @@ describe("a node that does not lead", () => {
         const scope = yield* Scope.make()
         const at = yield* Scope.provide(serve(stops, { proposalTimeoutMillis: 50 }), scope)
         const follower = yield* serve(following(() => at))
-        const client = yield* RpcClientSocket.connect(follower)
+        const client = yield* PlainClient.connect(follower)
         const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
           startImmediately: true
         })
@@ -343,7 +343,7 @@ describe("a node that does not lead", () => {
       const first = yield* follower(() => other, { memberId: 1, leader: 2 })
       const second = yield* follower(() => first, { memberId: 2, leader: 1 })
       other = second
-      const client = yield* RpcClientSocket.connect(first)
+      const client = yield* PlainClient.connect(first)
       const failure = yield* Effect.flip(client.put("k", "v"))
       assert.instanceOf(failure, NotLeader)
       assert.isUndefined(failure.leader)
@@ -356,7 +356,7 @@ describe("a node that does not lead", () => {
       const leader = yield* serve({ beforeWrite: Effect.void })
       const way = yield* proxy(leader)
       const follower = yield* serve(following(() => way.endpoint))
-      const client = yield* RpcClientSocket.connect(follower)
+      const client = yield* PlainClient.connect(follower)
       const puts = (count: number) =>
         Effect.all(
           Array.from({ length: count }, (_, at) => client.put(`k${at}`, "v")),

@@ -6,10 +6,10 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as RpcClient from "effect/rpc/RpcClient"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { KeyId, LogIndex } from "../../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as SocketDial from "../../../src/layers/socket/Dial.ts"
 import * as RpcConnection from "../../../src/layers/wire/Connection.ts"
 import type * as Stub from "../../support/ProcessStubServices.ts"
@@ -59,7 +59,7 @@ describe("a forwarded request", () => {
           following(() => taken),
           { proposalTimeoutMillis: 100 }
         )
-        const client = yield* RpcClientSocket.connect(follower)
+        const client = yield* PlainClient.connect(follower)
         assert.deepStrictEqual(yield* Effect.flip(client.put("k", "v")), nobody)
         assert.deepStrictEqual(yield* Effect.flip(client.enableStorageEnvelope), nobody)
         const rotating = client.rotateDek({ purpose: "raft" })
@@ -81,7 +81,7 @@ describe("a forwarded request", () => {
           attempts += 1
         })
       )
-      const client = yield* RpcClientSocket.connect(yield* serve({ ...script, beforeWrite }))
+      const client = yield* PlainClient.connect(yield* serve({ ...script, beforeWrite }))
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
       const isWaiting = () => writing.pollUnsafe() === undefined
       yield* Effect.promise(async () => {

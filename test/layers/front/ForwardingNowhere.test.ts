@@ -2,8 +2,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import { following, proxy, serve } from "../../support/StubNode.ts"
 
 describe("a node that does not lead", () => {
@@ -15,12 +15,12 @@ describe("a node that does not lead", () => {
       })
       const leader = yield* serve({ beforeWrite })
       const removed = yield* serve({ ...following(() => leader), removed: "it was removed" })
-      const client = yield* RpcClientSocket.connect(removed)
+      const client = yield* PlainClient.connect(removed)
       const refused = yield* Effect.flip(client.put("k", "v"))
       assert.instanceOf(refused, NotLeader)
       assert.match(refused.message, /it was removed$/)
       assert.strictEqual(writes, 0)
-      const both = yield* RpcClientSocket.connect([removed, leader])
+      const both = yield* PlainClient.connect([removed, leader])
       assert.deepStrictEqual(yield* both.put("k", "v"), { revision: 1 })
     })
   )
@@ -38,7 +38,7 @@ describe("a node that does not lead", () => {
         following(() => leader),
         { proposalTimeoutMillis: 10_000 }
       )
-      const client = yield* RpcClientSocket.connect(follower)
+      const client = yield* PlainClient.connect(follower)
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
       yield* Effect.promise(async () => {
         while (first.acceptedCount() === 0) await new Promise((resolve) => setImmediate(resolve))

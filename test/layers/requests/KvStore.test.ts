@@ -5,9 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as SocketServer from "effect/socket/SocketServer"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
@@ -38,7 +38,7 @@ describeKvStore(
     const served = yield* Effect.provideContext(Layer.build(server), node)
     const { address } = Context.get(served, SocketServer.SocketServer)
     assert(address._tag === "InetAddressV4")
-    return yield* RpcClientSocket.connect({ host: "127.0.0.1", port: address.port })
+    return yield* PlainClient.connect({ host: "127.0.0.1", port: address.port })
   })
 )
 

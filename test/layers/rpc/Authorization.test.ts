@@ -1,10 +1,10 @@
 /** SPEC §21: authorization is checked again before each attempt and when the response is ready. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import { LeaderNotReady } from "../../../src/domain/engine/Errors.ts"
 import { type Access, none } from "../../../src/domain/grants/Access.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import { serve } from "../../support/StubNode.ts"
 
 /** Access under which plaintext requests are no longer allowed. */
@@ -28,7 +28,7 @@ describe("access that changes while a request is served", () => {
         access = closed
       })
       const at = yield* serve({ beforeWrite: Effect.void, beforeRead, access: () => access })
-      const client = yield* RpcClientSocket.connect(at)
+      const client = yield* PlainClient.connect(at)
       yield* client.put("k", "v")
       const refusal = yield* Effect.flip(client.get("k"))
       expect(refusal).toMatchObject({ _tag: "AccessDenied", reason: "notProven" })
@@ -45,7 +45,7 @@ describe("access that changes while a request is served", () => {
         return attempts === 1 ? Effect.fail(new LeaderNotReady({ awaits: "noop" })) : Effect.void
       })
       const at = yield* serve({ beforeWrite, access: () => access })
-      const client = yield* RpcClientSocket.connect(at)
+      const client = yield* PlainClient.connect(at)
       const refusal = yield* Effect.flip(client.put("k", "v"))
       expect(refusal).toMatchObject({ _tag: "AccessDenied", reason: "notProven" })
       expect(attempts).toBe(1)

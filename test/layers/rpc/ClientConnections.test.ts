@@ -4,9 +4,9 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as SocketServer from "effect/socket/SocketServer"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import type { GroupId, NodeName } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
@@ -61,7 +61,7 @@ describe("a client", () => {
   it.live("that does not take its answers is hung up on, though it goes on asking", () =>
     Effect.gen(function* () {
       const { clientHangUps, to } = yield* serve({ clientStallMillis: 200 })
-      const client = yield* RpcClientSocket.connect(to)
+      const client = yield* PlainClient.connect(to)
       yield* client.put("k", new Uint8Array(Limits.valueBytesMax))
       const other = yield* UnreadingClient.connecting(to)
       other.get("k", 40)
@@ -81,7 +81,7 @@ describe("a client", () => {
         () => silent.filter(({ isClosed, isEnded }) => isClosed || isEnded).length === 18
       )
       // The two newest connections remain, and one of them is closed to make room for this client.
-      const client = yield* RpcClientSocket.connect(to)
+      const client = yield* PlainClient.connect(to)
       yield* client.put("k", "v")
       assert.strictEqual(clientHangUps.limit, 19)
     })
@@ -90,7 +90,7 @@ describe("a client", () => {
   it.live("beyond their number is counted, and told of once in a while", () =>
     Effect.gen(function* () {
       const { clientHangUps, events, to } = yield* serve({ clientConnectionsMax: 1 })
-      const client = yield* RpcClientSocket.connect(to)
+      const client = yield* PlainClient.connect(to)
       yield* client.put("k", "v")
       const others = yield* Effect.forEach([1, 2, 3], () => Sockets.connecting(to))
       for (const { socket } of others) socket.write(Buffer.of(1))

@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as SocketServer from "effect/socket/SocketServer"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
@@ -40,13 +40,13 @@ describe("requests that never end", () => {
       const to = yield* serve({ clientStallMillis: 1_000 })
       const held = yield* Effect.forEach(Array(16).keys(), () => Sockets.connecting(to))
       for (const { socket } of held) socket.write(frameStart)
-      const client = yield* RpcClientSocket.connect(to)
+      const client = yield* PlainClient.connect(to)
       yield* client.put("small", "v")
       const large = yield* Effect.forkChild(client.put("large", new Uint8Array(Limits.mebibyte)), {
         startImmediately: true
       })
       // A connection reads its requests in order, so use a second connection to show that others do not wait.
-      const other = yield* RpcClientSocket.connect(to)
+      const other = yield* PlainClient.connect(to)
       yield* other.put("small", "w")
       yield* Fiber.join(large)
       assert.isTrue(held.some(({ isClosed, isEnded }) => isClosed || isEnded))
@@ -58,7 +58,7 @@ describe("requests that never end", () => {
       const to = yield* serve({ clientStallMillis: 200, clientSilenceMillis: 60_000 })
       const slow = yield* Sockets.connecting(to)
       slow.socket.write(frameStart)
-      const client = yield* RpcClientSocket.connect(to)
+      const client = yield* PlainClient.connect(to)
       const until = performance.now() + 600
       while (performance.now() < until) {
         yield* client.put("large", new Uint8Array(Limits.mebibyte))

@@ -2,10 +2,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 import * as Sockets from "../../support/Sockets.ts"
@@ -20,7 +20,7 @@ describe("the answers to a client that does not read", () => {
   it.live("take no more than its part, hold up nobody else, and are given up with it", () =>
     Effect.gen(function* () {
       const { depths, to } = yield* serve
-      const client = yield* RpcClientSocket.connect(to)
+      const client = yield* PlainClient.connect(to)
       const value = new Uint8Array(Limits.valueBytesMax)
       yield* client.put("k", value)
       const other = yield* UnreadingClient.connecting(to)
@@ -46,7 +46,7 @@ describe("the responses of a stream", () => {
   /** A node whose responses to the watches of a client wait for that client. */
   const backedUp = Effect.gen(function* () {
     const { depths, to } = yield* serve
-    const client = yield* RpcClientSocket.connect(to)
+    const client = yield* PlainClient.connect(to)
     const other = yield* UnreadingClient.connecting(to)
     other.request("Watch", { span: { _tag: "Prefix", prefix: Buffer.from("k") } }, watchCount)
     // Each watch begins with a mark.

@@ -9,6 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as SocketServer from "effect/socket/SocketServer"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import {
   ConnectionLost,
   EndpointUnreachable,
@@ -20,7 +21,6 @@ import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
 import { NodeStopped } from "../../../src/domain/engine/Errors.ts"
 import * as Kv from "../../../src/domain/kv/Errors.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
@@ -57,9 +57,9 @@ describe("the connections of clients", () => {
       const { address } = Context.get(context, SocketServer.SocketServer)
       assert(address._tag === "InetAddressV4")
       const to = { host: "127.0.0.1", port: address.port }
-      const client = yield* RpcClientSocket.connect(to)
+      const client = yield* PlainClient.connect(to)
       yield* client.put("k", "v")
-      const connectAndRead = Effect.flatMap(RpcClientSocket.connect(to), (next) => next.get("k"))
+      const connectAndRead = Effect.flatMap(PlainClient.connect(to), (next) => next.get("k"))
       yield* Effect.gen(function* () {
         assert.isDefined(yield* connectAndRead)
         yield* Effect.flip(connectAndRead)
@@ -73,7 +73,7 @@ describe("the connections of clients", () => {
 describe("RpcServerSocket and RpcClientSocket", () => {
   it.live("carries binary keys and values of the largest sizes", () =>
     Effect.gen(function* () {
-      const client = yield* RpcClientSocket.connect(yield* serve(accepting))
+      const client = yield* PlainClient.connect(yield* serve(accepting))
       const key = new Uint8Array(Limits.keyBytesMax).fill(0xff)
       const value = new Uint8Array(Limits.valueBytesMax).map((_, index) => index % 251)
       assert.deepStrictEqual(yield* client.put(key, value), { revision: 1 })
@@ -88,7 +88,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
 
   it.live("refuses what is too large before it is sent", () =>
     Effect.gen(function* () {
-      const client = yield* RpcClientSocket.connect(yield* serve(accepting))
+      const client = yield* PlainClient.connect(yield* serve(accepting))
       const key = new Uint8Array(Limits.keyBytesMax + 1)
       const value = new Uint8Array(Limits.valueBytesMax + 1)
       assert.instanceOf(yield* Effect.flip(client.put("", "v")), Kv.KeyEmpty)
@@ -103,7 +103,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
       const endpoint = yield* serve({ beforeWrite: Deferred.await(gate) })
-      const client = yield* RpcClientSocket.connect(endpoint)
+      const client = yield* PlainClient.connect(endpoint)
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
       assert.instanceOf(yield* Effect.flip(client.enableRaftEnvelope), RequestDied)
       yield* Deferred.succeed(gate, undefined)
@@ -118,7 +118,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
         refusals -= 1
         return refusals < 0 ? Effect.void : Effect.fail(new CutoverInFlight({}))
       })
-      const client = yield* RpcClientSocket.connect(yield* serve({ beforeWrite }))
+      const client = yield* PlainClient.connect(yield* serve({ beforeWrite }))
       assert.deepStrictEqual(yield* client.put("k", "v"), { revision: 1 })
     })
   )
@@ -126,7 +126,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
   it.live("carries a refusal that stays", () =>
     Effect.gen(function* () {
       const beforeWrite = Effect.fail(new CutoverInFlight({}))
-      const client = yield* RpcClientSocket.connect(yield* serve({ beforeWrite }, 100))
+      const client = yield* PlainClient.connect(yield* serve({ beforeWrite }, 100))
       assert.instanceOf(yield* Effect.flip(client.put("k", "v")), CutoverInFlight)
     })
   )
@@ -138,7 +138,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
       const beforeWrite = Effect.andThen(Deferred.succeed(started, undefined), Deferred.await(gate))
       const scope = yield* Scope.make()
       const endpoint = yield* Scope.provide(serve({ beforeWrite }), scope)
-      const client = yield* RpcClientSocket.connect(endpoint)
+      const client = yield* PlainClient.connect(endpoint)
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
       yield* Deferred.await(started)
       const stopping = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
@@ -160,7 +160,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
       const started = yield* Deferred.make<void>()
       const beforeWrite = Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
       const scope = yield* Scope.make()
-      const client = yield* RpcClientSocket.connect(
+      const client = yield* PlainClient.connect(
         yield* Scope.provide(serve({ beforeWrite, isLeaderless }, timeoutMillis), scope)
       )
       const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
@@ -177,7 +177,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
       const scope = yield* Scope.make()
       const endpoint = yield* Scope.provide(serve(accepting), scope)
       yield* Scope.close(scope, Exit.void)
-      const failure = yield* Effect.flip(RpcClientSocket.connect(endpoint))
+      const failure = yield* Effect.flip(PlainClient.connect(endpoint))
       assert.instanceOf(failure, EndpointUnreachable)
       assert.include(failure.message, "ECONNREFUSED")
     })
@@ -194,7 +194,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
         other.listen(0, "127.0.0.1", () => resume(Effect.void))
       })
       const { port } = other.address() as net.AddressInfo
-      const connecting = RpcClientSocket.connect({ host: "127.0.0.1", port })
+      const connecting = PlainClient.connect({ host: "127.0.0.1", port })
       assert.instanceOf(yield* Effect.flip(connecting), EndpointUnreachable)
     })
   )

@@ -6,9 +6,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as SocketServer from "effect/socket/SocketServer"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import { TooManyProposals } from "../../../src/domain/engine/Errors.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
@@ -34,7 +34,7 @@ describe("writes that wait", () => {
   it.live("hold so many bytes at most; what comes beyond them is refused", () =>
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
-      const client = yield* RpcClientSocket.connect(
+      const client = yield* PlainClient.connect(
         yield* serve(
           { beforeWrite: Deferred.await(gate) },
           { clientWriteBytesMax: 3 * Limits.mebibyte }
@@ -63,9 +63,7 @@ describe("writes that wait", () => {
   it.live("may be more than wait for the log: what is on its way there has left that queue", () =>
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
-      const client = yield* RpcClientSocket.connect(
-        yield* serve({ beforeWrite: Deferred.await(gate) })
-      )
+      const client = yield* PlainClient.connect(yield* serve({ beforeWrite: Deferred.await(gate) }))
       const value = new Uint8Array(Limits.mebibyte)
       const count = 2 * (NodeConfigLive.defaults.pendingBytesMax / Limits.mebibyte)
       const puts = Effect.forEach(Array(count).keys(), (at) => client.put(`k${at}`, value), {
@@ -85,7 +83,7 @@ describe("writes that wait", () => {
         { beforeWrite: Effect.void, beforeRead: Deferred.await(gate) },
         { clientRequestsMax: 3 }
       )
-      const client = yield* RpcClientSocket.connect(at)
+      const client = yield* PlainClient.connect(at)
       const reads = yield* Effect.forEach(["a", "b", "c"], (key) =>
         Effect.forkChild(client.get(key), { startImmediately: true })
       )
@@ -94,7 +92,7 @@ describe("writes that wait", () => {
       assert.strictEqual(rejection._tag, "RequestDied")
       assert.match(rejection.message, /too many requests are waiting \(3 proposals/)
       // A new client's liveness check is still answered.
-      yield* RpcClientSocket.connect(at)
+      yield* PlainClient.connect(at)
       yield* Deferred.succeed(gate, undefined)
       yield* Effect.forEach(reads, Fiber.join)
       yield* client.get("d")

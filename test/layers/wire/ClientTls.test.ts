@@ -8,9 +8,9 @@ import * as Layer from "effect/Layer"
 import * as RpcClient from "effect/rpc/RpcClient"
 import type * as Scope from "effect/Scope"
 import * as SocketServer from "effect/socket/SocketServer"
+import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import type { Access } from "../../../src/domain/grants/Access.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
-import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
@@ -91,10 +91,10 @@ describe("a node that listens beyond its machine", () => {
   live("serves a client by its key, and says to others whom it does not know", () =>
     Effect.gen(function* () {
       const { at, written } = yield* served()
-      const client = yield* RpcClientSocket.connect(at, { credentials: { key: app, fingerprint } })
+      const client = yield* PlainClient.connect(at, { credentials: { key: app, fingerprint } })
       yield* client.put("k", "v")
       expect(written.count).toBe(1)
-      const other = yield* RpcClientSocket.connect(at, {
+      const other = yield* PlainClient.connect(at, {
         credentials: { key: stranger, fingerprint }
       })
       expect(yield* Effect.flip(other.put("k", "v"))).toMatchObject({ reason: "unknown" })
@@ -110,14 +110,14 @@ describe("a node that listens beyond its machine", () => {
         clientConnectionsMax: 8
       })
       const credentials = { key: app, fingerprint }
-      const client = yield* RpcClientSocket.connect(at, { credentials })
+      const client = yield* PlainClient.connect(at, { credentials })
       const until = (yield* Clock.currentTimeMillis) + 1.5 * silenceMillis
       while ((yield* Clock.currentTimeMillis) < until) yield* client.put("k", "v")
-      yield* RpcClientSocket.connect(at, { credentials })
+      yield* PlainClient.connect(at, { credentials })
       // The limit is two, a quarter of eight.
-      const third = RpcClientSocket.connect(at, { credentials })
+      const third = PlainClient.connect(at, { credentials })
       expect((yield* Effect.flip(third))._tag).toBe("EndpointUnreachable")
-      yield* RpcClientSocket.connect(at, { credentials: { key: stranger, fingerprint } })
+      yield* PlainClient.connect(at, { credentials: { key: stranger, fingerprint } })
     })
   )
 
@@ -128,7 +128,7 @@ describe("a node that listens beyond its machine", () => {
         key = cluster
       })
       const { at, written } = yield* served(() => key, {}, Effect.delay(catchesUp, 50))
-      const client = yield* RpcClientSocket.connect(at, { credentials: { key: app, fingerprint } })
+      const client = yield* PlainClient.connect(at, { credentials: { key: app, fingerprint } })
       yield* client.put("k", "v")
       expect(written.count).toBe(1)
     })
@@ -137,7 +137,7 @@ describe("a node that listens beyond its machine", () => {
   live("hangs up on whoever comes in clear, without a key, or for something else", () =>
     Effect.gen(function* () {
       const { at } = yield* served()
-      const inClear = yield* Effect.flip(RpcClientSocket.connect(at))
+      const inClear = yield* Effect.flip(PlainClient.connect(at))
       expect(inClear._tag).toBe("EndpointUnreachable")
       expect(
         yield* responseTo({ ...at, ALPNProtocols: ["sealog/1"], rejectUnauthorized: false })
@@ -151,14 +151,14 @@ describe("a node that listens beyond its machine", () => {
       let key: NodeKey.PrivateKey | undefined
       const { at } = yield* served(() => key)
       const connecting = Effect.scoped(
-        RpcClientSocket.connect(at, { credentials: { key: app, fingerprint } })
+        PlainClient.connect(at, { credentials: { key: app, fingerprint } })
       )
       expect((yield* Effect.flip(connecting))._tag).toBe("EndpointUnreachable")
       key = stranger
       // A client with the earlier fingerprint is still served.
       yield* connecting
       const ofAnother = { key: app, fingerprint: NodeKey.pinOf(app) }
-      const asking = Effect.scoped(RpcClientSocket.connect(at, { credentials: ofAnother }))
+      const asking = Effect.scoped(PlainClient.connect(at, { credentials: ofAnother }))
       const { message } = yield* Effect.flip(asking)
       expect(message).toMatch(/not have the fingerprint in this access file.*sealog access list/)
     })
@@ -170,7 +170,7 @@ describe("a node that has yet to apply who has access", () => {
     Effect.gen(function* () {
       const { beforeWrite, written } = counted()
       const leader = yield* serve({ beforeWrite, access: () => access })
-      const client = yield* RpcClientSocket.connect(yield* serve(following(() => leader)))
+      const client = yield* PlainClient.connect(yield* serve(following(() => leader)))
       const refusal = yield* Effect.flip(client.put("k", "v"))
       expect(refusal).toMatchObject({ _tag: "AccessDenied", reason: "notProven" })
       expect(written.count).toBe(0)

@@ -79,7 +79,7 @@ const fillHistory = Effect.fnUntraced(function* (client: Client) {
     (_, at) => ({ _tag: "Put", key: Buffer.of(1, at), value: Buffer.of(at) }) as const
   )
   yield* Effect.replicateEffect(
-    untilKnown(client, client.txn({ compares: [], onSuccess, onFailure: [] })),
+    untilKnown(client, client.call("KvTxn", { compares: [], onSuccess, onFailure: [] })),
     9
   )
 })

@@ -1,0 +1,23 @@
+import { expect, it } from "vitest"
+import {
+  ConnectionLost,
+  EndpointUnknown,
+  EndpointUnreachable,
+  RequestDied
+} from "../../../src/domain/api/Errors.ts"
+import * as MemberFailure from "../../../src/layers/wire/MemberFailure.ts"
+
+const cut = { endpoint: "n2", cause: "it was cut" }
+
+it.each([
+  [
+    new RequestDied({ ...cut, cause: "Unknown request tag: CheckScan" }),
+    { kind: "earlierRelease" }
+  ],
+  [new EndpointUnknown({}), { kind: "unconnected" }],
+  [new EndpointUnreachable(cut), { kind: "silent", cause: cut.cause }],
+  [new ConnectionLost(cut), { kind: "silent", cause: cut.cause }],
+  [new RequestDied(cut), { kind: "other" }]
+])("classifies %s", (failure, expected) => {
+  expect(MemberFailure.of(failure)).toMatchObject(expected)
+})
