@@ -19,6 +19,7 @@ import * as Endpoint from "../src/domain/Endpoint.ts"
 import * as SealogClient from "../src/layers/client/SealogClient.ts"
 import { KvStore } from "../src/services/requests/KvStore.ts"
 import { summaryOf } from "../test/support/Summary.ts"
+import * as Fleet from "./Fleet.ts"
 
 const roundMillis = 2_000
 const keyCount = 10_000
@@ -90,8 +91,15 @@ const run = Effect.fnUntraced(function* (rounds: number) {
 
 const command = Command.make(
   "client-bench",
-  { rounds: Flag.Int("rounds").pipe(Flag.withDefault(5), Flag.withDescription("Of each client")) },
-  ({ rounds }) => run(Math.max(1, rounds))
+  {
+    rounds: Flag.Int("rounds").pipe(Flag.withDefault(5), Flag.withDescription("Of each client")),
+    fleetSeconds: Flag.Int("fleet-seconds").pipe(
+      Flag.withDefault(0),
+      Flag.withDescription("Instead, run many instances that share one access file for this long")
+    )
+  },
+  ({ fleetSeconds, rounds }): Effect.Effect<void, { readonly message: string }> =>
+    fleetSeconds > 0 ? Fleet.run(fleetSeconds) : run(Math.max(1, rounds))
 )
 
 ScriptCommand.runMain(command)

@@ -31,6 +31,7 @@ const tooSlow: ReadonlyArray<string> = [
   "test/domain/cutover/CutoverModel.test.ts",
   "test/layers/database-log/Failover.test.ts",
   "test/layers/operations/Rescue.test.ts",
+  "test/layers/requests/SessionRoom.test.ts",
   "test/scripts/ScriptCommand.test.ts"
 ]
 

@@ -72,6 +72,13 @@ export const revisionsAhead = 1_000_000_000
 
 /** The maximum number of open sessions. */
 export const sessionsMax = 4096
+/** How long a client retries by default. After that time without use, a session may have to make room. */
+export const retryMillisDefault = 30_000
+/**
+ * The maximum number of sessions that a leader ends in one log entry. Ending a session deletes its stored
+ * results, so a larger entry would block the thread for longer.
+ */
+export const entrySessionsMax = 64
 /**
  * The maximum number of results that a session keeps for retries. The sequence numbers of a client's pending
  * writes span at most half this number. So this limit does not drop a result that a retry still needs.
@@ -185,8 +192,8 @@ export const appendBytesMax = mebibyte
 export const foundingVotersMax = 7
 /** The maximum number of strangers that a node tracks. A stranger is a peer not on the member list. */
 export const strangersMax = 64
-/** The maximum number of sessions for one authenticated client. */
-export const ownedSessionsMax = 256
+/** The maximum number of sessions of one owner: a grant, or all callers without a grant together. */
+export const ownedSessionsMax = 1_024
 /** The maximum number of clients that have access. */
 export const grantsMax = 1_024
 /** The maximum bytes of snapshot data in one frame. A larger chunk is sent as several frames. */

@@ -7,9 +7,9 @@ import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import type { SessionId } from "../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { copied } from "../support/CopiedDirectory.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import * as FileDamage from "./FileDamage.ts"
@@ -82,7 +82,7 @@ export const prepare = Effect.fnUntraced(function* (folder: string, variant: Var
   writeFileSync(join(folder, "kek"), "5a17".repeat(16), { mode: 0o600 })
   const launch = launchIn(folder, variant.isEncrypted)
   const node = yield* NodeProcess.serve({ ...optionsOf(folder, directory), launch })
-  const client = yield* RpcClientSocket.connect(node.endpoint)
+  const client = yield* PlainClient.connect(node.endpoint)
   const putAll = (some: ReadonlyArray<string>, textOf: (key: string) => string) =>
     Effect.forEach(some, (key) => client.put(key, textOf(key)), { concurrency: 50 })
   yield* client.call("WatchKeep", { isRenewed: false })
@@ -116,7 +116,7 @@ const supervise = Effect.fnUntraced(function* (
   for (let starts = 0; starts < startsMax; starts++) {
     const life = yield* NodeProcess.start(NodeProcess.serveArguments(options), options.launch)
     const node = yield* Effect.option(
-      Effect.flatMap(NodeProcess.ready(life), ({ endpoint }) => RpcClientSocket.connect(endpoint))
+      Effect.flatMap(NodeProcess.ready(life), ({ endpoint }) => PlainClient.connect(endpoint))
     )
     if (Option.isSome(node)) return { ...life, client: node.value }
     const { code, signal, stderr } = yield* life.end
@@ -216,7 +216,7 @@ const save = Effect.fnUntraced(function* (options: NodeProcess.ServeOptions, not
     ...(missingTo ? ["incomplete"] : [])
   )
   yield* NodeProcess.serve({ ...options, directory: into })
-  const client = yield* RpcClientSocket.connect({ path: join(into, "SOCKET") })
+  const client = yield* PlainClient.connect({ path: join(into, "SOCKET") })
   const span = { _tag: "Prefix", prefix: Buffer.of() } as const
   for (const { key, value } of (yield* client.range({ span, limit: 1_000 })).entries) {
     if (!mayLag || `${Buffer.from(value)}` !== "old")

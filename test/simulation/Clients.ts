@@ -4,6 +4,7 @@ import * as Exit from "effect/Exit"
 import type { SessionId, SessionSequence } from "../../src/domain/log/Request.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { isDefinite, tagOf } from "./ClusterCalls.ts"
+import * as EndedSessions from "./EndedSessions.ts"
 import { mark } from "./invariants/ChangesTold.ts"
 import { Linearizable } from "./invariants/Linearizable.ts"
 import { openSession, SharedKeys } from "./SharedKeys.ts"
@@ -40,6 +41,8 @@ export class Clients {
 
   get all(): ReadonlyArray<Effect.Effect<void>> {
     const writers = [0, 1, 2].map((at) => this.writer(`w${at}`, at > 0))
+    if (this.world.program.seed % 4 === 1)
+      writers.push(EndedSessions.writer(this.world, this.history))
     return [...writers, this.coldWriter, this.reader, this.reader, ...this.shared.clients]
   }
 

@@ -91,6 +91,7 @@ export const breaks: Readonly<Record<string, Broken>> = {
   /** A damaged entry differs from every entry that was written, and cannot be applied. */
   ignoresChecksums: ["I6", "halt"],
   appliesRetriedTwice: ["linearizable", "once"],
+  movesOpenWrite: ["once"],
   ignoresCompares: ["linearizable"],
   deletesAnotherKey: ["linearizable"],
   snapshotWithoutSessions: ["I6"],

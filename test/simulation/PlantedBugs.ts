@@ -16,6 +16,7 @@ import type { Message } from "../../src/domain/raft/Message.ts"
 import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
 import type { Ready } from "../../src/domain/raft/Ready.ts"
 import type { Changes } from "../../src/domain/state/Changes.ts"
+import { type Failed, WriteCall } from "../../src/layers/client/WriteCall.ts"
 import { RaftEngineReceived } from "../../src/layers/engine/PeerMessageFilter.ts"
 import { type Caller, MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
@@ -276,6 +277,18 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
     seed: 49
   },
   appliesRetriedTwice: { ...proposing((request) => ({ ...request, session: undefined })), seed: 1 },
+  /** A client repeats a write in a new session, although the ended session may have applied it. */
+  movesOpenWrite: {
+    ...patched<WriteCall<Failed>["after"]>(
+      WriteCall,
+      "after",
+      (after) =>
+        function (this: WriteCall<Failed>, failure, attempts) {
+          return failure._tag === "SessionUnknown" ? "anew" : after.call(this, failure, attempts)
+        }
+    ),
+    seed: 1
+  },
   /** A transaction ignores its comparisons and always writes. */
   ignoresCompares: {
     ...commanding((command) => (command._tag === "Txn" ? { ...command, compares: [] } : command)),

@@ -35,6 +35,7 @@ export const states = [
   "tailTruncated",
   "snapshotInstalled",
   "sessionRetried",
+  "sessionEndedUnderRetry",
   "cutOver",
   "levelRaised",
   "changesTold",

@@ -1,5 +1,6 @@
 /** Writes and deletes secrets, so that every place that can keep deleted data holds one (SPEC §27). */
 import * as Effect from "effect/Effect"
+import { withWrites } from "../../scripts/processes/PlainClient.ts"
 import type { SessionId } from "../../src/domain/log/Request.ts"
 import { type Client, untilKnown } from "../../src/layers/operations/ProcedureClient.ts"
 import * as RewriteWait from "../../src/layers/operations/RewriteWait.ts"
@@ -18,7 +19,7 @@ const numbered = (sequence: number) => ({ session: { sessionId, sequence } })
 
 /** A transaction that changes nothing, but leaves the key's value in a result of the session. */
 const readInSession = (client: Client, key: string, sequence: number) =>
-  client.txn({
+  withWrites(client).txn({
     compares: [],
     onSuccess: [{ _tag: "Get", key: Buffer.from(key) }],
     onFailure: [{ _tag: "Delete", key: Buffer.from("absent") }],
@@ -26,20 +27,21 @@ const readInSession = (client: Client, key: string, sequence: number) =>
   })
 
 /** The first write of the session, which holds no secret. */
-export const firstWrite = (client: Client) => client.put("once", "1", numbered(1))
+export const firstWrite = (client: Client) => withWrites(client).put("once", "1", numbered(1))
 
 export const plant = Effect.fnUntraced(function* (client: Client) {
+  const writer = withWrites(client)
   const writes: ReadonlyArray<Effect.Effect<unknown, { readonly _tag: string }>> = [
     client.call("WatchKeep", { isRenewed: false }),
-    client.openSession(sessionId),
+    writer.openSession(sessionId),
     firstWrite(client),
-    client.put(deleted.name, deleted.small, numbered(2)),
+    writer.put(deleted.name, deleted.small, numbered(2)),
     // This secret lies in a later piece of its log entry, and in an overflow page of the state.
-    client.put(live.name, `${"-".repeat(9_000)}${deleted.large}`, numbered(3)),
+    writer.put(live.name, `${"-".repeat(9_000)}${deleted.large}`, numbered(3)),
     readInSession(client, deleted.name, 4),
     readInSession(client, live.name, 5),
-    client.put(live.name, live.content, numbered(6)),
-    client.delete(deleted.name, numbered(7))
+    writer.put(live.name, live.content, numbered(6)),
+    writer.delete(deleted.name, numbered(7))
   ]
   for (const write of writes) yield* untilKnown(client, write)
   if ((yield* client.status).phase === 0) return

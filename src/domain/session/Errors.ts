@@ -24,7 +24,7 @@ export class SequenceForgotten extends Schema.TaggedError<SequenceForgotten>()(
   }
 }
 
-/** The cluster has the maximum of 4,096 open sessions, or this client has its maximum of 256. */
+/** The cluster has the maximum of 4,096 open sessions, or this client has its maximum of 1,024. */
 export class TooManySessions extends Schema.TaggedError<TooManySessions>()("TooManySessions", {
   sessionsMax: Schema.Int
 }) {

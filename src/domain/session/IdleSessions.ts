@@ -1,9 +1,8 @@
 /**
  * Finds the sessions that have been idle long enough to expire (SPEC §7).
  *
- * The leader measures idle time on its own clock. A session's `lastIndex` changes with each use, and the
- * leader restarts the session's timer whenever it sees a new value. A new leader restarts all timers, so a
- * session can expire late but never early.
+ * A node notes, on its own clock, how far it has applied the log. A session whose `lastIndex` was applied at
+ * such a moment has been idle at least since then. So a session can expire late but never early.
  *
  * The leader expires a session with a log entry, which includes the `lastIndex` that the leader saw. If the
  * session is used again before that entry is applied, the session's `lastIndex` no longer matches the value
@@ -11,40 +10,39 @@
  */
 import type { LogIndex } from "../Ids.ts"
 import type { IdleSession } from "../log/Payload.ts"
-import type { SessionId } from "../log/Request.ts"
 
-interface Sighting {
-  readonly lastIndex: LogIndex
-  readonly sinceMillis: number
+interface Note {
+  readonly applied: LogIndex
+  readonly atMillis: number
 }
 
-/** Tracks how long each session has been unused. Each node has one mutable instance. */
+/** Mutable. It holds only the notes of the last `idleMillis`. */
 export class IdleSessions {
   private readonly idleMillis: number
-  private sightings = new Map<SessionId, Sighting>()
+  private notes: Array<Note> = []
+  private idleThrough = 0
 
   constructor({ idleMillis }: { readonly idleMillis: number }) {
     this.idleMillis = idleMillis
   }
 
-  /**
-   * Returns the sessions that have been idle long enough to expire. Always pass all existing sessions,
-   * because the timer of an omitted session is dropped.
-   */
-  look(sessions: ReadonlyArray<IdleSession>, nowMillis: number): ReadonlyArray<IdleSession> {
-    const previousSightings = this.sightings
-    this.sightings = new Map()
-    return sessions.filter(({ lastIndex, sessionId }) => {
-      const sighting = previousSightings.get(sessionId)
-      const isUnused = sighting?.lastIndex === lastIndex
-      const sinceMillis = isUnused ? sighting.sinceMillis : nowMillis
-      this.sightings.set(sessionId, { lastIndex, sinceMillis })
-      return nowMillis - sinceMillis >= this.idleMillis
-    })
+  note(applied: LogIndex, nowMillis: number): void {
+    if (this.notes.at(-1)?.applied !== applied) this.notes.push({ applied, atMillis: nowMillis })
+    while (this.notes[0] !== undefined && nowMillis - this.notes[0].atMillis >= this.idleMillis) {
+      this.idleThrough = this.notes.shift()!.applied
+    }
   }
 
-  /** Drops all idle times. Call this when the node stops being the leader. */
+  /** Returns the sessions that had been idle long enough at the latest note, the longest idle first. */
+  among(sessions: ReadonlyArray<IdleSession>): ReadonlyArray<IdleSession> {
+    return sessions
+      .filter(({ lastIndex }) => lastIndex <= this.idleThrough)
+      .sort((one, other) => one.lastIndex - other.lastIndex)
+  }
+
+  /** Drops all idle times. */
   forget(): void {
-    this.sightings.clear()
+    this.notes = []
+    this.idleThrough = 0
   }
 }

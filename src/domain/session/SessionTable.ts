@@ -6,6 +6,7 @@
  * the session is kept. Every replica makes the same decisions. Proof: `SessionTable.test.ts`.
  */
 import * as Envelope from "../encryption/Envelope.ts"
+import * as Owner from "../grants/Owner.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Span from "../kv/Span.ts"
@@ -134,7 +135,19 @@ export function list(
   }))
 }
 
-function countOf(reader: StateReader, groupId: GroupId): number {
+/** Returns the sessions whose ids begin with this owner. Throws `RecordCorrupted`. */
+export const ownedBy = (
+  reader: StateReader,
+  groupId: GroupId,
+  owner: string
+): ReadonlyArray<IdleSession> =>
+  list(reader, groupId, {
+    after: Owner.before(owner) as SessionId,
+    limit: Limits.ownedSessionsMax
+  }).filter(({ sessionId }) => Owner.ownerIn(sessionId) === owner)
+
+/** Returns the number of open sessions. Throws `RecordCorrupted`. */
+export function countOf(reader: StateReader, groupId: GroupId): number {
   const record = reader.get("sessions", SessionRecord.countKey)
   return record === undefined
     ? 0

@@ -7,17 +7,13 @@
 import * as Effect from "effect/Effect"
 import * as Owner from "../../domain/grants/Owner.ts"
 import type { Pin } from "../../domain/Ids.ts"
-import * as Limits from "../../domain/Limits.ts"
+import { entrySessionsMax } from "../../domain/Limits.ts"
 import * as LeaseTable from "../../domain/lease/LeaseTable.ts"
-import type { SessionId } from "../../domain/log/Request.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
-
-/** The maximum number of sessions to end in one log entry. The entry also deletes their stored results. */
-const entrySessionsMax = 64
 
 export interface Leased {
   readonly leaseCount: number
@@ -46,9 +42,7 @@ export const make = Effect.gen(function* () {
     endSessions: (pin: Pin): Effect.Effect<void> =>
       Effect.gen(function* () {
         const owner = Owner.of(pin)
-        const page = { after: Owner.before(owner) as SessionId, limit: Limits.ownedSessionsMax }
-        const sessions = yield* attempt(() => SessionTable.list(reader, groupId, page))
-        const ownedSessions = sessions.filter(({ sessionId }) => Owner.ownerIn(sessionId) === owner)
+        const ownedSessions = yield* attempt(() => SessionTable.ownedBy(reader, groupId, owner))
         for (let from = 0; from < ownedSessions.length; from += entrySessionsMax) {
           yield* coordinator.expireSessions(ownedSessions.slice(from, from + entrySessionsMax))
         }

@@ -20,6 +20,7 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as Operations from "../../domain/api/Operations.ts"
 import * as Target from "../../domain/api/Target.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as Limits from "../../domain/Limits.ts"
 import * as Dial from "../socket/Dial.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
@@ -212,7 +213,7 @@ function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): Endpoint
  */
 export const make = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Target.Target>,
-  { deadlineMillis = 30_000, ...options }: Options = {}
+  { deadlineMillis = Limits.retryMillisDefault, ...options }: Options = {}
 ) {
   const {
     connected,

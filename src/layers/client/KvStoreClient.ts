@@ -72,7 +72,11 @@ const make = Effect.gen(function* () {
     txnExpiring: (options) => Effect.mapError(writes.txnExpiring(options), ClientFailure.ofWrite),
     raiseRevision: raiseRevisionBy(call, { deadlineMillis }),
     openSession: (sessionId) =>
-      Effect.mapError(call("KvOpenSession", { sessionId }), ClientFailure.ofWrite),
+      Idempotent.ask(
+        call("KvOpenSession", { sessionId }),
+        { deadlineMillis },
+        ({ _tag }) => _tag === "TooManySessions"
+      ).pipe(Effect.mapError(ClientFailure.ofWrite)),
     closeSession: (sessionId) =>
       Effect.mapError(call("KvCloseSession", { sessionId }), ClientFailure.ofWrite)
   })

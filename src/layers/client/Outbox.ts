@@ -73,17 +73,19 @@ export interface Outbox<F, C> {
 const closed = { endpoint: "the cluster", cause: "this client was closed" }
 
 /**
- * Fails the whole frame if all its answers are temporary errors, and uses the first answer as the error. The
- * failure lets `Endpoints` switch to another node.
+ * Fails the whole frame if all its answers are temporary errors. The failure lets `Endpoints` switch to
+ * another node. Every call gets that failure, so it must say "outcome unknown" if any answer does.
  */
 export const orFailure = (
   answers: ReadonlyArray<KvFrame.Answer>
 ): Effect.Effect<ReadonlyArray<KvFrame.Answer>, KvFrame.CallFailure> => {
   const isTemporaryFailure = (answer: KvFrame.Answer) =>
     answer instanceof Error && FailureMeaning.isTemporary(answer)
+  const isOpen = (answer: KvFrame.Answer): answer is KvFrame.CallFailure =>
+    answer instanceof Error && FailureMeaning.isOutcomeUnknown(answer)
   const [first] = answers
   return first instanceof Error && answers.every(isTemporaryFailure)
-    ? Effect.fail(first)
+    ? Effect.fail(answers.find(isOpen) ?? first)
     : Effect.succeed(answers)
 }
 

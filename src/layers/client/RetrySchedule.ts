@@ -12,7 +12,7 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as Backoff from "../../domain/Backoff.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
-const pauseMillis = { min: 10, max: 500 }
+export const pauseMillis = { min: 10, max: 500 } as const
 const clockAttemptsMax = 5
 
 /** Returns the pause before the next attempt, in milliseconds. It doubles with each attempt. */

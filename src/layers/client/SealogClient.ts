@@ -16,6 +16,7 @@ import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Target from "../../domain/api/Target.ts"
 import type { NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
+import * as Limits from "../../domain/Limits.ts"
 import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import type { ClusterOperations } from "../../services/client/ClusterOperations.ts"
 import type { Cutover } from "../../services/cutover/Cutover.ts"
@@ -82,7 +83,7 @@ const isTextList = (value: unknown): boolean =>
 
 const decodeOptions = Effect.fnUntraced(function* ({
   access,
-  deadline = "30 seconds",
+  deadline = Limits.retryMillisDefault,
   endpoints,
   ...others
 }: Options): Effect.fn.Return<ClientTransport.Options, ClientOptionsInvalid> {

@@ -17,11 +17,14 @@ export const openMax = Limits.sessionResultsMax / 2
 /** The window of one open session. Mutable. */
 export class SessionWindow {
   readonly sessionId: SessionId
+  readonly openedAt: number
+  private sequenceAtCheck = 0
   private lastSequence = 0
   /** Whether each sequence number in the window is open. The index is `sequence % openMax`. */
   private readonly open = new Array<boolean>(openMax).fill(false)
 
-  constructor(sessionId: SessionId) {
+  constructor(sessionId: SessionId, openedAt = 0) {
+    this.openedAt = openedAt
     this.sessionId = sessionId
   }
 
@@ -35,6 +38,13 @@ export class SessionWindow {
     this.open[sequence % openMax] = true
     this.lastSequence = sequence
     return { sessionId: this.sessionId, sequence }
+  }
+
+  /** Returns true if no sequence number is open, and none was opened since the previous check. */
+  checkIdle(): boolean {
+    const isUnused = this.sequenceAtCheck === this.lastSequence
+    this.sequenceAtCheck = this.lastSequence
+    return isUnused && !this.open.includes(true)
   }
 
   /** Closes a sequence number whose write was answered or will not be retried. */

@@ -1,7 +1,7 @@
 /**
  * Manages the sessions of a client (SPEC §7). The first write opens a session. When no session has room for
- * another write in flight, the client opens another session, up to a limit. The sessions are closed when the
- * client ends.
+ * another write in flight, the client opens another session, up to a limit. The client closes these extra
+ * sessions once they are idle, and all sessions when it ends.
  *
  * The network can delay a `KvOpenSession` request until the session with that id has already ended. Such a
  * request must never recreate the session. A recreated session would have no stored results, so a retried
@@ -13,7 +13,7 @@ import { randomBytes } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { SessionId } from "../../domain/log/Request.ts"
-import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 import { SessionWindow } from "./SessionWindow.ts"
 import type { Failed } from "./WriteCall.ts"
@@ -25,6 +25,8 @@ const sessionsMax = 16
  * client without any session may try again at once.
  */
 const backOffMillis = 10_000
+/** An extra session is closed after one to two such periods without a write. */
+const idleMillis = 2_000
 /** How long a closing client waits for its sessions to close. */
 const closingMillisMax = 1_000
 
@@ -37,19 +39,32 @@ export interface Options<F extends Failed> {
    * that leaves its outcome unknown.
    */
   readonly isPatient: boolean
-  /** Called when a session has opened. The writes that were waiting for a session can then be sent. */
-  readonly opened: () => void
-  /** Called when opening a session has failed and the client has no other session. */
-  readonly refused: (failure: F) => void
+  /** Called when the writes that wait for a session should try again. */
+  readonly wake: () => void
+  /**
+   * Called when opening a session has failed and the client has no other session. Returns the pause before
+   * the next attempt, in milliseconds.
+   */
+  readonly refused: (failure: F) => number
 }
 
 export const make = Effect.fnUntraced(function* <F extends Failed>(options: Options<F>) {
   const scope = yield* Effect.scope
-  const nowMillis = yield* MonotonicClock.now
+  const nowMillis = yield* RunningClock.now
   const windows = new Set<SessionWindow>()
   let isOpening = false
   let openNextAt = Number.NEGATIVE_INFINITY
 
+  /** Writes prefer the oldest session, which therefore stays. A session that fails to close expires. */
+  const closeWhenIdle = Effect.fnUntraced(function* (window: SessionWindow) {
+    const isExtra = () => windows.has(window) && windows.values().next().value !== window
+    while (isExtra()) {
+      yield* Effect.sleep(idleMillis)
+      if (!isExtra() || !window.checkIdle()) continue
+      windows.delete(window)
+      yield* Effect.ignoreCause(options.close(window.sessionId))
+    }
+  })
   const openOne = Effect.gen(function* () {
     const schedule = yield* RetrySchedule.until(options.deadlineMillis)
     const attempt = Effect.suspend(() => {
@@ -60,20 +75,20 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
       FailureMeaning.isTemporary(failure) &&
       (options.isPatient || FailureMeaning.isOutcomeUnknown(failure))
     const sessionId = yield* Effect.retry(attempt, { schedule, while: shouldRetry })
-    windows.add(new SessionWindow(sessionId))
+    const window = new SessionWindow(sessionId, nowMillis())
+    windows.add(window)
+    yield* Effect.forkIn(closeWhenIdle(window), scope)
   })
-  const opening = Effect.match(openOne, {
-    onSuccess: () => options.opened(),
-    onFailure: (failure) => {
-      openNextAt = nowMillis() + backOffMillis
-      if (windows.size === 0) options.refused(failure)
-    }
+  const opening = Effect.catch(openOne, (failure) => {
+    openNextAt = nowMillis() + backOffMillis
+    return windows.size === 0 ? Effect.sleep(options.refused(failure)) : Effect.void
   }).pipe(
     Effect.ensuring(
       Effect.sync(() => {
         isOpening = false
       })
-    )
+    ),
+    Effect.andThen(Effect.sync(options.wake))
   )
   const open = Effect.suspend(() => {
     const isBackingOff = windows.size > 0 && nowMillis() < openNextAt

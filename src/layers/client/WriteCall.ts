@@ -25,7 +25,7 @@ export interface Failed {
 
 /**
  * If a write's session has expired, the write is retried in another session. One write tries at most this
- * many sessions, because retrying is pointless if each new session expires at once.
+ * many new sessions, because retrying is pointless if each new session expires at once.
  */
 const sessionsMax = 3
 /** A node leaves the wait for an expiry to the client (SPEC §28), so every client waits this long. */
@@ -65,7 +65,7 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
   attemptCount = 0
   private sessionCount = 0
   private mayBeApplied = false
-  private readonly startedAt: number
+  readonly startedAt: number
   private answer: ((answer: Uint8Array | F | WriteOutcomeUnknown) => void) | undefined
 
   constructor(
@@ -103,7 +103,7 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     if (session === undefined) return false
     this.session = session
     this.window = window
-    this.sessionCount += 1
+    if (window.openedAt >= this.startedAt) this.sessionCount += 1
     return true
   }
 
@@ -113,13 +113,11 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     this.window = undefined
   }
 
-  /** Detaches the write from its expired session, for a retry in a new session. Returns the old window. */
-  renew(): SessionWindow {
-    const { window } = this
-    invariant(window !== undefined, "the client replaces only a session that it manages")
+  /** Detaches the write from its expired session, for a retry in a new session. */
+  renew(): void {
+    invariant(this.window !== undefined, "the client replaces only a session that it manages")
     this.leave()
     this.session = undefined
-    return window
   }
 
   end(answer: Uint8Array | F | WriteOutcomeUnknown): void {

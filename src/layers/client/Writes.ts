@@ -45,12 +45,21 @@ export const make = Effect.fnUntraced(function* (way: Sender, options: Options) 
     ...options,
     open: (sessionId) => way.ask("never", (node) => node.KvOpenSession({ sessionId })),
     close: (sessionId) => way.ask("never", (node) => node.KvCloseSession({ sessionId })),
-    opened: () => outbox.wake(),
+    wake: () => outbox.wake(),
     refused: (failure) => {
+      const isFull = failure._tag === "TooManySessions"
+      const pauseMillis = isFull ? RetrySchedule.pauseMillis.max : 0
+      const nextAt = nowMillis() + pauseMillis
+      const ended: Array<Call> = []
       for (const call of outbox.queue.clear()) {
-        if (call.session === undefined) call.end(failure)
-        else outbox.queue.addAgain(call)
+        if (call.session !== undefined) outbox.queue.addAgain(call)
+        // Each write waits for room until its own deadline.
+        else if (isFull && nextAt <= call.startedAt + options.deadlineMillis) outbox.queue.add(call)
+        else ended.push(call)
       }
+      // A caller resumes at once, and may queue or withdraw calls. So the queue must be complete first.
+      for (const call of ended) call.end(failure)
+      return pauseMillis
     }
   })
   const outbox: Outbox.Outbox<WriteFailure, Call> = yield* Outbox.make<WriteFailure, Call>({
@@ -77,7 +86,9 @@ export const make = Effect.fnUntraced(function* (way: Sender, options: Options) 
       }
       const pauseMillis = RetrySchedule.pauseAfter(call.attemptCount)
       const next = call.after(answer, { ...options, now: nowMillis(), pauseMillis })
-      if (next === "anew") sessions.forget(call.renew())
+      if (answer._tag === "SessionUnknown" && call.window !== undefined)
+        sessions.forget(call.window)
+      if (next === "anew") call.renew()
       if (typeof next === "string") return pauseMillis
       call.end(next.failure)
       return undefined

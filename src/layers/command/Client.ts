@@ -15,6 +15,7 @@ import * as AccessFile from "../../domain/access/AccessFile.ts"
 import { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Target from "../../domain/api/Target.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
+import * as Limits from "../../domain/Limits.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
@@ -160,7 +161,7 @@ export const connectTo = Effect.fnUntraced(function* (
 })
 
 /** How long to retry a write whose outcome is unknown. */
-const deadlineMillis = 30_000
+const deadlineMillis = Limits.retryMillisDefault
 
 /**
  * Returns a client whose writes are applied at most once. With several addresses, the client retries a write

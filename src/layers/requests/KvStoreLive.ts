@@ -11,28 +11,20 @@ import { RequestDied } from "../../domain/api/Errors.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
-import * as Owner from "../../domain/grants/Owner.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import * as RevisionCommand from "../../domain/kv/RevisionCommand.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
-import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
-import type { SessionId } from "../../domain/log/Request.ts"
-import { TooManySessions } from "../../domain/session/Errors.ts"
-import * as SessionTable from "../../domain/session/SessionTable.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
-import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { ExpiryFailure } from "../../services/requests/KvStore.ts"
 import { KvStore, type KvWriteFailure } from "../../services/requests/KvStore.ts"
-import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
-import { StateStore } from "../../services/storage/StateStore.ts"
+import { Replica } from "../../services/requests/Replica.ts"
 import * as WriteMethods from "../decorators/WriteMethods.ts"
-import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as DeletePace from "./DeletePace.ts"
 import * as KvReads from "./KvReads.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
@@ -43,7 +35,7 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const replica = yield* ReplicaLive.make
   const reads = yield* KvReads.make(replica)
-  const inRoomForSession = yield* makeInRoomForSession
+  const { openSession } = yield* Replica
   const { request, writeAll } = yield* makeWrites
   const hasExpiry = () => applied.members.level >= Level.expiry
   // A follower checks the level too, because a leader of an earlier release does not know the request.
@@ -72,7 +64,7 @@ const make = Effect.gen(function* () {
         reads.range(options)
       )
     },
-    openSession: (sessionId) => inRoomForSession(sessionId, coordinator.openSession(sessionId)),
+    openSession,
     closeSession: replica.closeSession,
     raiseRevision: Effect.fnUntraced(function* (atLeast) {
       const refusal = RevisionCommand.refusalOf(atLeast)
@@ -151,41 +143,5 @@ const answerTo = ({ command }: KvFrame.Write, outcome: Outcome): KvFrame.Answer 
       })
 
 type Outcome = Effect.Success<ReturnType<Coordinator["Service"]["proposeAll"]>>[number]
-
-/** Limits the number of sessions per client, so that one client cannot use up all sessions. */
-const makeInRoomForSession = Effect.gen(function* () {
-  const { reader } = yield* StateStore
-  const { groupId } = yield* Boot
-  const { ownedSessionsMax: sessionsMax } = Limits
-  /**
-   * The sessions that are proposed but not applied yet. They count towards the limit, so that concurrent
-   * calls cannot exceed it.
-   */
-  const opening = new Set<SessionId>()
-  const requireRoom = Effect.fnUntraced(function* (sessionId: SessionId) {
-    const page = { after: Owner.before(Owner.ownerIn(sessionId)) as SessionId, limit: sessionsMax }
-    // This code only counts sessions, and treats a damaged session record as a defect. A write that uses the
-    // damaged session fails with a typed error instead.
-    const ids = yield* attempt(() => SessionTable.list(reader, groupId, page)).pipe(
-      Effect.map((sessions) => sessions.map((session) => session.sessionId)),
-      Effect.orDie
-    )
-    const owned = new Set(
-      [...ids, ...opening].filter((id) => Owner.ownerIn(id) === Owner.ownerIn(sessionId))
-    )
-    if (owned.size >= sessionsMax && !owned.has(sessionId)) {
-      return yield* new TooManySessions({ sessionsMax })
-    }
-  })
-  return Effect.fnUntraced(function* <A, E>(sessionId: SessionId, open: Effect.Effect<A, E>) {
-    if ((yield* RequestCaller)._tag !== "Client") return yield* open
-    yield* requireRoom(sessionId)
-    opening.add(sessionId)
-    return yield* Effect.ensuring(
-      open,
-      Effect.sync(() => opening.delete(sessionId))
-    )
-  })
-})
 
 export const layer = Layer.effect(KvStore, make)

@@ -17,6 +17,7 @@ import { RequestTooLarge, ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import type { SequenceOutOfRange } from "../../domain/session/Errors.ts"
+import type { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
@@ -28,10 +29,12 @@ import {
   type ReplicaWriteFailure
 } from "../../services/requests/Replica.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
+import type { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { unlessRefused } from "../decorators/WriteMethods.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as DamageGuard from "./DamageGuard.ts"
+import * as SessionRoom from "./SessionRoom.ts"
 
 /**
  * Builds the replica, without retries (`ReplicaFront` adds those). The result also has `view`, through which
@@ -109,7 +112,6 @@ export const make = Effect.gen(function* () {
           coordinator.proposeOnce(request, write)
         )
       ),
-    openSession: coordinator.openSession,
     /**
      * Ends a session. This node must be a leader that is ready to serve, because only such a node is sure to
      * have applied the session's latest write.
@@ -166,5 +168,8 @@ function answerOf<A>(
 export const layer: Layer.Layer<
   Replica,
   never,
-  AppliedState | Coordinator | DamageMark | NodeConfig | RaftEngine | Telemetry
-> = Layer.effect(Replica, make)
+  AppliedState | Coordinator | DamageMark | NodeConfig | RaftEngine | Telemetry | Boot | StateStore
+> = Layer.effect(
+  Replica,
+  Effect.zipWith(make, SessionRoom.make, (replica, openSession) => ({ ...replica, openSession }))
+)

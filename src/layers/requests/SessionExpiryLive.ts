@@ -8,6 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { entrySessionsMax } from "../../domain/Limits.ts"
 import type { IdleSession } from "../../domain/log/Payload.ts"
 import { IdleSessions } from "../../domain/session/IdleSessions.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
@@ -23,11 +24,6 @@ import { attempt } from "../runtime/SynchronousFailure.ts"
 
 /** The number of sessions read at a time. Small, so that the scan does not delay the engine's loop. */
 const pageSessions = 256
-/**
- * The maximum number of sessions that one log entry ends. Ending a session deletes its stored results, so a
- * larger entry would block the thread for longer.
- */
-export const entrySessionsMax = 64
 
 const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
@@ -41,7 +37,8 @@ const make = Effect.gen(function* () {
     if (engine.intake()._tag === "Shut") return idle.forget()
     const { applied } = engine.status()
     const open = yield* mark.reading(sessions)
-    const expired = idle.look(open, yield* RunningClock.nowMillis)
+    idle.note(applied, yield* RunningClock.nowMillis)
+    const expired = idle.among(open)
     if (open.length === 0) return yield* engine.appliedBeyond(applied)
     for (let from = 0; from < expired.length; from += entrySessionsMax) {
       yield* coordinator.expireSessions(expired.slice(from, from + entrySessionsMax))

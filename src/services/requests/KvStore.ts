@@ -231,7 +231,10 @@ export class KvStore extends Context.Service<
       | KvErrors.TxnReadTooLarge
       | ExpiryFailure
     >
-    /** Opens a session under a random id that the client chose. Safe to repeat. */
+    /**
+     * Opens a session under a random id that the client chose. If the outcome is unknown, or the session has
+     * ended, choose a new id. A reopened session would apply a repeated write again.
+     */
     readonly openSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | TooManySessions | AccessDenied>

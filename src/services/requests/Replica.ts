@@ -44,14 +44,17 @@ export class Replica extends Context.Service<
      * batched into a log entry, the request is withdrawn.
      */
     readonly propose: (request: Uint8Array) => Effect.Effect<Uint8Array, ReplicaWriteFailure>
-    /** Opens a session under a random id that you chose. Safe to repeat. */
+    /**
+     * Opens a session under a random id that you chose. If the outcome is unknown, or the session has
+     * ended, choose a new id. A reopened session would apply a repeated write again.
+     */
     readonly openSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | TooManySessions>
     /**
      * Ends a session, and deletes the results that were kept for answering retries. Call this after the
      * session's last write. An unknown session is not an error. A session that you do not close ends after it
-     * has been idle for `sessionIdleMillis`.
+     * has been idle for `sessionIdleMillis`, or for 30 s if a new session needs its room.
      */
     readonly closeSession: (
       sessionId: SessionId

@@ -9,22 +9,27 @@ const at = (id: number, index: number) => ({
 })
 
 describe("idle sessions", () => {
-  it("may end once they were seen at the same entry for their time", () => {
+  const sessions = [at(1, 7), at(2, 5)]
+  const look = (idle: IdleSessions, applied: number, nowMillis: number) => {
+    idle.note(applied as LogIndex, nowMillis)
+    return idle.among(sessions)
+  }
+
+  it("may end once their last entry has been applied for their time, the oldest first", () => {
     const idle = new IdleSessions({ idleMillis: 100 })
-    expect(idle.look([at(1, 5), at(2, 6)], 1_000)).toEqual([])
-    expect(idle.look([at(1, 5), at(2, 6)], 1_099)).toEqual([])
-    expect(idle.look([at(1, 5), at(2, 7)], 1_100)).toEqual([at(1, 5)])
-    expect(idle.look([at(2, 7)], 1_199)).toEqual([])
-    expect(idle.look([at(2, 7)], 1_200)).toEqual([at(2, 7)])
+    expect(look(idle, 6, 1_000)).toEqual([])
+    expect(look(idle, 6, 1_099)).toEqual([])
+    expect(look(idle, 7, 1_100)).toEqual([at(2, 5)])
+    expect(look(idle, 9, 1_199)).toEqual([at(2, 5)])
+    expect(look(idle, 9, 1_200)).toEqual([at(2, 5), at(1, 7)])
   })
 
-  it("count anew when the node has led no more, and when they were gone", () => {
+  it("count again from the start after `forget`", () => {
     const idle = new IdleSessions({ idleMillis: 100 })
-    idle.look([at(1, 5)], 1_000)
+    look(idle, 5, 900)
+    look(idle, 7, 1_000)
     idle.forget()
-    expect(idle.look([at(1, 5)], 1_100)).toEqual([])
-    idle.look([], 1_150)
-    expect(idle.look([at(1, 5)], 1_200)).toEqual([])
-    expect(idle.look([at(1, 5)], 1_300)).toEqual([at(1, 5)])
+    expect(look(idle, 7, 1_100)).toEqual([])
+    expect(look(idle, 7, 1_200)).toHaveLength(2)
   })
 })

@@ -4,14 +4,10 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import * as OwnedSession from "../../../src/domain/access/OwnedSession.ts"
 import type { Grant } from "../../../src/domain/grants/Access.ts"
 import { type KeyId, NodeName, type Pin } from "../../../src/domain/Ids.ts"
-import * as Limits from "../../../src/domain/Limits.ts"
-import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as AdmissionAlone from "../../../src/layers/admission/AdmissionAlone.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
@@ -20,8 +16,6 @@ import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
-import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { enableStorage, ready, status } from "../../support/NodeCalls.ts"
 
@@ -187,26 +181,4 @@ it.live(
         expect(yield* connecting("ab".repeat(32) as Pin), "nor with the key of others").toBe(0)
       }).pipe(Effect.provide(nodeAt(directory)))
     })
-)
-
-it.live("a client known by its key has a bounded number of sessions, and keeps those it has", () =>
-  Effect.gen(function* () {
-    const directory = yield* temporary
-    const caller = { _tag: "Client", pin: "ab".repeat(32) as Pin } as const
-    const other = { _tag: "Client", pin: "cd".repeat(32) as Pin } as const
-    const idOf = (who: typeof caller | typeof other, at: number) =>
-      OwnedSession.of(who, at.toString(16).padStart(32, "0") as SessionId)
-    yield* Effect.gen(function* () {
-      yield* ready
-      const store = yield* KvStore
-      const open = (who: typeof caller | typeof other, at: number) =>
-        Effect.provideService(store.openSession(idOf(who, at)), RequestCaller, who)
-      const all = Array.from({ length: Limits.ownedSessionsMax + 50 }, (_, at) => open(caller, at))
-      const exits = yield* Effect.all(all.map(Effect.exit), { concurrency: "unbounded" })
-      expect(exits.filter(Exit.isSuccess)).toHaveLength(Limits.ownedSessionsMax)
-      expect((yield* Effect.flip(open(caller, all.length)))._tag).toBe("TooManySessions")
-      yield* open(caller, 0)
-      yield* open(other, all.length)
-    }).pipe(Effect.provide(nodeAt(directory)))
-  })
 )

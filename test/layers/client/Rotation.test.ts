@@ -28,7 +28,7 @@ const names = ["n1", "n2"].map((name) => NodeName.make(name))
 const lost = new ConnectionLost({ endpoint: "n", cause: "it was cut" })
 const machines = ["the store", "a program's machine"] as const
 
-/** Starts two members. The follower and the clients reach the leader through `rpc`, which can lose answers. */
+/** The follower and the clients reach the leader through `rpc`, which can lose answers. */
 const start = Effect.fnUntraced(function* (machine: (typeof machines)[number]) {
   const cluster = new MemoryCluster(names)
   const open = (nodeName: NodeName) => {

@@ -250,6 +250,72 @@ describe("the sessions of a client", () => {
   )
 })
 
+describe("a client among many", () => {
+  const burst = ({ put }: Writer) =>
+    withTimePassing(Effect.forEach(numbered(1_500).map(nameOf), put, { concurrency: "unbounded" }))
+
+  it.effect("returns all sessions but one after a burst, while it keeps writing", () =>
+    Effect.gen(function* () {
+      const node = new FakeNode(Effect.sleep(200))
+      const writer = yield* writerOf(node)
+      yield* burst(writer)
+      yield* withTimePassing(Effect.repeat(Effect.delay(writer.put("a"), 500), { times: 10 }))
+      expect(node.opens).toBeGreaterThan(3)
+      expect(node.closed).toEqual([...node.sessions.keys()].slice(1))
+    })
+  )
+
+  it.effect("keeps a session in which a write is still retried", () =>
+    Effect.gen(function* () {
+      const node = new FakeNode(Effect.sleep(200))
+      node.refusedKey = nameOf(64)
+      const { put } = yield* writerOf(node)
+      yield* Effect.forkChild(Effect.forEach(keys.slice(0, 65), put, { concurrency: "unbounded" }))
+      yield* withTimePassing(Effect.sleep(6_000))
+      expect([node.opens, node.closed]).toEqual([2, []])
+    })
+  )
+
+  it.effect("carries on, however many of its sessions were ended", () =>
+    Effect.gen(function* () {
+      const node = new FakeNode(Effect.sleep(200))
+      const writer = yield* writerOf(node)
+      yield* burst(writer)
+      expect(node.sessions.size).toBeGreaterThan(3)
+      node.sessions.clear()
+      expect(yield* withTimePassing(writer.put("a"))).toEqual({ revision: 1_501 })
+    })
+  )
+
+  it.effect("lets each write wait for room until its own deadline", () =>
+    Effect.gen(function* () {
+      const node = new FakeNode()
+      node.sessionsMax = 0
+      const { put } = yield* writerOf(node, { deadlineMillis: 5_000 })
+      const later = yield* Effect.forkChild(Effect.delay(put("later"), 3_000))
+      expect((yield* withTimePassing(Effect.flip(put("first"))))._tag).toBe("TooManySessions")
+      yield* withTimePassing(Effect.sleep(2_000))
+      expect(later.pollUnsafe()).toBeUndefined()
+      node.sessionsMax = 1
+      yield* withTimePassing(Fiber.join(later))
+      expect(node.applied).toEqual(["later"])
+    })
+  )
+
+  it.effect("does not move a write with a lost answer because its neighbour was refused", () =>
+    Effect.gen(function* () {
+      const node = new FakeNode()
+      node.fates.push("refused", "lostAfter")
+      const { put } = yield* writerOf(node)
+      const fibers = yield* Effect.forEach(["a", "b"], (key) => Effect.forkChild(put(key)))
+      yield* Effect.repeat(Effect.yieldNow, { while: () => node.fates.length > 0 })
+      node.sessions.clear()
+      yield* withTimePassing(Fiber.awaitAll(fibers))
+      expect(node.applied.filter((key) => key === "b")).toHaveLength(1)
+    })
+  )
+})
+
 describe("a write of a client", () => {
   it.effect("ends at its deadline, and says whether the outcome is open", () =>
     Effect.gen(function* () {

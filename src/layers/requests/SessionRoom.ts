@@ -1,0 +1,118 @@
+/**
+ * Opens sessions within the limits, and makes room by ending idle sessions of the same owner (SPEC §7).
+ *
+ * Ending a session never lets a write be applied twice. At worst, a retry can no longer learn its outcome. So
+ * a session stays for as long as a client retries by default. Every member measures that time, so that a new
+ * leader can make room at once. Proof: `test/layers/requests/SessionRoom.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Owner from "../../domain/grants/Owner.ts"
+import * as Limits from "../../domain/Limits.ts"
+import type { IdleSession } from "../../domain/log/Payload.ts"
+import type { SessionId } from "../../domain/log/Request.ts"
+import { TooManySessions } from "../../domain/session/Errors.ts"
+import { IdleSessions } from "../../domain/session/IdleSessions.ts"
+import * as SessionTable from "../../domain/session/SessionTable.ts"
+import { Boot } from "../../services/admission/Boot.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { Coordinator } from "../../services/requests/Coordinator.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import * as Periodic from "../runtime/Periodic.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+
+const { entrySessionsMax, ownedSessionsMax, sessionsMax } = Limits
+const noteMillis = 1_000
+/** An earlier release let the callers without a grant take all sessions, so one entry may not be enough. */
+const entriesMax = sessionsMax / entrySessionsMax
+const withoutGrant = ""
+
+type Open = Coordinator["Service"]["openSession"]
+
+/** The limit that is reached, and the sessions that may make room. */
+interface Shortage {
+  readonly limit: number
+  readonly idle: ReadonlyArray<IdleSession>
+}
+
+export const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const coordinator = yield* Coordinator
+  const engine = yield* RaftEngine
+  const mark = yield* DamageMark
+  const { groupId } = yield* Boot
+  const { reader } = yield* StateStore
+  const idle = new IdleSessions({ idleMillis: Limits.retryMillisDefault })
+  /**
+   * The sessions that are proposed but not applied yet. They count towards the limit, so that concurrent
+   * calls cannot exceed it.
+   */
+  const opening = new Set<SessionId>()
+  /**
+   * The latest refusal of each owner. It holds until the next note, or until the number of sessions changes.
+   * Otherwise each retry of each waiting client would read all sessions.
+   */
+  const refusals = new Map<string, Shortage & { readonly count: number }>()
+  const note = Effect.map(RunningClock.nowMillis, (nowMillis) => {
+    idle.note(applied.position.index, nowMillis)
+    refusals.clear()
+  })
+  yield* note
+  yield* Periodic.every(noteMillis, note)
+
+  const shortageOf = (sessionId: SessionId): Shortage | undefined => {
+    // The coordinator refuses the proposal, and names the leader.
+    if (engine.intake()._tag === "Shut") return undefined
+    const count = SessionTable.countOf(reader, groupId)
+    if (count + opening.size < ownedSessionsMax) return undefined
+    if (opening.has(sessionId) || applied.session(sessionId) !== undefined) return undefined
+    const granted = new Set(Array.from(applied.members.access.values(), ({ pin }) => Owner.of(pin)))
+    const ownerOf = (id: SessionId) =>
+      granted.has(Owner.ownerIn(id)) ? Owner.ownerIn(id) : withoutGrant
+    const owner = ownerOf(sessionId)
+    if (refusals.get(owner)?.count === count) return refusals.get(owner)
+    const owned =
+      owner === withoutGrant
+        ? SessionTable.list(reader, groupId, { after: undefined, limit: sessionsMax }).filter(
+            (session) => ownerOf(session.sessionId) === owner
+          )
+        : SessionTable.ownedBy(reader, groupId, owner)
+    const pending = [...opening].filter((id) => applied.session(id) === undefined)
+    const isOwnerFull =
+      owned.length + pending.filter((id) => ownerOf(id) === owner).length >= ownedSessionsMax
+    if (!isOwnerFull && count + pending.length < sessionsMax) return undefined
+    const shortage = {
+      limit: isOwnerFull ? ownedSessionsMax : sessionsMax,
+      idle: idle.among(owned)
+    }
+    if (shortage.idle.length === 0) refusals.set(owner, { ...shortage, count })
+    return shortage
+  }
+  /** Counts and reserves in one step. A damaged record of another session must not keep every client out. */
+  const reserve = (sessionId: SessionId) =>
+    Effect.sync(() => {
+      const shortage = mark.unlessDamaged(() => shortageOf(sessionId))
+      if (shortage === undefined) opening.add(sessionId)
+      return shortage
+    })
+
+  const open: Open = Effect.fnUntraced(
+    function* (sessionId: SessionId) {
+      for (let entryCount = 0; ; entryCount++) {
+        const shortage = yield* reserve(sessionId)
+        if (shortage === undefined) return yield* coordinator.openSession(sessionId)
+        if (shortage.idle.length === 0 || entryCount === entriesMax) {
+          return yield* new TooManySessions({ sessionsMax: shortage.limit })
+        }
+        yield* coordinator.expireSessions(shortage.idle.slice(0, entrySessionsMax))
+      }
+    },
+    (effect, sessionId) =>
+      Effect.ensuring(
+        effect,
+        Effect.sync(() => opening.delete(sessionId))
+      )
+  )
+  return open
+})
