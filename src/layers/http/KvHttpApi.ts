@@ -103,7 +103,7 @@ export class Checked extends HttpApiMiddleware.Service<Checked>()("sealog/http/C
 
 /** Middleware that checks the size, count and nesting of a body before the body is decoded. */
 export class Guarded extends HttpApiMiddleware.Service<Guarded>()("sealog/http/Guarded", {
-  error: [Refused, TooLarge]
+  error: [Refused, TooLarge, NotNow]
 }) {}
 
 const { keyFields, valueFields } = JsonBytes

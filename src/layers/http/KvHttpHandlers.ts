@@ -13,12 +13,14 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Sink from "effect/Sink"
 import * as Stream from "effect/Stream"
+import * as ChangeFrame from "../../domain/api/ChangeFrame.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as Span from "../../domain/kv/Span.ts"
-import type { AnyOperation } from "../../domain/kv/Txn.ts"
+import { type AnyOperation, answerBytesMax } from "../../domain/kv/Txn.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
+import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { Change, ChangeSet } from "../../domain/watch/Change.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
@@ -29,6 +31,7 @@ import * as HeldLease from "../locks/HeldLease.ts"
 import * as RemoteLockWaiter from "../locks/RemoteLockWaiter.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
+import * as MemoryShares from "./MemoryShares.ts"
 import * as Preconditions from "./Preconditions.ts"
 import * as TicketScope from "./TicketScope.ts"
 import { HttpTickets } from "./Tickets.ts"
@@ -208,6 +211,7 @@ const keys = (settings: Options) =>
         .handle("get", ({ headers, params, query }) =>
           Effect.gen(function* () {
             const key = yield* bytesOf(params.key, query)
+            yield* MemoryShares.reserve("answer", Limits.valueBytesMax)
             const stored = yield* asRead(
               store.get(key, { stale: query.stale === "true", withExpiry: true })
             )
@@ -246,6 +250,7 @@ const keys = (settings: Options) =>
             const span = (yield* spanOf(query)) ?? Span.all
             const continuation = text && (yield* bytesOf(text, { base64: "true" }))
             const options = { span, limit, stale: stale === "true", withExpiry: true }
+            yield* MemoryShares.reserve("answer", Limits.answerBytesMax)
             const page = yield* asRead(
               store.range({ ...options, ...(continuation ? { continuation } : {}) })
             )
@@ -278,7 +283,8 @@ const keys = (settings: Options) =>
                   : failureOf(failure, false)
               )
             )
-            return Stream.concat(Stream.fromIterable(first), others).pipe(
+            const sets = Stream.concat(Stream.fromIterable(first), others)
+            return (yield* MemoryShares.paced(sets, ChangeFrame.bytesOf)).pipe(
               Stream.map(eventOf),
               Stream.mapError(errorBodyOf)
             )
@@ -286,14 +292,16 @@ const keys = (settings: Options) =>
         )
         .handleRaw("ticket", ({ request }) => issueTicket(request))
         .handle("txn", ({ payload }) =>
-          Effect.map(
-            asWrite(ExpiringWrites.txn(store, TxnDescription.txnOf(payload))),
-            ({ results, revision, succeeded }) => ({
+          Effect.gen(function* () {
+            const txn = TxnDescription.txnOf(payload)
+            yield* MemoryShares.reserve("answer", answerBytesMax(txn))
+            const { results, revision, succeeded } = yield* asWrite(ExpiringWrites.txn(store, txn))
+            return {
               succeeded,
               revision,
               results: results.map((result) => TxnDescription.resultOf(result, storedOf))
-            })
-          )
+            }
+          })
         )
     })
   )
@@ -347,6 +355,7 @@ const locks = HttpApiBuilder.group(KvHttpApi.api, "locks", (handlers) =>
       )
       .handle("holder", ({ headers, params, query }) =>
         Effect.gen(function* () {
+          yield* MemoryShares.reserve("answer", Limits.valueBytesMax)
           const entry = yield* asRead(holder(yield* lockNameOf(params.name, query)))
           if (entry !== undefined) {
             const body = { ...valueOf(entry.value), fencing: entry.createRevision }

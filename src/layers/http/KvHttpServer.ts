@@ -4,6 +4,9 @@
  * The gateway is an ordinary client of the cluster, so the nodes themselves need not serve HTTP. Proof:
  * `test/layers/http/KvHttpServer.test.ts`, `test/e2e/HttpGateway.test.ts`.
  */
+
+import type { ServerResponse } from "node:http"
+import type { Socket } from "node:net"
 import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -26,6 +29,7 @@ import * as HttpMethods from "../socket/HttpMethods.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as KvHttpHandlers from "./KvHttpHandlers.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
+import * as MemoryShares from "./MemoryShares.ts"
 import * as RequestGuard from "./RequestGuard.ts"
 import * as Tickets from "./Tickets.ts"
 import * as Tokens from "./Tokens.ts"
@@ -72,9 +76,29 @@ const ticketSharesOf = ({ scope, token }: Tickets.Rights): ReadonlyArray<Share> 
   return scope === undefined ? common : [share(scope, ticketWatchesMax, "one ticket"), ...common]
 }
 
+const openResponses = new WeakMap<Socket, Set<() => void>>()
+
+/** Calls `listener` once. A pipelined response that never got its turn has no `close` event of its own. */
+function onClose(response: ServerResponse, listener: () => void): void {
+  const { socket } = response.req
+  const ends = openResponses.get(socket) ?? new Set()
+  if (!openResponses.has(socket)) {
+    openResponses.set(socket, ends)
+    socket.once("close", () => {
+      for (const end of ends) end()
+    })
+  }
+  const end = (): void => {
+    if (ends.delete(end)) listener()
+  }
+  ends.add(end)
+  response.once("close", end)
+}
+
 /** Returns a wrapper that runs a handler with the caller's rights, unless one of its shares is used up. */
 const makeShares = () => {
   const counts = new Map<Share["holder"], number>()
+  const roomsOf = MemoryShares.make()
   const add = (shares: ReadonlyArray<Share>, change: number) => {
     for (const { holder } of shares) {
       const count = (counts.get(holder) ?? 0) + change
@@ -84,23 +108,31 @@ const makeShares = () => {
   }
   return <E, R>(
     rights: Tickets.Rights,
-    shares: ReadonlyArray<Share>,
+    isTicket: boolean,
     handler: Effect.Effect<Response, E, R>
   ) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
+      const shares = isTicket ? ticketSharesOf(rights) : [tokenShareOf(rights.token)]
       const full = shares.find(({ countMax, holder }) => (counts.get(holder) ?? 0) >= countMax)
       // The refusal is a response. After an error, the middleware would try the next credential instead.
       if (full !== undefined) {
         const failure = { error: "TooManyProposals", message: full.refusal }
         return Effect.succeed(failureResponse(503, failure))
       }
-      const response = NodeHttpServerRequest.toServerResponse(request)
+      const response = NodeHttpServerRequest.toServerResponse(request) as ServerResponse
       // Do not count the request if the client has already disconnected. No `close` event would follow, so
       // the count would never go down again.
-      if (response.destroyed) return handler
+      if (response.destroyed || response.req.socket.destroyed) return Effect.interrupt
       add(shares, 1)
-      response.once("close", () => add(shares, -1))
-      return handler
+      const rooms = roomsOf(isTicket ? "tickets" : rights.token, response)
+      onClose(response, () => {
+        add(shares, -1)
+        rooms.release()
+      })
+      return Effect.map(Effect.provideService(handler, MemoryShares.Current, rooms), (answer) => {
+        rooms.answer.settle(answer.body._tag === "Uint8Array" ? answer.body.contentLength : 0)
+        return answer
+      })
     }).pipe(Effect.provideService(KvHttpApi.CallerRights, rights))
 }
 
@@ -130,7 +162,7 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
           const isWatch = endpoint.identifier === "watch"
           const rights = isWatch ? tickets.find(Redacted.value(credential)) : undefined
           if (rights === undefined) return noTicket
-          return handleAs(rights, ticketSharesOf(rights), handler)
+          return handleAs(rights, true, handler)
         },
         // The middleware tries the ticket first and the token second. If both are rejected, the caller gets
         // the error about the token.
@@ -144,7 +176,7 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
             )
           }
           if (mayAsk(token, endpoint.identifier)) {
-            return handleAs({ token }, [tokenShareOf(token)], handler)
+            return handleAs({ token }, false, handler)
           }
           const message = `the token ${token.name} is read-only`
           return Effect.fail(new KvHttpApi.NotAllowed({ error: "AccessDenied", message }))

@@ -13,6 +13,7 @@ import * as Layer from "effect/Layer"
 import * as JsonSource from "../../domain/kv/JsonSource.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
+import * as MemoryShares from "./MemoryShares.ts"
 import * as Preconditions from "./Preconditions.ts"
 
 /** The size limit of a request body. It is large enough for any transaction, even with base64 values. */
@@ -38,7 +39,13 @@ export const layer: Layer.Layer<KvHttpApi.Guarded> = Layer.succeed(
       }
       if (payload.size > 0) {
         const bytesMax = identifier === "ticket" ? ticketBytesMax : bodyBytesMax
-        yield* checkJson(yield* readBody(request, bytesMax), identifier === "txn")
+        const isChunked = "transfer-encoding" in request.headers
+        const bytes = isChunked ? bytesMax : Number(request.headers["content-length"] ?? 0)
+        yield* MemoryShares.reserve("body", Math.min(bytes, bytesMax))
+        const body = yield* readBody(request, bytesMax)
+        const rooms = yield* MemoryShares.Current
+        rooms?.body.settle(body.length)
+        yield* checkJson(body, identifier === "txn")
       }
       return yield* handler
     })

@@ -1,0 +1,37 @@
+/** Waits for the bytes of a `ByteBudget`. Proof: `test/layers/rpc/ResponseBudget.test.ts`. */
+import * as Effect from "effect/Effect"
+import type { ByteBudget, ConnectionBudget } from "../../domain/shares/ByteBudget.ts"
+import type { Room } from "../../services/requests/KvStore.ts"
+
+/** The bytes that one request has reserved from a budget. Mutable. */
+export class RequestRoom implements Room {
+  private readonly budget: ByteBudget
+  private readonly connection: ConnectionBudget
+  /** Runs when a reservation is granted that had to wait. */
+  private readonly afterWait: Effect.Effect<void>
+  private bytes = 0
+
+  constructor(budget: ByteBudget, connection: ConnectionBudget, afterWait = Effect.void) {
+    this.afterWait = afterWait
+    this.budget = budget
+    this.connection = connection
+  }
+
+  take(bytes: number): Effect.Effect<void> {
+    return Effect.callback((resume) => {
+      const granted = (next: Effect.Effect<void> = this.afterWait) => {
+        this.bytes += bytes
+        resume(next)
+      }
+      const reservation = { bytes, granted }
+      if (this.budget.take(this.connection, reservation)) return granted(Effect.void)
+      return Effect.sync(() => this.budget.withdraw(this.connection, reservation))
+    })
+  }
+
+  settle(bytes: number): void {
+    const rest = Math.max(0, this.bytes - bytes)
+    this.bytes -= rest
+    if (rest > 0) this.budget.giveBack(this.connection, rest)
+  }
+}

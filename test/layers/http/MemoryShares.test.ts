@@ -1,0 +1,116 @@
+/** A token that reads late, or sends much, uses only its share of the gateway's memory. */
+import { connect } from "node:net"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import { mebibyte } from "../../../src/domain/Limits.ts"
+import * as KvHttpServer from "../../../src/layers/http/KvHttpServer.ts"
+import * as MemoryShares from "../../../src/layers/http/MemoryShares.ts"
+import * as Tokens from "../../../src/layers/http/Tokens.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
+import { Watch } from "../../../src/services/requests/Watch.ts"
+
+const [one, other] = ["a-token-of-one-program", "a-token-of-another-program"]
+const gets = `{"then":[${Array(4).fill('{"get":{"key":"a"}}')}]}`
+const until = Effect.fnUntraced(function* (isMet: () => boolean, stepMillis = 0) {
+  while (!isMet())
+    yield* Effect.andThen(TestClock.withLive(Effect.sleep(2)), TestClock.adjust(stepMillis))
+})
+
+it.effect.each([
+  { name: "ranges", method: "GET", path: "/v1/keys", body: "", countMax: 8 },
+  { name: "gets", method: "GET", path: "/v1/keys/a", body: "", countMax: 32 },
+  { name: "transactions", method: "POST", path: "/v1/txn", body: gets, countMax: 8 },
+  {
+    name: "bodies",
+    method: "PUT",
+    path: "/v1/keys/a",
+    body: `{"value":"${"x".repeat(mebibyte - 12)}"}`,
+    countMax: 32
+  }
+])("$name fill only the share of their token, until they end", ({ body, countMax, method, path }) =>
+  Effect.gen(function* () {
+    let callCount = 0
+    const answer = {
+      revision: 1,
+      createRevision: 1,
+      value: Buffer.of(),
+      entries: [],
+      results: [],
+      succeeded: true
+    }
+    const call = () => (++callCount <= countMax ? Effect.never : Effect.succeed(answer as never))
+    const store = Layer.mock(KvStore, {
+      get: call,
+      put: call,
+      txn: call,
+      range: () => Effect.suspend(call)
+    })
+    const { host, port } = yield* KvHttpServer.serve({
+      listen: { host: "127.0.0.1", port: 0 },
+      hostNames: [],
+      tokens: [Tokens.make("one", one), Tokens.make("other", other)]
+    }).pipe(Effect.provide([store, Layer.mock(Leases, {}), Layer.mock(Watch, {})]))
+    const statusFor = (token: string) =>
+      Effect.promise(async () => {
+        const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" }
+        return (
+          await fetch(`http://${host}:${port}${path}`, { method, headers, body: body || null })
+        ).status
+      })
+    const socket = connect(port, host)
+    const request = `${method} ${path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${one}\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`
+    socket.write(request.repeat(countMax))
+    yield* until(() => callCount === countMax)
+
+    const late = yield* Effect.forkChild(statusFor(one))
+    yield* until(() => late.pollUnsafe() !== undefined, 1_000)
+    expect([yield* Fiber.join(late), callCount]).toEqual([503, countMax])
+    expect(yield* statusFor(other)).toBe(200)
+    socket.destroy()
+    callCount = 0
+    connect(port, host)
+      .on("error", () => {})
+      .write(request.repeat(countMax))
+    yield* until(() => callCount === countMax)
+  })
+)
+
+it.effect("a watch holds its events until it is pulled again, and a stall ends its response", () =>
+  Effect.gen(function* () {
+    const roomsOf = MemoryShares.make()
+    const watch = Effect.gen(function* () {
+      const response = {
+        writableLength: 0,
+        stall: () => {},
+        setTimeout: (_: number, stall: () => void): void => void Object.assign(response, { stall }),
+        destroy: (): void => rooms.release()
+      }
+      const rooms = roomsOf("tickets", response as never)
+      const events = MemoryShares.paced(
+        Stream.concat(Stream.make(1), Stream.never),
+        () => 32 * mebibyte
+      )
+      const pull = yield* Stream.toPull(
+        yield* Effect.provideService(events, MemoryShares.Current, rooms)
+      )
+      return { response, pull, event: yield* Effect.forkChild(pull, { startImmediately: true }) }
+    })
+    const [first, second, third] = [yield* watch, yield* watch, yield* watch]
+    const servedCount = Effect.map(
+      TestClock.adjust(1),
+      () => [first, second, third].filter(({ event }) => event.pollUnsafe()).length
+    )
+    expect(yield* servedCount).toBe(1)
+    yield* Effect.forkChild(first.pull)
+    expect(yield* servedCount).toBe(2)
+    second.response.stall()
+    expect(yield* servedCount).toBe(2)
+    Object.assign(second.response, { writableLength: 1 }).stall()
+    expect(yield* servedCount).toBe(3)
+  })
+)
