@@ -9,6 +9,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { Backlog } from "../../domain/expiry/Backlog.ts"
+import * as ClockVote from "../../domain/expiry/ClockVote.ts"
 import type { Deadline } from "../../domain/expiry/DeadlineIndex.ts"
 import * as ExpiryFault from "../../domain/expiry/ExpiryFault.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -56,9 +57,23 @@ export const start = Effect.fnUntraced(function* (
     }
     counters.expiryFault = fault
   })
+  const monotonicMillis = yield* MonotonicClock.now
+  /** The wall clock minus the monotonic clock in the last round, if a key had a deadline then. */
+  let lastOffset: number | undefined
+  /** No vote reveals the jump of a single node's clock, or of a majority's clocks. */
+  const warnOfJump = (hasDeadlines: boolean): Effect.Effect<void> => {
+    const offset = clock.ownMillis() - monotonicMillis()
+    const jumpMillis = offset - (lastOffset ?? offset)
+    lastOffset = hasDeadlines ? offset : undefined
+    if (jumpMillis <= ClockVote.toleranceMillis) return Effect.void
+    return Effect.logWarning(
+      `this node's clock has jumped ahead by ${Math.round(jumpMillis / 1_000)} s, or its machine was suspended. A wrong clock deletes keys early unless other voters outvote it; check the clock`
+    )
+  }
   const round = Effect.gen(function* () {
     const nextEntry = engine.appliedBeyond(applied.position.index)
     const expiresAt = engine.halted() === undefined ? deadlines.first() : never
+    yield* warnOfJump(expiresAt !== never)
     const waitMillis = expiresAt === never ? never : expiresAt - (clock.agreedMillis() ?? expiresAt)
     counters.oldestDueMillis = Math.max(0, -waitMillis)
     if (waitMillis > 0 || engine.intake()._tag === "Shut") forget()

@@ -1,13 +1,20 @@
 /** SPEC §28: what wrong clocks do to the keys of three members, and what they cannot do. */
 import { expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import * as TestClock from "effect/testing/TestClock"
+import { NodeName } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as RetrySchedule from "../../../src/layers/client/RetrySchedule.ts"
+import * as Sealog from "../../../src/layers/node/Sealog.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation, KvSpan } from "../../../src/layers/program/KvParts.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Purger } from "../../../src/services/cleanup/Purger.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { founders, inTime } from "../../support/FrontedCluster.ts"
+import { kek } from "../../support/MemoryNode.ts"
 import { text } from "../../support/NodeCalls.ts"
 import { day, pass, setUp } from "./ClockedCluster.ts"
 
@@ -166,5 +173,38 @@ it.effect("the leader reports its clock during a long sweep", () =>
       yield* pass(12_000)
     }
     expect([faultOf(leader), holders(keys.at(-1)!).length]).toEqual(["clockWrong", 3])
+  })
+)
+
+it.effect("a single node logs a jump of its clock, once", () =>
+  Effect.gen(function* () {
+    const clock = yield* Clock.Clock
+    const lines: Array<string> = []
+    let offset = 0
+    const jumps = () => lines.filter((line) => line.includes("jumped ahead"))
+    yield* Effect.gen(function* () {
+      yield* Kv.put("a", "v", { ttl: "1 minute" })
+      yield* TestClock.adjust("30 seconds")
+      expect(jumps()).toEqual([])
+      offset = day
+      yield* TestClock.adjust("2 minutes")
+      expect(jumps()).toEqual([expect.stringContaining("by 86400 s")])
+    }).pipe(
+      Effect.provide(
+        Sealog.layerKvMemory({
+          nodeName: NodeName.make("n1"),
+          disk: new MemoryDisk(),
+          beginSealed: true
+        })
+      ),
+      Effect.provide([
+        kek(),
+        Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
+      ]),
+      Effect.provideService(Clock.Clock, {
+        ...clock,
+        currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe() + offset
+      })
+    )
   })
 )
