@@ -19,6 +19,7 @@ export type Invariant =
   | "lock"
   | "names"
   | "once"
+  | "task"
   | "watch"
 
 type Broken = ReadonlyArray<Invariant>
@@ -87,6 +88,7 @@ export const breaks: Readonly<Record<string, Broken>> = {
   appliesOutOfOrder: ["I6"],
   leavesOutEntry: ["I6"],
   readsBeforeApplied: ["I10"],
+  taskDies: ["task"],
   servesStaleReads: ["I10"],
   /** A damaged entry differs from every entry that was written, and cannot be applied. */
   ignoresChecksums: ["I6", "halt"],

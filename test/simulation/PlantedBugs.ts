@@ -15,6 +15,7 @@ import type { Entry } from "../../src/domain/raft/Entry.ts"
 import type { Message } from "../../src/domain/raft/Message.ts"
 import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
 import type { Ready } from "../../src/domain/raft/Ready.ts"
+import { IdleSessions } from "../../src/domain/session/IdleSessions.ts"
 import type { Changes } from "../../src/domain/state/Changes.ts"
 import { type Failed, WriteCall } from "../../src/layers/client/WriteCall.ts"
 import { RaftEngineReceived } from "../../src/layers/engine/PeerMessageFilter.ts"
@@ -266,6 +267,14 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
       true
     ),
     seed: 2
+  },
+  /** A background task throws, and the node serves on without it. */
+  taskDies: {
+    ...patched<Method>(IdleSessions, "forget", () => () => {
+      throw new Error("planted")
+    }),
+    settings: { sessionScanMillis: 100 },
+    seed: 5
   },
   /** A linearizable read is served from the local state. */
   servesStaleReads: { ...Planted.none, isStale: true, seed: 5 },

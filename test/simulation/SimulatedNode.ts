@@ -22,6 +22,8 @@ export class SimulatedNode {
   life = 0
   /** The simulator's step at which the node last had a turn. */
   ranAt = 0
+  /** Runs after each turn of the node. */
+  checkTasks = (): void => {}
   private inability: string | undefined = "is down"
   opening: Fiber.Fiber<void, unknown> | undefined = undefined
 
@@ -29,6 +31,7 @@ export class SimulatedNode {
     this.name = name
     this.processor = new SimProcessor(sim, () => {
       if (!this.isOff) this.ranAt = sim.steps
+      if (!this.isOff) this.checkTasks()
       if (this.watched !== undefined) watch.turned(this.watched)
     })
   }
@@ -51,6 +54,7 @@ export class SimulatedNode {
   /** Records a start or a crash. */
   lives(inability: string | undefined): void {
     this.life += 1
+    this.checkTasks = () => {}
     this.inability = inability
   }
 }

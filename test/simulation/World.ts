@@ -18,6 +18,7 @@ import { BeginsSealed } from "../../src/services/admission/BeginsSealed.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
+import { Telemetry } from "../../src/services/telemetry/Telemetry.ts"
 import { clusterId, type NodeServices, TestCluster } from "../support/TestCluster.ts"
 import { checksOf, operatedSettings, settings, tagOf } from "./ClusterCalls.ts"
 import { Findings } from "./Findings.ts"
@@ -347,6 +348,7 @@ export class World {
       node.phase = "up"
       this.nameOf.set(this.cluster.memberId(node.name), node.name)
       this.watchBarrier(node)
+      this.watchTasks(node)
       const { stopped } = this.cluster.engine(node.name)
       node.processor.fork(stopped).addObserver((end) => this.onStopped(node, end))
       return
@@ -362,6 +364,16 @@ export class World {
       return this.findings.violated("restart", `${node.name} does not start: ${error}`)
     }
     this.mustHaveReason(node, exit.cause, "refusedToStart")
+  }
+
+  /** No fault excuses a task that dies, even if it starts again. */
+  private watchTasks(node: SimulatedNode): void {
+    const { counters, recentEvents } = Context.get(this.cluster.services(node.name), Telemetry)
+    node.checkTasks = () => {
+      if (counters.failedTasks.byName.size === 0) return
+      const event = recentEvents().find((text) => text.includes("TaskFailed"))
+      this.findings.violated("task", `a task of ${node.name} died: ${event}`)
+    }
   }
 
   private watchBarrier({ name, watched }: SimulatedNode): void {

@@ -1,4 +1,6 @@
 /** A fake engine that holds every proposal until the test decides its outcome. */
+
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { AppliedOutcome } from "../../src/domain/engine/Outcome.ts"
@@ -19,6 +21,7 @@ import {
   type ProposeRejection,
   RaftEngine
 } from "../../src/services/engine/RaftEngine.ts"
+import { TaskHalt } from "../../src/services/engine/TaskHalt.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import { Coordinator } from "../../src/services/requests/Coordinator.ts"
 
@@ -106,6 +109,7 @@ export const coordinatorOver = (
         engine.layer,
         QuiescenceBarrierLive.layer,
         WrapFlagLive.layer,
+        Layer.effect(TaskHalt, Deferred.make<never>()),
         TelemetryLive.layer({ nodeName: "n1" as NodeName, groupId: 0 as GroupId }),
         FreeSpaceMemory.layer({ disk: options.disk ?? new MemoryDisk() })
       )

@@ -108,7 +108,9 @@ export const NodeStatus = Schema.Struct({
   /** The procedures that have begun and not ended, according to this node's state and files. */
   unfinished: Schema.optionalKey(Schema.Array(Unfinished)),
   /** The version of Sealog that the node runs. Releases before 1.1.0 neither report nor relay it. */
-  softwareVersion: Schema.optionalKey(Schema.String)
+  softwareVersion: Schema.optionalKey(Schema.String),
+  /** The background tasks that have failed in the last day, if any. The node's log has the causes. */
+  failedTasks: Schema.optionalKey(Schema.Array(Schema.String))
 })
 export type NodeStatus = typeof NodeStatus.Type
 

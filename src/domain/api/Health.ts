@@ -22,6 +22,7 @@ export type Kind =
   | "learner"
   | "noLeader"
   | "rebuilt"
+  | "taskFailed"
   | "unconfirmed"
   | "unready"
   | "waiting"
@@ -152,6 +153,10 @@ function ofStatus(status: NodeStatus): ReadonlyArray<Finding> {
   if (expiryFault !== undefined) {
     const text = `has a problem with the expiry of keys: ${expiryFault.detail}`
     add("expiry", text, "see docs/operate/expiry.md")
+  }
+  if (status.failedTasks !== undefined) {
+    const text = `has background tasks that failed in the last day: ${status.failedTasks.join(", ")}`
+    add("taskFailed", text, "look for the event TaskFailed in the node's log")
   }
   if (candidacyRenounced !== undefined) {
     add("cannotLead", `cannot lead (${candidacyRenounced})`, remedies[candidacyRenounced])

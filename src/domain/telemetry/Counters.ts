@@ -9,6 +9,7 @@
 import type { Step } from "../cutover/CutoverTimings.ts"
 import type { EnvelopeReason } from "../encryption/Errors.ts"
 import type * as ExpiryFault from "../expiry/ExpiryFault.ts"
+import { FailedTasks } from "./FailedTasks.ts"
 import { Histogram } from "./Histogram.ts"
 
 /** The final outcome of a user request. Each request has exactly one outcome. */
@@ -135,6 +136,7 @@ export class Counters {
   /** How long ago the earliest deadline of a stored key has passed, or 0. */
   oldestDueMillis = 0
   expiryFault: ExpiryFault.Reason | undefined = undefined
+  readonly failedTasks: FailedTasks = new FailedTasks()
   /** What a running scrub waits for, if anything. */
   scrubWaitsFor: "catchUp" | "readers" | undefined = undefined
   /** The number of encryptions. `raft` counts appended log entries, and `storage` counts stored values. */

@@ -154,6 +154,14 @@ export type NodeEvent =
       /** How many other stalls went unlogged since the last report, because of rate limiting. */
       readonly unreportedCount: number
     }
+  /** A background task met an unexpected exception. */
+  | {
+      readonly _tag: "TaskFailed"
+      readonly task: string
+      readonly reason: string
+      readonly stack: string | undefined
+      readonly unreportedCount: number
+    }
   /** A client was disconnected because the node has reached its connection limit. */
   | {
       readonly _tag: "ClientConnectionsFull"
@@ -334,6 +342,10 @@ const lines: Record<NodeEventTag, Line> = {
   RequestSlow: {
     severity: "Warn",
     message: "a write request was slow; the fields show the time spent in each step of the write"
+  },
+  TaskFailed: {
+    severity: "Error",
+    message: "a background task failed unexpectedly; report this line as a bug"
   },
   ThreadHeld: {
     severity: "Warn",

@@ -24,6 +24,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as LatestConfiguration from "./LatestConfiguration.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
@@ -138,7 +139,7 @@ const resumeAdditions = Effect.fnUntraced(function* (
     hasWork.closeUnsafe()
     return hasWork.await
   })
-  yield* Effect.forkScoped(Effect.forever(step))
+  yield* Periodic.forever("promotion", step)
   return wake
 })
 

@@ -57,7 +57,7 @@ const make = Effect.gen(function* () {
   const checkOrLog = Effect.catch(check, (cause) =>
     Effect.logDebug("no member took over the leadership", cause)
   )
-  yield* Periodic.every(pollMillis, checkOrLog)
+  yield* Periodic.every("hand-over for space", pollMillis, checkOrLog)
 })
 
 const makeAskForRoom = Effect.gen(function* () {

@@ -26,6 +26,7 @@ import { Transport } from "../../services/peer/Transport.ts"
 import { type KeySealing, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 /** How long to wait before retrying, if the node's key could not be encrypted. */
 const retryMillis = 60_000
@@ -53,8 +54,7 @@ export const make = Effect.gen(function* () {
   const runEachTick = (work: Effect.Effect<void>) =>
     Effect.suspend(() => (isSealing() ? work : Effect.void)).pipe(
       Effect.andThen(Effect.sleep(tickMillis)),
-      Effect.forever,
-      Effect.forkScoped
+      (step) => Periodic.forever("node key change", step)
     )
 
   if (sealing !== undefined) yield* runEachTick(yield* makeSeal(sealing))
@@ -123,6 +123,7 @@ const makeAsk = Effect.fnUntraced(function* (
     gate.pinOf({ ...member, memberId: member.id }).pipe(
       Effect.map((pin) => answers.set(member.id, { pin, recordedPin: member.pin })),
       Effect.ignore,
+      (question) => Periodic.once("node key change", question),
       Effect.andThen(Effect.sleep(askPauseMillis)),
       Effect.map(() => pendingIds.delete(member.id))
     )

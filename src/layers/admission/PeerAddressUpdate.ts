@@ -18,6 +18,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as NodeKeyChange from "./NodeKeyChange.ts"
 
 const text = (address: Endpoint.Endpoint | undefined) => address && Endpoint.format(address)
@@ -64,7 +65,7 @@ const make = Effect.gen(function* () {
       Effect.sleep(tickMillis)
     )
   )
-  yield* Effect.forkScoped(updateLoop)
+  yield* Periodic.fork("address update", updateLoop)
 })
 
 export const layer = Layer.effectDiscard(make)

@@ -16,6 +16,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 const name = "note/slots"
 
@@ -37,12 +38,12 @@ export const make: Effect.Effect<
   const step = Effect.suspend(() => {
     note = SlotsNote.updated(note, sidecar.state())
     if (note === undefined || note.index === 0 || note === storedNote) {
-      return engine.appliedBeyond(applied.position.index)
+      return engine.appliedBeyond(applied.position.index, "membersOrSidecar")
     }
     storedNote = note
     // After a failed write the log refuses all writes, so the engine reports the failure.
     return Effect.ignore(local.writeNote(name, SlotsNote.encode(note)))
   })
-  yield* Effect.forkScoped(Effect.forever(step))
+  yield* Periodic.forever("KEK removals", step)
   return () => SlotsNote.updated(note, sidecar.state())?.removedIndex ?? Position.noIndex
 })

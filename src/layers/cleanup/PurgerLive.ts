@@ -31,6 +31,7 @@ import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as BackgroundPace from "../runtime/BackgroundPace.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 const checkIntervalMillis = 1_000
 
@@ -125,7 +126,7 @@ const make = Effect.gen(function* () {
     if (outcome._tag === "Success" && outcome.success) return yield* rest()
     yield* Effect.raceFirst(startSignal.await, awaitWork)
   })
-  yield* Effect.forkScoped(Effect.forever(round))
+  yield* Periodic.forever("purge", round)
 
   const statusIn = (term: Term): PurgeStatus => {
     const { members, purge } = applied

@@ -32,6 +32,7 @@ import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelUpgrade from "../administration/LevelUpgrade.ts"
 import * as BackgroundPace from "../runtime/BackgroundPace.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 /** The maximum size of one step of a rewrite. A replica applies a step of this size in a few milliseconds. */
 const rowsMax = 1_024
@@ -62,7 +63,7 @@ const make = Effect.gen(function* () {
   const nextCheck = Effect.suspend(() =>
     applied.resealing?.endedIndex === 0 ? Effect.void : appliedBeyond(applied.position.index)
   ).pipe(Effect.andThen(Effect.sleep(checkIntervalMillis)))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(measure, nextCheck)))
+  yield* Periodic.forever("rewrite pace", Effect.andThen(measure, nextCheck))
   // A rejected step or a lost leadership is not fatal. Log the failure, and let the loop below try again.
   const runOrLog = Effect.catch(runSteps, (cause) =>
     Effect.logDebug("the rewrite is paused and will be retried", cause)
@@ -76,7 +77,7 @@ const make = Effect.gen(function* () {
       runOrLog
     )
   )
-  yield* Effect.forkScoped(Effect.forever(loop))
+  yield* Periodic.forever("rewrite", loop)
 
   return Rewriter.of({
     begin: Effect.gen(function* () {

@@ -35,13 +35,16 @@ export const make = Effect.fnUntraced(function* (log: LeaderLog) {
     demand.openUnsafe()
     return answer
   })
+  /** No read is safe without the confirmations, so their defect fails the log, which halts the node. */
+  const halt = (defect: unknown) => Deferred.die(log.failure, defect)
   yield* Effect.raceFirst(Effect.forever(confirm), Deferred.await(log.failure)).pipe(
     Effect.catch(({ message }) => stop(message)),
+    Effect.catchDefect(halt),
     Effect.onExit(() => stop("the log is closed")),
     Effect.forkScoped({ startImmediately: true })
   )
   const watch = Effect.flatMap(log.needsCheck, (isNeeded) => (isNeeded ? confirmed : Effect.void))
-  yield* Effect.forkScoped(Effect.ignore(Effect.forever(watch)))
+  yield* Effect.forkScoped(Effect.catchDefect(Effect.ignore(Effect.forever(watch)), halt))
   return SharedLead.of({
     confirmed,
     keep: (snapshot) => Effect.flatMap(snapshot, (value) => log.keep(value)),

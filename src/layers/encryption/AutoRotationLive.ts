@@ -69,7 +69,7 @@ const make = Effect.gen(function* () {
   const checkOrWarn = Effect.catch(checkAndRest, (cause) =>
     Effect.logWarning("automatic key rotation failed; retrying in a minute", cause)
   )
-  yield* Periodic.every(checkIntervalMillis, checkOrWarn)
+  yield* Periodic.every("key rotation", checkIntervalMillis, checkOrWarn)
 })
 
 export const layer = Layer.effectDiscard(make)

@@ -121,7 +121,7 @@ const watch = Effect.fnUntraced(function* (paths: Paths) {
     const endsAt = new Date(current.endsAtMillis).toISOString()
     yield* TelemetryLive.log({ _tag: "CertificateRenewed", endsAt })
   })
-  yield* Periodic.every(watchMillis, reload)
+  yield* Periodic.every("certificate reload", watchMillis, reload)
   return ServerCertificate.of({ current: () => current })
 })
 

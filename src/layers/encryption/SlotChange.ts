@@ -45,6 +45,7 @@ import * as LevelUpgrade from "../administration/LevelUpgrade.ts"
 import * as NodeKeyWait from "../administration/NodeKeyWait.ts"
 import * as PartlyDone from "../administration/PartlyDone.ts"
 import * as Rewrap from "../administration/Rewrap.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import type * as DekRotation from "./DekRotation.ts"
 
 /** The pause after a look at an exposed key that another node or request may be replacing. */
@@ -152,11 +153,12 @@ export const make = Effect.fnUntraced(function* (
   )
   // Only an applied entry or snapshot exposes a key.
   const resumeIfNeeded = Effect.suspend(() => {
-    if (!exposure.isPresent()) return engine.appliedBeyond(applied.position.index)
+    if (!exposure.isPresent())
+      return engine.appliedBeyond(applied.position.index, "membersOrSidecar")
     const pause = Effect.sleep(pauseMillis)
     return engine.intake()._tag === "Open" ? Effect.andThen(resume, pause) : pause
   })
-  yield* Effect.forkScoped(Effect.forever(resumeIfNeeded))
+  yield* Periodic.forever("key replacement", resumeIfNeeded)
   return { addSlot, removeSlots } satisfies Methods
 })
 
@@ -197,16 +199,8 @@ const makeExposure = Effect.fnUntraced(function* ({
     const replaces = sidecar.state().active[purpose]
     if (isExposed(replaces)) yield* rotateDek({ purpose, replaces })
   })
-  let clean: { readonly state: object; readonly members: object } | undefined
-  /** Runs after every batch of entries, so it reads the keys only if they or the members have changed. */
-  const isPresent = (): boolean => {
-    const [state, members] = [sidecar.state(), applied.members]
-    if (state.rewrappedIndex === 0) return false
-    if (clean?.state === state && clean.members === members) return false
-    if (Unfinished.keyReplacementOf({ members, sidecar: state }).length > 0) return true
-    clean = { state, members }
-    return false
-  }
+  const isPresent = (): boolean =>
+    Unfinished.keyReplacementOf({ members: applied.members, sidecar: sidecar.state() }).length > 0
   const end = Effect.gen(function* () {
     yield* rotateIfExposed("storage")
     const fingerprint = yield* renewClusterKey(isExposed)

@@ -50,6 +50,7 @@ import {
   type RegisterWriterFailure,
   type TransferFailure
 } from "../../services/engine/RaftEngine.ts"
+import { TaskHalt } from "../../services/engine/TaskHalt.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { makeIsLastCopy } from "../../services/integrity/LastCopy.ts"
 import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
@@ -60,6 +61,7 @@ import { type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as TimeSlice from "../runtime/TimeSlice.ts"
 import { BetweenRounds } from "./BetweenRounds.ts"
@@ -173,7 +175,11 @@ const startLoop = Effect.fnUntraced(function* (
   const { failed: compactionFailed } = yield* LogCompaction
   const { stopRequested } = yield* Rebuilds
   const mark = yield* DamageMark
-  const failed = Effect.raceFirst(stateFailed, compactionFailed)
+  const failed = Effect.raceAllFirst([
+    stateFailed,
+    compactionFailed,
+    Deferred.await(yield* TaskHalt)
+  ])
   const loop = Effect.raceFirst(Effect.forever(round), failed).pipe(
     Effect.onError((cause) =>
       Effect.sync(() => {
@@ -183,10 +189,13 @@ const startLoop = Effect.fnUntraced(function* (
     Effect.raceFirst(stopRequested)
   )
   yield* Effect.forkScoped(Effect.exit(Effect.onExit(loop, onExit)))
-  yield* Effect.forkScoped(ticks.run)
+  yield* Periodic.forkVital("ticks", ticks.run)
   if (Option.isSome(yield* Effect.serviceOption(StatePull))) {
     // After a failed write the log refuses all writes, so the loop reports the failure.
-    yield* Effect.forkScoped(Effect.ignore(StateRebuild.followPeers(appliedBeyond)))
+    yield* Periodic.fork(
+      "note of the peers",
+      Effect.ignore(StateRebuild.followPeers(appliedBeyond))
+    )
   }
   return appliedBeyond
 })
@@ -241,17 +250,21 @@ const registrationInput =
 
 /** Builds `appliedBeyond`, which lets background tasks wait for the next applied entry without polling. */
 const makeProgress = Effect.map(Applier, (applier) => {
-  const waiters = new Set<{ readonly index: LogIndex; readonly resume: () => void }>()
-  const appliedBeyond = (index: LogIndex) =>
+  const waiters = new Set<{ readonly isDue: () => boolean; readonly resume: () => void }>()
+  const appliedBeyond: RaftEngine["Service"]["appliedBeyond"] = (index, only) =>
     Effect.callback<void>((resume) => {
       if (applier.position.index > index) return resume(Effect.void)
-      const waiter = { index, resume: () => resume(Effect.void) }
+      const { members, sidecar } = applier
+      const isDue = (): boolean =>
+        applier.position.index > index &&
+        (only === undefined || applier.members !== members || applier.sidecar !== sidecar)
+      const waiter = { isDue, resume: () => resume(Effect.void) }
       waiters.add(waiter)
       return Effect.sync(() => waiters.delete(waiter))
     })
   const notify = () => {
     for (const waiter of waiters) {
-      if (applier.position.index > waiter.index && waiters.delete(waiter)) waiter.resume()
+      if (waiter.isDue() && waiters.delete(waiter)) waiter.resume()
     }
   }
   return { appliedBeyond, notify }

@@ -9,6 +9,7 @@ import * as Readiness from "../../domain/engine/Readiness.ts"
 import { ForgetsRollback } from "../../services/integrity/ForgetsRollback.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 
 export interface RollbackGuard {
@@ -30,7 +31,10 @@ export const make = Effect.gen(function* () {
     report({ _tag: "LogRolledBack", detail: Readiness.rolledBack })
     return Effect.catch(writeNote(note, Buffer.of(1)), ({ message }) => Effect.logError(message))
   })
-  yield* Effect.forkScoped(Effect.andThen(tripped.await, Effect.uninterruptible(store)))
+  yield* Periodic.fork(
+    "rollback note",
+    Effect.andThen(tripped.await, Effect.uninterruptible(store))
+  )
   const trip = () => {
     isTripped = true
     tripped.openUnsafe()

@@ -210,6 +210,6 @@ export const followPeers = Effect.fnUntraced(function* (
     if (current.some((part, at) => part !== previous[at]))
       yield* keepPeers(PeersNote.of(position.index, applier))
     previous = current
-    yield* appliedBeyond(position.index)
+    yield* appliedBeyond(position.index, "membersOrSidecar")
   }
 })

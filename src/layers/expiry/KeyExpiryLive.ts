@@ -19,6 +19,7 @@ import type { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as AwaitedKeys from "./AwaitedKeys.ts"
 import * as ClusterClock from "./ClusterClock.ts"
@@ -92,7 +93,10 @@ const make = Effect.gen(function* () {
         ? undefined
         : { dueMillis, expiredCount: counters.expiredKeys }
     }),
-    run: Effect.raceFirst(clock.pollClocks, awaited.run)
+    run: Effect.raceFirst(
+      Periodic.restarting("clock poll", clock.pollClocks),
+      Periodic.restarting("key expiry", awaited.run)
+    )
   })
 })
 

@@ -17,6 +17,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as BackgroundPace from "../runtime/BackgroundPace.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as ClusterClock from "./ClusterClock.ts"
 import { type Deadlines, entriesMax, never } from "./Deadlines.ts"
@@ -89,15 +90,11 @@ export const start = Effect.fnUntraced(function* (
     const idleMillis = expiresAt === never ? 0 : Math.min(waitMillis, pollMillis) - pauseMillis
     const idle = idleMillis > 0 ? Effect.timeoutOption(nextEntry, idleMillis) : Effect.void
     yield* unlessAwaited(Effect.delay(Effect.asVoid(idle), pauseMillis))
-  }).pipe(
-    Effect.catchDefect((defect) =>
-      Effect.andThen(
-        Effect.logError("this node cannot look for expired keys", defect),
-        Effect.sleep(ClusterClock.pollMillis)
-      )
-    )
+  })
+  yield* Periodic.fork(
+    "key expiry",
+    deadlines.keysMax === 0 ? report("off") : Effect.forever(round)
   )
-  yield* Effect.forkScoped(deadlines.keysMax === 0 ? report("off") : Effect.forever(round))
   const sweep: Sweep = {
     wake: () => void isAwaited.openUnsafe(),
     nextPass: Effect.asVoid(

@@ -16,6 +16,7 @@ import { type Guest, Invitations } from "../../services/admission/Invitations.ts
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { judge, refusalFails, whileAllowed } from "../rpc/PermissionGuard.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 /** The maximum number of retries while the learner catches up. Each attempt waits 30 s by default. */
 const catchUpRetriesMax = 120
@@ -69,9 +70,9 @@ const make = Effect.gen(function* () {
     const { incarnation } = guest.introduction
     if (inProgress.has(incarnation)) return
     inProgress.add(incarnation)
-    yield* Effect.forkScoped(admit(guest))
+    yield* Effect.forkScoped(Periodic.once("invitations", admit(guest)))
   })
-  yield* Effect.forkScoped(Effect.forever(admitNext))
+  yield* Periodic.forever("invitations", admitNext)
 })
 
 export const layer: Layer.Layer<

@@ -220,7 +220,7 @@ const makeWatch = Effect.gen(function* () {
   const renew = Effect.suspend(() =>
     watcherCount === 0 ? Effect.void : Effect.ignore(keep({ isRenewed: true }))
   )
-  yield* Periodic.every(historyIdleMillis / renewals, renew)
+  yield* Periodic.every("history renewal", historyIdleMillis / renewals, renew)
   return Watch.of({
     changes: (options) =>
       Stream.unwrap(

@@ -12,6 +12,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Survey from "../runtime/Survey.ts"
 import * as ClusterView from "./ClusterView.ts"
@@ -200,7 +201,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     yield* Deferred.succeed(firstPollDone, undefined)
     yield* Effect.sleep(nowMillis() < hurriesUntil ? hurryMillis : pauseMillis)
   })
-  yield* Effect.forkScoped(Effect.forever(step))
+  yield* Periodic.forever("cluster poll", step)
 
   return {
     /**

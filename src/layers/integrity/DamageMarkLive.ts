@@ -27,6 +27,7 @@ import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
 import { StatePull } from "../../services/peer/StatePull.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 const make = Effect.gen(function* () {
   const { groupId } = yield* Boot
@@ -46,7 +47,7 @@ const make = Effect.gen(function* () {
     return Effect.ignore(local.writeNote(Note.damage, current && Buffer.from(current)))
   }).pipe(Effect.uninterruptible, Semaphore.makeUnsafe(1).withPermits(1))
   yield* Effect.addFinalizer(() => store)
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(changed.await, store)))
+  yield* Periodic.forever("damage mark", Effect.andThen(changed.await, store))
 
   const marksFor = (error: unknown): boolean => {
     const isFinding = error instanceof StateDamaged || isDamage(error)

@@ -22,6 +22,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { scanCondition } from "../../services/storage/StateCondition.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as Survey from "../runtime/Survey.ts"
 import * as CheckCalls from "./CheckCalls.ts"
 import * as ComparisonRun from "./ComparisonRun.ts"
@@ -99,13 +100,17 @@ const make = Effect.gen(function* () {
     yield* compare(applied.members, true, () => Effect.sleep(restMillis))
   }).pipe(
     Effect.catchTag("NodeStopped", () => Effect.void),
-    Effect.catchDefect((defect) => Effect.logError("the check of the state failed", defect))
+    (check) => Periodic.once("daily check", check)
   )
   const checkDaily = Effect.andThen(
     Effect.sleep(scanDelayMillis),
     Effect.forever(Effect.andThen(checkSlowly, Effect.sleep(checkIntervalMillis)))
   )
-  return Integrity.of({ own, check, maintain: Effect.raceFirst(checkDaily, respondToMarks) })
+  return Integrity.of({
+    own,
+    check,
+    maintain: Effect.raceFirst(checkDaily, Periodic.restarting("repair", respondToMarks))
+  })
 })
 
 const notScanned: Scanned = { rowCount: 0, findingCount: 0, findings: [], hasChecksums: false }

@@ -2,6 +2,7 @@
  * Assembles the layers of a node. `sealog serve` and programs that embed a node both use these assemblies.
  */
 
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId, NodeName } from "../../domain/Ids.ts"
@@ -18,6 +19,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import type { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { TaskHalt } from "../../services/engine/TaskHalt.ts"
 import { ForgetsRollback } from "../../services/integrity/ForgetsRollback.ts"
 import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
 import { ClientEndpoint } from "../../services/node/ClientEndpoint.ts"
@@ -205,7 +207,7 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
     Layer.provideMerge(Layer.effect(AppliedState, Applier)),
     Layer.provideMerge(ApplierLive.layer),
     Layer.provideMerge(DamageMarkLive.layer),
-    Layer.provide(pull ?? Layer.empty),
+    Layer.provide([pull ?? Layer.empty, Layer.effect(TaskHalt, Deferred.make<never>())]),
     Layer.provideMerge(opening),
     Layer.provideMerge(TelemetryLive.layer({ nodeName, groupId })),
     Layer.provideMerge(NodeParts.ownParts)

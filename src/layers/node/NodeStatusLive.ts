@@ -33,6 +33,7 @@ import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as KekRemovals from "../cleanup/KekRemovals.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -52,6 +53,7 @@ const make = Effect.gen(function* () {
     return reason === undefined ? {} : { damage: { reason, detail: Mark.details[reason] } }
   }
   const { counters } = yield* Telemetry
+  const monotonicMillis = yield* MonotonicClock.now
   return NodeStatus.of({
     unready,
     read: () => {
@@ -62,6 +64,7 @@ const make = Effect.gen(function* () {
       const rebuiltAtMillis = rebuilds.recentAtMillis()
       const waiting = introductions.waiting()
       const unconfirmed = newcomers?.unanswered() ?? []
+      const failedTasks = counters.failedTasks.recent(monotonicMillis())
       const { expiryFault, scrubWaitsFor, snapshotReceivedBytes } = counters
       return {
         nodeName,
@@ -91,6 +94,7 @@ const make = Effect.gen(function* () {
           expiryFault: { reason: expiryFault, detail: ExpiryFault.details[expiryFault] }
         }),
         ...(snapshotReceivedBytes === 0 ? {} : { snapshotReceivedBytes }),
+        ...(failedTasks.length === 0 ? {} : { failedTasks }),
         ...counters.passes,
         ...(scrubWaitsFor === undefined ? {} : { scrubWaitsFor })
       }

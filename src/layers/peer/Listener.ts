@@ -19,6 +19,7 @@ import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerSocket } from "./Socket.ts"
@@ -51,7 +52,9 @@ export const listen = Effect.fnUntraced(function* (
       Effect.ignore,
       Effect.ensuring(Effect.sync(() => socket.destroy()))
     )
-    const fibre: Fiber.Fiber<unknown> = Effect.runForkWith(context)(serve)
+    const fibre: Fiber.Fiber<unknown> = Effect.runForkWith(context)(
+      Periodic.once("peer connection", serve)
+    )
     slots.add(fibre)
   })
   yield* Effect.acquireRelease(NameLookup.awaited(bind(server, endpoint)), () =>

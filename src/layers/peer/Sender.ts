@@ -140,12 +140,15 @@ export class PeerSender {
         Effect.sync(() => this.onConnected(socket, welcomes)),
         () => Effect.sync(() => this.onDisconnected(socket))
       )
-      yield* Effect.forkScoped(this.beat(socket))
       const keepVouchers = Effect.flatMap(Queue.take(welcomes), (welcome) =>
         this.parts.keepVouchers(welcome, this.peer.pin)
       )
-      yield* Effect.forkScoped(Effect.forever(keepVouchers))
-      yield* Effect.raceFirst(socket.closed, this.awaitSilence(node.openingId))
+      yield* Effect.raceAllFirst([
+        this.beat(socket),
+        Effect.forever(keepVouchers),
+        socket.closed,
+        this.awaitSilence(node.openingId)
+      ])
     })
   }
 

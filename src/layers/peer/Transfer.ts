@@ -124,6 +124,7 @@ export const receive = Effect.fnUntraced(function* (
   )
   const message = yield* inbox.message(ends, stallMillis)
   yield* Periodic.every(
+    "snapshot keep-alive",
     stallMillis / 4,
     Effect.sync(() => socket.send("alive", Buffer.alloc(0)))
   )

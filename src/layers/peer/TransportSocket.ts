@@ -24,6 +24,7 @@ import { PeerBoots } from "../../services/admission/PeerBoots.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { type Peer, type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import * as PeerMetrics from "../telemetry/PeerMetrics.ts"
 import * as Accept from "./Accept.ts"
@@ -117,7 +118,9 @@ const makeStartSender = Effect.fnUntraced(function* (
         .connections()
         .find((candidate) => candidate.peer === peer.id)
     const run = Effect.andThen(PeerMetrics.register(peer, connection, labels), sender.run)
-    const fibre = Effect.runForkWith(context)(Effect.scoped(run))
+    const fibre = Effect.runForkWith(context)(
+      Periodic.restarting("peer sender", Effect.scoped(run))
+    )
     running.add(fibre)
     const stop = () => {
       running.delete(fibre)

@@ -38,6 +38,7 @@ import {
   type ProposeFailure
 } from "../../services/requests/Coordinator.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { failureOf, makeAdminister, type Unapplied } from "./AdminProposals.ts"
 import type {
@@ -236,6 +237,8 @@ const makePropose = Effect.gen(function* () {
 
   /** Appends one batch as one entry, and waits until it is durable. The next batch forms meanwhile. */
   const appendBatch = Effect.suspend(() => {
+    // Ask first, so that the requests are still queued if a custom flag throws.
+    const toBeSealed = wrapFlag.isSet()
     const batch = group.takeBatch()
     if (group.count === 0) isWaiting.closeUnsafe()
     const first = batch[0]
@@ -243,7 +246,7 @@ const makePropose = Effect.gen(function* () {
     const proposal = {
       body: bodyOf(batch),
       term: first.term,
-      toBeSealed: wrapFlag.isSet(),
+      toBeSealed,
       onEvent: onEvent(batch),
       timeline: slow.batched(batch)
     }
@@ -255,15 +258,15 @@ const makePropose = Effect.gen(function* () {
       }
     })
   })
+  let haltReason: string | undefined
   /** Fails the requests that are still queued when the loop ends. */
-  const close = Effect.sync(() => {
-    shut()
+  const refuseQueued = Effect.sync(() => {
     for (let batch = group.takeBatch(); batch.length > 0; batch = group.takeBatch()) {
       counters.notAppended("NodeStopped", batch.length)
-      fail(batch, new NodeStopped({ reason: ProposalIntake.shuttingDown }))
+      fail(batch, new NodeStopped({ reason: haltReason ?? ProposalIntake.shuttingDown }))
     }
   })
-  yield* Effect.addFinalizer(() => close)
+  yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(shut), refuseQueued))
   // Run each append in a detached fiber, so that stopping this loop does not interrupt the append. The engine
   // outlives the loop, and answers every batch that it has accepted.
   const appendDetached = Effect.flatMap(
@@ -271,7 +274,15 @@ const makePropose = Effect.gen(function* () {
     Fiber.join
   )
   const { loop, ...wakes } = loopOf(appendDetached, isWaiting)
-  yield* Effect.forkScoped(loop)
+  const proposing = yield* Periodic.forkVital("proposals", loop)
+  yield* Effect.forkScoped(
+    Effect.gen(function* () {
+      yield* Fiber.join(proposing)
+      yield* Effect.exit(engine.stopped)
+      haltReason = engine.halted()?.reason
+      yield* refuseQueued
+    })
+  )
   return yield* makeSubmit({ group, admit, leave, slow, ...wakes })
 })
 
@@ -352,6 +363,7 @@ const makeSubmit = Effect.fnUntraced(function* (parts: SubmitParts) {
   return {
     propose: (submission: Submission) =>
       Effect.callback<Answer, ProposeFailure>((resume) => {
+        requireEncodable(submission)
         const queued = take(submission, slow.arrivalMillis(), currentContext(), (answer) =>
           resume(Effect.fromResult(answer))
         )
@@ -361,6 +373,7 @@ const makeSubmit = Effect.fnUntraced(function* (parts: SubmitParts) {
     /** Queues all requests at once, fills in `answers`, and returns when every request has its answer. */
     proposeAll: (all: ReadonlyArray<Submission>, answers: Array<Answered | undefined>) =>
       Effect.callback<void>((resume) => {
+        all.forEach(requireEncodable)
         let remainingCount = all.length
         const answerAt = (position: number) => (answer: Answered) => {
           answers[position] = answer
@@ -381,6 +394,22 @@ const makeSubmit = Effect.fnUntraced(function* (parts: SubmitParts) {
       })
   }
 })
+
+/** Throws in the caller's fiber what {@link bodyOf} would throw in the loop, where it would halt the node. */
+function requireEncodable({ request, session }: Submission): void {
+  invariant(ArrayBuffer.isView(request), "a request must be bytes")
+  if (session === undefined) return
+  const { sequence, sessionId } = session
+  invariant(
+    typeof sessionId === "string" &&
+      sessionIdPattern.test(sessionId) &&
+      Number.isSafeInteger(sequence) &&
+      sequence >= 0,
+    "a session must have an id of 32 hex digits, and a whole sequence number"
+  )
+}
+
+const sessionIdPattern = /^[0-9a-f]{32}$/i
 
 const bodyOf = (batch: ReadonlyArray<AdmittedRequest>): Uint8Array =>
   batch[0]!.isAlone

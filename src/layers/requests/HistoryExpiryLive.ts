@@ -43,7 +43,7 @@ const make = Effect.gen(function* () {
       cause
     )
   )
-  yield* Periodic.every(sessionScanMillis, scanOrLog)
+  yield* Periodic.every("history expiry", sessionScanMillis, scanOrLog)
 })
 
 export const layer = Layer.effectDiscard(make)

@@ -28,6 +28,7 @@ import { Leases } from "../../services/requests/Leases.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as DeletePace from "./DeletePace.ts"
 import * as LeaseTimesRecorded from "./LeaseTimesRecorded.ts"
 import * as WatchLevelGuard from "./WatchLevelGuard.ts"
@@ -196,7 +197,8 @@ const makeTimes = Effect.gen(function* () {
     if (batch.length > 0) yield* end(batch, term)
     yield* records.silent
   })
-  yield* Effect.forkScoped(
+  yield* Periodic.fork(
+    "lease expiry",
     keepScanning(Effect.catch(mark.reading(scan), logFailure), times, () => readIndex)
   )
   return { all, end, find, keep, leading, times }

@@ -50,7 +50,7 @@ const make = Effect.gen(function* () {
   const scanOrLog = Effect.catch(scan, (cause) =>
     Effect.logDebug("cannot expire sessions now", cause)
   )
-  yield* Periodic.every(sessionScanMillis, scanOrLog)
+  yield* Periodic.every("session expiry", sessionScanMillis, scanOrLog)
 })
 
 /** Lists all sessions, a page at a time. */

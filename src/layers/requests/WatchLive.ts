@@ -30,6 +30,7 @@ import { OtherHistory } from "../../services/requests/OtherHistory.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 import * as TimeSlice from "../runtime/TimeSlice.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
@@ -216,15 +217,20 @@ const makeWakeSoon = Effect.gen(function* () {
     const all = waiting
     waiting = []
     isAny.closeUnsafe()
-    for (let at = 0; at < all.length; ) {
+    let at = 0
+    const wakeSome = Effect.sync(() =>
       turn.portion((isOver) => {
         do all[at++]!()
         while (at < all.length && !isOver())
       })
+    )
+    while (at < all.length) {
+      // The defect of one watcher must not leave the other watchers asleep.
+      yield* Periodic.once("watch delivery", wakeSome)
       yield* turn.pause
     }
   })
-  yield* Effect.forkScoped(Effect.forever(wakeAll))
+  yield* Periodic.forever("watch delivery", wakeAll)
   return (wake: () => void): void => {
     waiting.push(wake)
     isAny.openUnsafe()

@@ -129,7 +129,7 @@ const make = Effect.gen(function* () {
   }
   // With this interval, a time-out is noticed at most 25% late.
   const checkMillis = Math.min(clientSilenceMillis, clientStallMillis) / 4
-  yield* Periodic.every(checkMillis, Effect.sync(closeInactive))
+  yield* Periodic.every("idle connections", checkMillis, Effect.sync(closeInactive))
 
   const connectionsMax = clientConnectionsMax
   const places = new ConnectionQuotas({ ...clientShares, connectionsMax, refuse })

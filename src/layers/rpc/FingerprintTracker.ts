@@ -38,7 +38,7 @@ export const make = Effect.gen(function* () {
   const tryRound = Effect.catch(recordRound, (cause) =>
     Effect.logDebug("cannot yet record which cluster key each client uses; retrying", cause)
   )
-  yield* Periodic.every(recordMillis, tryRound)
+  yield* Periodic.every("fingerprint records", recordMillis, tryRound)
 
   return (socket: Socket, { hostName, pin }: Client): void =>
     saw(pin, hostName, () => !socket.destroyed)

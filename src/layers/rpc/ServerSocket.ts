@@ -23,6 +23,7 @@ import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as Authorization from "./Authorization.ts"
 import * as ClientConnections from "./ClientConnections.ts"
 import * as ClientQuotas from "./ClientQuotas.ts"
@@ -96,7 +97,7 @@ const server = Layer.effectDiscard(
     // Turn tracing off if no tracer is configured, because nothing would receive the spans.
     const disableTracing = (yield* Tracer.Tracer) === Tracer.nativeTracer
     const options = { disableFatalDefects: true, disableTracing, onRequest }
-    yield* Effect.forkScoped(RpcServer.make(SealogApi, options))
+    yield* Periodic.fork("client requests", RpcServer.make(SealogApi, options))
   })
 ).pipe(
   Layer.provide(Layer.provide(StreamWindow.layer, RpcServer.layerProtocolSocketServer)),

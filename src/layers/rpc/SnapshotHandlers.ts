@@ -34,7 +34,7 @@ export const layer = SnapshotApi.toLayer(
           const checkStall = Effect.sync(() => {
             if (nowMillis() - lastReadAt >= clientStallMillis) request.interruptUnsafe()
           })
-          yield* Periodic.every(clientStallMillis / 4, checkStall)
+          yield* Periodic.every("backup stall", clientStallMillis / 4, checkStall)
           const { streamed: room } = yield* ResponseBudget
           return Stream.transformPull(pieces, (pull) =>
             Effect.succeed(

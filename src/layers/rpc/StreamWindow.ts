@@ -11,6 +11,7 @@ import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import type * as RpcMessage from "effect/rpc/RpcMessage"
 import * as RpcServer from "effect/rpc/RpcServer"
+import * as Periodic from "../runtime/Periodic.ts"
 import { ResponseBudget } from "./ResponseBudget.ts"
 
 /** The maximum number of unacknowledged small responses in one stream. */
@@ -97,7 +98,7 @@ export const layer: Layer.Layer<RpcServer.Protocol, never, RpcServer.Protocol> =
       ahead.recordDisconnect(clientId)
       return Queue.offer(disconnects, clientId)
     })
-    yield* Effect.forkScoped(Effect.forever(relayDisconnect))
+    yield* Periodic.forever("client disconnects", relayDisconnect)
 
     let receive = (_clientId: number, _message: Message): Effect.Effect<void> => Effect.void
     const send: typeof protocol.send = (clientId, response, transferables) => {

@@ -19,6 +19,7 @@ import type { Room } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as DirectServer from "./DirectServer.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
@@ -109,7 +110,7 @@ const makeWatchEnd = Effect.gen(function* () {
     else end(new NotLeader({ leader: undefined, detail: unready.detail }))
   })
   yield* Effect.forkScoped(stopping)
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(checkStatus, Effect.sleep(checkMillis))))
+  yield* Periodic.forever("watch checks", Effect.andThen(checkStatus, Effect.sleep(checkMillis)))
   const watchEnd: WatchEnd = Effect.callback<never, NodeStopped | NotLeader>((resume) => {
     if (failure !== undefined) return resume(failure)
     const resumeWatcher = (outcome: WatchEnd) => {

@@ -14,6 +14,7 @@ import * as Limits from "../../domain/Limits.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 
 export const fileName = "BALLAST"
 
@@ -26,7 +27,7 @@ export interface Options {
 export const layer = (
   options: Options
 ): Layer.Layer<never, never, Csprng | FreeSpace | NodeConfig> =>
-  Layer.effectDiscard(Effect.forkScoped(fill(options)))
+  Layer.effectDiscard(Periodic.fork("ballast", fill(options)))
 
 const chunkBytes = Limits.mebibyte
 

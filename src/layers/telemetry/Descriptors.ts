@@ -11,6 +11,7 @@ import { readdirSync, readFileSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as MetricFamily from "./MetricFamily.ts"
 
 export interface Descriptors {
@@ -84,6 +85,6 @@ export const watch = (read: Reader): Layer.Layer<never, never, Telemetry> =>
         isLow = !isLow
         report({ _tag: isLow ? "DescriptorsLow" : "DescriptorsEnough", ...descriptors })
       })
-      yield* Effect.forkScoped(Effect.forever(Effect.andThen(check, Effect.sleep(checkMillis))))
+      yield* Periodic.forever("descriptor check", Effect.andThen(check, Effect.sleep(checkMillis)))
     })
   )

@@ -146,8 +146,11 @@ export class RaftEngine extends Context.Service<
     readonly status: () => Status
     /** Calls `listener` after each change of leadership. Returns the unsubscribe function. */
     readonly watchLeadership: (listener: () => void) => () => void
-    /** Waits until an entry above this index is applied. If the engine has stopped, waits forever. */
-    readonly appliedBeyond: (index: LogIndex) => Effect.Effect<void>
+    /**
+     * Waits until an entry above this index is applied. If the engine has stopped, waits forever. With
+     * `only`, the wait outlasts the entries that change neither the members nor the sidecar.
+     */
+    readonly appliedBeyond: (index: LogIndex, only?: "membersOrSidecar") => Effect.Effect<void>
     /** Whether this node was a member of the cluster and no longer is. */
     readonly isRemoved: () => boolean
     /**

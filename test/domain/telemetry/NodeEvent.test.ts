@@ -77,6 +77,7 @@ const samples: {
     ...{ outcome: "Applied", lastPhase: "answer", totalMillis: 700, unreportedCount: 0 },
     ...{ queueMillis: 1, syncMillis: 690, commitMillis: 6, applyMillis: 2, answerMillis: 1 }
   },
+  TaskFailed: { task: "rewrite", reason: "thrown", stack: undefined, unreportedCount: 0 },
   ThreadHeld: { millis: 900, unreportedCount: 2 },
   ClientConnectionsFull: { connectionsMax: 1_024, unreportedCount: 3 },
   SpaceBelowMark: space,
@@ -133,6 +134,7 @@ describe("an event in the log", () => {
       "CandidacyRenounced",
       "DekNotRotated",
       "DamageMarked",
+      "TaskFailed",
       "SpaceBelowMark",
       "DescriptorsLow",
       "LogRolledBack",

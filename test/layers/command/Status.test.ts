@@ -41,6 +41,7 @@ const cases: Record<Health.Kind, readonly [answers: Health.Answers, error?: stri
   learner: [cluster({ level: 11 }, "VL")],
   noLeader: [cluster({ role: "Follower" })],
   rebuilt: [cluster({ rebuiltAtMillis: 1 })],
+  taskFailed: [cluster({ failedTasks: ["rewrite"] })],
   unconfirmed: [cluster({ unconfirmed: [{ nodeName: "n4", memberId: 4 }] })],
   unready: [cluster({ unready: fault })],
   waiting: [cluster({ waiting: [{ nodeName: "n4", address: "h:1" }] })]

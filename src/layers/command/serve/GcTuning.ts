@@ -41,5 +41,5 @@ export const ofProcess: Effect.Effect<void, never, Scope.Scope> = Effect.gen(fun
     setFlagsFromString(`--heap-growing-percent=${percent}`)
   })
   yield* adjustGrowth
-  yield* Periodic.every(1_000, adjustGrowth)
+  yield* Periodic.every("heap tuning", 1_000, adjustGrowth)
 })

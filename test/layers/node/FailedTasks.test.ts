@@ -1,0 +1,85 @@
+/** SPEC §11: a task that meets a defect starts again, or halts the node. A request never halts it. */
+import { expect, it } from "@effect/vitest"
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as TestClock from "effect/testing/TestClock"
+import { NodeName } from "../../../src/domain/Ids.ts"
+import * as Sealog from "../../../src/layers/node/Sealog.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
+import { WrapFlag } from "../../../src/services/cutover/WrapFlag.ts"
+import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { enableStorage, put, text } from "../../support/NodeCalls.ts"
+
+/** The method that throws at its next call. */
+let armed: string | undefined
+
+const throwing = <Id, Name extends string, Shape extends Record<Name, () => unknown>>(
+  service: Context.Key<Id, Shape>,
+  method: Name
+) =>
+  Layer.effect(
+    service,
+    Effect.map(Effect.service(service), (original) => ({
+      ...original,
+      [method]: () => {
+        if (armed !== method) return original[method]()
+        armed = undefined
+        throw new Error("thrown once")
+      }
+    }))
+  )
+
+const node = () =>
+  Sealog.layerKvMemory({
+    nodeName: NodeName.make("n1"),
+    disk: new MemoryDisk(),
+    beginSealed: false,
+    parts: { wrapFlag: throwing(WrapFlag, "isSet"), barrier: throwing(QuiescenceBarrier, "state") }
+  }).pipe(Layer.provide([kek(), Logger.layer([])]))
+
+it.effect("a defect of the proposals halts the node, and the caller learns the cause", () =>
+  Effect.gen(function* () {
+    yield* put("a", "1")
+    armed = "isSet"
+    for (const key of ["b", "c"]) {
+      expect(yield* Effect.flip(put(key, "1"))).toMatchObject({
+        _tag: "NodeStopped",
+        reason: "thrown once"
+      })
+    }
+    expect((yield* NodeStatus).read().halted).toEqual({ error: "Bug", reason: "thrown once" })
+  }).pipe(Effect.provide(node()))
+)
+
+it.effect("a rewrite goes on after a defect, and the status names it", () =>
+  Effect.gen(function* () {
+    const admin = yield* EncryptionAdmin
+    yield* put("a", "1")
+    yield* enableStorage
+    armed = "state"
+    yield* admin.rewrite
+    yield* TestClock.adjust(1_000)
+    const { failedTasks, halted } = (yield* NodeStatus).read()
+    expect([failedTasks, halted]).toEqual([["rewrite"], undefined])
+    while (admin.status().rewrite?.endedIndex === 0) yield* TestClock.adjust(1_000)
+  }).pipe(Effect.provide(node()))
+)
+
+it.effect.each([{ sessionId: "short" }, { sessionId: 7 }, { sequence: -1 }, { sequence: 0.5 }])(
+  "a write with the session %j fails alone",
+  (fields) =>
+    Effect.gen(function* () {
+      const store = yield* KvStore
+      const session = { sessionId: "0".repeat(32), sequence: 1, ...fields } as never
+      const exit = yield* Effect.exit(store.put(text("a"), text("1"), { session }))
+      expect(exit._tag).toBe("Failure")
+      yield* put("b", "1")
+      expect((yield* NodeStatus).read().failedTasks).toBeUndefined()
+    }).pipe(Effect.provide(node()))
+)
