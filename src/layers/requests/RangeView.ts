@@ -2,8 +2,8 @@
  * Keeps one version of the state open, so that all pages of a range show one revision (SPEC §2).
  *
  * An open view stops the database from reusing pages, and keeps a replaced state file on the disk. So a node
- * has at most one view, and closes it whenever it gets in the way. The reader then gets pages of the current
- * state, and notices that by their revisions.
+ * has few views, and closes one whenever it gets in the way. The reader then gets pages of the current state,
+ * and notices that by their revisions.
  * Proof: `test/layers/operations/OneRevision.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -11,14 +11,20 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import { forQueries, type StoredPage, storedPage } from "../../domain/apply/SealedValueStore.ts"
+import type { Pin } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import type { RangeQuery } from "../../domain/machine/ValueStore.ts"
+import { shareOf } from "../../domain/shares/Quotas.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
 export interface RangeView {
@@ -31,6 +37,7 @@ export interface RangeView {
 
 interface View {
   readonly id: string
+  readonly client: Pin | undefined
   /** Holds the state open until it ends. */
   fiber?: Fiber.Fiber<void>
   readRows?: ((query: RangeQuery) => StoredPage) | undefined
@@ -38,6 +45,14 @@ interface View {
 
 const checkMillis = 100
 const lifetimeMillisMax = 3_600_000
+const viewsMax = 8
+/** A reader is prompt for this long, plus a millisecond for each row and each KiB that it has read. */
+const promptMillisMin = 5_000
+/** A slow reader may let the files grow to twice their content, plus these bytes. */
+const spareBytes = 16 * Limits.mebibyte
+
+const earnedMillisOf = ({ rows }: StoredPage): number =>
+  rows.reduce((sum, { header }) => sum + 1 + header.bytes.length / Limits.kibibyte, 0)
 
 export const make = Effect.gen(function* () {
   const { groupId } = yield* Boot
@@ -48,7 +63,9 @@ export const make = Effect.gen(function* () {
   const { clientStallMillis, freeBytesMin, readTimeoutMillis } = yield* NodeConfig
   const nowMillis = yield* RunningClock.now
   const scope = yield* Effect.scope
-  let current: View | undefined
+  const log = yield* RaftLogStore
+  const openViews = new Map<string | undefined, View>()
+  const fileBytes = (): number => space.fileBytes?.() ?? 0
 
   const hold = Effect.fnUntraced(function* (view: View, isSettled: Latch.Latch) {
     // The view must end well before the growth of the file makes the node refuse writes.
@@ -64,7 +81,13 @@ export const make = Effect.gen(function* () {
     if (state.sidecar.keys.some(({ id }) => reading.keys(id) === undefined)) return
 
     const openedAt = nowMillis()
+    const fileBytesMax = Math.max(
+      fileBytes(),
+      2 * (store.sizeOf().usedBytes + log.bytes()) + spareBytes
+    )
     let readAt = openedAt
+    let promptUntil = openedAt + promptMillisMin
+    let lastKey: Uint8Array | undefined
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         view.readRows = undefined
@@ -72,42 +95,56 @@ export const make = Effect.gen(function* () {
     )
     view.readRows = (query) => {
       readAt = nowMillis()
-      return storedPage(forQueries(reader), reading, query)
+      const page = storedPage(forQueries(reader), reading, query)
+      // A row that is read again earns no time.
+      if (lastKey === undefined || Buffer.compare(query.from, lastKey) > 0) {
+        promptUntil += earnedMillisOf(page)
+        lastKey = page.rows.at(-1)?.key ?? lastKey
+      }
+      return page
     }
     yield* isSettled.open
     const mayStay = (): boolean =>
       store.generation() === generation &&
       nowMillis() - readAt < clientStallMillis &&
       nowMillis() - openedAt < lifetimeMillisMax &&
+      (nowMillis() < promptUntil || fileBytes() <= fileBytesMax) &&
       space.freeBytes() >= freeBytesFloor
     while (mayStay()) yield* Effect.sleep(checkMillis)
   }, Effect.scoped)
 
   const start = Effect.fnUntraced(function* (view: View, isSettled: Latch.Latch) {
-    if (current !== undefined) return void isSettled.openUnsafe()
-    current = view
-    view.fiber = yield* Effect.forkIn(Effect.ignore(mark.reading(hold(view, isSettled))), scope)
+    const { client, id } = view
+    const ownCount = [...openViews.values()].filter((other) => other.client === client).length
+    const hasShare = client === undefined || ownCount < shareOf(viewsMax)
+    if (!hasShare || openViews.size >= viewsMax || openViews.has(id))
+      return void isSettled.openUnsafe()
+    openViews.set(id, view)
+    view.fiber = yield* Effect.forkIn(
+      Periodic.once("export", Effect.ignore(mark.reading(hold(view, isSettled)))),
+      scope
+    )
     view.fiber.addObserver(() => {
-      current = undefined
+      openViews.delete(id)
       isSettled.openUnsafe()
     })
   }, Effect.uninterruptible)
 
   const views: RangeView = {
     open: Effect.fnUntraced(function* (id) {
-      const view: View = { id }
+      const caller = yield* RequestCaller
+      const view: View = { id, client: caller._tag === "Client" ? caller.pin : undefined }
       const isSettled = yield* Latch.make(false)
       yield* start(view, isSettled)
       yield* Effect.ignore(isSettled.await.pipe(RunningClock.timeout(readTimeoutMillis)))
       return view.readRows !== undefined
     }),
-    readRows: (id, query) => (current?.id === id ? current?.readRows?.(query) : undefined),
+    readRows: (id, query) => openViews.get(id)?.readRows?.(query),
     close: (id) =>
-      Effect.suspend(() =>
-        current?.id === id && current.fiber !== undefined
-          ? Fiber.interrupt(current.fiber)
-          : Effect.void
-      )
+      Effect.suspend(() => {
+        const fiber = openViews.get(id)?.fiber
+        return fiber === undefined ? Effect.void : Fiber.interrupt(fiber)
+      })
   }
   return views
 })

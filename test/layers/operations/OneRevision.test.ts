@@ -4,11 +4,13 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import type { Pin } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
 import { groupId } from "../../../src/layers/node/Node.ts"
 import * as OneRevision from "../../../src/layers/operations/OneRevision.ts"
 import { KvStore, type RangeOptions } from "../../../src/services/requests/KvStore.ts"
+import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { FreeSpace } from "../../../src/services/storage/FreeSpace.ts"
 import { encrypted, flip } from "../../support/FlippedRows.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
@@ -52,13 +54,35 @@ it.effect("a read beside a writer shows one revision, or nothing", () =>
   })
 )
 
-it.effect("a second reader falls back, and a reader that leaves frees the view", () =>
+it.effect("a client gets two of eight views, and a reader that leaves frees its view", () =>
   Effect.gen(function* () {
     const { range, revisions } = yield* setUp
-    const second = Effect.map(revisions(), (pages) => expect(pages).toEqual([3, 4, 4]))
-    expect(yield* revisions(second)).toEqual([3, 3, 3])
+    const as = (pin: string) =>
+      Effect.provideService(RequestCaller, { _tag: "Client", pin: pin as Pin })
+    const hold = (viewId: string) => range({ ...all, limit: 1, viewId })
+    yield* Effect.forEach("12", hold).pipe(as("a"))
+    expect(yield* revisions().pipe(as("a"))).toEqual([3, 4, 4])
+    expect(yield* revisions().pipe(as("b"))).toEqual([4, 4, 4])
+    yield* Effect.forEach("34567", hold)
     yield* Stream.runHead(OneRevision.pages(range, all))
     expect(yield* revisions()).toEqual([5, 5, 5])
+    yield* hold("8")
+    expect(yield* revisions()).toEqual([6, 7, 7])
+  })
+)
+
+it.effect.each([
+  { pauseMillis: 1_000, mebibytes: 500, expected: [3, 3, 3] },
+  { pauseMillis: 6_000, mebibytes: 15, expected: [3, 3, 3] },
+  { pauseMillis: 6_000, mebibytes: 18, expected: [3, 4, 4] }
+])("growing files close only a slow reader's view: %j", ({ expected, mebibytes, pauseMillis }) =>
+  Effect.gen(function* () {
+    const { cluster, name, revisions } = yield* setUp
+    const space = Context.get(cluster.services(name), FreeSpace)
+    const grow = Effect.sync(() => Object.assign(space, { fileBytes: () => mebibytes * 2 ** 20 }))
+    expect(yield* revisions(Effect.andThen(grow, inTime(Effect.sleep(pauseMillis))))).toEqual(
+      expected
+    )
   })
 )
 
