@@ -2,9 +2,10 @@
  * The errors of writes that are made in a session. All but `SequenceOutOfRange` come from the state machine.
  */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 
 /** The session has expired, or was never opened. */
-export class SessionUnknown extends Schema.TaggedError<SessionUnknown>()("SessionUnknown", {
+export class SessionUnknown extends ReadableError.WithSchema<SessionUnknown>()("SessionUnknown", {
   sessionId: Schema.String
 }) {
   override get message() {
@@ -15,7 +16,7 @@ export class SessionUnknown extends Schema.TaggedError<SessionUnknown>()("Sessio
 /**
  * The write is too old: the session has dropped its result, and cannot tell whether the write was applied.
  */
-export class SequenceForgotten extends Schema.TaggedError<SequenceForgotten>()(
+export class SequenceForgotten extends ReadableError.WithSchema<SequenceForgotten>()(
   "SequenceForgotten",
   { sessionId: Schema.String, sequence: Schema.Int, floor: Schema.Int }
 ) {
@@ -25,16 +26,19 @@ export class SequenceForgotten extends Schema.TaggedError<SequenceForgotten>()(
 }
 
 /** The cluster has the maximum of 4,096 open sessions, or this client has its maximum of 1,024. */
-export class TooManySessions extends Schema.TaggedError<TooManySessions>()("TooManySessions", {
-  sessionsMax: Schema.Int
-}) {
+export class TooManySessions extends ReadableError.WithSchema<TooManySessions>()(
+  "TooManySessions",
+  {
+    sessionsMax: Schema.Int
+  }
+) {
   override get message() {
     return `${this.sessionsMax} sessions are open, which is the limit; share sessions between clients, or wait until idle sessions expire`
   }
 }
 
 /** The write's sequence number is outside the range from 1 to 2^53 − 1. The write was not proposed. */
-export class SequenceOutOfRange extends Schema.TaggedError<SequenceOutOfRange>()(
+export class SequenceOutOfRange extends ReadableError.WithSchema<SequenceOutOfRange>()(
   "SequenceOutOfRange",
   { sequence: Schema.Number }
 ) {

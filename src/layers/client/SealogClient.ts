@@ -5,7 +5,6 @@
  * share services. Proof: `test/layers/client/SealogClient.test.ts`, `test/package/Client.test.ts`.
  */
 import * as Config from "effect/Config"
-import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -17,6 +16,7 @@ import * as Target from "../../domain/api/Target.ts"
 import type { NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import type { ClusterOperations } from "../../services/client/ClusterOperations.ts"
 import type { Cutover } from "../../services/cutover/Cutover.ts"
@@ -60,7 +60,7 @@ const problems = {
 } as const
 
 /** The client's options are invalid. No node was contacted. */
-export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid")<{
+export class ClientOptionsInvalid extends ReadableError.Tagged("ClientOptionsInvalid")<{
   readonly reason: keyof typeof problems
 }> {
   override get message() {

@@ -13,7 +13,6 @@ import { constants, existsSync, rmSync } from "node:fs"
 import { cp } from "node:fs/promises"
 import { basename, resolve } from "node:path"
 import * as Cause from "effect/Cause"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
@@ -25,6 +24,7 @@ import { RaftUnwrapFailed, SealedStateNotEnabled } from "../../domain/encryption
 import { type LogIndex, NodeName, type Term } from "../../domain/Ids.ts"
 import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import { LogCorrupted, LogWriteFailure } from "../../domain/log/Errors.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import {
@@ -74,14 +74,14 @@ export interface Survivor {
   readonly commitIndex: LogIndex
 }
 
-export class NeverAMember extends Data.TaggedError("NeverAMember") {
+export class NeverAMember extends ReadableError.Tagged("NeverAMember") {
   override get message() {
     return "that node never received data from a cluster, so it has nothing to recover; use the directory of another member"
   }
 }
 
 /** The new cluster was created, but lacks the last entries of the survivor's log. */
-export class RecoveryIncomplete extends Data.TaggedError("RecoveryIncomplete")<{
+export class RecoveryIncomplete extends ReadableError.Tagged("RecoveryIncomplete")<{
   readonly directory: string
   readonly nodeName: NodeName
   readonly missingFrom: LogIndex
@@ -97,7 +97,7 @@ export class RecoveryIncomplete extends Data.TaggedError("RecoveryIncomplete")<{
 const notCopied = [Ballast.fileName, LocalSocket.fileName, "LOCK", "lost+found"]
 
 /** The survivor's state is damaged, so nothing was created. */
-export class SurvivorDamaged extends Data.TaggedError("SurvivorDamaged")<{
+export class SurvivorDamaged extends ReadableError.Tagged("SurvivorDamaged")<{
   readonly directory: string
   readonly detail: string
   /** True if `--skip-damaged` might still save the other keys. */
