@@ -59,7 +59,7 @@ export const make = Effect.gen(function* () {
     refusals.clear()
   })
   yield* note
-  yield* Periodic.every(noteMillis, note)
+  yield* Periodic.every("idle sessions", noteMillis, note)
 
   const shortageOf = (sessionId: SessionId): Shortage | undefined => {
     // The coordinator refuses the proposal, and names the leader.
