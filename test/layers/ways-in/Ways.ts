@@ -146,7 +146,7 @@ export const promises =
       case "Txn":
         return client.txn(txnOf(step, lease, textOrBytes))
       case "Range": {
-        const continuation = step.continuation && bytesOf(step.continuation)
+        const continuation = step.continuation ? bytesOf(step.continuation) : undefined
         return client.range({
           ...selectionOptionsOf(step),
           stale: step.stale,
