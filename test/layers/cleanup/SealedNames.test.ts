@@ -31,6 +31,7 @@ import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
 import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
@@ -264,7 +265,7 @@ describe("a damaged node of the name tree", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("is logged as an error if it keeps leases from expiring", () =>
+  it.live("marks the node if it keeps leases from expiring", () =>
     Effect.gen(function* () {
       const directory = yield* temporary
       yield* during(nodeAt(directory), putAll)
@@ -278,15 +279,17 @@ describe("a damaged node of the name tree", () => {
         if (logLevel === "Error") Deferred.doneUnsafe(logged, Effect.succeed(String(message)))
       })
       const line = yield* during(nodeAt(directory, { logger }), Deferred.await(logged))
-      expect(line).toMatch(/^leases do not expire .* is damaged .* restore this node/)
+      expect(line).toContain("marked as damaged")
     }).pipe(Effect.scoped)
   )
 
-  it.live("halts the node at a put that needs it, with a typed reason", () =>
+  it.live("refuses a put that needs it, or halts an unmarked node with a typed reason", () =>
     Effect.gen(function* () {
       const { directory } = yield* damaged
       const write = Effect.gen(function* () {
         const [failure] = yield* failuresOfGets
+        expect(yield* Effect.flip(put(failure!.name, "lost"))).toMatchObject({ isDamaged: true })
+        Object.assign(yield* DamageMark, { current: () => undefined })
         expect((yield* Effect.flip(put(failure!.name, "lost")))._tag).toBe("NodeStopped")
         const reason = yield* Effect.flip((yield* RaftEngine).stopped)
         expect(reason).toMatchObject({ _tag: "ApplyFailed", reason: "recordCorrupted" })
