@@ -217,11 +217,15 @@ export class KvApi extends RpcGroup.make(
       /** Earlier releases ignore this field. */
       skipsDamaged: Schema.optionalKey(Schema.Boolean),
       /** Earlier releases ignore this field. */
-      viewId: Schema.optionalKey(Schema.String.check(Schema.isMaxLength(64)))
+      viewId: Schema.optionalKey(Schema.String.check(Schema.isMaxLength(64))),
+      /** Lets the node return the entries in `packed`. Earlier releases ignore this field. */
+      acceptsPacked: Schema.optionalKey(Schema.Boolean)
     },
     /** `continuation` is absent on the last page. */
     success: Schema.Struct({
       entries: Schema.Array(FoundEntry),
+      /** If present, this field holds the entries (`PackedPage`). */
+      packed: Schema.optionalKey(Schema.Uint8Array),
       hasDeadlines: Schema.optionalKey(Schema.Boolean),
       lost: Schema.optionalKey(Schema.Array(LostKeys)),
       revision: Revision,

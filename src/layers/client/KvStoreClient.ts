@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
+import * as PackedPage from "../../domain/api/PackedPage.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
@@ -42,7 +43,8 @@ const make = Effect.gen(function* () {
     Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofQuestion)
   const range: KvStore["Service"]["range"] = (options) =>
     unlessRefused(Command.rangeRefusalOf({ continuation: undefined, ...options }), () => {
-      const page = retryRead(call("KvRange", ReadPayloads.ofRange(options)))
+      const response = call("KvRange", { ...ReadPayloads.ofRange(options), acceptsPacked: true })
+      const page = retryRead(Effect.flatMap(Effect.map(response, PackedPage.unpack), (unpacked) => unpacked === undefined ? KeyWrites.mismatch : Effect.succeed(unpacked)))
       return inRoom(options.room, Limits.answerBytesMax, page, ({ entries }) =>
         entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
       )

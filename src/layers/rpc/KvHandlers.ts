@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as OwnedSession from "../../domain/access/OwnedSession.ts"
 import { KvApi } from "../../domain/api/KvApi.ts"
+import * as PackedPage from "../../domain/api/PackedPage.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
@@ -44,9 +45,10 @@ export const layer = KvApi.toLayer(
             stored === undefined ? {} : { found: stored }
           )
         ),
-      KvRange: (range, request) =>
+      KvRange: ({ acceptsPacked, ...range }, request) =>
         Effect.flatMap(ResponseBudget, ({ read: room }) =>
-          serve(request, store.range({ ...range, room }))
+          Effect.map(serve(request, store.range({ ...range, room })), (page) =>
+            acceptsPacked === true ? PackedPage.pack(page) : page)
         ),
       KvTxn: (payload, request) =>
         transact(payload, (txn) => serve(request, withoutSessionLimit(store.txn(txn)))),

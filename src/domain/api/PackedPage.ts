@@ -1,0 +1,34 @@
+/**
+ * Sends the entries of a range's page as one byte string, in the encoding of `kv/Result` (SPEC §9). That
+ * costs both sides less than a schema for each entry. Proof: `PackedPage.test.ts`.
+ */
+import * as Result from "effect/Result"
+import * as KvResult from "../kv/Result.ts"
+import type { SuccessOf } from "./Operations.ts"
+
+type Page = SuccessOf<"KvRange">
+
+/** Leaves a page with lifetimes as it is, because the encoding has no place for them. */
+export function pack(page: Page): Page {
+  const { entries, revision } = page
+  if (entries.some(({ expiresAt, lease }) => lease !== undefined || expiresAt !== undefined)) return page
+  const packed = KvResult.encode({ _tag: "Entries", revision, isComplete: true, entries })
+  return { ...page, entries: [], packed }
+}
+
+/**
+ * Accepts both forms of a page, and returns `undefined` for malformed bytes. Keys and values are copied, so
+ * that a caller who keeps one entry does not keep the whole page in memory.
+ */
+export function unpack({ packed, ...page }: Page): Page | undefined {
+  if (packed === undefined) return page
+  const result = Result.getOrUndefined(KvResult.decode(packed))
+  if (result?._tag !== "Entries") return undefined
+  const entries = result.entries.map(({ createRevision, key, revision, value }) => ({
+    key: new Uint8Array(key),
+    value: new Uint8Array(value),
+    revision,
+    createRevision
+  }))
+  return { ...page, entries }
+}
