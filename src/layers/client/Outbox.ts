@@ -22,6 +22,8 @@ import * as RetrySchedule from "./RetrySchedule.ts"
 
 /** The maximum number of frames in flight per outbox. */
 const framesMax = 4
+/** A frame holds this many permits, and a light call one. So 16 light calls can be in flight. */
+export const framePermitCount = 5
 
 /** The failures that arise in the client itself. */
 export type OwnFailure = ConnectionLost | EndpointUnreachable | RequestDied | TooManyProposals
@@ -50,6 +52,8 @@ export interface Options<F, C extends Outgoing<F>> {
   readonly settle: (call: C, answer: Uint8Array | F | undefined) => number | undefined
   /** Returns true if the call may be sent now. */
   readonly mayGo?: (call: C) => boolean
+  /** Returns true if the call, which is sent alone, counts as only a part of a frame. */
+  readonly isLight?: (call: C) => boolean
   /** Runs when the queue is blocked because `mayGo` rejects the first call in the queue. */
   readonly stuck?: Effect.Effect<void>
 }
@@ -94,13 +98,14 @@ export const make = Effect.fnUntraced(function* <
   C extends Outgoing<F | OwnFailure>
 >({
   ask,
+  isLight,
   mayGo,
   settle,
   stuck = Effect.void
 }: Options<F | OwnFailure, C>): Effect.fn.Return<Outbox<F | OwnFailure, C>, never, Scope.Scope> {
   const scope = yield* Effect.scope
   const isWaiting = yield* Latch.make(false)
-  const framePermits = yield* Semaphore.make(framesMax)
+  const framePermits = yield* Semaphore.make(framesMax * framePermitCount)
   const queue = new CallQueue<C>()
   /** The calls whose callers are still waiting, each with its caller's span. */
   const pending = new Map<C, Tracer.AnySpan | undefined>()
@@ -142,7 +147,7 @@ export const make = Effect.fnUntraced(function* <
     // Pause in a separate fiber, so that other frames can be sent meanwhile.
     return Effect.asVoid(Effect.forkIn(delayedRetry, scope))
   }
-  const send = (frame: ReadonlyArray<C>) =>
+  const send = (frame: ReadonlyArray<C>, permitCount: number) =>
     TraceParent.ofFrame(
       frame.map((call) => pending.get(call)),
       ask(frame)
@@ -155,20 +160,22 @@ export const make = Effect.fnUntraced(function* <
         onSuccess: (answers) => settleFrame(frame, (place) => answers[place] as Answer<F>),
         onFailure: (failure) => settleFrame(frame, () => failure)
       }),
-      Effect.ensuring(framePermits.release(1))
+      Effect.ensuring(framePermits.release(permitCount))
     )
   const next = Effect.suspend(() => {
     const frame = queue.takeFrame(mayGo)
     if (frame.length > 0) {
-      return Effect.asVoid(Effect.forkIn(send(frame), scope, { startImmediately: true }))
+      const permitCount = frame[0]!.isAlone && isLight?.(frame[0]!) ? 1 : framePermitCount
+      const sending = Effect.forkIn(send(frame, permitCount), scope, { startImmediately: true })
+      return Effect.asVoid(Effect.andThen(sending, framePermits.release(framePermitCount - permitCount)))
     }
     isWaiting.closeUnsafe()
-    return Effect.andThen(framePermits.release(1), queue.count > 0 ? stuck : Effect.void)
+    return Effect.andThen(framePermits.release(framePermitCount), queue.count > 0 ? stuck : Effect.void)
   })
   yield* isWaiting.await.pipe(
     // Yield first, so that all calls from this turn of the event loop are sent in the same frame.
     Effect.andThen(Effect.yieldNow),
-    Effect.andThen(framePermits.take(1)),
+    Effect.andThen(framePermits.take(framePermitCount)),
     Effect.andThen(next),
     Effect.forever,
     Effect.forkScoped

@@ -14,6 +14,9 @@ import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 /** The window's size: half the number of results that a node remembers per session. */
 export const openMax = Limits.sessionResultsMax / 2
 
+/** A node also limits the bytes of results, so the window holds only this many writes that return values. */
+export const largeMax = 4
+
 /** The window of one open session. Mutable. */
 export class SessionWindow {
   readonly sessionId: SessionId
@@ -22,6 +25,8 @@ export class SessionWindow {
   private lastSequence = 0
   /** Whether each sequence number in the window is open. The index is `sequence % openMax`. */
   private readonly open = new Array<boolean>(openMax).fill(false)
+  /** The sequence numbers of the latest writes that return values, the newest first. */
+  private large: ReadonlyArray<number> = []
 
   constructor(sessionId: SessionId, openedAt = 0) {
     this.openedAt = openedAt
@@ -32,9 +37,13 @@ export class SessionWindow {
    * Opens the next sequence number. Returns `undefined` if the window is full. Number N cannot be opened
    * while number N - 64 is still open.
    */
-  next(): SessionSequence | undefined {
+  next(isLarge = false): SessionSequence | undefined {
     const sequence = this.lastSequence + 1
     if (this.open[sequence % openMax] === true) return undefined
+    if (isLarge) {
+      if (this.isOpenThrough(this.large[largeMax - 1] ?? 0)) return undefined
+      this.large = [sequence, ...this.large.slice(0, largeMax - 1)]
+    }
     this.open[sequence % openMax] = true
     this.lastSequence = sequence
     return { sessionId: this.sessionId, sequence }
@@ -51,5 +60,12 @@ export class SessionWindow {
   close({ sequence }: SessionSequence): void {
     invariant(this.open[sequence % openMax] === true, "only an open sequence is closed")
     this.open[sequence % openMax] = false
+  }
+
+  /** Whether `sequence` or a lower number is open. */
+  private isOpenThrough(sequence: number): boolean {
+    for (let at = sequence; at > Math.max(0, this.lastSequence - openMax); at--)
+      if (this.open[at % openMax] === true) return true
+    return false
   }
 }

@@ -99,7 +99,7 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
    * Gives this write the next sequence number of the window's session. Returns false if the window is full.
    */
   enter(window: SessionWindow): boolean {
-    const session = window.next()
+    const session = window.next(this.isAlone)
     if (session === undefined) return false
     this.session = session
     this.window = window

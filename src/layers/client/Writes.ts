@@ -7,13 +7,14 @@
  */
 import * as Effect from "effect/Effect"
 import { RequestDied, type WriteOutcomeUnknown } from "../../domain/api/Errors.ts"
-import type * as KvFrame from "../../domain/api/KvFrame.ts"
+import * as KvFrame from "../../domain/api/KvFrame.ts"
 import type { SessionSequence } from "../../domain/log/Request.ts"
 import type { TooManySessions } from "../../domain/session/Errors.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
 import type * as Endpoints from "./Endpoints.ts"
 import type { Sender } from "./Endpoints.ts"
+import { KeysInFlight } from "./KeysInFlight.ts"
 import * as Outbox from "./Outbox.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 import * as Sessions from "./Sessions.ts"
@@ -62,18 +63,28 @@ export const make = Effect.fnUntraced(function* (way: Sender, options: Options) 
       return pauseMillis
     }
   })
+  const inFlight = new KeysInFlight()
+  let awaitsKey = false
   const outbox: Outbox.Outbox<WriteFailure, Call> = yield* Outbox.make<WriteFailure, Call>({
-    ask: (frame) =>
-      way.ask("never", (node) =>
+    ask: (frame) => {
+      inFlight.add(frame[0]!)
+      return way.ask("never", (node) =>
         Effect.flatMap(FramedCalls.writeAll(node, frame), Outbox.orFailure)
-      ),
+      )
+    },
+    // Only a window that the client manages limits the large results of a session.
+    isLight: ({ bytes, window }) =>
+      window !== undefined && bytes * Outbox.framePermitCount <= KvFrame.contentBytesMax,
     mayGo: (call) => {
+      awaitsKey = inFlight.couldBeOvertakenBy(call)
+      if (awaitsKey) return false
       if (call.session !== undefined) return true
       for (const window of sessions.windows) if (call.enter(window)) return true
       return false
     },
-    stuck: sessions.open,
+    stuck: Effect.suspend(() => (awaitsKey ? Effect.void : sessions.open)),
     settle: (call, answer) => {
+      inFlight.remove(call)
       if (answer === undefined || answer instanceof Uint8Array) {
         call.end(
           answer ??
