@@ -9,9 +9,11 @@ import type { SuccessOf } from "./Operations.ts"
 type Page = SuccessOf<"KvRange">
 
 /** Leaves a page with lifetimes as it is, because the encoding has no place for them. */
-export function pack(page: Page): Page {
+export function pack(page: Page, withExpiry = false): Page {
   const { entries, revision } = page
-  if (entries.some(({ expiresAt, lease }) => lease !== undefined || expiresAt !== undefined)) return page
+  const noLease = withExpiry ? null : undefined
+  if (entries.some(({ expiresAt, lease }) => lease !== noLease || expiresAt !== undefined))
+    return page
   const packed = KvResult.encode({ _tag: "Entries", revision, isComplete: true, entries })
   return { ...page, entries: [], packed }
 }
@@ -20,7 +22,7 @@ export function pack(page: Page): Page {
  * Accepts both forms of a page, and returns `undefined` for malformed bytes. Keys and values are copied, so
  * that a caller who keeps one entry does not keep the whole page in memory.
  */
-export function unpack({ packed, ...page }: Page): Page | undefined {
+export function unpack({ packed, ...page }: Page, withExpiry = false): Page | undefined {
   if (packed === undefined) return page
   const result = Result.getOrUndefined(KvResult.decode(packed))
   if (result?._tag !== "Entries") return undefined
@@ -28,7 +30,8 @@ export function unpack({ packed, ...page }: Page): Page | undefined {
     key: new Uint8Array(key),
     value: new Uint8Array(value),
     revision,
-    createRevision
+    createRevision,
+    ...(withExpiry && { lease: null })
   }))
   return { ...page, entries }
 }

@@ -44,7 +44,12 @@ const make = Effect.gen(function* () {
   const range: KvStore["Service"]["range"] = (options) =>
     unlessRefused(Command.rangeRefusalOf({ continuation: undefined, ...options }), () => {
       const response = call("KvRange", { ...ReadPayloads.ofRange(options), acceptsPacked: true })
-      const page = retryRead(Effect.flatMap(Effect.map(response, PackedPage.unpack), (unpacked) => unpacked === undefined ? KeyWrites.mismatch : Effect.succeed(unpacked)))
+      const page = retryRead(
+        Effect.flatMap(response, (received) => {
+          const unpacked = PackedPage.unpack(received, options.withExpiry === true)
+          return unpacked === undefined ? KeyWrites.mismatch : Effect.succeed(unpacked)
+        })
+      )
       return inRoom(options.room, Limits.answerBytesMax, page, ({ entries }) =>
         entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
       )

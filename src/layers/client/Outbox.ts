@@ -167,10 +167,15 @@ export const make = Effect.fnUntraced(function* <
     if (frame.length > 0) {
       const permitCount = frame[0]!.isAlone && isLight?.(frame[0]!) ? 1 : framePermitCount
       const sending = Effect.forkIn(send(frame, permitCount), scope, { startImmediately: true })
-      return Effect.asVoid(Effect.andThen(sending, framePermits.release(framePermitCount - permitCount)))
+      return Effect.asVoid(
+        Effect.andThen(sending, framePermits.release(framePermitCount - permitCount))
+      )
     }
     isWaiting.closeUnsafe()
-    return Effect.andThen(framePermits.release(framePermitCount), queue.count > 0 ? stuck : Effect.void)
+    return Effect.andThen(
+      framePermits.release(framePermitCount),
+      queue.count > 0 ? stuck : Effect.void
+    )
   })
   yield* isWaiting.await.pipe(
     // Yield first, so that all calls from this turn of the event loop are sent in the same frame.

@@ -48,7 +48,8 @@ export const layer = KvApi.toLayer(
       KvRange: ({ acceptsPacked, ...range }, request) =>
         Effect.flatMap(ResponseBudget, ({ read: room }) =>
           Effect.map(serve(request, store.range({ ...range, room })), (page) =>
-            acceptsPacked === true ? PackedPage.pack(page) : page)
+            acceptsPacked === true ? PackedPage.pack(page, range.withExpiry) : page
+          )
         ),
       KvTxn: (payload, request) =>
         transact(payload, (txn) => serve(request, withoutSessionLimit(store.txn(txn)))),

@@ -23,9 +23,12 @@ describe("a packed page", () => {
     for (const { value } of page.entries) expect(value.buffer.byteLength).toBe(value.length)
   })
 
-  it.each([{ lease: null }, { expiresAt: 5 }])("keeps the lifetime %o", (lifetime) => {
-    expect(unpack(pack(pageOf(2, lifetime)))).toStrictEqual(pageOf(2, lifetime))
-  })
+  it.each([{}, { lease: null }, { lease: "ab" }, { lease: null, expiresAt: 5 }])(
+    "keeps the lifetime %o",
+    (lifetime) => {
+      expect(unpack(pack(pageOf(2, lifetime), true), true)).toStrictEqual(pageOf(2, lifetime))
+    }
+  )
 
   it("is refused wherever it is cut", () => {
     const page = pack(pageOf(3))
