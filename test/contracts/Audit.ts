@@ -17,6 +17,7 @@ import { Audit } from "../../src/services/cleanup/Audit.ts"
 import type { Cutover } from "../../src/services/cutover/Cutover.ts"
 import type { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import type { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import type { DamageMark } from "../../src/services/integrity/DamageMark.ts"
 import type { NodeConfig } from "../../src/services/node/NodeConfig.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import type { LeftoverFiles } from "../../src/services/storage/LeftoverFiles.ts"
@@ -29,6 +30,7 @@ export type Services =
   | Audit
   | LeftoverFiles
   | Cutover
+  | DamageMark
   | EncryptionAdmin
   | KvStore
   | NodeConfig
