@@ -29,7 +29,7 @@ const expectClean = Effect.fnUntraced(function* (place: Place, intactKeys: Array
   for (const key of intactKeys) expect(yield* ProcessCluster.get(place, key)).toBe("value")
 })
 
-/** Flips a bit behind each occurrence of `text`. By default, the text is a key and the bit is in its header. */
+/** Flips a bit behind each occurrence of `text`. The default offset hits the header of a key. */
 function flip({ directory }: Place, text: string, offset = 20): void {
   const path = join(
     directory,
