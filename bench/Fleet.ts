@@ -69,6 +69,7 @@ export const run = Effect.fnUntraced(function* (seconds: number) {
     }),
     { concurrency: 4 }
   )
+  console.log(`${liveCount} instances have started`)
   const first = yield* stores[0]!.put(key, value)
   const millis = { live: [] as Array<number>, new: [] as Array<number> }
   const failures: Array<string> = []

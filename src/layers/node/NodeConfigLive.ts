@@ -56,7 +56,7 @@ export const defaults: Required<NodeSettings> = {
   peerStallMillis: 5_000,
   peerQueueCountMax: 4_096,
   peerQueueBytesMax: 16 * Limits.mebibyte,
-  clientConnectionsMax: 1_024,
+  clientConnectionsMax: 4_096,
   clientSilenceMillis: 30_000,
   clientStallMillis: 30_000,
   answerBytesMax: { connection: 8 * Limits.mebibyte, node: 64 * Limits.mebibyte },

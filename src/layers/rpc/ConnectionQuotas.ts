@@ -19,6 +19,10 @@ export interface Options {
   readonly refuse: (socket: Socket, connectionsMax: number) => void
 }
 
+/** The pooled shares stop growing at these sizes, because anyone who can reach the port can fill them. */
+const newcomersMax = 256
+const strangersMax = 16
+
 const oneConnection = { connections: 1 } as const
 
 /** Tracks the client connections of one node against the connection limits. Mutable. */
@@ -38,7 +42,7 @@ export class ConnectionQuotas {
 
   /** Adds a connection whose client is not identified yet. */
   enter(socket: Socket): void {
-    const max = shareOf(this.options.connectionsMax)
+    const max = Math.min(shareOf(this.options.connectionsMax), newcomersMax)
     if (this.newcomers.size >= max) this.evictOldest(this.newcomers, max)
     this.newcomers.add(socket)
   }
@@ -48,7 +52,7 @@ export class ConnectionQuotas {
     this.newcomers.delete(socket)
     const holder = this.options.holderOf(caller)
     if (holder !== "strangers") return this.count(socket, holder)
-    const max = strangersShareOf(this.options.connectionsMax)
+    const max = Math.min(strangersShareOf(this.options.connectionsMax), strangersMax)
     if (this.strangers.size >= max) this.promoteStrangers()
     if (this.strangers.size >= max) this.evictOldest(this.strangers, max)
     this.strangers.set(socket, caller)

@@ -122,7 +122,7 @@ export interface NodeSettings {
   /** Like `peerQueueCountMax`, for the total bytes of those messages. Default: 16 MiB. */
   readonly peerQueueBytesMax: number
   /**
-   * The maximum number of client connections to this node. Further connections are closed. Default: 1,024.
+   * The maximum number of client connections to this node. Further connections are closed. Default: 4,096.
    */
   readonly clientConnectionsMax: number
   /**
