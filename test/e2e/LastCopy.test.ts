@@ -42,6 +42,15 @@ it.live("a page that kills the start's look at the values does not lock the othe
   })
 )
 
+it.live("a lost first page of the values does not refuse the start", () =>
+  Effect.gen(function* () {
+    const { directory, options } = yield* setUp
+    FileDamage.zero(SingleRounds.fileOf(directory, "state"), "leaf of kv", 0)
+    const { address } = yield* Process.serve(options)
+    expect(yield* Process.succeed("kv", "get", "k/1500", "--endpoint", address)).toContain("k/1500")
+  })
+)
+
 it.live("a cut log ends the first start with advice", () =>
   Effect.gen(function* () {
     const { directory, runToEnd } = yield* setUp

@@ -71,7 +71,18 @@ export class TextUnreadable extends Schema.TaggedError<TextUnreadable>()("TextUn
 
 /** What to do about a damaged data directory. A member's directory must never come from a backup. */
 export const damageAdvice: string =
-  "if the cluster has other members, replace this node. Otherwise run `sealog recover --skip-damaged`, or restore the cluster from a backup"
+  "replace this node if the cluster has other members, and otherwise run `sealog recover --skip-damaged` or restore the cluster from a backup"
+
+/** `EFBIG`: a damaged list of free pages can send a write far beyond the file's end. */
+const fileTooLarge = 27
+
+/** Returns the end of the message of a failed write. LMDB's own codes are negative. */
+export function adviceOnWrite(cause: unknown): string {
+  const code = cause instanceof Error && "code" in cause ? Number(cause.code) : 0
+  return code < 0 || code === fileTooLarge
+    ? `; if it fails again, the file may be damaged: ${damageAdvice}`
+    : ""
+}
 
 /**
  * A small checksummed record is damaged (SPEC §8). The field `record` holds the record's label. The reason

@@ -1,6 +1,6 @@
 /** The failures of the log environment. Each of them stops the node (SPEC §8, §11). */
 import * as Schema from "effect/Schema"
-import { damageAdvice } from "../bytes/Errors.ts"
+import { adviceOnWrite, damageAdvice } from "../bytes/Errors.ts"
 import { SharedLogFenced } from "../database-log/Errors.ts"
 
 /** A log entry is missing, fails its checksum or cannot be decoded. */
@@ -26,7 +26,7 @@ export class LogWriteFailure extends Schema.TaggedError<LogWriteFailure>()("LogW
     const cause = rootCauseOf(this)
     // If the log is in a database, the database's error already says what to do.
     if (isDatabaseError(cause)) return `the node is stopping: ${cause.message}`
-    return `the log could not be written (${this.operation}): ${String(cause)}; the node is stopping, so check the disk and then restart the node`
+    return `the log could not be written (${this.operation}): ${String(cause)}; the node is stopping, so check the disk and then restart the node${adviceOnWrite(cause)}`
   }
 }
 

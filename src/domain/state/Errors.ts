@@ -1,5 +1,6 @@
 /** The failures of the state environment and the data directory. */
 import * as Schema from "effect/Schema"
+import { adviceOnWrite } from "../bytes/Errors.ts"
 import { NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"
 
@@ -9,7 +10,7 @@ export class StateWriteFailure extends ReadableError.WithSchema<StateWriteFailur
   { operation: Schema.String, cause: Schema.Defect() }
 ) {
   override get message() {
-    return `the state could not be written (${this.operation}): ${String(this.cause)}; the node is stopping, so check the disk and then restart the node`
+    return `the state could not be written (${this.operation}): ${String(this.cause)}; the node is stopping, so check the disk and then restart the node${adviceOnWrite(this.cause)}`
   }
 }
 

@@ -25,6 +25,7 @@ import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { StateMachine } from "../../services/requests/StateMachine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
@@ -139,10 +140,13 @@ const guardSealing = Effect.fnUntraced(function* (state: ReplicatedState.Head) {
   const store = yield* StateStore
   // The check walks the values. Without it, a read of an encrypted value still fails.
   if ((yield* scanCondition).walkRisk() === "proven" && store.names() === undefined) return
+  const { unlessDamaged } = yield* DamageMark
+  const isLastCopy = (yield* Rebuilds).obstacle() === "noPeers"
+  const check = () => SealedStateCheck.problemOf(state, store.reader)
   const problem =
     state.sidecar.storageEnvelopeIndex === 0 && store.names() !== undefined
       ? new SealedStateNotEnabled({ found: "value", appliedIndex: state.applied.index })
-      : SealedStateCheck.problemOf(state, store.reader)
+      : yield* attempt(() => (isLastCopy ? unlessDamaged(check) : check()))
   if (problem !== undefined) return yield* problem
 })
 

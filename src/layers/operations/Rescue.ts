@@ -78,7 +78,7 @@ export const state: (
       Effect.suspend(() => {
         rmSync(path, { recursive: true, force: true })
         LmdbHeader.impose(LmdbFile.dataFileOf(source), header)
-        return RescuedRows.copy(source, { ...place, mapSizeBytes })
+        return RescuedRows.copy(source, { ...place, groupId, mapSizeBytes })
       }).pipe(Effect.flatMap((losses) => Effect.exit(judge(place, losses))))
     let outcome = yield* tryHeader(headers[0]!)
     if (Exit.isFailure(outcome) && headers[1] !== undefined) outcome = yield* tryHeader(headers[1])
@@ -107,10 +107,11 @@ const judge = Effect.fnUntraced(function* (place: Place, all: Rescued["losses"])
   const head = yield* Effect.fromResult(
     ReplicatedState.loadHead({ get: file.reader.get, range: () => [] }, groupId)
   )
-  const isNoticed = ({ isLocated, table }: RescuedRows.Loss): boolean =>
+  const allowsReplay = ({ isLocated, table }: RescuedRows.Loss): boolean =>
     table === "history" ||
+    table === "meta" ||
     (isSealed ? table === "names" || prefixOf(table) !== 0 : isLocated && file.hasChecksums)
-  const unnoticed = losses.find((loss) => !isNoticed(loss))
+  const unnoticed = losses.find((loss) => !allowsReplay(loss))
   const appliedIndex = head?.applied.index ?? Position.noIndex
   return { appliedIndex, losses, obstacle: unnoticed && missing(unnoticed.table) }
 }, Effect.scoped)

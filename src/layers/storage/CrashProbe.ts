@@ -26,15 +26,16 @@ const trialsMax = 2
 const trialMillis = 10_000
 
 /**
- * The child's program. It reads every row, and changes nothing: its write, which reads the list of free
- * pages, is aborted. It copies each value, because a damaged length crashes only a reader that touches the
- * bytes.
+ * The child's program. It reads every row, and changes nothing: its one write transaction is aborted. That
+ * write reads the list of free pages, and touches each table's last rows, because some damage kills only a
+ * writer. The program copies each value, because a damaged length crashes only a reader of the bytes.
  */
 const program = `
 const say = (word) => fs.writeSync(1, word)
 const attempt = (work) => { try { work() } catch { root.resetReadTxn() } }
 say("walking")
 const root = openRoot()
+const lastKeys = new Map()
 for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
   const table = root.openDB({ name: String(key).replace("\\0", ""), create: false, ...options })
   const { entryCount } = table.getStats()
@@ -42,11 +43,15 @@ for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
   attempt(() => {
     for (const key of table.getKeys({ limit: entryCount + 1 })) if (table.getBinary(key)) count++
   })
-  if (count === entryCount) return
+  if (count === entryCount) return lastKeys.set(table, [...table.getKeys({ limit: 4096, reverse: true })])
   say(" incomplete")
   for (const _ of table.getRange({ limit: entryCount, reverse: true }));
 })
-root.transactionSync(() => { root.put(Buffer.from("probe"), Buffer.alloc(1 << 24)); return ABORT })
+root.transactionSync(() => {
+  root.put(Buffer.from("probe"), Buffer.alloc(1 << 24))
+  for (const [table, keys] of lastKeys) for (const key of keys) table.put(key, key)
+  return ABORT
+})
 `
 
 /** The signal of a crash, `incomplete` if rows are lost, or `unknown` if the walk proved nothing. */

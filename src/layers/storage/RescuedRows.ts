@@ -7,12 +7,16 @@
  * Proof: `test/layers/operations/Rescue.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { GroupId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as RowChecksum from "../../domain/names/RowChecksum.ts"
 import { prefixOf, type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { ChildWalker, type Walk, type WalkedRow } from "./ChildWalker.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
+import type { Databases } from "./StateRowsLmdb.ts"
 
 /** What a table lacks. */
 export interface Loss {
@@ -35,7 +39,9 @@ const searchedTables: ReadonlyArray<StoredTable> = ["kv", "names", "leases"]
 const sharesPerGap = 8n
 const doubtfulBytesMax = 64 * Limits.mebibyte
 
-type Target = Omit<LmdbEnvironment.Options<StoredTable>, "environment" | "tables">
+type Target = Omit<LmdbEnvironment.Options<StoredTable>, "environment" | "tables"> & {
+  readonly groupId: GroupId
+}
 
 /** Copies the environment at `path` to `target`, which must not exist. */
 export const copy: (
@@ -61,8 +67,19 @@ export const copy: (
       catch: (cause) => new DataDirectoryFailure({ directory, operation: "copy the rows", cause })
     })
   )
+  if (!losses.some((loss) => loss?.table === "names")) deriveFormat(tables, target.groupId)
   return losses.filter((loss) => loss !== undefined)
 }, Effect.scoped)
+
+/** Replaces a lost format record if the rows prove the format: they have checksums, and no name tree. */
+function deriveFormat({ kv, meta, names }: Databases, groupId: GroupId): void {
+  const stored = FormatVersion.check("state", groupId, meta.get(FormatVersion.key))
+  const isLost = Result.isFailure(stored) && stored.failure._tag === "RecordCorrupted"
+  if (!isLost || LmdbEnvironment.rowCountOf(names) > 0) return
+  if (![...kv.getRange({ limit: 16 })].some((row) => RowChecksum.hasSoundHead("kv", row))) return
+  const version = FormatVersion.stateVersionOf({ hasChecksums: true, isSealed: false })
+  meta.putSync(FormatVersion.key, FormatVersion.encode("state", groupId, version))
+}
 
 class TableCopy {
   private readonly walker: ChildWalker

@@ -77,6 +77,14 @@ it.live.each([
   })
 )
 
+it.live("derives the lost format of a plaintext file from its checksums", () =>
+  Effect.gen(function* () {
+    const { directory, state } = yield* setUp(false, true)
+    zero(state, "leaf of meta", 0)
+    expect(yield* recover(directory)).toMatchObject(whole)
+  })
+)
+
 it.live("denies access to local users if the records of access are lost", () =>
   Effect.gen(function* () {
     const { directory, state } = yield* setUp(true)

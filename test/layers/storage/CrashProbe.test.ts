@@ -56,6 +56,17 @@ describe("the crash probe", () => {
     })
   )
 
+  it.live("finds a page that kills only a writer", () =>
+    Effect.gen(function* () {
+      const { file, path } = yield* setUp
+      const bytes = readFileSync(file)
+      // LMDB writes in place to a page whose commit id lies in the future.
+      bytes[Math.floor(bytes.indexOf("<150>") / lmdbPageBytes) * lmdbPageBytes + 9] = 1
+      writeFileSync(file, bytes)
+      expect(yield* CrashProbe.walk(path)).toMatch(/^SIG/)
+    })
+  )
+
   it.live("finds a value whose length reaches past the end of the file", () =>
     Effect.gen(function* () {
       const { file, path } = yield* setUp
