@@ -7,10 +7,8 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
 import { Boot } from "../../services/admission/Boot.ts"
-import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { Receiver } from "../../services/peer/Transport.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
@@ -22,13 +20,12 @@ type Needs = Exclude<Effect.Services<ReturnType<typeof SnapshotSource.open>>, Sc
 
 export const make = Effect.fnUntraced(function* (raft: Raft, driver: Driver, holdFor: CatchUpHold) {
   const { groupId, memberId: from } = yield* Boot
-  const mark = yield* DamageMark
   const store = yield* StateStore
   const { report } = yield* Telemetry
   const context = yield* Effect.context<Needs>()
   const donate: NonNullable<Receiver["donate"]> = (to, send) =>
     Effect.gen(function* () {
-      if (Mark.isConvicted(mark.current()) || driver.isStopped || driver.members.isRemoved) return
+      if (driver.isStopped || driver.members.isRemoved) return
       yield* store.flush
       const source = yield* SnapshotSource.open(groupId)
       if (source === undefined) return

@@ -17,6 +17,7 @@ import * as Members from "../../../src/domain/members/Members.ts"
 import { AppliedIndexOutsideLog, StateWriteFailure } from "../../../src/domain/state/Errors.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
 import { groupId } from "../../../src/layers/node/Node.ts"
+import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { Cutover } from "../../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
@@ -252,6 +253,27 @@ describe("a rebuild", () => {
       expect(yield* read).toEqual([{ path: "state/damaged", kind: "otherState" }])
       yield* Context.get(cluster.services(one), StateStore).removeOld
       expect(yield* read).toEqual([])
+    })
+  )
+
+  it.effect("takes no state from a member that is known to be damaged", () =>
+    Effect.gen(function* () {
+      const { leader, lose, markOf, one, other, reopen } = yield* setUp
+      for (const name of [leader, other]) markOf(name).set("outvoted")
+      yield* lose(one)
+      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "noDonor" } })
+    })
+  )
+
+  it.effect("raises the format of the log to the donor's level", () =>
+    Effect.gen(function* () {
+      const { cluster, cutOff, leader, logOf, lose, one, reopen } = yield* setUp
+      cutOff(one)
+      yield* inTime(Context.get(cluster.services(leader), ClusterAdmin).raiseLevel)
+      const { level } = cluster.applier(leader).members
+      expect(logOf(one).format()).toBeLessThan(level)
+      yield* Effect.andThen(lose(one), reopen(one))
+      expect(logOf(one).format()).toBe(level)
     })
   )
 

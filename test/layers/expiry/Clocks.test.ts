@@ -146,6 +146,16 @@ it.effect("a read waits for the sweep after all clocks jump, and the key never r
   })
 )
 
+it.effect("an agreed time lapses once the clocks have stopped agreeing", () =>
+  Effect.gen(function* () {
+    const { faultOf, followers, holders, leader, offsets, on } = yield* setUp()
+    yield* on(leader, Kv.put("token", "v", { ttl: 33_000 }))
+    Object.assign(offsets, { [followers[0]]: -day, [followers[1]]: -2 * day })
+    yield* pass(36_000)
+    expect([faultOf(leader), holders("token").length]).toEqual(["noAgreement", 3])
+  })
+)
+
 it.effect("a new leader keeps the deadline, with one member down", () =>
   Effect.gen(function* () {
     const { crash, holders, leader, on } = yield* setUp()

@@ -194,6 +194,17 @@ describe("a check", () => {
     })
   )
 
+  it.effect("keeps a damaged member running while the quorum needs it", () =>
+    Effect.gen(function* () {
+      const { alter, check, followers, halted, markOf, stop } = yield* filled(true)
+      yield* inTime(stop(followers[0]))
+      alter(followers[1], "k1", flipLast)
+      yield* check()
+      yield* aWhile
+      expect([markOf(followers[1]), halted()]).toEqual(["scan", []])
+    })
+  )
+
   it.effect("finds a record that lies under a wrong key", () =>
     Effect.gen(function* () {
       const { alter, check } = yield* filled(false)

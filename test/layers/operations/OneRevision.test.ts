@@ -9,6 +9,8 @@ import * as Span from "../../../src/domain/kv/Span.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
 import { groupId } from "../../../src/layers/node/Node.ts"
 import * as OneRevision from "../../../src/layers/operations/OneRevision.ts"
+import * as RangeView from "../../../src/layers/requests/RangeView.ts"
+import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { KvStore, type RangeOptions } from "../../../src/services/requests/KvStore.ts"
 import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { FreeSpace } from "../../../src/services/storage/FreeSpace.ts"
@@ -98,6 +100,24 @@ it.effect.each(["a stall", "a scrub", "low space"] as const)("%s closes the view
     }[cause]
     expect(yield* revisions(Effect.andThen(event, TestClock.adjust(200)))).toEqual([3, 4, 4])
     expect(yield* revisions()).toEqual([4, 4, 4])
+  })
+)
+
+it.effect("no view opens on a state whose data key has been retired meanwhile", () =>
+  Effect.gen(function* () {
+    const { cluster, name } = yield* setUp
+    const keystore = Context.get(cluster.services(name), Keystore)
+    const opensWith = (get: typeof keystore.get) =>
+      RangeView.make.pipe(
+        Effect.flatMap(({ open }) => open("view")),
+        Effect.provideContext(Context.add(cluster.services(name), Keystore, { ...keystore, get })),
+        Effect.scoped,
+        inTime
+      )
+    expect([yield* opensWith(keystore.get), yield* opensWith(() => undefined)]).toEqual([
+      true,
+      false
+    ])
   })
 )
 

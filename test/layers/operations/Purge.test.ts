@@ -1,4 +1,6 @@
 /** SPEC §27: a program purges the node that it embeds. */
+import { rmSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -69,6 +71,19 @@ for (const beginSealed of [false, true]) {
       })
   )
 }
+
+it.live("stays unfinished while its closing check finds an unknown file", () =>
+  Effect.gen(function* () {
+    const directory = yield* temporaryDirectory
+    const node = Layer.provideMerge(Sealog.layerKv({ directory, nodeName }), [kek(), silence])
+    yield* Effect.gen(function* () {
+      writeFileSync(join(directory, "copy"), "deleted data")
+      expect(yield* Effect.flip(purge)).toMatchObject({ _tag: "PurgeIncomplete" })
+      rmSync(join(directory, "copy"))
+      expect(yield* resume).toMatchObject({ wasFinished: false })
+    }).pipe(Effect.provide(node))
+  })
+)
 
 it.effect("answers retries during the grace period, is named while unfinished, and resumes", () =>
   Effect.gen(function* () {

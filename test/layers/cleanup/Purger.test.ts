@@ -1,0 +1,31 @@
+/** SPEC §27: when the leader must not act on a purge. */
+import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Level from "../../../src/domain/level/Level.ts"
+import { Purger } from "../../../src/services/cleanup/Purger.ts"
+import { keysOf } from "../../simulation/damage/StateFaults.ts"
+import { encrypted } from "../../support/FlippedRows.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+
+it.effect("a leader that is cut off does not report the state of the purge", () =>
+  Effect.gen(function* () {
+    const { cluster, leader } = yield* encrypted(Level.purge)
+    const { status } = Context.get(cluster.services(leader), Purger)
+    expect(yield* inTime(status)).toEqual({})
+    cluster.network.fate = () => []
+    expect(yield* inTime(Effect.isFailure(status))).toBe(true)
+  })
+)
+
+it.effect("a damaged history stops the purge, and not the leader", () =>
+  Effect.gen(function* () {
+    const { cluster, leader } = yield* encrypted(Level.purge)
+    const { begin, status } = Context.get(cluster.services(leader), Purger)
+    const { history } = cluster.disk(leader).state.sealedTables
+    for (const key of keysOf(history)) history.set(key, Buffer.from(history.get(key)!).reverse())
+    yield* inTime(Effect.andThen(begin(0), Effect.sleep(2_000)))
+    expect(cluster.engine(leader).halted()).toBeUndefined()
+    expect((yield* inTime(status)).obstacle).toContain("sealog check")
+  })
+)
