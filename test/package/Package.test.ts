@@ -145,9 +145,10 @@ describe("the package", () => {
     const manifest = manifestOf(installed)
     expect(manifest).not.toHaveProperty("private")
     expect(manifest.version).toMatch(/^[1-9]\d*\.\d+\.\d+$/)
-    // As docs/operate/systemd.md installs them; an image is made in a checkout.
+    // The manual tells operators to load these; an image is made in a checkout.
     const units = ["sealog-backup.service", "sealog-backup.timer", "sealog.service"]
-    const deploy = units.map((name) => `deploy/${name}`)
+    const configurations = ["alerts.yaml", "grafana.json", "kubernetes.yaml"]
+    const deploy = [...units, ...configurations].map((name) => `deploy/${name}`)
     const pages = [
       "CONTRIBUTING.md",
       "README.md",
