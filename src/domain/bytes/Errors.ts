@@ -1,5 +1,6 @@
 /** The errors that decoders return for invalid bytes. */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 
 /**
  * Why bytes were refused.
@@ -27,7 +28,7 @@ export type Reason = typeof Reason.Type
  * The bytes are not valid in the named format. `offset` is the start of the refused field, counted from the
  * first byte of the format. The error never holds the bytes themselves, because they may be user data.
  */
-export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
+export class Malformed extends ReadableError.WithSchema<Malformed>()("Malformed", {
   format: Schema.String,
   reason: Reason,
   offset: Schema.Int,
@@ -60,7 +61,7 @@ const textProblems = {
 const textReasons = Object.keys(textProblems) as ReadonlyArray<keyof typeof textProblems>
 
 /** The input is not readable text. Lines are counted from 1. The error never quotes the input. */
-export class TextUnreadable extends Schema.TaggedError<TextUnreadable>()("TextUnreadable", {
+export class TextUnreadable extends ReadableError.WithSchema<TextUnreadable>()("TextUnreadable", {
   line: Schema.Int,
   reason: Schema.Literals(textReasons)
 }) {
@@ -90,7 +91,7 @@ export function adviceOnWrite(cause: unknown): string {
  * means that the content contradicts itself. In these two cases, the likely cause is a bug or a record that
  * another release wrote.
  */
-export class RecordCorrupted extends Schema.TaggedError<RecordCorrupted>()("RecordCorrupted", {
+export class RecordCorrupted extends ReadableError.WithSchema<RecordCorrupted>()("RecordCorrupted", {
   record: Schema.String,
   groupId: Schema.Int,
   reason: Schema.Literals(["truncated", "checksumMismatch", "malformed", "inconsistent", "missing"])
@@ -104,7 +105,7 @@ export class RecordCorrupted extends Schema.TaggedError<RecordCorrupted>()("Reco
  * This release does not know the payload's opcode or sub-tag, so a newer release must have written the
  * payload. The node stops applying entries (SPEC §7, §11).
  */
-export class UnknownOpcode extends Schema.TaggedError<UnknownOpcode>()("UnknownOpcode", {
+export class UnknownOpcode extends ReadableError.WithSchema<UnknownOpcode>()("UnknownOpcode", {
   opcode: Schema.Int,
   subTag: Schema.optionalKey(Schema.Int)
 }) {

@@ -1,10 +1,11 @@
 /** The failures of the log environment. Each of them stops the node (SPEC §8, §11). */
 import * as Schema from "effect/Schema"
+import * as ReadableError from "../ReadableError.ts"
 import { adviceOnWrite, damageAdvice } from "../bytes/Errors.ts"
 import { SharedLogFenced } from "../database-log/Errors.ts"
 
 /** A log entry is missing, fails its checksum or cannot be decoded. */
-export class LogCorrupted extends Schema.TaggedError<LogCorrupted>()("LogCorrupted", {
+export class LogCorrupted extends ReadableError.WithSchema<LogCorrupted>()("LogCorrupted", {
   groupId: Schema.Int,
   index: Schema.Int,
   reason: Schema.Literals(["truncated", "checksumMismatch", "badKind", "outOfRange", "missing"])
@@ -18,7 +19,7 @@ const isDatabaseError = (cause: unknown): cause is Error =>
   cause instanceof Error && cause.name.startsWith("SharedLog")
 
 /** A write to the log environment failed. It is unknown whether the data reached the disk. */
-export class LogWriteFailure extends Schema.TaggedError<LogWriteFailure>()("LogWriteFailure", {
+export class LogWriteFailure extends ReadableError.WithSchema<LogWriteFailure>()("LogWriteFailure", {
   operation: Schema.String,
   cause: Schema.Defect()
 }) {
