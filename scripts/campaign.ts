@@ -31,9 +31,9 @@ const turns: ReadonlyArray<() => Turn> = [
   () => ["power-loss", "--images", "60"],
   () => ["simulate", "--seeds", "40", "--nodes", "5", ...workers],
   () => ["nemesis", "--episodes", "1", "--cutover"],
-  () => ["simulate", "--operators", "--seeds", "60", ...workers],
+  () => ["simulate", "--story", "--seeds", "30", ...workers],
   () => ["simulate", "--damage", "--seeds", "60", ...workers],
-  () => ["simulate", "--expiry", "--seeds", "10", ...workers],
+  () => ["simulate", "--story", "--seeds", "30", ...workers],
   () => ["fuzz", "--inputs", "500000"],
   () => ["simulate", "--planted", "--bug", pickRandom(Object.keys(PlantedBugs.all))]
 ]

@@ -35,8 +35,12 @@ const tooSlow: ReadonlyArray<string> = [
   "test/scripts/ScriptCommand.test.ts"
 ]
 
-/** Released data and programs, the package, and security. */
-const release: ReadonlyArray<string> = ["test/{package,releases,security}/*.test.ts"]
+/** Released data and programs, the package, security, a real purge, and all features together. */
+const release: ReadonlyArray<string> = [
+  "test/{package,releases,security}/*.test.ts",
+  "test/e2e/Purge.test.ts",
+  "test/simulation/story/Story.test.ts"
+]
 
 /** These measure time or memory, or fill a disk, so no other test runs at the same time. */
 const alone: ReadonlyArray<string> = ["test/e2e/{FullDisk,Progress}.test.ts"]

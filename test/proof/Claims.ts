@@ -166,6 +166,7 @@ export const all: ReadonlyArray<Claim> = [
       line: [
         "simulate",
         "--operators",
+        "--purge",
         "--seeds",
         "2",
         "--seed",

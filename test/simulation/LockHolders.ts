@@ -28,10 +28,12 @@ const holdMillisMax = 60
 export class LockHolders {
   private readonly world: World
   private readonly isStale: boolean
+  private readonly restMillis: number
   private readonly checker: OneHolder
 
   /** `isStale` makes the clients read the lock's queue with stale reads. */
-  constructor(world: World, isStale: boolean) {
+  constructor(world: World, isStale: boolean, restMillis = 100) {
+    this.restMillis = restMillis
     this.world = world
     this.isStale = isStale
     this.checker = new OneHolder(world.findings)
@@ -46,7 +48,7 @@ export class LockHolders {
       const { findings, sim } = this.world
       const line = yield* LockQueue.make({ ttlMillis }, () => drawLeaseId(sim.numbers))
       while (!this.world.isOver) {
-        yield* Effect.sleep(sim.numbers.below(100))
+        yield* Effect.sleep(sim.numbers.below(this.restMillis))
         const leader = this.world.cluster.readyLeader()
         if (leader === undefined || !isWatchable(this.world, leader)) continue
         const held = line.atFront(`${mark}k`, "value of a holder", ({ fencing }) =>

@@ -148,6 +148,7 @@ export class Operators {
         const isMember = members.some(({ nodeName }) => nodeName === name)
         if (isMember || world.network.idOf(name) === undefined)
           world.disk(name).kekSource.value = value!
+        else world.node(name).hasOldKek = true
       }
       if (world.program.losesPowerAtNewKek && !world.findings.reached.has("kekPlaced")) {
         const names = members.map(({ nodeName }) => nodeName)

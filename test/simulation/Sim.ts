@@ -37,7 +37,8 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
   private readonly preemptedOnceIn: number
   private readonly tasks: Array<() => void> = []
   private readonly next: Array<() => void> = []
-  private timers: Array<Timer> = []
+  /** Sorted, with the next timer last. */
+  private readonly timers: Array<Timer> = []
   private nowMillis = 0
   private timerCount = 0
   private hash = 0
@@ -61,9 +62,10 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
   /** Schedules `run` after `millis` of virtual time. Returns a function that cancels it. */
   after(millis: number, run: () => void): () => void {
     const timer = { at: this.nowMillis + Math.max(0, millis), order: this.timerCount++, run }
-    this.timers.push(timer)
+    this.timers.splice(this.timers.findLastIndex(({ at }) => at > timer.at) + 1, 0, timer)
     return () => {
-      this.timers = this.timers.filter((other) => other !== timer)
+      const position = this.timers.indexOf(timer)
+      if (position >= 0) this.timers.splice(position, 1)
     }
   }
 
@@ -166,12 +168,8 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
   }
 
   private passTime(): void {
-    const next = this.timers.reduce<Timer | undefined>(
-      (first, timer) => (first === undefined || isBefore(timer, first) ? timer : first),
-      undefined
-    )
+    const next = this.timers.pop()
     if (next === undefined) throw new Error(`deadlock after ${this.steps} steps: nothing is ready`)
-    this.timers = this.timers.filter((timer) => timer !== next)
     this.nowMillis = next.at
     this.mix(next.order)
     next.run()
@@ -181,6 +179,3 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
     this.hash = (Math.imul(this.hash ^ value, 0x01000193) + 0x9e3779b9) >>> 0
   }
 }
-
-const isBefore = (a: Timer, b: Timer): boolean =>
-  a.at < b.at || (a.at === b.at && a.order < b.order)

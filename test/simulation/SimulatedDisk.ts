@@ -137,6 +137,12 @@ export class SimulatedDisk extends MemoryDisk {
     return this.damagedStates.has(this.staged.get(this.generation)!)
   }
 
+  /** Returns a function that says whether the state of this moment, or the state by then, is damaged. */
+  damageFromNow(): () => boolean {
+    const state = this.staged.get(this.generation)!
+    return () => this.damagedStates.has(state) || this.isStateDamaged
+  }
+
   override writeLog(opening: number, changes: LogChanges): Error | undefined {
     if (opening === this.opening) this.watch.logGiven(this, changes)
     const tear = opening === this.opening ? this.nextTear : undefined

@@ -12,6 +12,8 @@ export class SimulatedNode {
   watched: Watched | undefined = undefined
   /** True once a fault has given the node a reason to stop. */
   mayHalt = false
+  /** A removed node does not get a new KEK, so it may refuse to start. */
+  hasOldKek = false
   /** The KEK that the node uses from its next start on. */
   kek: "right" | "wrong" | "missing" = "right"
   /** Called when the node rejects a request for lack of space. `undefined` if its disk was never filled. */

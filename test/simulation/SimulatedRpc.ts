@@ -14,6 +14,7 @@ import { invariant } from "../../src/domain/Invariant.ts"
 import * as InvitationsLive from "../../src/layers/admission/InvitationsLive.ts"
 import * as PeerAddressUpdate from "../../src/layers/admission/PeerAddressUpdate.ts"
 import * as Endpoints from "../../src/layers/client/Endpoints.ts"
+import * as LeaderWay from "../../src/layers/client/LeaderWay.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as InvitedMembers from "../../src/layers/front/InvitedMembers.ts"
 import * as NodeFront from "../../src/layers/front/NodeFront.ts"
@@ -106,6 +107,17 @@ export class SimulatedRpc {
     return Endpoints.make(
       names.map((host) => ({ host, port: 1 })),
       { open: (endpoint) => this.open(endpoint.split(":")[0]!, observer) }
+    )
+  }
+
+  /** Like `wayTo`, but the client moves to the leader. */
+  wayToLeader(names: ReadonlyArray<string>) {
+    return Effect.flatMap(this.wayTo(names), (way) =>
+      LeaderWay.make(
+        way,
+        names.map((host) => ({ host, port: 1 })),
+        { open: (endpoint) => this.open(endpoint.split(":")[0]!, undefined) }
+      )
     )
   }
 

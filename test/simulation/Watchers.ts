@@ -20,7 +20,6 @@ import { Watch, type WatchFailure, type WatchOptions } from "../../src/services/
 import { mark } from "./invariants/ChangesTold.ts"
 import type { World } from "./World.ts"
 
-const bytesKept = 2_048
 /** At the end of a run, a waiting watcher must receive a write within this time. */
 const deliveryMillisMax = 2_000
 
@@ -35,6 +34,7 @@ export const heardFrom = (
   name: string,
   options: WatchOptions & { readonly millis: number }
 ): Effect.Effect<WatchResult | undefined> => {
+  const wasDamaged = world.disk(name).damageFromNow()
   const watching = Effect.gen(function* () {
     const { changes } = yield* Watch
     const sets: Array<ChangeSet> = []
@@ -45,15 +45,25 @@ export const heardFrom = (
   return Effect.map(world.call(name, watching), (answer) => {
     if (answer === "lost" || Exit.isFailure(answer)) return undefined
     const isDamaged = answer.value.refusal?._tag === "ValueCorrupted"
-    world.findings.expect(!isDamaged, "watch", () => `${name} cannot read what it tells`)
+    world.findings.expect(
+      !isDamaged || wasDamaged(),
+      "watch",
+      () => `${name} cannot read what it tells`
+    )
     return answer.value
   })
 }
 
 export class Watchers {
+  /** The newest revision that a purge may have dropped. */
+  purgedRevision: () => number = () => -1
   private readonly world: World
+  private readonly bytesKept: number
+  private readonly restMillis: number
 
-  constructor(world: World) {
+  constructor(world: World, { bytesKept = 2_048, restMillis = 60 } = {}) {
+    this.bytesKept = bytesKept
+    this.restMillis = restMillis
     this.world = world
   }
 
@@ -104,7 +114,7 @@ export class Watchers {
   }
 
   /** Enables the history, once the cluster's level supports it. */
-  private get keeper(): Effect.Effect<void> {
+  get keeper(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster } = this.world
       while (!this.world.isOver) {
@@ -112,7 +122,7 @@ export class Watchers {
         const name = cluster.readyLeader()
         if (name === undefined) continue
         if (cluster.applier(name).members.level < Level.watchesAndLeases) continue
-        const keepHistory = Effect.flatMap(Coordinator, (it) => it.keepHistory(bytesKept))
+        const keepHistory = Effect.flatMap(Coordinator, (it) => it.keepHistory(this.bytesKept))
         const answer = yield* this.world.call(name, keepHistory)
         if (answer !== "lost" && Exit.isSuccess(answer)) return
       }
@@ -124,7 +134,7 @@ export class Watchers {
       const { cluster, findings, sim, watch } = this.world
       let next: number | undefined
       while (!this.world.isOver) {
-        yield* Effect.sleep(sim.numbers.below(sim.numbers.below(4) === 0 ? 1_000 : 60))
+        yield* Effect.sleep(sim.numbers.below(sim.numbers.below(4) === 0 ? 1_000 : this.restMillis))
         const name = this.world.pick(cluster.openNames)
         if (name === undefined || !isWatchable(this.world, name)) continue
         const options = { span: Span.all, marks: true, millis: 30 + sim.numbers.below(200) }
@@ -138,7 +148,8 @@ export class Watchers {
         if (result.refusal?._tag !== "Compacted") continue
         findings.reach("Compacted")
         const newest = Math.max(...cluster.openNames.map((open) => cluster.applier(open).revision))
-        watch.told.forgotten(next ?? 0, newest, bytesKept / 2)
+        if ((next ?? 0) > this.purgedRevision())
+          watch.told.forgotten(next ?? 0, newest, this.bytesKept / 2)
         next = result.refusal.oldest
       }
     })

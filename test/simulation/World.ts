@@ -6,6 +6,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
+import { SpaceLow } from "../../src/domain/engine/Errors.ts"
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
 import { StateNotRebuilt } from "../../src/domain/integrity/Rebuild.ts"
 import * as StateDamage from "../../src/domain/integrity/StateDamage.ts"
@@ -283,6 +284,7 @@ export class World {
       // A crashing node still has its memory, although its disk has already lost some of that data.
       if (node.isOff || !this.cluster.openNames.includes(name)) return "lost" as const
       const { opening } = this.disk(name)
+      const wasDamaged = this.disk(name).damageFromNow()
       const services = this.cluster.services(name)
       const request = node.processor.run(Effect.provideContext(effect, services))
       const answer = yield* Effect.timeoutOption(Effect.exit(request), timeoutMillis)
@@ -293,16 +295,18 @@ export class World {
         this.network.meets.answers?.()
         return "lost" as const
       }
-      const isForSpace = Exit.isFailure(answer.value) && tagOf(answer.value.cause) === "SpaceLow"
-      if (isForSpace) this.checkSpaceRefusal(node)
+      const error = Exit.isFailure(answer.value) && Cause.squash(answer.value.cause)
+      if (error instanceof SpaceLow) this.checkSpaceRefusal(node, error)
       const isUndecryptable =
         Exit.isFailure(answer.value) && tagOf(answer.value.cause) === "ValueCorrupted"
-      if (isUndecryptable) this.findings.violated("I13", `${name} has a value that does not open`)
+      if (isUndecryptable && !wasDamaged())
+        this.findings.violated("I13", `${name} has a value that does not open`)
       return answer.value
     })
   }
 
-  private checkSpaceRefusal(node: SimulatedNode): void {
+  private checkSpaceRefusal(node: SimulatedNode, { quota }: SpaceLow): void {
+    if (quota !== undefined && this.planted.settings?.storeBytesMax) return
     this.findings.reach("SpaceLow")
     if (node.refusesForSpace !== undefined) return node.refusesForSpace()
     this.findings.violated("space", `${node.name} never wanted room, and refuses for that`)
@@ -363,7 +367,7 @@ export class World {
     if (this.program.founding !== undefined) {
       return this.findings.violated("restart", `${node.name} does not start: ${error}`)
     }
-    this.mustHaveReason(node, exit.cause, "refusedToStart")
+    if (!node.hasOldKek) this.mustHaveReason(node, exit.cause, "refusedToStart")
   }
 
   /** No fault excuses a task that dies, even if it starts again. */
@@ -408,12 +412,12 @@ export class World {
     this.endsAfter(stopMillisMax, check)
   }
 
-  /** Reports a violation if the node stopped without a fault that explains it. */
+  /** Reports a violation if the node stopped, or refused to start, without a fault that explains it. */
   private mustHaveReason(node: SimulatedNode, cause: Cause.Cause<unknown>, state: string): void {
     const isForDamage =
       this.disk(node.name).isStateDamaged && StateDamage.isDamage(Cause.squash(cause))
     const mayHalt = node.mayHalt || isForDamage || node.name === this.planted.mayHalt
-    if (mayHalt || node.watched === undefined) this.findings.reach(state)
+    if (mayHalt) this.findings.reach(state)
     else this.findings.violated("halt", `${node.name} stopped: ${Cause.pretty(cause)}`)
   }
 

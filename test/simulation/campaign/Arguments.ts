@@ -1,15 +1,16 @@
 /** The flags of `npm run simulate`. */
 import type * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
-import type * as OperatorCampaign from "../operators/OperatorCampaign.ts"
 import * as PlantedBugs from "../PlantedBugs.ts"
+import * as Plan from "../story/Plan.ts"
+import type * as StoryCampaign from "../story/StoryCampaign.ts"
 import type * as Campaign from "./Campaign.ts"
 import type * as Planting from "./Planting.ts"
 import type * as Seed from "./Seed.ts"
 
 export type Asked =
   | { readonly _tag: "Campaign"; readonly options: Campaign.Options }
-  | { readonly _tag: "Operators"; readonly options: OperatorCampaign.Options }
+  | { readonly _tag: "Story"; readonly options: StoryCampaign.Options }
   | { readonly _tag: "Planting"; readonly options: Planting.Options }
   | { readonly _tag: "Replay"; readonly options: Seed.Asked }
 
@@ -25,7 +26,9 @@ export const flags = {
   resume: text("resume"),
   only: text("only"),
   planted: isSet("planted"),
+  story: isSet("story"),
   operators: isSet("operators"),
+  purge: isSet("purge"),
   damage: isSet("damage"),
   expiry: isSet("expiry"),
   bug: text("bug")
@@ -35,28 +38,25 @@ export const flags = {
 export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>): Asked {
   const { bug, resume: stateFile } = values
   const seed = wholeNumber("seed", values.seed ?? "1", 0)
-  const nodes = wholeNumber("nodes", values.nodes ?? "3", 3)
-  if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
+  const nodes = wholeNumber("nodes", values.nodes ?? "3", 1)
   const seeds = values.seeds === undefined ? undefined : wholeNumber("seeds", values.seeds, 1)
   const workers = wholeNumber("workers", values.workers ?? "1", 1)
   const schedule = wholeNumber("schedule", values.schedule ?? "0", 0)
   const isReplay = !values.planted && seeds === undefined
   if (values.schedule !== undefined && !isReplay)
     throw new Error("--schedule is for one seed alone")
-  const [mode, otherMode] = (["operators", "damage", "expiry"] as const).filter(
-    (name) => values[name]
-  )
-  if (mode !== undefined) {
-    if (
-      otherMode !== undefined ||
-      nodes !== 3 ||
-      values.planted ||
-      (stateFile ?? values.only) !== undefined
-    ) {
-      throw new Error(`--${mode} goes only with --seed, --schedule, --seeds, --workers and --bug`)
+  const selected = Plan.parts.filter((name) => values[name])
+  if (values.story || selected.length > 0) {
+    if (values.planted || (stateFile ?? values.only) !== undefined)
+      throw new Error("the story does not go with --planted, --resume or --only")
+    if (![1, 3, 5].includes(nodes)) throw new Error("--nodes must be 1, 3 or 5")
+    const selection = {
+      parts: selected.length > 0 ? selected : undefined,
+      nodes: values.nodes === undefined ? undefined : nodes
     }
-    return { _tag: "Operators", options: { mode, seed, schedule, seeds, workers, bug } }
+    return { _tag: "Story", options: { ...selection, seed, schedule, seeds, workers, bug } }
   }
+  if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
   // Throws if there is no such bug.
   PlantedBugs.named(bug)
   if (values.only !== undefined && !isReplay) throw new Error("--only is for one seed alone")

@@ -1,5 +1,6 @@
 /** The runs with damage find each planted bug, with a seed that does not show it otherwise. */
-import { plantedSuite } from "../operators/PlantedSuite.ts"
+import { plantedSuite } from "../story/PlantedSuite.ts"
+import { all } from "./PlantedDamageBugs.ts"
 import { turns } from "./Stories.ts"
 
-plantedSuite("damage", { stride: turns.length, seedsMax: 200 })
+plantedSuite(["damage"], all, { stride: turns.length, seedsMax: 200 })

@@ -1,5 +1,5 @@
 /**
- * What every run with damage has: a supervisor, clients, checks, and the invariants of a repair (SPEC §26).
+ * What every run of the story has: a supervisor, clients, checks, and the invariants of a repair (SPEC §26).
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -28,13 +28,16 @@ export class Scene {
   readonly stage: Stage
   readonly world: World
   readonly damage: StateFaults
+  /** Whether only one part of the story runs. */
+  readonly isAlone: boolean
   /** The nodes that the supervisor leaves alone. */
   readonly held = new Set<string>()
   /** How many more writes of a rebuild may be hit by a power loss. */
   crashCount = 0
   private readonly store: KvStore["Service"]
 
-  constructor(stage: Stage, store: KvStore["Service"]) {
+  constructor(stage: Stage, store: KvStore["Service"], isAlone: boolean) {
+    this.isAlone = isAlone
     this.stage = stage
     this.store = store
     this.world = stage.world
@@ -54,7 +57,11 @@ export class Scene {
   get supervisor(): Effect.Effect<never> {
     return Effect.gen({ self: this }, function* () {
       yield* Effect.sleep(100 + this.world.sim.numbers.below(600))
-      for (const name of this.members) if (!this.held.has(name)) yield* this.world.revive(name)
+      for (const name of this.members) {
+        const isDue =
+          this.world.node(name).phase === "halted" || this.world.disk(name).isStateDamaged
+        if (isDue && !this.held.has(name)) yield* this.world.revive(name)
+      }
     }).pipe(Effect.forever)
   }
 
@@ -64,7 +71,7 @@ export class Scene {
       while (!world.isOver) {
         yield* this.write(world.pick(busyKeys)!)
         yield* this.read(world.pick(this.members)!, world.pick(busyKeys)!)
-        yield* Effect.sleep(world.sim.numbers.below(world.pick([10, 900])!))
+        yield* Effect.sleep(world.sim.numbers.below(world.pick([10, 900, 1_500])!))
       }
     })
   }
@@ -100,7 +107,11 @@ export class Scene {
         hasCondition || (number > 1 && busyKeys.includes(key) && sim.numbers.below(2) === 0)
           ? [exists]
           : []
-      const exit = yield* Effect.exit(this.store.txn({ compares, onSuccess: [put], onFailure: [] }))
+      const write: Effect.Effect<{ readonly succeeded: boolean }, unknown> =
+        compares.length === 0
+          ? Effect.as(this.store.put(put.key, put.value), { succeeded: true })
+          : this.store.txn({ compares, onSuccess: [put], onFailure: [] })
+      const exit = yield* Effect.exit(write)
       if (Exit.isFailure(exit))
         return watch.reads.ended(key, number, isDefinite(exit.cause) ? "failed" : "open")
       findings.expect(exit.value.succeeded, "I10", () => `a true condition on ${key} has failed`)
@@ -152,6 +163,16 @@ export class Scene {
     })
   }
 
+  /** Repeats `sealog check` until it passes. */
+  get checkedClean(): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function* () {
+      for (let count = 0; !(yield* this.check())?.isClean; count++) {
+        if (count === 20) this.world.findings.violated("repair", "there is no clean check")
+        yield* Effect.sleep(500)
+      }
+    })
+  }
+
   /** Waits until every member runs, and has neither damage nor a mark. */
   get repaired(): Effect.Effect<void> {
     const { cluster } = this.world
@@ -188,7 +209,7 @@ export class Scene {
       yield* this.world.crash([name], 0)
       yield* work
       this.held.delete(name)
-      this.world.start(name)
+      if (this.members.includes(name)) this.world.start(name)
     })
   }
 

@@ -53,11 +53,12 @@ const flipsOn = (share: "one" | "most") =>
     const { stage, world } = scene
     const { below } = world.sim.numbers
     const founders = scene.members
-    const keeper = world.pick(founders)!
-    stage.faults.isOver = share === "most"
+    const keeper = stage.keepers[0]!
     scene.crashCount = 3
     for (let count = 0; count < 3; count++) {
-      const operating = yield* Effect.forkChild(Effect.delay(operate(scene, keeper), below(60)))
+      if (!scene.isAlone) yield* Effect.sleep(below(2_000))
+      const procedure = scene.isAlone ? operate(scene, keeper) : Effect.void
+      const operating = yield* Effect.forkChild(Effect.delay(procedure, below(60)))
       yield* Effect.sleep(below(120))
       const others = founders.filter((name) => name !== keeper && scene.members.includes(name))
       for (const name of share === "most" ? others : [world.pick(others)!]) {
@@ -246,6 +247,10 @@ const otherNonce = Effect.fnUntraced(function* (scene: Scene) {
   isChecked = true
   yield* Fiber.join(writing)
   scene.world.network.lateMillis.clear()
+  yield* Effect.andThen(scene.checkedClean, scene.read(name, quietKeys[0]!))
+  // After a crash, `names` would report this row, because the node did not write it.
+  yield* overwrite(scene, quietKeys[0]!)
+  cluster.disk(name).state.flush()
 })
 
 /** A sealed file has a row without a name. Only the count of rows shows it, and every copy fails on that. */
@@ -279,6 +284,9 @@ export const stories = {
 } satisfies Record<string, (scene: Scene) => Effect.Effect<void>>
 
 export type Name = keyof typeof stories
+
+/** These stories need no calm cluster, so they can run beside other faults. */
+export const undirected: ReadonlyArray<Name> = ["oneMember", "oneMember", "mostMembers"]
 
 /** Seeds take these in turn. The stories with the most choices come more often. */
 export const turns: ReadonlyArray<Name> = [

@@ -1,14 +1,11 @@
 /** Under wrong clocks, no key goes early, and no call sees an overdue key (SPEC §28). */
 import { expect, it } from "vitest"
-import { findingsOf } from "../campaign/SimulateThread.ts"
-import { failureOf, threadOf } from "../operators/OperatorCampaign.ts"
+import { StoryThread } from "../story/StoryThread.ts"
 
 it("keys expire on time under wrong clocks and other faults", async ({ onTestFinished }) => {
-  const thread = threadOf(undefined, "expiry")
+  const thread = new StoryThread({ parts: ["expiry"] })
   onTestFinished(() => thread.end())
-  const findings = await findingsOf([6], [thread])
-  expect(findings.flatMap((finding) => failureOf(finding, undefined, "expiry") ?? [])).toEqual([])
-  expect(findings.flatMap(({ reached }) => reached)).toEqual(
+  expect(await thread.reachedBy(6)).toEqual(
     expect.arrayContaining(["sweep", "absent beside a backlog", "rewrite", "rebuilt"])
   )
 })

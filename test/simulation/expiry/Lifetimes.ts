@@ -2,12 +2,17 @@
 import * as Result from "effect/Result"
 import * as DeadlineIndex from "../../../src/domain/expiry/DeadlineIndex.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
+import * as DeletedSecrets from "../../support/DeletedSecrets.ts"
+import { mark } from "../invariants/ChangesTold.ts"
 import { appliedIn, type SimulatedDisk } from "../SimulatedDisk.ts"
+import * as Quota from "../story/Quota.ts"
 import type { World } from "../World.ts"
 import type { WallClocks } from "./WallClocks.ts"
 
-/** Clients delete no other key, so every other deletion is the sweep's. */
 export const deletedKey = "k0"
+/** Clients delete no other key, so every other deletion is the sweep's. */
+const isDeletedByClient = (key: string): boolean =>
+  [deletedKey, DeletedSecrets.deleted.name, ...Quota.keys].includes(key) || key.startsWith(mark)
 
 const graceMillis = 2_000
 const never = Number.POSITIVE_INFINITY
@@ -107,7 +112,7 @@ export class Lifetimes {
   }
 
   private checkIndex(disk: SimulatedDisk, lives: ReadonlyArray<Life>): void {
-    const rows = disk.tables.leases.range({}).map((row) => DeadlineIndex.deadlineIn(row)!)
+    const rows = disk.tables.leases.range({}).flatMap((row) => DeadlineIndex.deadlineIn(row) ?? [])
     const [actual, expected] = [rows, lives.filter(({ expiresAt }) => expiresAt !== never)].map(
       (all) => `[${all.map(({ expiresAt, key }) => `${textOf(key)} ${expiresAt}`).sort()}]`
     )
@@ -128,11 +133,12 @@ export class Lifetimes {
       findings.expect(!this.ends.has(id), "returned", () => `${id} is stored again`)
       this.deadlines.set(id, life.expiresAt)
     }
+    const byKey = new Map(after.map((life) => [life.key, life]))
     for (const life of before) {
-      const next = after.find(({ key }) => key === life.key)
+      const next = byKey.get(life.key)
       if (next?.createRevision !== life.createRevision) this.births.delete(life.key)
       if (next?.revision !== life.revision) this.ends.set(idOf(life), trueMillis)
-      if (next !== undefined || life.key === deletedKey) continue
+      if (next !== undefined || isDeletedByClient(life.key)) continue
       const leftMillis = life.expiresAt - trueMillis
       findings.expect(leftMillis <= 0, "early", () => `${idOf(life)} had ${leftMillis} ms left`)
       findings.reach(-leftMillis < graceMillis ? "sweep" : "late sweep")

@@ -1,4 +1,5 @@
 /** The runs with expiry find each planted bug. */
-import { plantedSuite } from "../operators/PlantedSuite.ts"
+import { plantedSuite } from "../story/PlantedSuite.ts"
+import { all } from "./PlantedExpiryBugs.ts"
 
-plantedSuite("expiry", { seedsMax: 10 })
+plantedSuite(["expiry"], all, { seedsMax: 10 })

@@ -10,16 +10,13 @@ import * as Purge from "../../../src/layers/operations/Purge.ts"
 import type { MemoryState } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as DeletedSecrets from "../../support/DeletedSecrets.ts"
 import { KekHolder } from "../../support/KekHolder.ts"
-import { kekValue } from "../../support/MemoryNode.ts"
+import * as Keks from "../Keks.ts"
 import type { SimulatedDisk } from "../SimulatedDisk.ts"
 import type { Observer } from "../SimulatedRpc.ts"
 import { namesOf } from "./ClusterHistory.ts"
 import { type Stage, tasks } from "./Tasks.ts"
 
-export const firstSeed = 1_000_000
-export const isSeed = (seed: number): boolean => seed >= firstSeed && seed < 2 * firstSeed
-
-/** The tasks of the second operator. */
+/** The tasks of the second operator with `--purge`. */
 export const theme = ["addMember", "transfer", "rotateDek", "scrub", "encrypt"] as const
 
 /** The requests of both procedures, and the stages that the leader passes by itself. */
@@ -30,6 +27,9 @@ export const steps: ReadonlyArray<string> = [
 ]
 
 const attemptsMax = 8
+
+/** Returns the secrets that any KEK of the cluster finds. */
+type Search = (...files: Array<Buffer>) => ReadonlyArray<string>
 
 const statesOf = (disk: SimulatedDisk): ReadonlyArray<MemoryState> => [
   disk.state,
@@ -52,23 +52,26 @@ const bytesOf = (disk: SimulatedDisk): Buffer =>
   ])
 
 /** Plants the secrets while there are no faults. Returns the operator's work. */
-export const prepare = Effect.fnUntraced(function* (stage: Stage) {
-  const { faults, history, world } = stage
-  const step = steps[(world.program.seed - firstSeed) % steps.length]!
+export const prepare = Effect.fnUntraced(function* (stage: Stage, mayFillHistory: boolean) {
+  const { history, world } = stage
+  const step = steps[world.program.seed % steps.length]!
   const client = yield* world.rpc.connect(namesOf(history.now))
-  faults.isOver = true
   if (world.sim.numbers.below(2) === 0) yield* Effect.ignore(tasks.addMember(stage, client))
-  if (step === "purge history") yield* fillHistory(client)
+  if (step === "purge history" && mayFillHistory) yield* fillHistory(client)
   yield* DeletedSecrets.plant(client)
-  faults.isOver = false
-  const holder = new KekHolder(Buffer.alloc(32, kekValue), DeletedSecrets.all)
-  const found = holder.search(...namesOf(history.now).map((name) => bytesOf(world.disk(name))))
+  const holders = Keks.values.map(
+    (value) => new KekHolder(Buffer.alloc(32, value), DeletedSecrets.all)
+  )
+  const search: Search = (...files) => [
+    ...new Set(holders.flatMap((each) => each.search(...files)))
+  ]
+  const found = search(...namesOf(history.now).map((name) => bytesOf(world.disk(name))))
   world.findings.expect(
     found.length === DeletedSecrets.all.length,
     "run",
     () => `the search finds only ${found}`
   )
-  return Effect.orDie(operate(stage, step, holder))
+  return Effect.orDie(operate(stage, step, search))
 }, Effect.scoped)
 
 /** Writes more history than one step of a purge drops. */
@@ -111,7 +114,7 @@ const makeKiller = Effect.fnUntraced(function* ({ faults, history, world }: Stag
   return reach
 })
 
-const operate = Effect.fnUntraced(function* (stage: Stage, aim: string, holder: KekHolder) {
+const operate = Effect.fnUntraced(function* (stage: Stage, aim: string, search: Search) {
   const { claims, history, world } = stage
   const { findings } = world
   const reach = yield* makeKiller(stage, aim)
@@ -139,7 +142,8 @@ const operate = Effect.fnUntraced(function* (stage: Stage, aim: string, holder: 
       yield* Effect.sleep(1_000)
     }
     findings.reach(name)
-    for (const member of names) {
+    // A purge does not reach a member that is removed meanwhile.
+    for (const member of namesOf(history.now)) {
       const hasOld = statesOf(world.disk(member)).some((state) => oldStates.includes(state))
       findings.expect(!hasOld, "erasure", () => `${member} has its old state file after ${name}`)
     }
@@ -157,20 +161,17 @@ const operate = Effect.fnUntraced(function* (stage: Stage, aim: string, holder: 
       ({ _tag }) => (_tag === "Step" ? Effect.ignore(requireNamed) : Effect.void)
     )
   yield* complete("purge", purge)
-  requireErased(stage, holder)
+  requireErased(stage, search)
   const retry = yield* Effect.result(untilKnown(client, DeletedSecrets.firstWrite(client)))
   findings.expect(retry._tag === "Failure", "erasure", () => "a retry is accepted after the purge")
   yield* complete("compact", () => Procedure.run(Compact.make(client)))
-  // A delayed copy of `PurgeBegin` begins another purge, which `status --check` reports.
-  if (history.now.purge?.stage !== "finished")
-    yield* Effect.retry(Effect.suspend(purge), { times: attemptsMax })
 }, Effect.scoped)
 
-function requireErased({ history, world }: Stage, holder: KekHolder): void {
+function requireErased({ history, world }: Stage, search: Search): void {
   for (const name of namesOf(history.now)) {
     const disk = world.disk(name)
     if (disk.generations.length === 0) continue
-    const found = holder.search(bytesOf(disk))
+    const found = search(bytesOf(disk))
     const kept = Object.values(DeletedSecrets.deleted).filter((secret) => found.includes(secret))
     world.findings.expect(
       kept.length === 0,

@@ -92,6 +92,25 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     violation: /^unfinished: .*removed as compromised/,
     seed: 108
   },
+  statusHidesEncryption: {
+    edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
+    violation: /^status: it passes/,
+    seed: 226
+  },
+  scrubWithoutCatchUp: {
+    edits: [
+      {
+        file: "layers/cleanup/ScrubLive.ts",
+        from: 'yield* showWait("catchUp", catchUpWhileAdvancing)',
+        to: ""
+      }
+    ],
+    violation: /^success: ScrubMember/,
+    seed: Directed.seedOf("scrubBeforeRewrite")
+  }
+}
+
+export const ofPurge: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsSmallResults: {
     edits: [
       {
@@ -143,28 +162,12 @@ export const all: Readonly<Record<string, PlantedFault>> = {
         to: 'surveyOf(() => cluster.members().filter(({ role }) => role === "voter"))'
       }
     ],
-    violation: /^erasure: .*n4 still has its old/,
+    violation: /^erasure: .*n[45] still has its old/,
     seed: 1_000_050
   },
   statusHidesPurge: {
     edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
     violation: /^status: it hides/,
     seed: 1_000_000
-  },
-  statusHidesEncryption: {
-    edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
-    violation: /^status: it passes/,
-    seed: 226
-  },
-  scrubWithoutCatchUp: {
-    edits: [
-      {
-        file: "layers/cleanup/ScrubLive.ts",
-        from: 'yield* showWait("catchUp", catchUpWhileAdvancing)',
-        to: ""
-      }
-    ],
-    violation: /^success: ScrubMember/,
-    seed: Directed.seedOf("scrubBeforeRewrite")
   }
 }

@@ -39,7 +39,8 @@ const stepOf = (before: State, after: State): string => {
 export class StepFaults {
   /** Each function interrupts one running procedure. */
   readonly interrupts = new Set<() => void>()
-  isOver = false
+  /** Also true until the story's faults begin. */
+  isOver = true
   private readonly world: World
   private readonly history: ClusterHistory
   /** One in this many steps gets a fault. */

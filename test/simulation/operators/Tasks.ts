@@ -45,6 +45,8 @@ export interface Stage {
   readonly history: ClusterHistory
   readonly claims: ClaimsHold
   readonly faults: StepFaults
+  /** Founders that stay members, so that a donor exists and no wrong clock decides alone. */
+  readonly keepers: ReadonlyArray<string>
   /** The nodes that were started to join, and the role that each must end with. */
   readonly joiners: Map<string, "voter" | "learner" | "either">
   /** For each member that a request has called compromised, the ids of the keys in use then. */
@@ -107,6 +109,18 @@ const changeKek = (goesOn: boolean): Task =>
     )
   })
 
+/** The only slot cannot be removed, so an abandoned `rotate-kek` usually adds another slot first. */
+const removeSlot: Task = Effect.fnUntraced(function* ({ history, world }, client) {
+  const value = Keks.values.find((each) => slotOf(history.now, each) === undefined)
+  if (value !== undefined && world.sim.numbers.below(4) > 0) {
+    const change = ChangeKek.make(client, { name: `kek${value}`, kek: Keks.kekOf(value) })
+    yield* Procedure.run(change, (event) =>
+      event._tag === "Step" && event.step === "removeSlots" ? Effect.fail("abandoned") : Effect.void
+    ).pipe(Effect.ignore)
+  }
+  yield* ChangeKek.removeSlots(client, [world.pick(slotsOf(history.now))!.name], silent)
+})
+
 /** Starts a spare node, which asks to join until it is admitted. Fails if no spare is left. */
 const startJoiner = Effect.fnUntraced(function* (
   { history, joiners, world }: Stage,
@@ -154,9 +168,9 @@ const startJoiner = Effect.fnUntraced(function* (
 })
 
 /** A member whose removal leaves two voters. */
-const removable = ({ history, world }: Stage) =>
+const removable = ({ history, keepers, world }: Stage) =>
   votersOf(history.now).length > 2
-    ? Effect.succeed(world.pick(namesOf(history.now))!)
+    ? Effect.succeed(world.pick(namesOf(history.now).filter((name) => !keepers.includes(name)))!)
     : Effect.fail("too few voters")
 
 const removeCompromised: Task = Effect.fnUntraced(function* (stage, client) {
@@ -248,8 +262,7 @@ export const tasks = {
   },
   changeKek: changeKek(true),
   callOffKek: changeKek(false),
-  removeSlot: ({ history, world }, client) =>
-    ChangeKek.removeSlots(client, [world.pick(slotsOf(history.now))!.name], silent),
+  removeSlot,
   renewKey: (stage, client) =>
     claiming(
       stage,
@@ -297,11 +310,11 @@ export const tasks = {
     client.transferLeadership(world.pick(votersOf(history.now))!)
 } satisfies Record<string, Task>
 
-type Name = keyof typeof tasks
+export type Theme = ReadonlyArray<keyof typeof tasks>
 
 /** A run draws its tasks from one of these lists, so that related tasks meet often. */
-export const themes: ReadonlyArray<ReadonlyArray<Name>> = [
-  Object.keys(tasks) as ReadonlyArray<Name>,
+export const themes: ReadonlyArray<Theme> = [
+  Object.keys(tasks) as Theme,
   ["encrypt", "encrypt", "scrub", "audit", "upgrade", "rotateDek", "retireDek", "invite"],
   ["changeKek", "changeKek", "callOffKek", "removeSlot", "renewKey", "upgrade", "invite"],
   ["invite", "addMember", "promote", "remove", "removeCompromised", "replace", "transfer"],

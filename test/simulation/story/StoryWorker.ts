@@ -1,9 +1,9 @@
-/** The thread of a campaign with operators. It loads the product from its sources, with a planted fault. */
-import { registerHooks } from "node:module"
+/** The thread of the story. It loads the product from its sources, with a planted fault. */
+import { enableCompileCache, flushCompileCache, registerHooks } from "node:module"
 import { parentPort, workerData } from "node:worker_threads"
+import type { Edit } from "../operators/PlantedFaults.ts"
 import type { Run } from "../Search.ts"
-import type { Report } from "./OperatorRun.ts"
-import type { Edit } from "./PlantedFaults.ts"
+import type { Report } from "./Story.ts"
 
 export interface Finding extends Report, Run {
   readonly isMismatch: boolean
@@ -24,21 +24,20 @@ registerHooks({
     return module
   }
 })
-const runs = {
-  operators: () => import("./OperatorRun.ts"),
-  damage: () => import("../damage/DamageRun.ts"),
-  expiry: () => import("../expiry/ExpiryRun.ts")
-}
-const { simulate } = await runs[workerData.mode as keyof typeof runs]()
+enableCompileCache()
+const { simulate } = await import("./Story.ts")
+flushCompileCache()
 for (const { file, from } of edits)
   throw new Error(`cannot plant the fault: ${file} lacks "${from}"`)
 
-parentPort?.on("message", (task: number | Run) => {
-  const run = typeof task === "number" ? { seed: task, schedule: 0 } : task
-  const report = simulate(run)
+// A run creates thousands of expected errors, so only a replay gets their stack traces.
+if (!workerData.options.isReplay) Error.stackTraceLimit = 0
+
+parentPort?.on("message", (run: Run) => {
+  const report = simulate(run, workerData.options)
   const isMismatch =
     run.schedule === 0 &&
     run.seed % replayedOnceIn === 0 &&
-    simulate(run).traceHash !== report.traceHash
+    simulate(run, workerData.options).traceHash !== report.traceHash
   parentPort?.postMessage({ ...report, ...run, isMismatch } satisfies Finding)
 })

@@ -1,20 +1,13 @@
-/** One run in which keys expire under wrong clocks and other faults (SPEC §28). Proof: `Expiry.test.ts`. */
+/** Episodes in which keys expire under wrong clocks and other faults (SPEC §28). Proof: `Expiry.test.ts`. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
 import * as Random from "effect/Random"
-import * as Level from "../../../src/domain/level/Level.ts"
 import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
-import { Scene } from "../damage/Scene.ts"
-import * as OperatorRun from "../operators/OperatorRun.ts"
+import type { Scene } from "../damage/Scene.ts"
 import { tasks } from "../operators/Tasks.ts"
-import * as Planted from "../Planted.ts"
-import type { Run } from "../Search.ts"
-import { World } from "../World.ts"
 import * as Callers from "./Callers.ts"
 import { Lifetimes, livesOn } from "./Lifetimes.ts"
-import { WallClocks } from "./WallClocks.ts"
+import type { WallClocks } from "./WallClocks.ts"
 
 const hour = 3_600_000
 const day = 24 * hour
@@ -23,15 +16,19 @@ const episodeMillis = 7_000
 /** `names` lists the members, with the leader first. */
 type Episode = (clocks: WallClocks, names: ReadonlyArray<string>, scene: Scene) => void
 
-const minorityOf = (names: ReadonlyArray<string>, from: number) =>
-  names.slice(from, from + (names.length - 1) / 2)
+/** Beside other parts, removals could turn two members into a majority. */
+const minorityOf = (names: ReadonlyArray<string>, from: number, isAlone: boolean) =>
+  names.slice(from, from + (isAlone ? (names.length - 1) / 2 : 1))
 
 /** No majority ever agrees on a time in the future, which would lose keys by design. */
 const episodes: ReadonlyArray<Episode> = [
-  (clocks, names, { world }) =>
-    clocks.shift(minorityOf(names, 0), world.pick([1_900, 9_000, day])!),
-  (clocks, names, { world }) =>
-    clocks.shift(minorityOf(names, world.pick([0, 1])!), -world.pick([1_900, 9_000, day])!),
+  (clocks, names, { isAlone, world }) =>
+    clocks.shift(minorityOf(names, 0, isAlone), world.pick([1_900, 9_000, day])!),
+  (clocks, names, { isAlone, world }) =>
+    clocks.shift(
+      minorityOf(names, world.pick([0, 1])!, isAlone),
+      -world.pick([1_900, 9_000, day])!
+    ),
   // Only one follower keeps the right time.
   (clocks, names, { world }) => {
     for (const [at, name] of names.slice(0, -1).entries())
@@ -47,44 +44,38 @@ const episodes: ReadonlyArray<Episode> = [
 const allBack: Episode = (clocks, names, { world }) =>
   clocks.shift(names, -world.pick([4_000, day])!)
 
-export function simulate({ schedule, seed }: Run): OperatorRun.Report {
-  const world = new World(
-    {
-      ...OperatorRun.programOf({ seed, schedule }),
-      founders: seed % 5 === 0 ? 5 : 3,
-      founding: { isSealed: seed % 2 === 0, level: Level.newest, levelLimit: Level.newest },
-      rebuild: { intervalMillis: 0, retryMillis: 1_000, waitMillis: 2_000 }
-    },
-    // With a small limit, the sweep needs several entries.
-    {
-      ...Planted.none,
-      settings: { checkIntervalMillis: 10_000, expiryKeysMax: seed % 3 === 0 ? 2 : 1_024 }
-    }
-  )
-  const clocks = new WallClocks(world)
-  const run = Effect.flatMap(OperatorRun.found(world), (stage) => {
-    stage.faults.isOver = true
-    const playing = KvStore.use((store) => play(new Scene(stage, store), clocks))
-    return Effect.provide(playing, OperatorRun.clientOf(world))
-  })
-  return OperatorRun.reportOf(world, run)
-}
-
-const play = Effect.fnUntraced(function* (scene: Scene, clocks: WallClocks) {
-  const { members, stage, world } = scene
-  const { below } = world.sim.numbers
+/** Returns the clients, the faults and the closing check of this part of the story. */
+export const prepare = Effect.fnUntraced(function* (scene: Scene, clocks: WallClocks) {
+  const { world } = scene
   const parts = { world, clocks, lifetimes: new Lifetimes(world, clocks) }
   yield* Callers.put(parts, "lasting", hour)
-  yield* scene.caughtUp
-  yield* Effect.forkChild(scene.supervisor)
-  const callers = members.map((name) => Callers.run(parts, name))
-  const work = yield* Effect.forkChild(
-    Effect.all([operate(scene), ...callers], { concurrency: "unbounded" })
-  )
-  for (const episode of [...(yield* Random.shuffle(episodes)), allBack]) {
+  const isSwept = (name: string) =>
+    livesOn(world.disk(name)).every(({ expiresAt }) => expiresAt > clocks.trueMillis + hour / 2)
+  const patience = { invariant: "sweep", millisMax: Callers.ttlMillisMax + 15_000 }
+  const names = scene.isAlone ? scene.members : scene.stage.keepers
+  return {
+    callers: Effect.forEach(names, (name) => Callers.run(parts, name), {
+      concurrency: "unbounded"
+    }),
+    faults: Effect.all([play(scene, parts), scene.isAlone ? operate(scene) : Effect.void], {
+      concurrency: 2
+    }),
+    swept: world.until(() => scene.members.every(isSwept), "every due key is deleted", patience)
+  }
+})
+
+const play = Effect.fnUntraced(function* (scene: Scene, parts: Callers.Parts) {
+  const { stage, world } = scene
+  const { clocks } = parts
+  const { below } = world.sim.numbers
+  // A single voter has to trust its clock.
+  const possible = world.program.founders === 1 ? episodes.slice(-1) : episodes
+  const all = [...(yield* Random.shuffle(possible)), allBack]
+  for (const episode of scene.isAlone ? all : [world.pick(all)!]) {
     // The rest also keeps one poll from seeing the wrong clocks of two episodes.
     yield* Effect.sleep(2_500)
     yield* Effect.timeoutOption(Callers.addBacklog(parts), 500)
+    const { members } = scene
     const leader = world.cluster.leader() ?? members[0]!
     episode(clocks, [leader, ...members.filter((name) => name !== leader)], scene)
     const kind = world.pick(["crash", "pause", "isolation", "cut", "lateMessages"] as const)!
@@ -94,14 +85,6 @@ const play = Effect.fnUntraced(function* (scene: Scene, clocks: WallClocks) {
     yield* Effect.sleep(episodeMillis)
     clocks.correct()
   }
-  world.isOver = true
-  yield* world.sleepUntil(world.calmAtMillis)
-  yield* Fiber.join(work)
-  yield* scene.repaired
-  const isSwept = (name: string) =>
-    livesOn(world.disk(name)).every(({ expiresAt }) => expiresAt > clocks.trueMillis + hour / 2)
-  const patience = { invariant: "sweep", millisMax: Callers.ttlMillisMax + 15_000 }
-  yield* world.until(() => members.every(isSwept), "every due key is deleted", patience)
 })
 
 /** Cuts over unless the cluster began sealed, rewrites all values, and makes a member rebuild its state. */
@@ -126,5 +109,5 @@ const operate = Effect.fnUntraced(function* (scene: Scene) {
     Effect.andThen(client.rotateDek({ purpose: "storage" }), client.rewrite)
   )
   yield* rest
-  yield* scene.loseFile(world.pick(members)!)
+  if (members.length > 1) yield* scene.loseFile(world.pick(members)!)
 })

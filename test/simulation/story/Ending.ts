@@ -1,16 +1,25 @@
-/** The checks at the end of a run with operators, once all faults are over and no operator acts. */
+/** The checks at the end of the story, once all faults are over and no operator acts. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Unfinished from "../../../src/domain/engine/Unfinished.ts"
+import * as Health from "../../../src/domain/api/Health.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as Compact from "../../../src/layers/operations/Compact.ts"
 import * as EncryptEverything from "../../../src/layers/operations/EncryptEverything.ts"
 import * as Procedure from "../../../src/layers/operations/Procedure.ts"
-import { untilKnown } from "../../../src/layers/operations/ProcedureClient.ts"
+import { type Client, untilKnown } from "../../../src/layers/operations/ProcedureClient.ts"
+import * as Purge from "../../../src/layers/operations/Purge.ts"
 import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
+import type { Scene } from "../damage/Scene.ts"
+import {
+  keysInUse,
+  memberOf,
+  namesOf,
+  usesExposedKey,
+  votersOf
+} from "../operators/ClusterHistory.ts"
+import type { Stage } from "../operators/Tasks.ts"
 import { hasPlaintext } from "../SimulatedDisk.ts"
-import { keysInUse, memberOf, namesOf, usesExposedKey, votersOf } from "./ClusterHistory.ts"
-import type { Stage } from "./Tasks.ts"
+import type { Watchers } from "../Watchers.ts"
 
 const endMillisMax = 45_000
 
@@ -61,57 +70,63 @@ const settle = Effect.fnUntraced(function* (stage: Stage, invariant: string) {
   }
 })
 
-/**
- * `status --check` fails if a cluster has begun to encrypt and a disk still holds plaintext. The command that
- * it names ends that. After the removal of a KEK it may name `compact`. Everything else has ended by itself.
- */
-const checkStatus = Effect.fnUntraced(function* ({ history, world }: Stage) {
+/** Returns the procedure that a remedy names, if the run explains it. Other work must end by itself. */
+function procedureOf(
+  { history, world }: Stage,
+  client: Client,
+  remedy: string
+): Effect.Effect<unknown, unknown> | undefined {
+  const { purge, sidecar } = history.now
+  if (remedy === "run: sealog compact" && sidecar.rewrappedIndex !== 0)
+    return Procedure.run(Compact.make(client))
+  if (remedy === "run: sealog encryption enable" && !world.findings.reached.has("clean audit"))
+    return Procedure.run(EncryptEverything.make(client))
+  // A delayed copy of `PurgeBegin` begins another purge.
+  if (remedy === "run: sealog purge --resume" && purge?.stage !== "finished")
+    return Procedure.run(Purge.make(client, { resume: true }))
+  return undefined
+}
+
+/** Follows the advice of `status --check` until it passes. No command may be needed twice. */
+const followAdvice = Effect.fnUntraced(function* (stage: Stage) {
+  const { history, world } = stage
   const { findings } = world
   const client = yield* world.rpc.connect(namesOf(history.now))
-  const unfinished = Effect.map(Effect.all([client.status, client.statusSurvey]), ([own, others]) =>
-    Unfinished.among([own, ...others])
-  )
-  const holdsPlaintext = () =>
-    namesOf(history.now).some((name) => {
-      const { entries, heldPlaintext, state } = world.disk(name)
-      return heldPlaintext.has(state) || [...entries.values()].some(hasPlaintext)
-    })
-  if ((yield* unfinished).some(({ command }) => command === "sealog compact")) {
-    findings.expect(
-      history.now.sidecar.rewrappedIndex !== 0,
-      "status",
-      () => "it names compact, but no KEK was removed"
+  const remedies = new Set<string>()
+  for (let millis = 0; ; millis += 1_000) {
+    const [members, own, others] = yield* Effect.all([
+      client.members,
+      client.status,
+      client.statusSurvey
+    ])
+    const finding = Health.of({ members, statuses: [own, ...others] }).find(
+      ({ isUrgent }) => isUrgent
     )
-    yield* Procedure.run(Compact.make(client))
+    if (finding === undefined) break
+    const { kind, remedy, text } = finding
+    world.log(`status: ${text}; ${remedy}`)
+    const procedure = remedies.has(remedy) ? undefined : procedureOf(stage, client, remedy)
+    remedies.add(remedy)
+    if (procedure !== undefined) findings.reach("status names a command")
+    else if (kind === "unfinished" || millis > endMillisMax)
+      findings.violated("status", `it still fails: ${text}; ${remedy}`)
+    yield* procedure ?? Effect.sleep(1_000)
   }
-  const reported = yield* unfinished
-  const text = JSON.stringify(reported)
-  if (reported.length === 0) {
-    const isHidden = history.now.sidecar.storageEnvelopeIndex !== 0 && holdsPlaintext()
-    return findings.expect(!isHidden, "status", () => "it passes, but a disk holds plaintext")
-  }
-  findings.reach("status names a command")
-  const isEncryption = reported.every(({ command }) => command === "sealog encryption enable")
-  findings.expect(isEncryption, "status", () => `it reports what has ended: ${text}`)
-  findings.expect(
-    !findings.reached.has("clean audit"),
-    "status",
-    () => `it fails after a clean audit: ${text}`
-  )
-  world.log(`status: ${text}`)
-  yield* Procedure.run(EncryptEverything.make(client))
-  const remaining = yield* unfinished
-  findings.expect(
-    remaining.length === 0 && !holdsPlaintext(),
-    "status",
-    () => `the command that it named has not ended the procedure: ${JSON.stringify(remaining)}`
-  )
+  const holdsPlaintext = namesOf(history.now).some((name) => {
+    const { entries, heldPlaintext, state } = world.disk(name)
+    return heldPlaintext.has(state) || [...entries.values()].some(hasPlaintext)
+  })
+  const isHidden = history.now.sidecar.storageEnvelopeIndex !== 0 && holdsPlaintext
+  findings.expect(!isHidden, "status", () => "it passes, but a disk holds plaintext")
 })
 
-export const check = Effect.fnUntraced(function* (stage: Stage) {
+export const check = Effect.fnUntraced(function* (scene: Scene, watchers: Watchers | undefined) {
+  const { stage } = scene
   const { history, joiners, world } = stage
   yield* settle(stage, "unfinished")
-  yield* checkStatus(stage)
+  yield* scene.checkedClean
+  if (watchers !== undefined) yield* watchers.judge(scene.members)
+  yield* followAdvice(stage)
   yield* settle(stage, "unfinished")
   world.log("every node loses power")
   const names = namesOf(history.now)

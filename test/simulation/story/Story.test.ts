@@ -1,0 +1,29 @@
+/** The features keep their guarantees when they run together (SPEC §19). */
+import { afterAll, expect, it } from "vitest"
+import * as Plan from "./Plan.ts"
+import { missingOf } from "./StoryCampaign.ts"
+import { StoryThread } from "./StoryThread.ts"
+
+const seeds = [232, 54, 6]
+const thread = new StoryThread()
+afterAll(() => thread.end())
+
+it("a run that does not end in time is a violation", async () => {
+  expect((await thread.answer(1, 0)).violation).toMatch(/^thread: the run has not ended/)
+})
+
+it("the story holds with every switch, on one, three and five nodes", async () => {
+  const plans = seeds.map((seed) => Plan.of({ seed, schedule: 0 }, {}))
+  expect(plans.map(({ program }) => program.founders)).toEqual([1, 3, 5])
+  expect(plans[1]!.on).toEqual(new Set(Plan.switches))
+  expect(await thread.reachedBy(...seeds)).toEqual(
+    expect.arrayContaining(["purge", "rebuilt", "sweep", "full store", "changesTold", "lockTaken"])
+  )
+})
+
+it("only a long run must complete every procedure", () => {
+  const reached = new Map([["purge", 1]])
+  expect(missingOf({ seeds: 200, parts: ["purge"] }, reached)).toEqual(["compact"])
+  expect(missingOf({ seeds: 200 }, reached)).toContain("removeSlot")
+  expect(missingOf({ seeds: 199 }, reached)).toEqual([])
+})
