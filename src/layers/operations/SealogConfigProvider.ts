@@ -45,7 +45,8 @@ export const make = Effect.fnUntraced(function* (
   }
   // No path leads to a key that is not text.
   const named = settings.filter(({ name }) => isUtf8(name))
-  return ConfigProvider.orElse(byPath(named, options), byVariable(named, options))
+  const previous = yield* ConfigProvider.ConfigProvider
+  return ConfigProvider.orElse(byPath(named, options), byVariable(named, options, previous))
 })
 
 /**
@@ -100,7 +101,7 @@ function byPath(
 }
 
 /** Reads the keys as a program under `sealog run` reads its environment. */
-function byVariable(settings: Settings, options: Options): ConfigProvider.ConfigProvider {
+function byVariable(settings: Settings, options: Options, previous: ConfigProvider.ConfigProvider): ConfigProvider.ConfigProvider {
   const variables = new Map<string, string>()
   const problems = new Map<string, string>()
   for (const { name, value } of settings) {
@@ -111,10 +112,15 @@ function byVariable(settings: Settings, options: Options): ConfigProvider.Config
     variables.set(variable, text)
   }
   const environment = ConfigProvider.fromEnvRecord(Object.fromEntries(variables), options)
-  return ConfigProvider.make((path) => {
+  return ConfigProvider.make(Effect.fnUntraced(function* (path) {
     const problem = problems.get(path.join("_"))
-    return problem === undefined ? environment.load(path) : refuse(path, problem)
-  })
+    if (problem !== undefined) return yield* refuse(path, problem)
+    const node = yield* environment.load(path)
+    if (node === undefined || node.value !== undefined) return node
+    // The key `PORT_ADMIN` makes `PORT` a record, which must not hide a value that the program falls back to.
+    const hidden = yield* Effect.orElseSucceed(previous.load(path), () => undefined)
+    return hidden?.value === undefined ? node : undefined
+  }))
 }
 
 function addChild({ children }: Tree, name: string): Tree {

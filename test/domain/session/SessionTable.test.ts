@@ -300,7 +300,7 @@ describe("client sessions (SPEC §7)", () => {
     const sealed = SessionRecord.decodeResult(groupId, table.rows().at(-2)!)
     put(3, sealed._tag === "Success" ? sealed.success : expect.unreachable())
     table.forget()
-    expect(() => table.find(a, 3)).toThrow("tagMismatch")
+    expect(() => table.find(a, 3)).toThrow(expect.objectContaining({ reason: "tagMismatch" }))
   })
 
   it.each([false, true])(

@@ -159,3 +159,15 @@ it.live("warns of a prefix without keys or without its slash, and of a gap in an
     })
   )
 )
+
+it.live("lets no longer name hide a value of the provider behind it", () =>
+  withKeys(
+    { PORT_ADMIN: "1" },
+    Effect.gen(function* () {
+      const environment = ConfigProvider.layer(ConfigProvider.fromEnvRecord({ PORT: "2" }))
+      const both = ConfigProvider.layerAdd(SealogConfigProvider.make({ prefix }), { asPrimary: true })
+      const ports = Effect.all([Config.nested(Config.Int("ADMIN"), "PORT"), Config.Int("PORT")])
+      expect(yield* Effect.provide(ports, Layer.provide(both, environment))).toEqual([1, 2])
+    })
+  )
+)
