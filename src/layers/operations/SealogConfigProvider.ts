@@ -101,7 +101,11 @@ function byPath(
 }
 
 /** Reads the keys as a program under `sealog run` reads its environment. */
-function byVariable(settings: Settings, options: Options, previous: ConfigProvider.ConfigProvider): ConfigProvider.ConfigProvider {
+function byVariable(
+  settings: Settings,
+  options: Options,
+  previous: ConfigProvider.ConfigProvider
+): ConfigProvider.ConfigProvider {
   const variables = new Map<string, string>()
   const problems = new Map<string, string>()
   for (const { name, value } of settings) {
@@ -112,15 +116,17 @@ function byVariable(settings: Settings, options: Options, previous: ConfigProvid
     variables.set(variable, text)
   }
   const environment = ConfigProvider.fromEnvRecord(Object.fromEntries(variables), options)
-  return ConfigProvider.make(Effect.fnUntraced(function* (path) {
-    const problem = problems.get(path.join("_"))
-    if (problem !== undefined) return yield* refuse(path, problem)
-    const node = yield* environment.load(path)
-    if (node === undefined || node.value !== undefined) return node
-    // The key `PORT_ADMIN` makes `PORT` a record, which must not hide a value that the program falls back to.
-    const hidden = yield* Effect.orElseSucceed(previous.load(path), () => undefined)
-    return hidden?.value === undefined ? node : undefined
-  }))
+  return ConfigProvider.make(
+    Effect.fnUntraced(function* (path) {
+      const problem = problems.get(path.join("_"))
+      if (problem !== undefined) return yield* refuse(path, problem)
+      const node = yield* environment.load(path)
+      if (node === undefined || node.value !== undefined) return node
+      // The key `PORT_ADMIN` makes `PORT` a record, which must not hide a value that the program falls back to.
+      const hidden = yield* Effect.orElseSucceed(previous.load(path), () => undefined)
+      return hidden?.value === undefined ? node : undefined
+    })
+  )
 }
 
 function addChild({ children }: Tree, name: string): Tree {

@@ -165,7 +165,9 @@ it.live("lets no longer name hide a value of the provider behind it", () =>
     { PORT_ADMIN: "1" },
     Effect.gen(function* () {
       const environment = ConfigProvider.layer(ConfigProvider.fromEnvRecord({ PORT: "2" }))
-      const both = ConfigProvider.layerAdd(SealogConfigProvider.make({ prefix }), { asPrimary: true })
+      const both = ConfigProvider.layerAdd(SealogConfigProvider.make({ prefix }), {
+        asPrimary: true
+      })
       const ports = Effect.all([Config.nested(Config.Int("ADMIN"), "PORT"), Config.Int("PORT")])
       expect(yield* Effect.provide(ports, Layer.provide(both, environment))).toEqual([1, 2])
     })
