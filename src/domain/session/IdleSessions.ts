@@ -27,10 +27,16 @@ export class IdleSessions {
   }
 
   note(applied: LogIndex, nowMillis: number): void {
-    if (this.notes.at(-1)?.applied !== applied) this.notes.push({ applied, atMillis: nowMillis })
+    if ((this.notes.at(-1)?.applied ?? this.idleThrough) !== applied)
+      this.notes.push({ applied, atMillis: nowMillis })
     while (this.notes[0] !== undefined && nowMillis - this.notes[0].atMillis >= this.idleMillis) {
       this.idleThrough = this.notes.shift()!.applied
     }
+  }
+
+  /** True if more time changes nothing until a later entry is applied. */
+  isSettledAt(applied: LogIndex): boolean {
+    return this.idleThrough === applied
   }
 
   /** Returns the sessions that had been idle long enough at the latest note, the longest idle first. */

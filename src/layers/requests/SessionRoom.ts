@@ -59,7 +59,11 @@ export const make = Effect.gen(function* () {
     refusals.clear()
   })
   yield* note
-  yield* Periodic.every("idle sessions", noteMillis, note)
+  const untilNeeded = Effect.suspend(() => {
+    const { index } = applied.position
+    return idle.isSettledAt(index) ? engine.appliedBeyond(index) : Effect.void
+  })
+  yield* Periodic.every("idle sessions", noteMillis, Effect.andThen(note, untilNeeded))
 
   const shortageOf = (sessionId: SessionId): Shortage | undefined => {
     // The coordinator refuses the proposal, and names the leader.
