@@ -11,7 +11,7 @@
  */
 import { constants, existsSync, rmSync } from "node:fs"
 import { cp } from "node:fs/promises"
-import { basename, resolve } from "node:path"
+import { basename, dirname, resolve } from "node:path"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -115,9 +115,7 @@ export const recover = Effect.fnUntraced(function* (options: Options) {
   const { directory, into, skipsDamaged = false } = options
   yield* SnapshotRestore.requireUnused(into)
   const copy = `${resolve(into)}.recovering-${process.pid}`
-  yield* Effect.addFinalizer(() =>
-    Effect.sync(() => rmSync(copy, { recursive: true, force: true }))
-  )
+  yield* removeAtEnd(copy)
   yield* copyDirectory(directory, copy)
   const restoration: Restoration = yield* Effect.gen(function* () {
     return skipsDamaged ? yield* restoreRest(options, copy) : yield* restoreAll(options, copy)
@@ -178,21 +176,29 @@ const restoreRest = Effect.fnUntraced(function* (
   copy: string
 ) {
   const log = Result.getOrUndefined(yield* unlessDamaged(readLog(copy)))
-  const place = {
+  const original = {
     directory: copy,
     generation: log?.pointer.generation ?? (yield* Rescue.generationIn(copy))
   }
-  const reachable = yield* unlessDamaged(Rescue.state(place))
+  const reachable = yield* unlessDamaged(Rescue.state(original))
   // A log that was never compacted holds every write.
+  const isLogWhole = log?.pointer.index === Position.noIndex
   const rescued =
-    Result.isFailure(reachable) && log?.pointer.index === Position.noIndex
-      ? yield* Rescue.emptyState(place)
+    Result.isFailure(reachable) && isLogWhole
+      ? yield* Rescue.emptyState(original)
       : yield* Effect.mapError(Effect.fromResult(reachable), (damage) =>
           survivorDamaged(directory, false, damage)
         )
-  const halt = rescued.obstacle ?? (log && Result.merge(yield* unlessDamaged(replayIn(copy))))
+  const replayed =
+    Result.isSuccess(reachable) && isLogWhole && rescued.appliedIndex <= log.survivor.lastIndex
+      ? yield* replayFromStart(original)
+      : undefined
+  const { place, rows } = replayed ?? { place: original, rows: rescued }
+  const halt = replayed
+    ? undefined
+    : (rescued.obstacle ?? (log && Result.merge(yield* unlessDamaged(replayIn(copy)))))
   return yield* Effect.gen(function* () {
-    const { bytes, losses, state } = yield* SalvagedSnapshot.open(Node.groupId, place, rescued)
+    const { bytes, losses, state } = yield* SalvagedSnapshot.open(Node.groupId, place, rows)
     const { index, term } = state.applied
     // Only the log says which member this is. The new cluster can use any name.
     const [member] = state.members.byId.values()
@@ -219,6 +225,28 @@ const restoreRest = Effect.fnUntraced(function* (
     Effect.provide(Layer.provide(KeystoreLive.layer, CsprngNode.layer), { local: true })
   )
 })
+
+/**
+ * Replays a whole log into an empty state, in a further copy. Returns `undefined` if that fails, for example
+ * because an old entry is damaged or needs an earlier KEK.
+ */
+const replayFromStart = Effect.fnUntraced(
+  function* ({ directory: source, generation }: Rescue.Place) {
+    const directory = `${source}-log`
+    yield* removeAtEnd(directory)
+    const filter = (path: string) => dirname(path) !== resolve(source, "state")
+    yield* Effect.uninterruptible(
+      Effect.promise(() => cp(source, directory, { recursive: true, filter }))
+    )
+    const place = { directory, generation }
+    const rows = yield* Rescue.emptyState(place)
+    return (yield* replayIn(directory)) === undefined ? { place, rows } : undefined
+  },
+  Effect.catchCause(() => Effect.undefined)
+)
+
+const removeAtEnd = (path: string) =>
+  Effect.addFinalizer(() => Effect.sync(() => rmSync(path, { recursive: true, force: true })))
 
 const replayIn = Effect.fnUntraced(function* (directory: string) {
   const { nodeName } = yield* Effect.provide(takenForCommitted, Node.storesOffline({ directory }))

@@ -71,9 +71,11 @@ describe.each([
         yield* Effect.forEach(keys, (key) => put(key, "v".repeat(200)), {
           concurrency: "unbounded"
         })
+        // With a whole log, `recover` would not need the damaged file.
+        yield* runProcedure(NodeProcedures.compact())
         expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
       }).pipe(on(directory))
-      const file = join(directory, "state/0/data.mdb")
+      const file = join(directory, "state/1/data.mdb")
       const bytes = readFileSync(file)
       for (const { index } of bytes
         .toString("latin1")

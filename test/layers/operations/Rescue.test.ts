@@ -123,7 +123,7 @@ it.live("without the log, never takes a half-staged generation", () =>
       return generation - 1
     }).pipe(Effect.scoped, Effect.provide(Node.storesOffline({ directory })))
     fs.rmSync(join(onlyStaged, "state", `${current}`), { recursive: true })
-    expect(yield* recover(both)).toMatchObject(whole)
+    expect(yield* recover(both)).toMatchObject({ ...whole, lostRecords: ["log"] })
     expect((yield* recover(onlyStaged)).message).toContain("no complete state")
   })
 )
@@ -137,4 +137,29 @@ it.live("without the state, replays a log that was never compacted", () =>
     fs.truncateSync(fileOf(directory, "state"), 8192)
     expect(yield* recover(directory)).toMatchObject({ ...whole, keyCount: 1 })
   })
+)
+
+it.live.each([
+  { files: ["state"], savedCount: 2 },
+  { files: ["log"], savedCount: 2 },
+  { files: ["state", "log"], savedCount: 1 }
+] as const)(
+  "beside a whole log, saves $savedCount of 2 keys if one is damaged in $files",
+  ({ files, savedCount }) =>
+    Effect.gen(function* () {
+      const directory = `${(yield* setUp(false)).directory}-young`
+      const node = yield* Process.serve(optionsOf(folder, directory))
+      for (const words of [["history"], ["put", "a", "the first value"], ["put", "b", "2"]])
+        yield* Process.succeed("kv", ...words, "--endpoint", node.address)
+      yield* Process.stop(node, "SIGTERM")
+      for (const path of files.map((file) => fileOf(directory, file))) {
+        const text = fs.readFileSync(path, "latin1")
+        expect(text).toContain("first value")
+        fs.writeFileSync(path, text.replaceAll("first value", "wrong value"), "latin1")
+      }
+      expect(yield* recover(directory)).toMatchObject({
+        keyCount: savedCount,
+        lostCount: 2 - savedCount
+      })
+    })
 )

@@ -12,7 +12,13 @@ import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import { type LeaseId, NodeName } from "../../../src/domain/Ids.ts"
 import { SnapshotChunks } from "../../../src/domain/snapshot/SnapshotChunks.ts"
 import { SnapshotFileWriter } from "../../../src/domain/snapshot/SnapshotFile.ts"
-import { KvStore, restoreSnapshot, runProcedure } from "../../../src/index.ts"
+import {
+  KvStore,
+  Member,
+  NodeProcedures,
+  restoreSnapshot,
+  runProcedure
+} from "../../../src/index.ts"
 import * as SnapshotSource from "../../../src/layers/engine/SnapshotSource.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import { groupId } from "../../../src/layers/node/Node.ts"
@@ -107,7 +113,12 @@ describe.each([11, 12])("at level %i", (level) => {
           onFailure: [{ _tag: "Delete", key: text("a") }]
         })
       )
-      yield* on(directory, Effect.all([fill, flip("kv", "b"), Effect.flip(compare)]))
+      // With a whole log, `recover` would lose nothing.
+      yield* Effect.andThen(fill, runProcedure(NodeProcedures.compact())).pipe(
+        Effect.provide(Member.layerKv({ directory, nodeName, beginSealed: true })),
+        Effect.provide([kek(), Logger.layer([]), Layer.succeed(LevelLimit, level)])
+      )
+      yield* on(directory, Effect.all([flip("kv", "b"), Effect.flip(compare)]))
       const recover = (skipsDamaged: boolean) =>
         Recovery.recover({ directory, into, keepsAccess: false, skipsDamaged }).pipe(
           Effect.scoped,
