@@ -26,6 +26,12 @@ export const Tagged: typeof Data.TaggedError = (tag) => {
 export function showMessage(target: object): void {
   const method = { value: asPlainError, configurable: true, writable: true }
   Object.defineProperty(target, Symbol.for("nodejs.util.inspect.custom"), method)
+  if (target.toString === Error.prototype.toString)
+    Object.defineProperty(target, "toString", { ...method, value: asText })
+}
+
+function asText(this: Error & { readonly _tag: string }): string {
+  return Error.prototype.toString.call({ name: this._tag, message: this.message })
 }
 
 function asPlainError(this: Error & { readonly _tag: string }): Error {

@@ -75,4 +75,5 @@ it("an error prints its tag, message, stack, fields and cause, and keeps its JSO
     /^ImportStopped: the import stopped.*PublicErrors\.test.*count: 7.*LockLost: lock job is lost/s
   )
   expect(JSON.parse(JSON.stringify(cause))).toEqual({ _tag: "LockLost", name: "job" })
+  expect(String(cause)).toMatch(/^LockLost: lock job/)
 })

@@ -128,7 +128,6 @@ export const make = Effect.fnUntraced(function* <
     const failures = new Map<string, Failure>()
     let pause = 0
     for (const [place, call] of frame.entries()) {
-      call.attemptCount += 1
       const answer = answerAt(place)
       const millis = settle(call, answer)
       if (millis === undefined) continue
@@ -164,6 +163,7 @@ export const make = Effect.fnUntraced(function* <
     )
   const next = Effect.suspend(() => {
     const frame = queue.takeFrame(mayGo)
+    for (const call of frame) call.attemptCount += 1
     if (frame.length > 0) {
       const permitCount = frame[0]!.isAlone && isLight?.(frame[0]!) ? 1 : framePermitCount
       const sending = Effect.forkIn(send(frame, permitCount), scope, { startImmediately: true })

@@ -250,7 +250,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
     const end = Effect.runFork(Effect.andThen(holders.close, Scope.close(scope, Exit.void)))
     const waitMillis = Math.min(deadlineMillis, closeMillisMax)
     const isSettled = Option.isSome(yield* Effect.timeoutOption(holders.close, waitMillis))
-    yield* isSettled ? Fiber.join(end) : refuseCalls
+    yield* isSettled ? Effect.andThen(Fiber.join(end), overdue.open) : refuseCalls
   })
   let closing: Promise<void> | undefined
   const close = () => (closing ??= Effect.runPromise(shutDown))

@@ -122,7 +122,7 @@ function byVariable(
       if (problem !== undefined) return yield* refuse(path, problem)
       const node = yield* environment.load(path)
       if (node === undefined || node.value !== undefined) return node
-      // The key `PORT_ADMIN` makes `PORT` a record, which must not hide a value that the program falls back to.
+      // The key `PORT_ADMIN` makes `PORT` a record, which must not hide the value of a fallback.
       const hidden = yield* Effect.orElseSucceed(previous.load(path), () => undefined)
       return hidden?.value === undefined ? node : undefined
     })

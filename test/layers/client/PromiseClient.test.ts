@@ -267,6 +267,15 @@ describe("the errors of a client of promises", () => {
     })
   )
 
+  it.live("end a subscription when the client closes, however long its deadline is", () =>
+    withClient(async (_, address) => {
+      const client = await connect({ endpoints: [address], deadline: "1 hour" })
+      const errors = errorsOf([first((await client.subscribe({ prefix: "none" })).changes)])
+      await client.close()
+      expect(String(await errors)).toContain("this client was closed")
+    })
+  )
+
   it.live("have a tag and print a message, whenever the client closes", () =>
     withClient(async (_, address) => {
       for (const turnCount of [0, 1, 2, 3, 5, 8, 13, 21, 55, 144]) {

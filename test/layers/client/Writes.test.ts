@@ -79,6 +79,19 @@ describe("the writes of a client", () => {
     })
   )
 
+  it.effect("are not said to be unapplied if the client closes while they are in flight", () =>
+    Effect.gen(function* () {
+      const node = new LossyNode(seededNumbers(1), { percent: 0, expiryPercent: 0 })
+      const scope = yield* Scope.make()
+      const write = yield* Scope.provide(Writes.make(node.way, options), scope)
+      const put = write({ _tag: "Put", key: Buffer.from("k"), value: Buffer.alloc(1) })
+      const failure = yield* Effect.forkChild(Effect.flip(put))
+      while (node.frameSizes.length === 0) yield* TestClock.adjust(0.25)
+      yield* withTimePassing(Scope.close(scope, Exit.void), 0.25)
+      expect(FailureMeaning.isOutcomeUnknown(yield* Fiber.join(failure))).toBe(true)
+    })
+  )
+
   it.effect("of one turn are one frame, as large as their sessions allow", () =>
     Effect.gen(function* () {
       const node = new LossyNode(seededNumbers(1), { percent: 0, expiryPercent: 0 })
