@@ -91,11 +91,20 @@ export function adviceOnWrite(cause: unknown): string {
  * means that the content contradicts itself. In these two cases, the likely cause is a bug or a record that
  * another release wrote.
  */
-export class RecordCorrupted extends ReadableError.WithSchema<RecordCorrupted>()("RecordCorrupted", {
-  record: Schema.String,
-  groupId: Schema.Int,
-  reason: Schema.Literals(["truncated", "checksumMismatch", "malformed", "inconsistent", "missing"])
-}) {
+export class RecordCorrupted extends ReadableError.WithSchema<RecordCorrupted>()(
+  "RecordCorrupted",
+  {
+    record: Schema.String,
+    groupId: Schema.Int,
+    reason: Schema.Literals([
+      "truncated",
+      "checksumMismatch",
+      "malformed",
+      "inconsistent",
+      "missing"
+    ])
+  }
+) {
   override get message() {
     return `the internal record ${this.record} of group ${this.groupId} is damaged (${this.reason}); ${damageAdvice}`
   }

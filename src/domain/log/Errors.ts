@@ -1,8 +1,8 @@
 /** The failures of the log environment. Each of them stops the node (SPEC §8, §11). */
 import * as Schema from "effect/Schema"
-import * as ReadableError from "../ReadableError.ts"
 import { adviceOnWrite, damageAdvice } from "../bytes/Errors.ts"
 import { SharedLogFenced } from "../database-log/Errors.ts"
+import * as ReadableError from "../ReadableError.ts"
 
 /** A log entry is missing, fails its checksum or cannot be decoded. */
 export class LogCorrupted extends ReadableError.WithSchema<LogCorrupted>()("LogCorrupted", {
@@ -19,10 +19,13 @@ const isDatabaseError = (cause: unknown): cause is Error =>
   cause instanceof Error && cause.name.startsWith("SharedLog")
 
 /** A write to the log environment failed. It is unknown whether the data reached the disk. */
-export class LogWriteFailure extends ReadableError.WithSchema<LogWriteFailure>()("LogWriteFailure", {
-  operation: Schema.String,
-  cause: Schema.Defect()
-}) {
+export class LogWriteFailure extends ReadableError.WithSchema<LogWriteFailure>()(
+  "LogWriteFailure",
+  {
+    operation: Schema.String,
+    cause: Schema.Defect()
+  }
+) {
   override get message(): string {
     const cause = rootCauseOf(this)
     // If the log is in a database, the database's error already says what to do.
