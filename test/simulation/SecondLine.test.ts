@@ -67,9 +67,10 @@ function isShownBy(seed: Search.Run, bug: Planted, { refused, standsStill }: Cos
   const outcome = run(bug, seed)
   const invariant = outcome.violation?.split(":")[0]
   // The retries of thousands of rejected appends can use up the simulator's turns before a wait times out.
-  // No lease can end during a stall either.
-  const isStall = /^(steps:|lease: not within)/.test(outcome.violation ?? "")
-  const end = isStall && outcome.refused >= all.refused ? "liveness" : invariant
+  const isOutOfTurns = invariant === "steps" && outcome.refused >= all.refused
+  // No lease can end during a stall either, however late in the run the stall begins.
+  const isLeaseStuck = outcome.violation?.startsWith("lease: not within") && outcome.refused > 0
+  const end = isOutOfTurns || isLeaseStuck ? "liveness" : invariant
   expect(standsStill ? [undefined, "liveness"] : [undefined], outcome.violation).toContain(end)
   return outcome.refused >= refused && (end === "liveness") === standsStill
 }
