@@ -1,4 +1,4 @@
-/** SPEC §15: a cluster of 1.1.0 is upgraded node by node. `test/e2e/Upgrade.test.ts` has older releases. */
+/** SPEC §15: a cluster of 1.1.0 is upgraded, and goes back. `test/e2e/Upgrade.test.ts` has older releases. */
 import { it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
@@ -10,7 +10,7 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 const released = "a5a18446"
 const program = await ReleasedPrograms.commandOf(released)
 
-it.live("every write is applied once during a rolling upgrade and a step back", (context) =>
+it.live("every write is applied once during a rolling upgrade and the way back", (context) =>
   Effect.gen(function* () {
     if (program === undefined)
       return context.skip(`no history here, reason: ${released} is not in it`)
@@ -26,7 +26,7 @@ it.live("every write is applied once during a rolling upgrade and a step back", 
     })
     yield* writers.more(5, "the beginning")
     for (const name of names) yield* restart(name, BuiltPrograms.pathOf("src/main.ts"))
-    yield* restart(names[0]!, program)
+    for (const name of names) yield* restart(name, program)
     yield* writers.wroteOnce(yield* RpcClientSocket.connect(endpoints))
   })
 )
