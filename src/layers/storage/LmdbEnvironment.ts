@@ -11,7 +11,8 @@ import { constants } from "node:os"
 import { dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { type Database, open, type RootDatabase } from "lmdb"
+import type { Database, RootDatabase } from "lmdb"
+import * as lmdb from "lmdb"
 import type { StateGeneration } from "../../domain/Ids.ts"
 import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -76,8 +77,21 @@ const flushAndClose = (environment: string, root: RootDatabase<Uint8Array, Uint8
     Effect.catch((cause) =>
       Effect.logError(`the ${environment} could not be flushed to disk before it was closed`, cause)
     ),
-    Effect.andThen(Effect.promise(() => root.close()))
+    Effect.andThen(Effect.promise(() => close(root)))
   )
+
+/**
+ * Closes an environment, and lets the garbage collector have it. lmdb-js keeps every table in `allDbs` under
+ * its folder's name, even after a close. Each generation of the state has a new name, so that map would grow.
+ */
+async function close(root: RootDatabase<Uint8Array, Uint8Array>): Promise<void> {
+  await root.close()
+  // The type declarations of lmdb-js omit `allDbs` and `env`.
+  const { allDbs } = lmdb as unknown as { readonly allDbs: Map<string, object> }
+  for (const [name, table] of allDbs) {
+    if (Reflect.get(table, "env") === Reflect.get(root, "env")) allDbs.delete(name)
+  }
+}
 
 /** A new, open environment that is built to replace an existing one. */
 export interface Successor<Name extends string> extends LmdbEnvironment<Name> {
@@ -157,7 +171,7 @@ async function openOrCreate<Name extends string>(
   const { directory, isMade = () => true } = options
   const path = pathOf(options)
   if (isMade()) {
-    await LmdbFile.ensure(path, (unfinished) => openAt(unfinished, options).root.close())
+    await LmdbFile.ensure(path, (unfinished) => close(openAt(unfinished, options).root))
   }
   if (existsSync(path)) LmdbFile.removeUnfinished(path)
   const environment = openFile(path, options)
@@ -193,7 +207,7 @@ function openAt<Name extends string>(
   path: string,
   options: Pick<Options<Name>, "tables" | "mapSizeBytes">
 ): LmdbEnvironment<Name> {
-  const root = open<Uint8Array, Uint8Array>({
+  const root = lmdb.open<Uint8Array, Uint8Array>({
     path,
     noSubdir: false,
     maxDbs: options.tables.length,
@@ -217,7 +231,7 @@ function openAt<Name extends string>(
     return { root, tables: tables as Record<Name, TableDatabase> }
   } catch (error) {
     // An open file would keep its disk space after a rebuild has removed it.
-    root.close().catch(() => {})
+    close(root).catch(() => {})
     throw error
   }
 }

@@ -2,9 +2,15 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { setTimeout } from "node:timers/promises"
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import { afterAll, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as LmdbEnvironment from "../../../src/layers/storage/LmdbEnvironment.ts"
+
+setFlagsFromString("--expose-gc")
+const collectGarbage: () => void = runInNewContext("gc")
 
 const root = mkdtempSync(join(tmpdir(), "sealog-environment-"))
 let directoryCount = 0
@@ -45,6 +51,14 @@ describe("an LMDB environment (SPEC §8, §17)", () => {
       expect(readdirSync(directory)).toEqual(["log"])
     })
   )
+
+  it("leaves no table in the heap after it is closed", async () => {
+    const reference = await Effect.runPromise(using(fresh(), async (table) => new WeakRef(table)))
+    // lmdb-js has set a timer that ends its read transaction. This timer runs after it.
+    await setTimeout(0)
+    collectGarbage()
+    expect(reference.deref() === undefined).toBe(true)
+  })
 
   it.live("is made anew when a power loss cut its making off", () =>
     Effect.gen(function* () {
