@@ -159,7 +159,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
       StoppedDirectory.rewriteReplicatedState(directory, (state) => {
         state.applied = { ...state.applied, index: 1000 as LogIndex }
       }),
-    says: /the state is at entry 1000, but the log holds entries 1 to \d+; restore both together/
+    says: /the state is at entry 1000, but the log holds entries 1 to \d+; mount the right disks/
   },
   {
     what: "an applied index below what the log can replay from",
@@ -271,7 +271,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     phase: 0,
     spoil: (directory) =>
       StoppedDirectory.pointLog(directory, () => ({ generation: 3 as StateGeneration })),
-    says: /cannot be used \(open state\): .*damaged \(it is missing, or its disk is not mounted\); restore/
+    says: /cannot be used \(open state\): .*damaged \(it is missing, or its disk is not mounted\); replace this node/
   },
   {
     what: "a gap in the log",

@@ -5,6 +5,7 @@
  * contain key material or user data.
  */
 import * as Schema from "effect/Schema"
+import { damageAdvice } from "../bytes/Errors.ts"
 import { NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"
 import * as KeySlot from "./KeySlot.ts"
@@ -110,7 +111,7 @@ export class SidecarInconsistent extends ReadableError.WithSchema<SidecarInconsi
   }
 ) {
   override get message() {
-    return `the replicated encryption state of this node contradicts itself (${this.reason}, key ${this.keyId}); restore the node from its peers, or from a backup`
+    return `the replicated encryption state of this node contradicts itself (${this.reason}, key ${this.keyId}); ${damageAdvice}`
   }
 }
 
@@ -120,7 +121,7 @@ export class SidecarOfAnotherCommit extends ReadableError.WithSchema<SidecarOfAn
   { appliedIndex: Schema.Int }
 ) {
   override get message() {
-    return `the replicated encryption state of this node does not match its applied index ${this.appliedIndex}, because the two were saved at different times. Restore the whole \`state\` folder from one copy of the data directory, or restore the node from its peers`
+    return `the replicated encryption state of this node does not match its applied index ${this.appliedIndex}, because the two were saved at different times; ${damageAdvice}`
   }
 }
 
@@ -133,7 +134,7 @@ export class SealedStateNotEnabled extends ReadableError.WithSchema<SealedStateN
     const finding = { value: "a sealed value", writer: "a registration for log encryption" }[
       this.found
     ]
-    return `the state at index ${this.appliedIndex} holds ${finding}, but its encryption state says that encryption was never enabled. The stored data contradicts itself; restore the node from its peers, or from a backup`
+    return `the state at index ${this.appliedIndex} holds ${finding}, but its encryption state says that encryption was never enabled. The stored data contradicts itself; ${damageAdvice}`
   }
 }
 

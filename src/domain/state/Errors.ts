@@ -75,13 +75,17 @@ export class DirectoryOfAnotherNode extends ReadableError.WithSchema<DirectoryOf
   }
 }
 
+/** A member that starts on an older copy has forgotten its votes and the entries that it acknowledged. */
+const mixedCopiesAdvice: string =
+  "mount the right disks, or replace this node if the cluster has other members; only a node without other members may get both folders back from one copy"
+
 /** The state and the log in the data directory belong to different clusters (SPEC §3, §17). */
 export class DirectoryOfAnotherCluster extends ReadableError.WithSchema<DirectoryOfAnotherCluster>()(
   "DirectoryOfAnotherCluster",
   { expected: Schema.String, found: Schema.String }
 ) {
   override get message() {
-    return `the state in the data directory belongs to cluster ${this.found}, but the log belongs to cluster ${this.expected}; restore the log and the state from the same copy of the data directory`
+    return `the state in the data directory belongs to cluster ${this.found}, but the log belongs to cluster ${this.expected}; ${mixedCopiesAdvice}`
   }
 }
 
@@ -91,7 +95,7 @@ export class AppliedIndexOutsideLog extends ReadableError.WithSchema<AppliedInde
   { appliedIndex: Schema.Int, firstIndex: Schema.Int, lastIndex: Schema.Int }
 ) {
   override get message() {
-    return `the folders \`state\` and \`log\` come from different copies of the data directory: the state is at entry ${this.appliedIndex}, but the log holds entries ${this.firstIndex} to ${this.lastIndex}; restore both together from a single copy`
+    return `the folders \`state\` and \`log\` come from different copies of the data directory: the state is at entry ${this.appliedIndex}, but the log holds entries ${this.firstIndex} to ${this.lastIndex}; ${mixedCopiesAdvice}`
   }
 }
 

@@ -92,7 +92,7 @@ describe("a node whose state is not of its log (SPEC §17)", () => {
         firstIndex: 1,
         lastIndex: applied
       })
-      expect(error.message).toContain("restore both together")
+      expect(error.message).toContain("replace this node if the cluster has other members")
       setApplied(disk, applied)
       yield* opensWith({ disk })
     })
@@ -116,7 +116,7 @@ describe("a node whose state is not of its log (SPEC §17)", () => {
         firstIndex: 3,
         lastIndex: applied
       })
-      expect(error.message).toContain("restore both together")
+      expect(error.message).toContain("replace this node if the cluster has other members")
       setApplied(disk, applied)
       yield* opensWith({ disk })
     })
@@ -146,7 +146,7 @@ describe("a node whose state is not of its log (SPEC §17)", () => {
       disk.tables = other.tables
       const { error } = yield* refusalOf({ disk })
       expect(error).toMatchObject({ _tag: "DirectoryOfAnotherCluster" })
-      expect(error.message).toContain("restore the log and the state from the same copy")
+      expect(error.message).toContain("replace this node if the cluster has other members")
       disk.tables = own
       yield* opensWith({ disk })
     })
