@@ -116,3 +116,14 @@ it("ignores a step below the level, of an earlier purge, or out of order", () =>
   apply({ _tag: "FinishPurge", begunIndex })
   expect(applier.purge?.stage).toBe("results")
 })
+
+it("ignores a step that arrives after its stage", () => {
+  const { applier, apply, begin, put } = replica()
+  const result = put(1)
+  const begunIndex = begin()
+  apply({ _tag: "PurgeHistory", begunIndex })
+  const { purge } = applier
+  apply({ _tag: "PurgeResults", begunIndex, writes: [applier.newestWrite(sessionId)!] })
+  apply({ _tag: "PurgeHistory", begunIndex })
+  expect([put(1), applier.purge]).toEqual([result, purge])
+})

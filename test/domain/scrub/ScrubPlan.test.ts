@@ -87,4 +87,10 @@ describe("ScrubPlan", () => {
     expect(isClean(undefined, 120)).toBe(false)
     expect(isClean(101, undefined)).toBe(false)
   })
+
+  it("renews no file while a member cannot report the age of its files", () => {
+    expect(refusalOf([member(1)], { ...cutover, renewedThrough: at(100) })).toMatchObject({
+      nodes: [{ nodeName: "n1", reason: "outdated" }]
+    })
+  })
 })

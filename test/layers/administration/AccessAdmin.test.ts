@@ -11,12 +11,14 @@ import { type KeyId, NodeName, type Pin } from "../../../src/domain/Ids.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as AdmissionAlone from "../../../src/layers/admission/AdmissionAlone.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
-import { kek } from "../../support/MemoryNode.ts"
+import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
+import { kek, memoryNode } from "../../support/MemoryNode.ts"
 import { enableStorage, ready, status } from "../../support/NodeCalls.ts"
 
 const grantOf = (name: string, fields: Partial<Grant> = {}): Grant => ({
@@ -181,4 +183,47 @@ it.live(
         expect(yield* connecting("ab".repeat(32) as Pin), "nor with the key of others").toBe(0)
       }).pipe(Effect.provide(nodeAt(directory)))
     })
+)
+
+it.effect(
+  "an earlier cluster key is not retired while a client without a record might need it",
+  () =>
+    Effect.gen(function* () {
+      yield* Effect.all([ready, enableStorage, add(grantOf("app"))])
+      const { keyId, replacedKeyId } = yield* (yield* EncryptionAdmin).rotateDek({
+        purpose: "storage"
+      })
+      yield* (yield* AccessAdmin).renewKey(keyId)
+      expect(yield* Effect.flip((yield* KeyRetirement).retire(replacedKeyId))).toMatchObject({
+        places: [{ clients: ["app"], isUnrecorded: true }]
+      })
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+)
+
+it.effect("the cluster key is renewed only for a storage key", () =>
+  Effect.gen(function* () {
+    yield* Effect.all([ready, enableStorage])
+    const { id } = (yield* status).keys.find(({ purpose }) => purpose === "raft")!
+    expect((yield* Effect.flip((yield* AccessAdmin).renewKey(id)))._tag).toBe("DekUnknown")
+  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+)
+
+it.effect("the port is not opened while a client has access, or gets it meanwhile", () =>
+  Effect.gen(function* () {
+    yield* Effect.all([ready, enableStorage, add(grantOf("app"))])
+    const { open, remove } = yield* AccessAdmin
+    expect(yield* Effect.flip(open)).toMatchObject({ reason: "clientsLeft" })
+
+    yield* (yield* ClusterAdmin).raiseLevel
+    yield* remove("app")
+    const coordinator = yield* Coordinator
+    const { changeAccess } = coordinator
+    const grantFirst: typeof changeAccess = (command, options) =>
+      Effect.andThen(
+        changeAccess({ _tag: "GrantAccess", grant: grantOf("late") }, options),
+        changeAccess(command, options)
+      )
+    Object.assign(coordinator, { changeAccess: grantFirst })
+    expect(yield* Effect.flip(open)).toMatchObject({ reason: "clientsLeft" })
+  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
 )

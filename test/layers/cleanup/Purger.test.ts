@@ -6,7 +6,7 @@ import * as Level from "../../../src/domain/level/Level.ts"
 import { Purger } from "../../../src/services/cleanup/Purger.ts"
 import { keysOf } from "../../simulation/damage/StateFaults.ts"
 import { encrypted } from "../../support/FlippedRows.ts"
-import { inTime } from "../../support/FrontedCluster.ts"
+import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 
 it.effect("a leader that is cut off does not report the state of the purge", () =>
   Effect.gen(function* () {
@@ -27,5 +27,29 @@ it.effect("a damaged history stops the purge, and not the leader", () =>
     yield* inTime(Effect.andThen(begin(0), Effect.sleep(2_000)))
     expect(cluster.engine(leader).halted()).toBeUndefined()
     expect((yield* inTime(status)).obstacle).toContain("sealog check")
+  })
+)
+
+it.effect("below its level, a purge writes no entry", () =>
+  Effect.gen(function* () {
+    const { cluster, leader } = yield* elected({ level: Level.purge - 1 })
+    const { begin } = Context.get(cluster.services(leader), Purger)
+    const { index } = cluster.applier(leader).position
+    expect(yield* inTime(begin(0))).toEqual({ refusal: "level" })
+    expect(cluster.applier(leader).position.index).toBe(index)
+  })
+)
+
+it.effect("a leader that is elected again grants the whole grace period again", () =>
+  Effect.gen(function* () {
+    const { cluster, followers, leader } = yield* elected({ level: Level.purge })
+    const { begin, status } = Context.get(cluster.services(leader), Purger)
+    yield* inTime(Effect.andThen(begin(60_000), Effect.sleep(5_000)))
+    const { work } = yield* inTime(status)
+    for (const next of [followers[0], leader]) {
+      yield* inTime(cluster.engine(cluster.leader()!).transferLeadership(cluster.memberId(next)))
+      yield* until(() => cluster.readyLeader() === next)
+    }
+    expect((yield* inTime(status)).work?.leftCount).toBeGreaterThan(work!.leftCount)
   })
 )

@@ -4,7 +4,9 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
@@ -99,4 +101,24 @@ describe("a rewrite", () => {
       }).pipe(Effect.provide(memoryNode({ disk })))
     })
   })
+
+  it.effect.each(["a cutover", "low space"])("pauses for %s, and then goes on", (obstacle) =>
+    Effect.gen(function* () {
+      const disk = new MemoryDisk()
+      const { freeBytes } = disk
+      yield* Effect.gen(function* () {
+        const barrier = yield* QuiescenceBarrier
+        const { freeBytesMin } = yield* NodeConfig
+        yield* Effect.all([ready, put("k", "v"), enableStorage, rewrite])
+        if (obstacle === "a cutover") barrier.close()
+        else disk.freeBytes = freeBytesMin - 1
+        yield* TestClock.adjust("5 seconds")
+        expect(yield* progress).toMatchObject({ endedIndex: 0 })
+        barrier.open()
+        disk.freeBytes = freeBytes
+        yield* rewriteEnd
+        expect(clearCount(disk)).toBe(0)
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    })
+  )
 })

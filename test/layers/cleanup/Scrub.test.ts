@@ -130,4 +130,13 @@ describe("Scrub", () => {
       }).pipe(Effect.provide(memoryNode({ disk })))
     })
   })
+
+  it.effect("does not copy a log that is still large after its compaction", () =>
+    Effect.gen(function* () {
+      yield* inTime(sealed)
+      Object.assign(yield* RaftLogStore, { bytes: () => 49 << 20 })
+      expect(yield* inTime(Effect.flip(scrub()))).toMatchObject({ reason: "outpaced" })
+      expect((yield* Scrub).readiness().isClean).toBe(false)
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
 })

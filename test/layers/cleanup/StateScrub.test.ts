@@ -8,6 +8,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
+import * as TestClock from "effect/testing/TestClock"
 import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
@@ -211,5 +212,29 @@ describe("StateRenewal", () => {
       }
       expect(generations).toEqual([0, 1, 1])
     })
+  )
+
+  it.effect("is given up when the commits outpace the copy for minutes", () =>
+    Effect.gen(function* () {
+      yield* prepare
+      const store = yield* StateStore
+      let minutes = 0
+      const busyMinute = Effect.suspend(() => {
+        if (++minutes > 100) return Effect.void
+        store.transact((transaction) => {
+          for (let at = 0; at < 300; at++)
+            transaction.put("kv", Buffer.from(`busy-${at}`), Buffer.of(minutes))
+        })
+        return TestClock.adjust("1 minute")
+      })
+      const stage = Effect.map(store.stage, (staging) => {
+        const write = staging.write.bind(staging)
+        const writeSlowly: typeof write = (rows) => Effect.tap(write(rows), busyMinute)
+        return Object.assign(staging, { write: writeSlowly })
+      })
+      const renewal = Effect.provideService(renewed, StateStore, { ...store, stage })
+      expect(yield* Effect.flip(renewal)).toEqual({ _tag: "Outpaced" })
+      expect(store.generation()).toBe(0)
+    }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
   )
 })

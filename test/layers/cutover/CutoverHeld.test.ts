@@ -285,3 +285,30 @@ describe("the drain, before an engine", () => {
     })
   )
 })
+
+it.effect("no cutover begins while the log has the marker of an earlier leader", () =>
+  Effect.gen(function* () {
+    const { engine, layer } = makeHeld()
+    engine.markerCounts = true
+    const caller = yield* Effect.forkChild(Effect.provide(Effect.flip(cutOver), layer), now)
+    yield* TestClock.adjust("1 hour")
+    expect([yield* Fiber.join(caller), engine.held]).toMatchObject([
+      { _tag: "CutoverInFlight" },
+      []
+    ])
+  })
+)
+
+it.effect("a late answer to an earlier marker does not open the barrier of the next cutover", () =>
+  withMarker(({ caller, engine, marker }) =>
+    Effect.gen(function* () {
+      marker.applied(stale)
+      yield* Fiber.await(caller)
+      yield* Effect.forkChild(cutOver, now)
+      yield* engine.proposal(2)
+      marker.appended(new NotLeader({ leader: 2 }))
+      yield* Effect.yieldNow
+      yield* assertShut
+    })
+  )
+)

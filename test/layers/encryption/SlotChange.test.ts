@@ -11,10 +11,12 @@ import * as SlottedDek from "../../../src/domain/encryption/SlottedDek.ts"
 import type { ClusterId, KeyId } from "../../../src/domain/Ids.ts"
 import * as KekProviderEnvironment from "../../../src/layers/encryption/KekProviderEnvironment.ts"
 import * as KeystoreSlots from "../../../src/layers/encryption/KeystoreSlots.ts"
+import * as SlotChange from "../../../src/layers/encryption/SlotChange.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { elected, inTime } from "../../support/FrontedCluster.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, get, put, ready, status } from "../../support/NodeCalls.ts"
 
@@ -229,4 +231,33 @@ it.effect("the leader completes a removal that was interrupted", () =>
     expect(yield* isUnfinished).toBe(false)
     expect((yield* status).fingerprint).not.toBe(fingerprint)
   }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: new Place(1).layer })))
+)
+
+it.effect("a leader that is cut off does not report a slot as removed", () =>
+  Effect.gen(function* () {
+    const { cluster, leader } = yield* elected()
+    yield* inTime(cluster.on(leader, enableStorage))
+    const isRefused = inTime(Effect.isFailure(cluster.on(leader, remove("absent"))))
+    expect(yield* isRefused).toBe(false)
+    cluster.network.fate = () => []
+    expect(yield* isRefused).toBe(true)
+  })
+)
+
+it.effect("no slot is removed while the node's own key cannot be sealed for the others", () =>
+  Effect.gen(function* () {
+    yield* Effect.andThen(sealed, add("next", 2))
+    const sealing = {
+      isSealedFor: () => false,
+      knownBy: () => {},
+      newestPin: () => undefined,
+      seal: () => Effect.fail(new Error("the disk is full"))
+    }
+    const { removeSlots } = yield* SlotChange.make(yield* EncryptionAdmin, { sealing } as never)
+    expect(yield* Effect.flip(removeSlots(["next"]))).toMatchObject({
+      _tag: "SlotNeeded",
+      isKeyChangePending: true
+    })
+    expect(yield* slots).toEqual(["kek", "next"])
+  }).pipe(Effect.scoped, Effect.provide(memoryNode({ disk: new MemoryDisk() })))
 )

@@ -6,9 +6,11 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { ApplyFailed } from "../../../src/domain/apply/Errors.ts"
 import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
+import { KekUnavailable } from "../../../src/domain/encryption/Errors.ts"
 import type { LogIndex, MemberId, Term } from "../../../src/domain/Ids.ts"
 import * as Rebuild from "../../../src/domain/integrity/Rebuild.ts"
 import * as StateDamage from "../../../src/domain/integrity/StateDamage.ts"
@@ -16,10 +18,14 @@ import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
 import * as Members from "../../../src/domain/members/Members.ts"
 import { AppliedIndexOutsideLog, StateWriteFailure } from "../../../src/domain/state/Errors.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
+import * as SnapshotSource from "../../../src/layers/engine/SnapshotSource.ts"
+import * as StateRebuild from "../../../src/layers/engine/StateRebuild.ts"
 import { groupId } from "../../../src/layers/node/Node.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { Cutover } from "../../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { Keystore } from "../../../src/services/encryption/Keystore.ts"
+import { LogCompaction } from "../../../src/services/engine/LogCompaction.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
 import type { RebuildPolicy } from "../../../src/services/integrity/RebuildPolicy.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
@@ -28,6 +34,7 @@ import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { get, put } from "../../support/NodeCalls.ts"
+import { swap } from "../../support/SwappedLayers.ts"
 import { TestCluster } from "../../support/TestCluster.ts"
 
 const founders = ["n1", "n2", "n3"]
@@ -351,4 +358,79 @@ describe("a rebuild", () => {
       expect([refusalOf(12, 2), refusalOf(17, 3)]).toEqual([undefined, undefined])
     })
   )
+
+  it.effect("does not follow a failure to load that is not damage", () =>
+    Effect.gen(function* () {
+      const { cluster, markOf, one } = yield* setUp
+      const failure = new Error("too many open files")
+      const load = cluster.on(one, StateRebuild.around(Effect.fail(failure)))
+      expect(yield* inTime(Effect.flip(load))).toBe(failure)
+      expect([markOf(one).current(), cluster.disk(one).generations]).toEqual([undefined, [0]])
+    })
+  )
+
+  it.effect("refuses a state that is older than its donor has announced", () =>
+    Effect.gen(function* () {
+      const { applied, cluster, cutOff, leader, lose, one, other, reopen, write } = yield* setUp
+      cutOff(other)
+      yield* write("b")
+      const index = applied(leader)
+      yield* until(() => applied(one) === index)
+      yield* Context.get(cluster.services(one), StateStore).flush
+      yield* inTime(Context.get(cluster.services(one), LogCompaction).forget(index))
+      const { receiver } = cluster.network.stationAt({
+        from: cluster.memberId(one),
+        to: cluster.memberId(other)
+      })!
+      const donate = receiver.donate!
+      const overstate: typeof donate = (to, send) =>
+        donate(to, (message, bytes) =>
+          send({ ...message, snapshot: { ...message.snapshot, index } }, bytes)
+        )
+      Object.assign(receiver, { donate: overstate })
+      yield* Effect.andThen(cluster.stop(leader), lose(one))
+      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "noDonor" } })
+    })
+  )
+
+  it.effect("installs no state with a data key that it cannot unwrap", () =>
+    Effect.gen(function* () {
+      const { caughtUp, cluster, leader, lose, one, reopen } = yield* setUp
+      yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).enableStorageEnvelope)
+      yield* Effect.andThen(caughtUp, lose(one))
+      const failure = new KekUnavailable({ source: "a test", reason: "unreadable" })
+      const withoutRaftKeys = swap(Keystore, (keystore) => ({
+        ...keystore,
+        unwrap: (keys) =>
+          keys.some(({ purpose }) => purpose === "raft")
+            ? Effect.fail(failure)
+            : keystore.unwrap(keys)
+      }))
+      Object.assign(cluster.options, { swaps: () => [withoutRaftKeys] })
+      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "noDonor" } })
+    })
+  )
+
+  it.effect("takes no state from a member that has halted", () =>
+    Effect.gen(function* () {
+      const { cluster, leader, lose, one, other, reopen } = yield* setUp
+      const failure = new StateWriteFailure({ operation: "commit", cause: { code: 28 } })
+      yield* inTime(Effect.flip(cluster.engine(other).betweenRounds(Effect.fail(failure))))
+      yield* Effect.andThen(cluster.stop(leader), lose(one))
+      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "noDonor" } })
+    })
+  )
 })
+
+it.effect("an outvoted member ends the transfer that it has begun, and saves no backup", () =>
+  Effect.gen(function* () {
+    const { cluster, markOf, one } = yield* setUp
+    const open = (isForFile: boolean) =>
+      Effect.provideContext(SnapshotSource.open(groupId, { isForFile }), cluster.services(one))
+    yield* Context.get(cluster.services(one), StateStore).flush
+    const { bytes } = (yield* open(false))!
+    markOf(one).set("outvoted")
+    expect((yield* Effect.flip(Stream.runDrain(bytes)))._tag).toBe("StateDamaged")
+    expect((yield* Effect.flip(open(true)))._tag).toBe("StateDamaged")
+  })
+)

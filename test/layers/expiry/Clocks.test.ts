@@ -1,18 +1,26 @@
 /** SPEC §28: what wrong clocks do to the keys of three members, and what they cannot do. */
 import { expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as TestClock from "effect/testing/TestClock"
 import { NodeName } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as RetrySchedule from "../../../src/layers/client/RetrySchedule.ts"
+import * as ClusterClock from "../../../src/layers/expiry/ClusterClock.ts"
 import * as Sealog from "../../../src/layers/node/Sealog.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation, KvSpan } from "../../../src/layers/program/KvParts.ts"
+import * as WriteAdmission from "../../../src/layers/requests/WriteAdmission.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
 import { Purger } from "../../../src/services/cleanup/Purger.ts"
+import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
+import { KeyExpiry } from "../../../src/services/expiry/KeyExpiry.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { start } from "../../support/Fibers.ts"
 import { founders, inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { text } from "../../support/NodeCalls.ts"
@@ -216,5 +224,81 @@ it.effect("a single node logs a jump of its clock, once", () =>
         currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe() + offset
       })
     )
+  })
+)
+
+it.effect.each([
+  ["before its deadline", day, 1],
+  ["while expiry is off", 1_000, 0]
+] as const)("a member's request deletes no key %s", ([, ttl, expiryKeysMax]) =>
+  Effect.gen(function* () {
+    const { cluster, holders, leader, on } = yield* setUp({ expiryKeysMax })
+    yield* on(leader, Kv.put("token", "v", { ttl }))
+    yield* pass(1_500)
+    yield* inTime(Context.get(cluster.services(leader), KeyExpiry).expireForMember([text("token")]))
+    expect(holders("token")).toHaveLength(3)
+  })
+)
+
+it.effect("a read and a purge name the clocks that keep an overdue key from being deleted", () =>
+  Effect.gen(function* () {
+    const { cluster, followers, leader, offsets, on } = yield* setUp()
+    yield* on(leader, Kv.put("token", "v", { ttl: "1 hour" }))
+    Object.assign(offsets, { [leader]: day, [followers[0]]: 2 * day })
+    const { backlogUntil, clear } = Context.get(cluster.services(leader), KeyExpiry)
+    const refusal = { expiry: "sweep", clocks: expect.stringContaining(leader) }
+    expect(yield* inTime(Effect.flip(clear([text("token")])))).toMatchObject(refusal)
+    expect(yield* inTime(Effect.flip(backlogUntil(undefined)))).toMatchObject(refusal)
+  })
+)
+
+it.effect("a follower admits no write that depends on the time, because it might lead soon", () =>
+  Effect.gen(function* () {
+    const { cluster, followers } = yield* setUp()
+    const services = cluster.services(followers[0])
+    const expiry = { ...Context.get(services, KeyExpiry), stampMillis: () => day }
+    const key = text("token")
+    const put = { _tag: "ExpiringPut", key, value: key, expiry: { expiresAt: day } } as const
+    for (const [command, cutoffMillis] of [
+      [{ _tag: "Txn", compares: [], onSuccess: [put], onFailure: [] }, undefined],
+      [{ _tag: "Delete", key }, day]
+    ] as const) {
+      const admit = yield* Effect.provideContext(
+        WriteAdmission.make,
+        Context.add(services, KeyExpiry, { ...expiry, cutoffMillis: () => cutoffMillis })
+      )
+      const write = { command, content: Command.encode(command), session: undefined }
+      expect(yield* admit([write], Effect.succeed)).toMatchObject([{ _tag: "NotLeader" }])
+    }
+  })
+)
+
+it.effect("a reading of a clock does not count if the process has paused since it asked", () =>
+  Effect.gen(function* () {
+    const clock = yield* Clock.Clock
+    const agreedAfter = Effect.fnUntraced(function* (pauseMillis: number) {
+      // The time passes, and no timer fires.
+      let nowMillis = 0
+      const ask = () =>
+        Effect.sync(() => {
+          nowMillis += pauseMillis
+          return day
+        })
+      const members = { configuration: { voters: [1, 2] } }
+      const { agreedMillis, pollClocks } = yield* ClusterClock.make.pipe(
+        Effect.provideService(AppliedState, { members } as never),
+        Effect.provideService(Boot, { memberId: 1 } as never),
+        Effect.provideService(Clock.Clock, {
+          ...clock,
+          currentTimeMillisUnsafe: () => day + nowMillis,
+          monotonicTimeNanosUnsafe: () => BigInt(nowMillis * 1e6)
+        })
+      )
+      expect(agreedMillis()).toBeUndefined()
+      yield* start(Effect.provideService(pollClocks, MemberConnection, { ask } as never))
+      yield* pass(100)
+      return agreedMillis()
+    })
+    expect([yield* agreedAfter(0), yield* agreedAfter(5_000)]).toEqual([day, undefined])
   })
 )

@@ -3,8 +3,9 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type { MemberId } from "../../../src/domain/Ids.ts"
+import type { MemberId, NodeName } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
+import * as ScrubTurn from "../../../src/layers/front/ScrubTurn.ts"
 import { ClusterScrub } from "../../../src/services/cleanup/ClusterScrub.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
@@ -158,6 +159,18 @@ describe("ClusterScrub", () => {
       const refused = yield* inTime(Effect.flip(scrub))
       expect(refused).toMatchObject({ _tag: "ScrubNotDone", nodeName: lagging, reason: "behind" })
       expect(cluster.disk(lagging).generation).toBe(0)
+    })
+  )
+
+  it.effect("a second scrub of one member is refused, and the first keeps its turn", () =>
+    Effect.gen(function* () {
+      const turn = ScrubTurn.make(
+        { id: 1 as MemberId, nodeName: "n1" as NodeName },
+        Effect.succeed([])
+      )
+      yield* start(turn.run(Effect.never))
+      expect(yield* Effect.flip(turn.run(Effect.void))).toMatchObject({ reason: "inProgress" })
+      expect(turn.isClaimed()).toBe(true)
     })
   )
 })

@@ -63,3 +63,9 @@ it.effect("gives a member of an earlier release the time to record its clients",
     expect(yield* Fiber.join(asking)).toEqual(["at n1"])
   })
 )
+
+it("refuses the retirement unless a leader has confirmed the list of members", () => {
+  const placesIf = (isConfirmed: boolean) =>
+    KeyRetirementFront.placesOf({ isConfirmed, members: [] } as never, 7 as KeyId)
+  expect([placesIf(true), placesIf(false)]).toEqual([[], [{ reason: "unconfirmed" }]])
+})

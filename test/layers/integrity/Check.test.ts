@@ -2,8 +2,15 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Semaphore from "effect/Semaphore"
+import * as TestClock from "effect/testing/TestClock"
 import type { Table } from "../../../src/domain/state/StateTransaction.ts"
+import * as MarkResponse from "../../../src/layers/integrity/MarkResponse.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
+import { Boot } from "../../../src/services/admission/Boot.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
+import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
 import { IntegritySurvey } from "../../../src/services/integrity/IntegritySurvey.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
@@ -253,3 +260,47 @@ for (const [isSealed, reason] of [
     })
   )
 }
+
+it.effect.each([
+  "none",
+  "another member goes first",
+  "the voters are changing",
+  "a voter leaves during the scans",
+  "the donor is damaged too",
+  "it may not rebuild"
+] as const)("a damaged member stops to rebuild only without an obstacle: %s", (obstacle) =>
+  Effect.gen(function* () {
+    const voters = [1, 2, 3]
+    const healths = new Map<number, object>(voters.map((id) => [id, { isReady: true }]))
+    if (obstacle === "another member goes first")
+      healths.set(1, { isReady: true, mark: "scan", canRebuild: true })
+    const membership = {
+      voters,
+      votersOutgoing: obstacle === "the voters are changing" ? [1, 2, 4] : []
+    }
+    const scanAt = (id: number) =>
+      Effect.sync(() => {
+        if (obstacle === "a voter leaves during the scans") healths.delete(3)
+        return { findingCount: id === 2 || obstacle === "the donor is damaged too" ? 1 : 0 }
+      })
+    let hasStopped = false
+    const mark = {
+      current: () => "scan",
+      marked: Effect.void,
+      canRebuild: Effect.succeed(obstacle !== "it may not rebuild"),
+      stopToRebuild: Effect.sync(() => {
+        hasStopped = true
+      })
+    }
+    const engine = { halted: () => undefined, status: () => ({ membership, progress: [] }) }
+    const calls = { ask: scanAt, healths: Effect.succeed(healths) }
+    const respond = yield* MarkResponse.make(calls as never, yield* Semaphore.make(1)).pipe(
+      Effect.provideService(Boot, { memberId: 2 } as never),
+      Effect.provideService(DamageMark, mark as never),
+      Effect.provideService(RaftEngine, engine as never)
+    )
+    yield* start(Effect.provideService(respond, MemberConnection, {} as never))
+    yield* TestClock.adjust(6_000)
+    expect(hasStopped).toBe(obstacle === "none")
+  })
+)

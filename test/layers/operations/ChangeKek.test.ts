@@ -10,8 +10,9 @@ import {
   runProcedure
 } from "../../../src/client.ts"
 import { KekProvider } from "../../../src/index.ts"
-import { awaitMembers } from "../../../src/layers/operations/ChangeKek.ts"
+import { awaitMembers, make } from "../../../src/layers/operations/ChangeKek.ts"
 import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"
 
@@ -94,4 +95,18 @@ it.live(
       yield* Effect.exit(awaitMembers(client, 5, report))
       expect(reports).toMatchObject([{ nodeNames: ["n3"], unreachable: ["n3"] }])
     })
+)
+
+it.effect("the old KEK stays while a member might not know the new KEK", () =>
+  Effect.gen(function* () {
+    const client = {
+      deadlineMillis: 1_000,
+      addSlot: () => Effect.succeed({ index: 5 }),
+      encryptionSurvey: Effect.succeed([{ nodeName: "n3", status: undefined }]),
+      encryptionStatus: Effect.succeed({}),
+      removeSlots: () => Effect.die("the old KEK was removed")
+    } as unknown as Client
+    const failure = yield* inTime(Effect.flip(runProcedure(make(client, { name: "next", kek }))))
+    expect(failure).toMatchObject({ _tag: "KekNotTakenIn", nodes: ["n3"] })
+  })
 )

@@ -3,10 +3,12 @@ import { rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
 import * as Span from "../../../src/domain/kv/Span.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import {
@@ -21,6 +23,7 @@ import {
   Sealog,
   Watch
 } from "../../../src/index.ts"
+import * as Purge from "../../../src/layers/operations/Purge.ts"
 import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
 import { sessionId } from "../../support/DeletedSecrets.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
@@ -155,4 +158,25 @@ it.effect("refuses bad options before it changes anything", () =>
     }
     expect((yield* NodeStatus.status).level).toBe(Level.first)
   }).pipe(Effect.provide(inMemory()), inTime)
+)
+
+it.effect.each([
+  ["makes no progress", undefined, 130_000],
+  ["cannot read", "cannot read its state", 20_000]
+] as const)("gives up on a leader that %s", ([problem, obstacle, millis]) =>
+  Effect.gen(function* () {
+    const status = {
+      purge: { graceMillis: 0 },
+      work: { activity: "history", leftCount: 1 },
+      obstacle
+    }
+    const client = { deadlineMillis: 1_000, call: () => Effect.succeed(status) }
+    const attempt = runProcedure(Purge.make(client as never, { resume: true }))
+    const caller = yield* Effect.forkChild(Effect.flip(Effect.timeout(attempt, millis)))
+    yield* TestClock.adjust(millis)
+    expect(yield* Fiber.join(caller)).toMatchObject({
+      _tag: "PurgeIncomplete",
+      problems: [expect.stringContaining(problem)]
+    })
+  })
 )

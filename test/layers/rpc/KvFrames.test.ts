@@ -171,4 +171,18 @@ describe("the calls of a frame", () => {
       )
     })
   )
+
+  it.live("return no value if their client loses its access during the read", () =>
+    Effect.gen(function* () {
+      const { client, revoke, store } = yield* served
+      const app = yield* client("app", "read", "", 1)
+      const { getAll } = store.together!
+      const revokeFirst: typeof getAll = (keys, options) => {
+        revoke("app")
+        return getAll(keys, options)
+      }
+      Object.assign(store.together!, { getAll: revokeFirst })
+      expect(yield* outcomes([app.get(bytes("k"))])).toEqual(["AccessDenied"])
+    })
+  )
 })
