@@ -32,7 +32,7 @@ const value = Buffer.alloc(100)
 const numbered = (length: number) => Array.from({ length }, (_, at) => at)
 
 /** The connection closes before the writer does, so the session stays open, as after a kill. */
-const writeAndVanish = Effect.fnUntraced(function* (credentials: AccessFile.AccessFile) {
+export const writeAndVanish = Effect.fnUntraced(function* (credentials: AccessFile.AccessFile) {
   const outer = yield* Effect.scope
   yield* Effect.gen(function* () {
     const way = yield* Endpoints.make(credentials.endpoints, { credentials })

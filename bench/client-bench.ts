@@ -20,6 +20,7 @@ import * as SealogClient from "../src/layers/client/SealogClient.ts"
 import { KvStore } from "../src/services/requests/KvStore.ts"
 import { summaryOf } from "../test/support/Summary.ts"
 import * as Fleet from "./Fleet.ts"
+import * as Soak from "./soak/Soak.ts"
 
 const roundMillis = 2_000
 const keyCount = 10_000
@@ -96,10 +97,16 @@ const command = Command.make(
     fleetSeconds: Flag.Int("fleet-seconds").pipe(
       Flag.withDefault(0),
       Flag.withDescription("Instead, run many instances that share one access file for this long")
+    ),
+    soakMinutes: Flag.Int("soak-minutes").pipe(
+      Flag.withDefault(0),
+      Flag.withDescription("Instead, report memory and disk under a mix of all calls for this long")
     )
   },
-  ({ fleetSeconds, rounds }): Effect.Effect<void, { readonly message: string }> =>
-    fleetSeconds > 0 ? Fleet.run(fleetSeconds) : run(Math.max(1, rounds))
+  ({ fleetSeconds, rounds, soakMinutes }): Effect.Effect<void, { readonly message: string }> => {
+    if (soakMinutes > 0) return Soak.run(soakMinutes)
+    return fleetSeconds > 0 ? Fleet.run(fleetSeconds) : run(Math.max(1, rounds))
+  }
 )
 
 ScriptCommand.runMain(command)
