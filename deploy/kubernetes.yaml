@@ -98,7 +98,8 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
-            requests: { cpu: 250m, memory: 512Mi }
+            # Many watchers or a large state need more: see docs/operate/deploy.md, "Memory".
+            requests: { cpu: 250m, memory: 1Gi }
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
