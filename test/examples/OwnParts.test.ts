@@ -50,11 +50,12 @@ const slowDisk = () => {
 function problemOf(steps: ReadonlyArray<WatchedBarrier.Step>): string | undefined {
   const at = (wanted: WatchedBarrier.Step["step"]) => steps.findIndex(({ step }) => step === wanted)
   const [closed, drained, opened] = [at("closed"), at("drained"), at("opened")]
+  // Check this first. Such a write spoils the barrier's count, so the later steps may never happen.
+  const whileClosed = closed === -1 ? [] : steps.slice(closed, opened === -1 ? undefined : opened)
+  if (whileClosed.some(({ step }) => step === "letIn")) return "a write was let in"
   if (closed === -1 || drained === -1 || opened === -1) return "a step is missing"
   if (closed > drained || drained > opened) return "the steps are in another order"
-  if (steps[drained]!.inflightCount > 0) return "drained with writes on their way"
-  const whileClosed = steps.slice(closed, opened)
-  return whileClosed.some(({ step }) => step === "letIn") ? "a write was let in" : undefined
+  return steps[drained]!.inflightCount > 0 ? "drained with writes on their way" : undefined
 }
 
 const cutOverWatched = Effect.fnUntraced(function* (
