@@ -7,11 +7,13 @@
  * reproducible. Proof: `OneNode.test.ts` runs each seed twice.
  */
 import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Random from "effect/Random"
+import * as References from "effect/References"
 import type * as Scheduler from "effect/Scheduler"
 import * as Level from "../../src/domain/level/Level.ts"
 import { LevelLimit } from "../../src/services/administration/LevelLimit.ts"
@@ -136,7 +138,7 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
 
   /** Like `run`, but returns `undefined` if the simulation halts first. */
   runUnlessHalted<A, E>(program: Effect.Effect<A, E>): Exit.Exit<A, E> | undefined {
-    const fiber = Effect.runFork(
+    const fiber = Effect.runForkWith(Context.make(References.MinimumLogLevel, "None"))(
       program.pipe(
         Effect.provideService(Clock.Clock, this),
         // Also allow the level whose format this release may still change.
