@@ -2,7 +2,7 @@
  * Which test files run when: `npm test` runs the usual ones, `npm run test:all` all of them. `.ci/run`
  * runs the usual ones, and then those that guard a release.
  *
- * A file under `test/domain` or `test/layers` is a usual one, unless `tooSlow` lists it. Other files take
+ * A file under `test/domain` or `test/layers` is a usual one, unless it is an exception. Other files take
  * longer: list one here only if it is the cheapest test of a main command. Proof: `test/Tiers.test.ts`.
  */
 
@@ -16,7 +16,7 @@ const root = join(import.meta.dirname, "..")
 const usual: ReadonlyArray<string> = [
   "test/*.test.ts",
   "test/{domain,known-bugs,layers,scripts}/**/*.test.ts",
-  "test/simulation/{Deadlines,SomeSeeds,damage/Damage,invariants/*,operators/OperationClaims}.test.ts",
+  "test/simulation/{Deadlines,damage/Damage,invariants/*,operators/OperationClaims}.test.ts",
   "test/simulation/expiry/Expiry.test.ts",
   "test/nemesis/{OneEpisode,export/Export}.test.ts",
   "test/security/StolenDirectory.test.ts",
@@ -35,11 +35,23 @@ const tooSlow: ReadonlyArray<string> = [
   "test/scripts/ScriptCommand.test.ts"
 ]
 
+/** Exceptions to `usual` that `.ci/run` still runs, so that `npm test` stays within six minutes. */
+const deferred: ReadonlyArray<string> = [
+  "test/domain/names/StateFile.test.ts",
+  "test/layers/database-log/{SharedLogSql,Standby}.test.ts",
+  "test/layers/expiry/{Clocks,DueKeys}.test.ts",
+  "test/layers/http/{Page,UiServer}.test.ts",
+  "test/layers/integrity/{Check,LastCopy}.test.ts",
+  "test/layers/{client/Rotation,operations/NodeProcedures,program/LimitStores}.test.ts",
+  "test/layers/{requests/SlowRequests,storage/Checksums,ways-in/Contract}.test.ts"
+]
+
 /** Released data and programs, the package, security, a real purge, and all features together. */
 const release: ReadonlyArray<string> = [
+  ...deferred,
   "test/{package,releases,security}/*.test.ts",
   "test/e2e/Purge.test.ts",
-  "test/simulation/story/Story.test.ts"
+  "test/simulation/{SomeSeeds,story/Story}.test.ts"
 ]
 
 /** These measure time or memory, or fill a disk, so no other test runs at the same time. */
@@ -59,7 +71,7 @@ const slowest: ReadonlyArray<string> = [
   "test/examples/{Ledgers,Programs}.test.ts",
   "test/nemesis/Cutover.test.ts",
   "test/e2e/{DeadPath,ServePeers,EffectClusterKilled,HttpGateway}.test.ts",
-  "test/simulation/{PlantedBugs,SomeSeeds}.test.ts",
+  "test/simulation/{PlantedBugs,SomeSeeds,damage/Damage,expiry/Expiry}.test.ts",
   "test/e2e/{SnapshotCrash,Scrub}.test.ts",
   "test/{demo/Demo,nemesis/OneEpisode}.test.ts",
   "test/e2e/{Access,Members,Recover,RotateKek,Unfinished}.test.ts"
@@ -87,7 +99,7 @@ export interface Files {
 /** Paths relative to the checkout. */
 export const filesOf = (tier: Tier): Files => {
   const usualFiles = filesMatching(usual)
-  const slowFiles = filesMatching(tooSlow)
+  const slowFiles = filesMatching([...tooSlow, ...deferred])
   const releaseFiles = filesMatching(release)
   const tierOfFile = (file: string): Tier =>
     usualFiles.has(file) && !slowFiles.has(file)

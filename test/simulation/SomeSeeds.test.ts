@@ -1,5 +1,5 @@
 /**
- * Runs a few simulator seeds for `npm test` (SPEC §19). `Simulation.test.ts` runs many more, and checks what
+ * Runs a few simulator seeds for `.ci/run` (SPEC §19). `Simulation.test.ts` runs many more, and checks what
  * they reach.
  */
 import { expect, it } from "vitest"

@@ -1,3 +1,4 @@
+import { deepStrictEqual } from "node:assert"
 import { crc32 } from "node:zlib"
 import { describe, expect, it } from "vitest"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
@@ -95,7 +96,8 @@ describe("a snapshot as a stream (SPEC §16)", () => {
       const rows = randomRows(seed)
       const pieces = encoded(rows)
       for (const piece of pieces) expect(piece.length).toBeLessThan((256 << 10) + 60_100 + 30)
-      expect(read(cut(Buffer.concat(pieces), seed))).toEqual({ of, rows, isComplete: true })
+      // `toEqual` needs a second for each megabyte.
+      deepStrictEqual(read(cut(Buffer.concat(pieces), seed)), { of, rows, isComplete: true })
     }
   })
 
