@@ -17,6 +17,7 @@ import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { SidecarInconsistent } from "../../domain/encryption/Errors.ts"
 import type { GroupId, LogIndex } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as Mark from "../../domain/integrity/Mark.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Compaction from "../../domain/log/Compaction.ts"
 import { LogWriteFailure } from "../../domain/log/Errors.ts"
@@ -25,6 +26,8 @@ import type { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import type { StateWriteFailure } from "../../domain/state/Errors.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -42,15 +45,22 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
   const { bytes, compact, reader } = yield* RaftLogStore
   const { durable, flush } = yield* StateStore
   const sidecar = yield* Sidecar
+  const mark = yield* DamageMark
+  const { obstacle } = yield* Rebuilds
   const limits: Compaction.CompactionLimits = {
     entriesMax: config.compactionEntries,
     bytesMax: config.compactionBytes,
     tailEntries: config.compactionTailEntries
   }
   const holds = new Set<{ readonly index: LogIndex }>()
+  /** A damaged member sends no snapshot, so the last sound member may need its entries to catch up. */
+  const keepsAll = (): boolean => Mark.isConvicted(mark.current()) && obstacle() !== "noPeers"
+  const heldIndex = (): LogIndex | undefined => {
+    if (holds.size > 0) return [...holds].map(({ index }) => index).reduce(Position.smaller)
+    return keepsAll() ? Position.noIndex : undefined
+  }
   const extent = (): Compaction.LogExtent => ({
-    held:
-      holds.size === 0 ? undefined : [...holds].map(({ index }) => index).reduce(Position.smaller),
+    held: heldIndex(),
     first: reader.firstIndex(),
     last: reader.lastIndex(),
     bytes: bytes()
@@ -75,7 +85,7 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
    */
   const rewrapped = (): LogIndex | undefined => {
     const { rewrappedIndex } = sidecar.state()
-    return rewrappedIndex >= reader.firstIndex() ? rewrappedIndex : undefined
+    return rewrappedIndex >= reader.firstIndex() && !keepsAll() ? rewrappedIndex : undefined
   }
   const withRewrapped = Effect.fnUntraced(function* (requests: ReadonlyArray<CompactionRequest>) {
     const through = rewrapped()
@@ -177,5 +187,8 @@ interface Due {
 
 export const layer = (
   options: Options
-): Layer.Layer<LogCompaction, never, NodeConfig | RaftLogStore | Sidecar | StateStore> =>
-  Layer.effect(LogCompaction, make(options))
+): Layer.Layer<
+  LogCompaction,
+  never,
+  DamageMark | NodeConfig | RaftLogStore | Rebuilds | Sidecar | StateStore
+> => Layer.effect(LogCompaction, make(options))

@@ -15,6 +15,8 @@ import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as StateStoreMemory from "../../../src/layers/storage/StateStoreMemory.ts"
 import { LogCompaction } from "../../../src/services/engine/LogCompaction.ts"
 import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
+import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
+import { Rebuilds } from "../../../src/services/integrity/Rebuilds.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { FailingDisk } from "../../support/FailingDisk.ts"
@@ -27,10 +29,13 @@ const settings = { compactionEntries: 50, compactionTailEntries: 10, compactionB
 const node = (
   disk: MemoryDisk,
   rewrappedIndex = at(0),
-  state: Layer.Layer<never> | typeof unwritable = Layer.empty
+  state: Layer.Layer<never> | typeof unwritable = Layer.empty,
+  damage: { mark?: string; obstacle?: string } = {}
 ) =>
   LogCompactionLive.layer({ groupId }).pipe(
     Layer.provide(state),
+    Layer.provide(Layer.succeed(DamageMark, { current: () => damage.mark } as never)),
+    Layer.provide(Layer.succeed(Rebuilds, { obstacle: () => damage.obstacle } as never)),
     Layer.provide(sidecarOf(rewrappedIndex)),
     Layer.provideMerge(StateStoreMemory.layer({ disk })),
     Layer.provideMerge(LogEnvironmentMemory.layer({ disk, groupId })),
@@ -121,6 +126,30 @@ describe("LogCompactionLive", () => {
       expect(yield* progress).toBe(21)
     }).pipe(Effect.provide(node(disk, at(20))))
   })
+
+  it.effect.each([
+    { count: 60, rewrapped: 0, first: 51 },
+    { count: 50, rewrapped: 20, first: 21 }
+  ])("a damaged member keeps its entries until the repair: %j", ({ count, first, rewrapped }) => {
+    const damage: { mark?: string } = { mark: "scan" }
+    return Effect.gen(function* () {
+      yield* append(1, count + 1)
+      expect(yield* progress).toBe(1)
+      delete damage.mark
+      expect(yield* progress).toBe(first)
+    }).pipe(Effect.provide(node(new MemoryDisk(), at(rewrapped), Layer.empty, damage)))
+  })
+
+  it.effect.each([
+    { dataBytes: 4_000, damage: { mark: "scan" } },
+    { dataBytes: 10, damage: { mark: "scan", obstacle: "noPeers" } },
+    { dataBytes: 10, damage: { mark: "differs" } }
+  ])("a mark keeps no log that is too large, or that nobody needs: %j", ({ damage, dataBytes }) =>
+    Effect.gen(function* () {
+      yield* append(1, 61, dataBytes)
+      expect(yield* progress).toBe(51)
+    }).pipe(Effect.provide(node(new MemoryDisk(), at(0), Layer.empty, damage)))
+  )
 
   it.effect("goes by bytes too", () => {
     const disk = new MemoryDisk()
