@@ -77,7 +77,7 @@ const variablesOf = (
   OTEL_TRACES_EXPORTER: "otlp",
   ...Object.fromEntries(Object.entries(environment).filter(([, value]) => Boolean(value))),
   ...(endpoint !== undefined && {
-    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `${endpoint.replace(/\/+$/, "")}/v1/traces`
+    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: endpoint.replace(/\/*(?=[?#]|$)/, "/v1/traces")
   }),
   OTEL_SDK_DISABLED: environment.OTEL_SDK_DISABLED?.toLowerCase() || "false",
   // A later attribute replaces an earlier attribute of the same name.

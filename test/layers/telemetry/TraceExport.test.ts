@@ -41,6 +41,12 @@ it.live("the flag overrides the variable, and the node names itself", () =>
   })
 )
 
+it.live("the flag's URL keeps its query", () =>
+  Effect.map(exportSpan({}, "/flag/?team=a/"), ({ request }) => {
+    expect(request?.path).toMatch(/^\/flag\/v1\/traces\?team=a(\/|%2F)$/)
+  })
+)
+
 it.live.each([
   ["OTEL_SDK_DISABLED", "False", /resourceSpans/],
   ["OTEL_SERVICE_NAME", "shop", /service\.name[^}]+shop/],
