@@ -21,6 +21,7 @@ export const swaps = (disk: SimulatedDisk, sim: Sim): ReadonlyArray<Swap> => [
       ...store,
       install: (staging, decide) => store.install(staging, Effect.tap(decide, keepOld)),
       removeOld: Effect.gen(function* () {
+        yield* store.removeOld
         while (disk.oldStates.size > 0) yield* Effect.sleep(50)
       })
     })

@@ -1,5 +1,11 @@
 /** The thread of the story. It loads the product from its sources, with a planted fault. */
-import { enableCompileCache, flushCompileCache, registerHooks } from "node:module"
+import crypto from "node:crypto"
+import {
+  enableCompileCache,
+  flushCompileCache,
+  registerHooks,
+  syncBuiltinESMExports
+} from "node:module"
 import { parentPort, workerData } from "node:worker_threads"
 import type { Edit } from "../operators/PlantedFaults.ts"
 import type { Run } from "../Search.ts"
@@ -33,11 +39,20 @@ for (const { file, from } of edits)
 // A run creates thousands of expected errors, so only a replay gets their stack traces.
 if (!workerData.options.isReplay) Error.stackTraceLimit = 0
 
+/** A client draws its session ids from `node:crypto`. Their order decides which row a damage hits. */
+function simulateSeeded(run: Run): Report {
+  let count = 0
+  crypto.randomBytes = (outputLength: number) =>
+    crypto.createHash("shake128", { outputLength }).update(`${run.seed} ${count++}`).digest()
+  syncBuiltinESMExports()
+  return simulate(run, workerData.options)
+}
+
 parentPort?.on("message", (run: Run) => {
-  const report = simulate(run, workerData.options)
+  const report = simulateSeeded(run)
   const isMismatch =
     run.schedule === 0 &&
     run.seed % replayedOnceIn === 0 &&
-    simulate(run, workerData.options).traceHash !== report.traceHash
+    simulateSeeded(run).traceHash !== report.traceHash
   parentPort?.postMessage({ ...report, ...run, isMismatch } satisfies Finding)
 })
