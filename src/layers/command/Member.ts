@@ -223,7 +223,7 @@ const replace = Command.make(
     )
     yield* Output.answer({
       json,
-      text: `start ${nodeName} on the new machine, in an empty directory, with\n${ShellCommand.of("--join", json.join)}`
+      text: `start ${nodeName} on the new machine, in an empty directory, with its --peer-listen address and\n${ShellCommand.of("--join", json.join)}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Replace a dead member with another machine; safe to run again"))
