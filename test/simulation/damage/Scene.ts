@@ -34,6 +34,8 @@ export class Scene {
   readonly held = new Set<string>()
   /** How many more writes of a rebuild may be hit by a power loss. */
   crashCount = 0
+  /** How far each member had compacted its log when it learned of its damage. */
+  private readonly compactedAtMark = new Map<string, number>()
   private readonly store: KvStore["Service"]
 
   constructor(stage: Stage, store: KvStore["Service"], isAlone: boolean) {
@@ -45,6 +47,8 @@ export class Scene {
     for (const name of this.world.names) this.watchLog(name)
     this.world.alarms.onMark = (name, reason) => {
       this.world.log(`${name} has the mark ${reason}`)
+      const { beginsAfter, meta } = this.world.disk(name)
+      if (!meta.has("note/damage")) this.compactedAtMark.set(name, beginsAfter)
       this.world.findings.reach(`mark ${reason}`)
     }
   }
@@ -57,6 +61,7 @@ export class Scene {
   get supervisor(): Effect.Effect<never> {
     return Effect.gen({ self: this }, function* () {
       yield* Effect.sleep(100 + this.world.sim.numbers.below(600))
+      this.endIfStranded()
       for (const name of this.members) {
         const isDue =
           this.world.node(name).phase === "halted" || this.world.disk(name).isStateDamaged
@@ -218,6 +223,23 @@ export class Scene {
       name,
       Effect.sync(() => this.world.node(name).isOff && this.damage.loseFile(name))
     )
+  }
+
+  /**
+   * Ends the run at a stated limit: every sound member lacks entries that the others had compacted before
+   * they knew of their damage. No repair is possible then.
+   */
+  private endIfStranded(): void {
+    const { members, stage, world } = this
+    const isMarked = (name: string) =>
+      world.disk(name).isStateDamaged && world.disk(name).meta.has("note/damage")
+    const compacted = members.filter(isMarked).map((name) => this.compactedAtMark.get(name) ?? 0)
+    const sound = members.filter((name) => !isMarked(name))
+    if (compacted.length === 0 || !sound.includes(stage.keepers[0]!)) return
+    const lastOf = (name: string) => world.disk(name).beginsAfter + world.disk(name).entries.size
+    if (Math.max(...sound.map(lastOf)) >= Math.min(...compacted)) return
+    world.findings.reach("stranded")
+    world.sim.halt()
   }
 
   /** Checks that term, vote and commit index never go back, and aims power losses at a rebuild's writes. */

@@ -69,7 +69,8 @@ export function simulate(run: Run, selection: Plan.Selection): Report {
   const { during } = plan.damage && run.seed % 2 === 0 ? catchingMachine : Planted.none
   try {
     const exit = during(() => sim.runUnlessHalted(begin(world, plan)))
-    if (exit === undefined) findings.violated("steps", `still at work after ${stepsMax} turns`)
+    if (findings.reached.has("stranded")) world.log("no sound member can catch up")
+    else if (exit === undefined) findings.violated("steps", `still at work after ${stepsMax} turns`)
     else if (Exit.isFailure(exit)) findings.violated("run", Cause.pretty(exit.cause))
   } catch (error) {
     findings.violated("run", Cause.pretty(Cause.die(error)))
