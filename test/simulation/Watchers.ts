@@ -79,9 +79,12 @@ export class Watchers {
       if (waiting.length === 0) return
       const from = (name: string) => (cluster.applier(name).revision + 1) as Revision
       const startRevisions = waiting.map(from)
-      const watches = yield* Effect.forEach(waiting, (name) => {
+      const watches = yield* Effect.forEach(waiting, (name, at) => {
         const watching = Effect.flatMap(Watch, ({ changes }) =>
-          changes({ span: Span.all, from: from(name) }).pipe(Stream.take(1), Stream.runCollect)
+          changes({ span: Span.all, from: startRevisions[at]! }).pipe(
+            Stream.take(1),
+            Stream.runCollect
+          )
         )
         return Effect.forkChild(this.world.call(name, watching, deliveryMillisMax))
       })

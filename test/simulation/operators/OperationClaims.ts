@@ -47,7 +47,9 @@ export function isScrubbed(disk: SimulatedDisk, initial: State): boolean {
     (initial.resealing?.clearUntil ?? 0) !== 0 &&
     states.some((state) => disk.heldPlaintext.has(state))
   const hasNames =
-    initial.members.level >= Level.sealedNames && disk.state.sealedTables.names.size === 0
+    initial.members.level >= Level.sealedNames &&
+    !disk.state.isLost &&
+    disk.state.sealedTables.names.size === 0
   return !hasValues && !hasNames && ![...disk.entries.values()].some(hasPlaintext)
 }
 
