@@ -77,7 +77,9 @@ export class MembershipFaults {
           const admin = yield* ClusterAdmin
           return yield* admin.add({ nodeName: name, address, learner: true })
         }),
-        isDone: (members) => Members.memberOf(members, name) !== undefined
+        // A node that has opened as a member never asks again, even if another fault has removed it.
+        isDone: (members) =>
+          Members.memberOf(members, name) !== undefined || [...world.nameOf.values()].includes(name)
       })
       while (world.node(name).phase !== "up" && !world.isOver) yield* Effect.sleep(10)
       return world.isOver ? undefined : name
