@@ -116,7 +116,7 @@ export const make = Effect.fnUntraced(function* (
       const reachFront = Effect.repeat(moveUp, { until: (isFirst) => isFirst })
       place.isFirst = yield* Effect.raceFirst(reachFront, Effect.as(place.lease.lost, false))
       if (place.isFirst && !place.lease.isLost()) return place
-      yield* places.leave(place)
+      yield* Effect.uninterruptible(places.leave(place))
     }).pipe(
       Effect.catchIf(
         (failure) => failure instanceof LeaseUnknown,
@@ -356,10 +356,11 @@ const makeReadLocalLine = Effect.gen(function* () {
   const store = yield* KvStore
   const scope = yield* Effect.scope
   const pendingReads = new Map<string, Deferred.Deferred<Line, LineFailure>>()
+  // A read that is registered must also start, or every later waiter would wait for it forever.
   return (name: string) =>
-    Effect.suspend(() => {
+    Effect.uninterruptibleMask((restore) => {
       const pendingRead = pendingReads.get(name)
-      if (pendingRead !== undefined) return Deferred.await(pendingRead)
+      if (pendingRead !== undefined) return restore(Deferred.await(pendingRead))
       const answer = Deferred.makeUnsafe<Line, LineFailure>()
       pendingReads.set(name, answer)
       const read = Effect.suspend(() => {
@@ -368,7 +369,7 @@ const makeReadLocalLine = Effect.gen(function* () {
       })
       return Effect.andThen(
         Effect.forkIn(Deferred.into(read, answer), scope),
-        Deferred.await(answer)
+        restore(Deferred.await(answer))
       )
     })
 })

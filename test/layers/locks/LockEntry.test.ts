@@ -4,12 +4,14 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Scheduler from "effect/Scheduler"
 import * as TestClock from "effect/testing/TestClock"
 import { ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
 import * as LocksLive from "../../../src/layers/locks/LocksLive.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Locks } from "../../../src/services/locks/Locks.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Watch } from "../../../src/services/requests/Watch.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { ready } from "../../support/NodeCalls.ts"
 
@@ -19,6 +21,8 @@ type Put = ReturnType<KvStore["Service"]["put"]>
 const setUp = Effect.fnUntraced(function* (disturb: (put: Put) => Put) {
   const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
   yield* Effect.provideContext(ready, node)
+  // This node has no front, which would start the history for a waiter's watch.
+  yield* Context.get(node, Watch).keep({})
   const store = Context.get(node, KvStore)
   const put: typeof store.put = (key, ...rest) =>
     Buffer.from(key).toString().startsWith("b/")
@@ -63,4 +67,22 @@ it.effect("an unanswered attempt leaves other locks held, and its late place is 
     for (let count = 0; count < 64; count++) yield* Effect.ignore(enter)
     expect(yield* Effect.flip(Fiber.join(holding))).toMatchObject({ _tag: "LockLost" })
   })
+)
+
+it.effect.each([3, 4, 5, 7])(
+  "a caller that is interrupted at any step blocks nobody: %i",
+  (count) =>
+    Effect.gen(function* () {
+      const { enter } = yield* setUp((put) => put)
+      const preempted = Effect.provideService(enter, Scheduler.MaxOpsBeforeYield, count)
+      for (let turns = 0, hasEnded = false; !hasEnded; turns++) {
+        const caller = yield* Effect.forkChild(preempted)
+        for (let turn = 0; turn < turns; turn++) yield* Effect.yieldNow
+        hasEnded = caller.pollUnsafe() !== undefined
+        yield* Fiber.interrupt(caller)
+        const next = yield* Effect.forkChild(enter)
+        for (let turn = 0; turn < 5_000 && !next.pollUnsafe(); turn++) yield* Effect.yieldNow
+        expect(next.pollUnsafe(), `after ${turns} turns`).toMatchObject({ _tag: "Success" })
+      }
+    })
 )
