@@ -107,8 +107,14 @@ it.live.each([9, 150, 255])(
     Effect.gen(function* () {
       const { file, open } = yield* setUp
       const bytes = readFileSync(file)
-      // With this flag in the header of a page, LMDB returns empty keys.
-      bytes[Math.floor(bytes.indexOf(`<${at}>`) / lmdbPageBytes) * lmdbPageBytes + 18]! |= 0x20
+      // Gives every key of the page the length 0. The page flag 0x20 would do that too, but lmdb-js then
+      // copies each value from an uninitialized pointer, which can kill this process.
+      const from = Math.floor(bytes.indexOf(`<${at}>`) / lmdbPageBytes) * lmdbPageBytes
+      const rows = bytes.subarray(from + 24, from + lmdbPageBytes)
+      for (let key = 0; key < 256; key++) {
+        const header = rows.lastIndexOf(Buffer.of(key, 0, 0, 0, 0, 0, 1, 0, key))
+        if (header !== -1) rows[header + 6] = 0
+      }
       writeFileSync(file, bytes)
       const { root, tables } = yield* open
       const { empty, values } = tables
