@@ -40,10 +40,11 @@ const deferred: ReadonlyArray<string> = [
   "test/domain/names/StateFile.test.ts",
   "test/layers/database-log/{SharedLogSql,Standby}.test.ts",
   "test/layers/expiry/{Clocks,DueKeys}.test.ts",
-  "test/layers/http/{Page,UiServer}.test.ts",
+  "test/layers/http/{Page,UiEncryption,UiServer}.test.ts",
   "test/layers/integrity/{Check,LastCopy}.test.ts",
   "test/layers/{client/Rotation,operations/NodeProcedures,program/LimitStores}.test.ts",
-  "test/layers/{requests/SlowRequests,storage/Checksums,ways-in/Contract}.test.ts"
+  "test/layers/{node/SharedNodeSql,operations/OneRevision,operations/StoppedClock}.test.ts",
+  "test/layers/{requests/SlowRequests,requests/WatchGroups,storage/Checksums,ways-in/Contract}.test.ts"
 ]
 
 /** Released data and programs, the package, security, a real purge, and all features together. */
