@@ -3,6 +3,7 @@ import * as Result from "effect/Result"
 import * as AppliedRecord from "../../src/domain/apply/AppliedRecord.ts"
 import type { GroupId, StateGeneration } from "../../src/domain/Ids.ts"
 import * as LocalRecord from "../../src/domain/log/LocalRecord.ts"
+import * as Note from "../../src/domain/log/Note.ts"
 import * as SnapshotPointerRecord from "../../src/domain/log/SnapshotPointerRecord.ts"
 import type { Changes } from "../../src/domain/state/Changes.ts"
 import type { LogChanges } from "../../src/layers/storage/LogEnvironment.ts"
@@ -131,6 +132,11 @@ export class SimulatedDisk extends MemoryDisk {
     this.isUnsynced = isUnsynced
     this.name = name
     this.watch = watch
+  }
+
+  /** The reason of the stored mark. A cleared mark leaves an empty note. */
+  get mark(): string | undefined {
+    return Note.decode(groupId, Note.damage, this.meta.get(Note.damage))?.toString()
   }
 
   get isStateDamaged(): boolean {

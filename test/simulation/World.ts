@@ -415,9 +415,8 @@ export class World {
   /** Reports a violation if the node stopped, or refused to start, without a fault that explains it. */
   private mustHaveReason(node: SimulatedNode, cause: Cause.Cause<unknown>, state: string): void {
     // A scrub can leave the damage behind, but keeps the mark. `NoFalseAlarm` checks the marks.
-    const { isStateDamaged, markedState, meta } = this.disk(node.name)
-    const isStillMarked =
-      markedState !== undefined && String(meta.get("note/damage")).includes("scan")
+    const { isStateDamaged, mark, markedState } = this.disk(node.name)
+    const isStillMarked = markedState !== undefined && mark === "scan"
     const isForDamage =
       (isStateDamaged || isStillMarked) && StateDamage.isDamage(Cause.squash(cause))
     const mayHalt = node.mayHalt || isForDamage || node.name === this.planted.mayHalt

@@ -97,6 +97,11 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     violation: /^repair:/,
     seed: 10
   },
+  damagedMemberCompacts: {
+    edits: [edit("layers/engine/LogCompactionLive", "Mark.isConvicted(mark.current())", "false")],
+    violation: /^repair:/,
+    seed: 12
+  },
   rollbackForgotten: {
     edits: [edit("layers/engine/RollbackGuard", "isStored && !isForgotten", "false")],
     violation: /^rollback:/,

@@ -47,8 +47,8 @@ export class Scene {
     for (const name of this.world.names) this.watchLog(name)
     this.world.alarms.onMark = (name, reason) => {
       this.world.log(`${name} has the mark ${reason}`)
-      const { beginsAfter, meta } = this.world.disk(name)
-      if (!meta.has("note/damage")) this.compactedAtMark.set(name, beginsAfter)
+      const { beginsAfter, mark } = this.world.disk(name)
+      if (mark === undefined) this.compactedAtMark.set(name, beginsAfter)
       this.world.findings.reach(`mark ${reason}`)
     }
   }
@@ -232,7 +232,7 @@ export class Scene {
   private endIfStranded(): void {
     const { members, stage, world } = this
     const isMarked = (name: string) =>
-      world.disk(name).isStateDamaged && world.disk(name).meta.has("note/damage")
+      world.disk(name).isStateDamaged && world.disk(name).mark !== undefined
     const compacted = members.filter(isMarked).map((name) => this.compactedAtMark.get(name) ?? 0)
     const sound = members.filter((name) => !isMarked(name))
     if (compacted.length === 0 || !sound.includes(stage.keepers[0]!)) return

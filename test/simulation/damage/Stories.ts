@@ -145,6 +145,19 @@ const laggingDonor = Effect.fnUntraced(function* (scene: Scene) {
   world.network.lateMillis.clear()
 })
 
+/** The only sound member is away, while the damaged ones write more entries than a log usually keeps. */
+const absentDonor = Effect.fnUntraced(function* (scene: Scene) {
+  const donor = scene.stage.keepers[0]!
+  const rows = (yield* overwrite(scene, quietKeys[0]!)).filter(({ name }) => name !== donor)
+  const absence = Effect.gen(function* () {
+    for (const { key, name } of rows) scene.damage.flip(name, "body", key)
+    const isMarked = ({ name }: { name: string }) => scene.world.disk(name).mark !== undefined
+    yield* scene.world.until(() => rows.every(isMarked), "the scans find the damage")
+    yield* Effect.replicateEffect(scene.write(quietKeys[1]!), 60)
+  })
+  yield* scene.whileDown(donor, absence)
+})
+
 /** A member loses its file, and one of its donors has damage that no scan has found yet. */
 const damagedDonor = Effect.fnUntraced(function* (scene: Scene) {
   const [leader, victim] = rolesOf(scene)
@@ -280,7 +293,8 @@ export const stories = {
   undecryptableEntry,
   otherNonce,
   strayRow,
-  damagedCondition
+  damagedCondition,
+  absentDonor
 } satisfies Record<string, (scene: Scene) => Effect.Effect<void>>
 
 export type Name = keyof typeof stories
@@ -291,5 +305,5 @@ export const undirected: ReadonlyArray<Name> = ["oneMember", "oneMember", "mostM
 /** Seeds take these in turn. The stories with the most choices come more often. */
 export const turns: ReadonlyArray<Name> = [
   ...(Object.keys(stories) as ReadonlyArray<Name>),
-  ...(["mostMembers", "oneMember", "staleRows"] as const)
+  ...(["oneMember", "staleRows"] as const)
 ]
