@@ -1,4 +1,6 @@
 /** Reads a duration such as `90d`, for the command and for the library. */
+import * as Duration from "effect/Duration"
+import * as Option from "effect/Option"
 
 /** A number of seconds, minutes, hours or days, such as `"90d"`. */
 export type DurationText = `${number}${"s" | "m" | "h" | "d"}`
@@ -17,4 +19,14 @@ export function millisOf(text: string): number | undefined {
   return count.trim() !== "" && Number(count) >= 0 && Number.isSafeInteger(millis)
     ? millis
     : undefined
+}
+
+/** Reads a text such as `"90d"`, or any duration of Effect. Returns `NaN` for anything else. */
+export function millisOfInput(input: Duration.Input | DurationText): number {
+  const millis = typeof input === "string" ? millisOf(input) : undefined
+  if (millis !== undefined) return millis
+  return Option.match(Duration.fromInput(input as Duration.Input), {
+    onNone: () => Number.NaN,
+    onSome: Duration.toMillis
+  })
 }

@@ -3,6 +3,7 @@ import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
+import { type DurationText, millisOfInput } from "../../domain/DurationText.ts"
 import type { LeaseId } from "../../domain/Ids.ts"
 import { type LeaseStatus, Leases } from "../../services/requests/Leases.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
@@ -26,9 +27,12 @@ export interface ClientKeptLease extends AsyncDisposable {
 /** The leases of the promise client. A `ttl` is from 1 second to 30 days; a number means milliseconds. */
 export interface ClientLeases {
   /** Grants a lease, and renews it until you close the lease or the client. */
-  readonly keep: (ttl: Duration.Input, options?: Options) => Promise<ClientKeptLease>
+  readonly keep: (ttl: Duration.Input | DurationText, options?: Options) => Promise<ClientKeptLease>
   /** Grants a lease that expires unless you call `keepAlive` in time. It can outlive the client. */
-  readonly grant: (ttl: Duration.Input, options?: Options) => Promise<{ readonly leaseId: LeaseId }>
+  readonly grant: (
+    ttl: Duration.Input | DurationText,
+    options?: Options
+  ) => Promise<{ readonly leaseId: LeaseId }>
   /** Renews a lease once. Rejects with `LeaseUnknown` if the lease has ended. */
   readonly keepAlive: (
     leaseId: LeaseId,
@@ -45,7 +49,7 @@ export function make(
   clientScope: Scope.Scope,
   run: <A, E>(call: Effect.Effect<A, E>, options?: Options) => Promise<A>
 ): ClientLeases {
-  const keep = Effect.fnUntraced(function* (ttl: Duration.Input) {
+  const keep = Effect.fnUntraced(function* (ttl: Duration.Input | DurationText) {
     const scope = yield* Scope.fork(clientScope)
     const { leaseId, lost } = yield* SealogLeases.keep(ttl).pipe(
       Effect.provideService(Leases, leases),
@@ -63,7 +67,7 @@ export function make(
   return {
     keep: async (ttl, options) => run(keep(ttl), options),
     grant: async (ttl, options) => {
-      const ttlMillis = Math.ceil(HeldLease.millisOf(ttl))
+      const ttlMillis = Math.ceil(millisOfInput(ttl))
       return run(leases.grant({ leaseId: HeldLease.drawId(), ttlMillis }), options)
     },
     keepAlive: async (leaseId, options) => run(leases.keepAlive(idOf(leaseId)), options),

@@ -4,7 +4,6 @@
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as DurationText from "../../domain/DurationText.ts"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
 import type { Revision } from "../../domain/Ids.ts"
@@ -45,18 +44,12 @@ export function expiryOf(options: LifetimeOptions | undefined): ExpiringPut["exp
     throw OptionArguments.refusal("a put takes only one of `ttl`, `expiresAt` and `lease`")
   }
   if (isAbsent(ttl)) return { expiresAt: expiresAt! }
-  const millis = typeof ttl === "string" ? DurationText.millisOf(ttl) : undefined
-  return { ttlMillis: millis ?? millisOf(ttl as Duration.Input) }
-}
-
-function millisOf(ttl: Duration.Input): number {
   // Effect would read NaN, or an unknown unit in an object, as no time at all.
-  if (Number.isNaN(ttl) || hasUnknownUnit(ttl)) return Number.NaN
-  const millis = Option.map(Duration.fromInput(ttl), Duration.toMillis)
-  return Math.ceil(Option.getOrElse(millis, () => Number.NaN))
+  if (Number.isNaN(ttl) || hasUnknownUnit(ttl)) return { ttlMillis: Number.NaN }
+  return { ttlMillis: Math.ceil(DurationText.millisOfInput(ttl)) }
 }
 
-function hasUnknownUnit(ttl: Duration.Input): boolean {
+function hasUnknownUnit(ttl: Duration.Input | DurationText.DurationText): boolean {
   if (typeof ttl !== "object" || Array.isArray(ttl) || Duration.isDuration(ttl)) return false
   const units = Object.keys(ttl)
   return units.length === 0 || units.some((unit) => Duration.toMillis({ [unit]: 1 }) === 0)

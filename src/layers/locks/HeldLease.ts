@@ -8,7 +8,6 @@
  */
 import { randomBytes } from "node:crypto"
 import * as Deferred from "effect/Deferred"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -49,10 +48,6 @@ export interface Times {
    */
   readonly graceMillis?: number
 }
-
-/** Returns `NaN` if the input is not a duration. */
-export const millisOf = (time: Duration.Input): number =>
-  Option.match(Duration.fromInput(time), { onNone: () => Number.NaN, onSome: Duration.toMillis })
 
 /** Generates a random, unique id for a new lease or for a place in a line. */
 export const drawId = (): LeaseId => LeaseId.make(randomBytes(16).toString("hex"))

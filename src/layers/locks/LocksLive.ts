@@ -11,6 +11,7 @@ import { dual } from "effect/Function"
 import * as Layer from "effect/Layer"
 import type * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
+import { type DurationText, millisOfInput } from "../../domain/DurationText.ts"
 import type { LockLost } from "../../domain/lease/Errors.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
@@ -22,7 +23,7 @@ import { Watch } from "../../services/requests/Watch.ts"
 import * as AdminArguments from "../decorators/AdminArguments.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
-import { drawId, millisOf, type Times } from "./HeldLease.ts"
+import { drawId, type Times } from "./HeldLease.ts"
 import * as LockLoss from "./LockLoss.ts"
 import * as LockQueue from "./LockQueue.ts"
 
@@ -32,13 +33,13 @@ export interface Options {
    * How long a lock survives without a renewal. If the holder dies, other processes wait this long for the
    * lock. The `ttl` is also the longest outage that a holder can tolerate. The default is 10 seconds.
    */
-  readonly ttl?: Duration.Input | undefined
+  readonly ttl?: Duration.Input | DurationText | undefined
   /**
    * A safety margin that gives the holder time to stop its work. If the lock is not renewed, the holder
    * treats it as lost after `ttl` minus `grace`. That is `grace` before another process can acquire the
    * lock. The default is 0, and the maximum is half of `ttl`.
    */
-  readonly grace?: Duration.Input | undefined
+  readonly grace?: Duration.Input | DurationText | undefined
 }
 
 /**
@@ -51,7 +52,7 @@ const timesOf = (input: Options): Times => {
     input,
     OptionArguments.locks
   )
-  const [ttlMillis, graceMillis] = [millisOf(ttl), millisOf(grace)]
+  const [ttlMillis, graceMillis] = [millisOfInput(ttl), millisOfInput(grace)]
   if (Number.isNaN(graceMillis))
     throw new SettingRefused({ setting: "grace", reason: "noDuration" })
   // Treat a negative `grace` as 0. Otherwise the holder would keep working after its lease has expired.

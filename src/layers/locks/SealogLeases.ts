@@ -2,6 +2,7 @@
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { type DurationText, millisOfInput } from "../../domain/DurationText.ts"
 import type { LeaseId } from "../../domain/Ids.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import * as HeldLease from "./HeldLease.ts"
@@ -25,9 +26,9 @@ export type KeepFailure = Effect.Error<ReturnType<Leases["Service"]["grant"]>>
  * keys attached to the lease are deleted after `ttl`. `ttl` must be between 1 second and 30 days.
  */
 export const keep = Effect.fnUntraced(function* (
-  ttl: Duration.Input
+  ttl: Duration.Input | DurationText
 ): Effect.fn.Return<KeptLease, KeepFailure, Leases | Scope.Scope> {
-  const { leaseId, lost } = yield* HeldLease.make({ ttlMillis: HeldLease.millisOf(ttl) })
+  const { leaseId, lost } = yield* HeldLease.make({ ttlMillis: millisOfInput(ttl) })
   const warn = Effect.logWarning(
     "a lease was lost, so the cluster removes the keys attached to that lease; grant a new lease"
   )

@@ -91,7 +91,7 @@ describe("a client of promises", () => {
 
   it.live("grants, renews and revokes a lease", () =>
     withClient(async ({ get, leases, put }) => {
-      const { leaseId } = await leases.grant("1 hour")
+      const { leaseId } = await leases.grant("1h")
       await put("a", "1", { lease: leaseId })
       expect(await leases.keepAlive(leaseId)).toEqual({ ttlMillis: 3_600_000 })
       expect(await leases.list()).toMatchObject([{ leaseId, keyCount: 1 }])
@@ -109,10 +109,7 @@ describe("a client of promises", () => {
   it.live("keeps a lease until it is lost or closed, or the client is closed", () =>
     withClient(async ({ leases }, address) => {
       await using holder = await connect({ endpoints: [address] })
-      const [first, second] = [
-        await holder.leases.keep("1 hour"),
-        await holder.leases.keep("1 hour")
-      ]
+      const [first, second] = [await holder.leases.keep("1 hour"), await holder.leases.keep("1h")]
       await first.close()
       expect([first.signal.aborted, second.signal.aborted]).toEqual([true, false])
       const { leaseId, signal } = await holder.leases.keep("1 second")
