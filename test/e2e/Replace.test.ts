@@ -23,6 +23,7 @@ it.live("a member that died is replaced, and one that works is not", () =>
       )
     )
     expect(first.removed).toBe(3)
+    expect((yield* sealog(...replace)).stdout).toMatch(/--peer-listen.*\n--join /)
     // The line was lost, say.
     const again = json(yield* sealog(...replace, "--json")) as { readonly join: string }
     expect(again).not.toHaveProperty("removed")

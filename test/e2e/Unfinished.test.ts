@@ -60,5 +60,16 @@ it.live("names each missing step, and accepts a new member and a restored node",
     yield* Process.succeed("snapshot", "restore", backup, ...into, ...kek)
     yield* ProcessCluster.serveAt(restored, kek)
     assert.deepStrictEqual(yield* missingSteps(restored), [])
+
+    // A program carries on while a member is down, but the command must not report success.
+    yield* Process.stop(joining, "SIGKILL")
+    const again = yield* Process.sealog(
+      "encryption",
+      "enable",
+      "--yes",
+      ...ProcessCluster.socketOf(first)
+    )
+    assert.strictEqual(again.code, 1)
+    assert.include(again.stderr, newcomer.nodeName)
   })
 )
