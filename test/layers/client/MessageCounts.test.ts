@@ -1,23 +1,28 @@
 /** Counts the messages from a client to a follower, and from that follower to the leader (SPEC §9). */
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
+import * as ShardingConfig from "effect/cluster/ShardingConfig"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { CircuitBreakerStore } from "effect/persistence/CircuitBreaker"
 import { RateLimiterStore } from "effect/persistence/RateLimiter"
 import * as Schema from "effect/Schema"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import type { LeaseId } from "../../../src/domain/Ids.ts"
 import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
+import * as ShardLocks from "../../../src/layers/effect-cluster/ShardLocks.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation } from "../../../src/layers/program/KvParts.ts"
 import * as KvValues from "../../../src/layers/program/KvValues.ts"
+import * as SealogCircuitBreakerStore from "../../../src/layers/program/SealogCircuitBreakerStore.ts"
 import * as SealogRateLimiterStore from "../../../src/layers/program/SealogRateLimiterStore.ts"
 import * as Handlers from "../../../src/layers/rpc/Handlers.ts"
 import type { Rpc } from "../../../src/layers/wire/Connection.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import type { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
 import { elected, inTime } from "../../support/FrontedCluster.ts"
 import { wayTo } from "../../support/WayToNode.ts"
 
@@ -77,7 +82,8 @@ const setUp = Effect.fnUntraced(function* (earlier?: "follower" | "leader", leve
   yield* together([Kv.put("first", "v", { ttl: day })])
   yield* together([Kv.put("first", "v", { ttl: day })])
   const splitClocks = () => Object.assign(offsets, { [leader]: day / 4, [follower]: day / 2 })
-  return { client, forwarded, sent, splitClocks, together }
+  const leases = Context.get(services, Leases)
+  return { client, forwarded, leases, sent, splitClocks, together }
 })
 
 const write = { KvWriteAll: 1 }
@@ -91,7 +97,11 @@ it.effect("everyday calls of one turn share their messages", () =>
       client
     )
     const limits = yield* Effect.provideContext(Layer.build(SealogRateLimiterStore.layer()), client)
-    // Let the limiter finish its first sweep.
+    const circuits = yield* Effect.provideContext(
+      Layer.build(SealogCircuitBreakerStore.layer()),
+      client
+    )
+    // Let the limiter and the breaker finish their first sweep.
     yield* inTime(Effect.sleep(1_000))
     const window = { tokens: 1, refillRate: Duration.minutes(1), limit: 9 }
     const swap = { ...read, ...write }
@@ -124,6 +134,10 @@ it.effect("everyday calls of one turn share their messages", () =>
         swap,
         (key) => Context.get(limits, RateLimiterStore).fixedWindow({ key, ...window })
       ],
+      "circuit breaker": [
+        swap,
+        (key) => Effect.scoped(Context.get(circuits, CircuitBreakerStore).admit(key))
+      ],
       delete: [write, (key) => Kv.delete(key)]
     }
     for (const [name, [counts, call]] of Object.entries(calls)) {
@@ -134,6 +148,19 @@ it.effect("everyday calls of one turn share their messages", () =>
       ).toEqual([])
       expect([sent, forwarded], name).toEqual([counts, counts === read ? {} : write])
     }
+  })
+)
+
+it.effect("shard locks are written in frames", () =>
+  Effect.gen(function* () {
+    const { client, leases, sent, together } = yield* setUp()
+    const locks = yield* ShardLocks.make("s/").pipe(
+      Effect.provideContext(Context.add(client, Leases, leases)),
+      Effect.provide(ShardingConfig.layerDefaults)
+    )
+    expect(yield* together([locks.acquire("runner", keys)])).toEqual([keys])
+    // One transaction reads all locks.
+    expect(sent).toEqual({ KvTxn: 1, ...write })
   })
 )
 
