@@ -13,7 +13,6 @@ import { ByteBudget, ConnectionBudget } from "../../domain/shares/ByteBudget.ts"
 import { shareOf } from "../../domain/shares/Quotas.ts"
 import type { Room } from "../../services/requests/KvStore.ts"
 import { RequestRoom } from "../runtime/RequestRoom.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import type { Token } from "./Tokens.ts"
 
@@ -22,13 +21,18 @@ const totalBytesMax = 128 * Limits.mebibyte
 const shareBytesMax = shareOf(totalBytesMax)
 /** The limit of requests bounds smaller sizes well enough, so they never wait. */
 const smallBytesMax = 64 * Limits.kibibyte
-const waitMillisMax = 10_000
+const standstillSecondsMax = 10
 const stallMillis = 30_000
+
+interface QueuedRoom extends Room {
+  /** How many reservations of the same caller have been granted after a wait. */
+  readonly servedCount: () => number
+}
 
 /** The reservations of one request. They have separate budgets, because a body waits for its answer. */
 export interface Rooms {
-  readonly body: Room
-  readonly answer: Room
+  readonly body: QueuedRoom
+  readonly answer: QueuedRoom
   /** Call this when the response has left, or its connection has closed. */
   readonly release: () => void
 }
@@ -51,8 +55,8 @@ export function make(): (holder: Holder, response: ServerResponse) => Rooms {
     let isReleased = false
     const release = (): void => {
       isReleased = true
-      body.settle(0)
-      answer.settle(0)
+      body.room.settle(0)
+      answer.room.settle(0)
     }
     // A handler can outlive its connection, and nothing else would return its bytes.
     const endIfReleased = Effect.suspend(() => {
@@ -60,7 +64,8 @@ export function make(): (holder: Holder, response: ServerResponse) => Rooms {
       release()
       return Effect.interrupt
     })
-    const guarded = (room: Room): Room => ({
+    const guarded = ({ room, servedCount }: Place): QueuedRoom => ({
+      servedCount,
       take: (bytes) => Effect.andThen(room.take(Math.min(bytes, shareBytesMax)), endIfReleased),
       settle: (bytes) => room.settle(bytes)
     })
@@ -71,23 +76,41 @@ export function make(): (holder: Holder, response: ServerResponse) => Rooms {
   }
 }
 
-function makeBudget(): (holder: Holder) => Room {
+interface Place extends Pick<QueuedRoom, "servedCount"> {
+  readonly room: Room
+}
+
+function makeBudget(): (holder: Holder) => Place {
   const budget = new ByteBudget({ connection: shareBytesMax, node: totalBytesMax })
-  const shares = new Map<Holder, ConnectionBudget>()
+  const shares = new Map<Holder, { readonly queue: ConnectionBudget; servedCount: number }>()
   return (holder) => {
-    if (!shares.has(holder)) shares.set(holder, new ConnectionBudget())
-    return new RequestRoom(budget, shares.get(holder)!)
+    if (!shares.has(holder)) shares.set(holder, { queue: new ConnectionBudget(), servedCount: 0 })
+    const share = shares.get(holder)!
+    const count = Effect.sync(() => void share.servedCount++)
+    return {
+      room: new RequestRoom(budget, share.queue, count),
+      servedCount: () => share.servedCount
+    }
   }
 }
 
-const refuse = (): Effect.Effect<never, KvHttpApi.NotNow> =>
-  Effect.fail(
+/** A queue is served in order, so the limit of requests bounds the wait in a queue that moves. */
+const refuseAtStandstill = Effect.fnUntraced(function* ({
+  servedCount
+}: QueuedRoom): Effect.fn.Return<never, KvHttpApi.NotNow> {
+  for (let seconds = 0; seconds < standstillSecondsMax; ) {
+    const before = servedCount()
+    yield* Effect.sleep(1_000)
+    seconds = servedCount() === before ? seconds + 1 : 0
+  }
+  return yield* Effect.fail(
     new KvHttpApi.NotNow({
       error: "TooManyProposals",
       message:
         "earlier requests still use the gateway's memory for this token: read their responses, or send fewer requests at once"
     })
   )
+})
 
 export const reserve = (
   part: "answer" | "body",
@@ -96,10 +119,7 @@ export const reserve = (
   Effect.flatMap(Current, (rooms) =>
     rooms === undefined || bytes <= smallBytesMax
       ? Effect.void
-      : RunningClock.timeoutOrElse(rooms[part].take(bytes), {
-          duration: waitMillisMax,
-          orElse: refuse
-        })
+      : Effect.raceFirst(rooms[part].take(bytes), refuseAtStandstill(rooms[part]))
   )
 
 /**

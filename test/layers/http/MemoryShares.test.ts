@@ -114,3 +114,28 @@ it.effect("a watch holds its events until it is pulled again, and a stall ends i
     expect(yield* servedCount).toBe(3)
   })
 )
+
+it.effect("a request waits while the queue of its token moves, and is refused once it stands", () =>
+  Effect.gen(function* () {
+    const roomsOf = MemoryShares.make()
+    const request = Effect.fnUntraced(function* (token: Tokens.Token) {
+      const rooms = roomsOf(token, { setTimeout: () => {} } as never)
+      const fiber = yield* MemoryShares.reserve("answer", 32 * mebibyte).pipe(
+        Effect.provideService(MemoryShares.Current, rooms),
+        Effect.forkChild({ startImmediately: true })
+      )
+      return { end: rooms.release, state: () => fiber.pollUnsafe()?._tag }
+    })
+    const prompt = yield* Effect.forEach(Array(5).fill(Tokens.make("one", one)), request)
+    const late = yield* Effect.forEach(Array(2).fill(Tokens.make("other", other)), request)
+    for (const { end } of prompt.slice(0, 3)) {
+      yield* TestClock.adjust(8_000)
+      end()
+    }
+    yield* TestClock.adjust(8_000)
+    expect(prompt.map(({ state }) => state())).toEqual([...Array(4).fill("Success"), undefined])
+    expect(late[1]!.state()).toBe("Failure")
+    yield* TestClock.adjust(4_000)
+    expect(prompt[4]!.state()).toBe("Failure")
+  })
+)
