@@ -20,10 +20,9 @@ import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import { type AnyOperation, answerBytesMax } from "../../domain/kv/Txn.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
-import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { Change, ChangeSet } from "../../domain/watch/Change.ts"
-import { KvStore } from "../../services/requests/KvStore.ts"
+import { KvStore, type RangePage } from "../../services/requests/KvStore.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
@@ -201,6 +200,14 @@ const writeIf = Effect.fnUntraced(function* (
   return outcome.succeeded ? outcome : yield* Preconditions.conditionFalse
 })
 
+const valueBytesOf = (entry: { readonly value: Uint8Array } | undefined): number =>
+  entry?.value.length ?? 0
+
+/** About what an entry takes in JSON without its key and value. */
+const entryBytes = 64
+const pageBytesOf = ({ entries }: RangePage): number =>
+  entries.reduce((bytes, { key, value }) => bytes + entryBytes + key.length + value.length, 0)
+
 const keys = (settings: Options) =>
   HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
     Effect.gen(function* () {
@@ -211,9 +218,9 @@ const keys = (settings: Options) =>
         .handle("get", ({ headers, params, query }) =>
           Effect.gen(function* () {
             const key = yield* bytesOf(params.key, query)
-            yield* MemoryShares.reserve("answer", Limits.valueBytesMax)
-            const stored = yield* asRead(
-              store.get(key, { stale: query.stale === "true", withExpiry: true })
+            const stored = yield* MemoryShares.reading(
+              asRead(store.get(key, { stale: query.stale === "true", withExpiry: true })),
+              valueBytesOf
             )
             if (stored !== undefined) {
               return yield* Preconditions.answerRead(headers, stored.revision, storedOf(stored))
@@ -250,9 +257,9 @@ const keys = (settings: Options) =>
             const span = (yield* spanOf(query)) ?? Span.all
             const continuation = text && (yield* bytesOf(text, { base64: "true" }))
             const options = { span, limit, stale: stale === "true", withExpiry: true }
-            yield* MemoryShares.reserve("answer", Limits.answerBytesMax)
-            const page = yield* asRead(
-              store.range({ ...options, ...(continuation ? { continuation } : {}) })
+            const page = yield* MemoryShares.reading(
+              asRead(store.range({ ...options, ...(continuation ? { continuation } : {}) })),
+              pageBytesOf
             )
             return yield* Preconditions.answerRead(headers, page.revision, {
               entries: page.entries.map((entry) => ({ ...keyOf(entry.key), ...storedOf(entry) })),
@@ -355,8 +362,8 @@ const locks = HttpApiBuilder.group(KvHttpApi.api, "locks", (handlers) =>
       )
       .handle("holder", ({ headers, params, query }) =>
         Effect.gen(function* () {
-          yield* MemoryShares.reserve("answer", Limits.valueBytesMax)
-          const entry = yield* asRead(holder(yield* lockNameOf(params.name, query)))
+          const name = yield* lockNameOf(params.name, query)
+          const entry = yield* MemoryShares.reading(asRead(holder(name)), valueBytesOf)
           if (entry !== undefined) {
             const body = { ...valueOf(entry.value), fencing: entry.createRevision }
             return yield* Preconditions.answerRead(headers, entry.revision, body)

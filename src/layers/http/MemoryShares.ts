@@ -1,12 +1,13 @@
 /**
  * Limits the bytes of the bodies and the answers that the gateway holds, in total and for each caller.
  *
- * As on a node, a request reserves its largest possible size first, and returns what it does not need.
+ * A body or a transaction reserves its largest possible size first, and returns what it does not need.
  * Proof: `test/layers/http/MemoryShares.test.ts`.
  */
 import type { ServerResponse } from "node:http"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as Limits from "../../domain/Limits.ts"
 import { ByteBudget, ConnectionBudget } from "../../domain/shares/ByteBudget.ts"
@@ -120,6 +121,33 @@ export const reserve = (
     rooms === undefined || bytes <= smallBytesMax
       ? Effect.void
       : Effect.raceFirst(rooms[part].take(bytes), refuseAtStandstill(rooms[part]))
+  )
+
+/** Reserves room for an answer only if that needs no wait. */
+const reserveNow = (bytes: number): Effect.Effect<boolean> =>
+  Effect.flatMap(Current, (rooms) => {
+    if (rooms === undefined || bytes <= smallBytesMax) return Effect.succeed(true)
+    const race = Effect.raceFirst(Effect.as(rooms.answer.take(bytes), true), Effect.succeed(false))
+    return Effect.tap(race, (isTaken) =>
+      Effect.sync(() => rooms.answer.settle(isTaken ? bytes : 0))
+    )
+  })
+
+/**
+ * Runs a read without room, so that a wait for the cluster holds up no other request. An answer that then
+ * finds no room is dropped, and is read again once the largest possible answer fits.
+ */
+export const reading = <A, E>(
+  read: Effect.Effect<A, E>,
+  bytesOf: (answer: A) => number
+): Effect.Effect<A, E | KvHttpApi.NotNow> =>
+  read.pipe(
+    Effect.flatMap((answer) => Effect.when(Effect.succeed(answer), reserveNow(bytesOf(answer)))),
+    Effect.flatMap((kept) =>
+      Option.isSome(kept)
+        ? Effect.succeed(kept.value)
+        : Effect.andThen(reserve("answer", Limits.answerBytesMax), read)
+    )
   )
 
 /**

@@ -3,6 +3,7 @@ import { connect } from "node:net"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
@@ -21,9 +22,73 @@ const until = Effect.fnUntraced(function* (isMet: () => boolean, stepMillis = 0)
     yield* Effect.andThen(TestClock.withLive(Effect.sleep(2)), TestClock.adjust(stepMillis))
 })
 
+const serve = (store: Layer.Layer<KvStore>) =>
+  KvHttpServer.serve({
+    listen: { host: "127.0.0.1", port: 0 },
+    hostNames: [],
+    tokens: [Tokens.make("one", one), Tokens.make("other", other)]
+  }).pipe(Effect.provide([store, Layer.mock(Leases, {}), Layer.mock(Watch, {})]))
+
+it.effect.each(["/v1/keys", "/v1/keys/a"])(
+  "GET %s needs room only for a large answer that has arrived",
+  (path) =>
+    Effect.gen(function* () {
+      let [callCount, value] = [0, undefined as Buffer | undefined]
+      const hasLeader = yield* Latch.make(false)
+      const read = Effect.suspend(() => {
+        callCount += 1
+        const entry = {
+          key: Buffer.from("a"),
+          revision: 1,
+          createRevision: 1,
+          value: value ?? Buffer.of()
+        }
+        const answer = { ...entry, entries: [entry] } as never
+        return value ? Effect.succeed(answer) : Effect.as(hasLeader.await, answer)
+      })
+      const { host, port } = yield* serve(
+        Layer.mock(KvStore, { get: () => read, range: () => read })
+      )
+      const ask = (token: string) =>
+        Effect.promise(async () => {
+          const response = await fetch(`http://${host}:${port}${path}`, {
+            headers: { authorization: `Bearer ${token}` }
+          })
+          await response.arrayBuffer()
+          return response.status
+        })
+      // No answer can leave this connection before its first one.
+      const socket = connect(port, host).on("error", () => {})
+      const send = Effect.suspend(() => {
+        callCount = 0
+        socket.write(
+          `GET ${path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${one}\r\n\r\n`.repeat(
+            40
+          )
+        )
+        return until(() => callCount === 40)
+      })
+      yield* send
+      value = Buffer.alloc(mebibyte, "x")
+      expect(yield* ask(one)).toBe(200)
+
+      yield* send
+      const late = yield* Effect.forkChild(ask(one))
+      yield* until(() => late.pollUnsafe() !== undefined, 1_000)
+      expect([yield* Fiber.join(late), yield* ask(other)]).toEqual([503, 200])
+
+      callCount = 0
+      const waiting = yield* Effect.forkChild(ask(one))
+      yield* until(() => callCount === 1)
+      value = Buffer.from("small")
+      expect(yield* ask(one)).toBe(200)
+      socket.resume()
+      yield* hasLeader.open
+      expect([yield* Fiber.join(waiting), callCount]).toEqual([200, 3])
+    })
+)
+
 it.effect.each([
-  { name: "ranges", method: "GET", path: "/v1/keys", body: "", countMax: 8 },
-  { name: "gets", method: "GET", path: "/v1/keys/a", body: "", countMax: 32 },
   { name: "transactions", method: "POST", path: "/v1/txn", body: gets, countMax: 8 },
   {
     name: "bodies",
@@ -44,17 +109,9 @@ it.effect.each([
       succeeded: true
     }
     const call = () => (++callCount <= countMax ? Effect.never : Effect.succeed(answer as never))
-    const store = Layer.mock(KvStore, {
-      get: call,
-      put: call,
-      txn: call,
-      range: () => Effect.suspend(call)
-    })
-    const { host, port } = yield* KvHttpServer.serve({
-      listen: { host: "127.0.0.1", port: 0 },
-      hostNames: [],
-      tokens: [Tokens.make("one", one), Tokens.make("other", other)]
-    }).pipe(Effect.provide([store, Layer.mock(Leases, {}), Layer.mock(Watch, {})]))
+    const { host, port } = yield* serve(
+      Layer.mock(KvStore, { put: call, txn: call, range: () => Effect.never })
+    )
     const statusFor = (token: string) =>
       Effect.promise(async () => {
         const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" }
