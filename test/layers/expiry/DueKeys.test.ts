@@ -1,5 +1,5 @@
 /** SPEC §28: a call waits only for the expired keys that it meets, and the sweep keeps up with the rest. */
-import { expect, it } from "@effect/vitest"
+import { expect, it, vi } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -16,6 +16,7 @@ import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation, KvSpan } from "../../../src/layers/program/KvParts.ts"
 import { Purger } from "../../../src/services/cleanup/Purger.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { founders, inTime } from "../../support/FrontedCluster.ts"
 import { text } from "../../support/NodeCalls.ts"
@@ -108,6 +109,23 @@ it.effect("many calls share an entry, and a range fills its entries", () =>
     const [values, { entries }] = yield* on(followers[0], Effect.all([gets, page]))
     expect([values.filter(Boolean), entries]).toEqual([[], []])
     expect(cluster.applier(leader).position.index - before).toBeLessThan(10)
+  })
+)
+
+it.effect("many ranges over one span read its overdue rows once, also if the first gives up", () =>
+  Effect.gen(function* () {
+    const keys = keysOf("range/", 2_100)
+    const { cluster, followers, on } = yield* afterWeekend(keys)
+    const { reader } = Context.get(cluster.services(followers[0]), StateStore)
+    const { mock } = vi.spyOn(reader, "range")
+    const page = KvStore.use(({ range }) => range({ span: KvSpan.prefix("range/"), limit: 1 }))
+    const others = Effect.replicateEffect(page, 20, { concurrency: "unbounded" })
+    const calls = Effect.all([Effect.timeoutOption(page, 400), others], { concurrency: 2 })
+    const [first, pages] = yield* on(followers[0], calls)
+    expect([first._tag, pages.flatMap(({ entries }) => entries)]).toEqual(["None", []])
+    const rows = mock.results.flatMap(({ value }, at) => (mock.calls[at]![0] === "kv" ? value : []))
+    expect(rows.length).toBeGreaterThan(1_000)
+    expect(rows.length).toBeLessThan(2 * keys.length)
   })
 )
 
