@@ -175,7 +175,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
 const resultOf = (applied: Applied, query: Command.Command): KvResult.KvResult =>
   Result.getOrThrow(KvResult.decode(applied.read(Command.encode(query))))
 
-/** Builds the read of a page. If the page holds an overdue key, the result is the query from that key on. */
+/** Builds the read of a page. If the page holds an overdue key, the result is its query. */
 const makeReadPage = Effect.fnUntraced(function* (
   view: Reader["view"],
   thread: Effect.Success<typeof SharedTimeSlice.make>
@@ -208,11 +208,10 @@ const makeReadPage = Effect.fnUntraced(function* (
             skipsDamaged === true
               ? salvage(applied, { ...query, after: continuation })
               : applied.readRows(query)
-          const at =
-            cutoff === undefined
-              ? -1
-              : current.rows.findIndex(({ header }) => OverdueSpan.isOverdue(header, cutoff))
-          return at < 0 ? current : { ...query, from: current.rows[at]!.key, limit: limit - at }
+          const hasOverdue =
+            cutoff !== undefined &&
+            current.rows.some(({ header }) => OverdueSpan.isOverdue(header, cutoff))
+          return hasOverdue ? query : current
         })
       )
       if (!("rows" in stored)) return stored
