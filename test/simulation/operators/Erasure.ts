@@ -3,6 +3,7 @@
  * second operator and the random faults of the run continue meanwhile.
  */
 import * as Effect from "effect/Effect"
+import { ScrubNotDone } from "../../../src/domain/scrub/Errors.ts"
 import * as Compact from "../../../src/layers/operations/Compact.ts"
 import * as Procedure from "../../../src/layers/operations/Procedure.ts"
 import { type Client, untilKnown } from "../../../src/layers/operations/ProcedureClient.ts"
@@ -114,6 +115,13 @@ const makeKiller = Effect.fnUntraced(function* ({ faults, history, world }: Stag
   return reach
 })
 
+const repaired = ({ history, world }: Stage) =>
+  world.until(
+    () => namesOf(history.now).every((name) => world.disk(name).mark === undefined),
+    "no member has a mark",
+    { invariant: "repair", millisMax: 60_000 }
+  )
+
 const operate = Effect.fnUntraced(function* (stage: Stage, aim: string, search: Search) {
   const { claims, history, world } = stage
   const { findings } = world
@@ -140,6 +148,9 @@ const operate = Effect.fnUntraced(function* (stage: Stage, aim: string, search: 
       if (count === attemptsMax)
         return findings.violated("erasure", `${name} does not end: ${outcome.failure}`)
       yield* Effect.sleep(1_000)
+      // This refusal advises to try again after the repair.
+      if (outcome.failure instanceof ScrubNotDone && outcome.failure.isDamaged)
+        yield* repaired(stage)
     }
     findings.reach(name)
     // A purge does not reach a member that is removed meanwhile.
