@@ -179,6 +179,25 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
+    it.live("an install keeps another staged state, which can be installed next", () => {
+      const stores = makeStores()
+      return Effect.gen(function* () {
+        yield* Effect.gen(function* () {
+          const store = yield* StateStore
+          const log = yield* RaftLogStore
+          const stagings = [yield* store.stage, yield* store.stage]
+          for (const [at, staging] of stagings.entries()) {
+            yield* staging.write([rowOf(at, at)])
+            yield* staging.complete
+            yield* store.install(staging, log.install(installation(9 + at, staging.generation)))
+            yield* store.removeOld
+          }
+        }).pipe(Effect.scoped, Effect.provide(stores.open()))
+        const stored = Effect.map(StateStore, ({ reader }) => rows(reader))
+        expect(yield* Effect.provide(stored, stores.open())).toEqual([[1, 1]])
+      })
+    })
+
     it.live("a key is removed from a staged state, and it says since when it is clean", () => {
       const stores = makeStores()
       const since = Effect.map(StateStore, ({ writtenAnew }) => writtenAnew())

@@ -249,9 +249,12 @@ export class SimulatedDisk extends MemoryDisk {
     copy.inspect("a copy")
   }
 
-  override openState(generation: StateGeneration): boolean {
+  override openState(
+    generation: StateGeneration,
+    staged?: ReadonlyArray<StateGeneration>
+  ): boolean {
     const isOther = generation !== this.generation
-    const exists = super.openState(generation)
+    const exists = super.openState(generation, staged)
     if (isOther && exists) {
       this.watch.stateReplaced(this)
       this.inspect("an install")

@@ -293,12 +293,14 @@ export class MemoryDisk {
   }
 
   /**
-   * Makes this generation current and removes all others. Returns whether the generation has a state. For
-   * generation 0 the result is always true, because that state is created on first use.
+   * Makes this generation current and removes all others, except those in `staged`. Returns whether the
+   * generation has a state. For generation 0 the result is always true, because that state is created on
+   * first use.
    */
-  openState(generation: StateGeneration): boolean {
+  openState(generation: StateGeneration, staged: ReadonlyArray<StateGeneration> = []): boolean {
     this.generation = generation
-    for (const other of this.generations) if (other !== generation) this.states.delete(other)
+    for (const other of this.generations)
+      if (other !== generation && !staged.includes(other)) this.states.delete(other)
     return generation === 0 || this.states.has(generation)
   }
 

@@ -298,7 +298,10 @@ const makeGenerations = (
         yield* decide
         if (writing.isOver) return
         files.current = progress.file
-        disk.openState(staging.generation)
+        disk.openState(
+          staging.generation,
+          [...staged.keys()].map(({ generation }) => generation)
+        )
       }).pipe(Effect.uninterruptible)
   }
 }
