@@ -52,8 +52,7 @@ it("the exports are those of the committed list", async ({ onTestFinished }) => 
   await expect(`${lines.toSorted().join("\n")}\n`).toMatchFileSnapshot(listPath)
 })
 
-it("the list has every export of version 1.1.0", ({ skip }) => {
-  const commit = "a5a18446"
+it.for(["a5a18446", "ccd49257"])("the list has every export of release %s", (commit, { skip }) => {
   const { status, stdout } = spawnSync("git", ["show", `${commit}:test/package/exports.txt`], {
     cwd: root,
     encoding: "utf8"

@@ -1,6 +1,6 @@
-/** Exports, backups and directories of this release go back to version 1.1.0. */
+/** Exports, backups and directories of this release go back to versions 1.1.0 and 1.2.0. */
 import { join } from "node:path"
-import { assert, expect, it } from "@effect/vitest"
+import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
@@ -8,21 +8,22 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { succeed } from "../support/ProcessSealog.ts"
 import { exported, unpacked } from "./StoredDirectories.ts"
 
-const commit = "a5a18446"
-const program = await ReleasedPrograms.commandOf(commit)
+describe.each([
+  ["a5a18446", "a5a1844"],
+  ["ccd49257", "ccd4925"]
+] as const)("the release %s", async (commit, archive) => {
+  const program = await ReleasedPrograms.commandOf(commit)
 
-const released = (...line: ReadonlyArray<string>) =>
-  Effect.map(NodeProcess.runReleased(program!, ...line), (ended) =>
-    assert.strictEqual(ended.code, 0, ended.stderr)
-  )
+  const released = (...line: ReadonlyArray<string>) =>
+    Effect.map(NodeProcess.runReleased(program!, ...line), (ended) =>
+      assert.strictEqual(ended.code, 0, ended.stderr)
+    )
 
-it.live(
-  "an export of 1.1.0 is imported, and 1.1.0 reads it back from every kind of file",
-  (context) =>
+  it.live("its export is imported, and it reads the keys back from every kind of file", (context) =>
     Effect.gen(function* () {
       if (program === undefined)
         return context.skip(`no history here, reason: ${commit} is not in it`)
-      const stored = yield* unpacked("a5a1844")
+      const stored = yield* unpacked(archive)
       const { all, fileOf, kek } = yield* ProcessCluster.setUp(3)
       const [own, restored, imported] = [all[0]!, all[1]!, all[2]!]
       const at = ProcessCluster.socketOf
@@ -48,4 +49,5 @@ it.live(
         expect(exported(stored, place.nodeName)).toEqual(exported(stored, "cluster"))
       }
     })
-)
+  )
+})

@@ -293,9 +293,14 @@ it.live.each(["state", "log"])(
     }).pipe(Effect.provide(silence))
 )
 
-it.live.each(["directory", "backup"])("the deadlines in a %s of a5a1844 are kept", (source) =>
+it.live.each([
+  ["directory", "a5a1844"],
+  ["backup", "a5a1844"],
+  ["directory", "ccd4925"],
+  ["backup", "ccd4925"]
+] as const)("the deadlines in a %s of %s are kept", ([source, release]) =>
   Effect.gen(function* () {
-    const stored = yield* unpacked("a5a1844")
+    const stored = yield* unpacked(release)
     const directory = join(stored, source === "backup" ? "restored" : "lone/phase2")
     const place = { directory, nodeName: NodeName.make("lone-2") }
     const read = (key: string) =>
@@ -315,7 +320,7 @@ it.live.each(["directory", "backup"])("the deadlines in a %s of a5a1844 are kept
   })
 )
 
-it.live.each(["0986e36", "7b7109e", "a5a1844"] as const)(
+it.live.each(["0986e36", "7b7109e", "a5a1844", "ccd4925"] as const)(
   "the backup that %s has saved is authentic, and restores whole",
   (release) =>
     Effect.gen(function* () {
@@ -330,7 +335,7 @@ it.live.each(["0986e36", "7b7109e", "a5a1844"] as const)(
     })
 )
 
-it.live.each(["e4d73ba", "cb64c79", "0986e36", "a5a1844"] as const)(
+it.live.each(["e4d73ba", "cb64c79", "0986e36", "a5a1844", "ccd4925"] as const)(
   "a program encrypts all that %s has stored in plaintext",
   (release) =>
     Effect.gen(function* () {

@@ -29,6 +29,7 @@
  *                         `lone/phase2` just after the purge. Its log has all later entries, and one `Expire`
  *     a5a1844             version 1.1.0, at level 12: like `0986e36`, but each store was purged, and has two
  *                         keys with deadlines in 2045
+ *     ccd4925             version 1.2.0: the same level and contents as `a5a1844`
  *
  * `e7b9fa7.snapshot` is a snapshot that release `e7b9fa7` saved of `lone/phase2` from `50f7301`.
  */
@@ -54,7 +55,8 @@ export const releases = [
   "fd1b96c",
   "0986e36",
   "7b7109e",
-  "a5a1844"
+  "a5a1844",
+  "ccd4925"
 ] as const
 
 /** The releases whose directories are at a level that seals names. */
@@ -62,7 +64,8 @@ export const sealingNames: ReadonlyArray<(typeof releases)[number]> = [
   "fd1b96c",
   "0986e36",
   "7b7109e",
-  "a5a1844"
+  "a5a1844",
+  "ccd4925"
 ]
 
 /** Removed when the scope closes. */
