@@ -4,8 +4,8 @@
  * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/e2e/Rebuild.test.ts`.
  */
 
-import { copyFileSync, existsSync, linkSync, rmSync } from "node:fs"
-import { rm } from "node:fs/promises"
+import { existsSync } from "node:fs"
+import { copyFile, link, rm } from "node:fs/promises"
 import { dirname, join } from "node:path"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -127,20 +127,20 @@ export const setAside = (
   directory: string,
   generation: StateGeneration
 ): Effect.Effect<void, DataDirectoryFailure> =>
-  Effect.try({
-    try: () => {
+  Effect.tryPromise({
+    try: async () => {
       const aside = join(directory, "state", asideName)
       const from = LmdbFile.dataFileOf(pathOf(directory, generation))
       const to = LmdbFile.dataFileOf(aside)
-      rmSync(aside, { recursive: true, force: true })
+      await rm(aside, { recursive: true, force: true })
       OwnerOnly.makeDirectory(aside)
       // Some file systems have no hard links.
-      if (Result.isFailure(Result.try(() => linkSync(from, to)))) copyFileSync(from, to)
+      await link(from, to).catch(() => copyFile(from, to))
       for (const path of [to, aside, dirname(aside)]) LmdbFile.syncDirectory(path)
     },
     catch: (cause) =>
       new DataDirectoryFailure({ directory, operation: "set the state aside", cause })
-  })
+  }).pipe(Effect.uninterruptible)
 
 export const removeAside = (directory: string): Effect.Effect<void, DataDirectoryFailure> =>
   Effect.tryPromise({

@@ -17,7 +17,9 @@ import {
   rmSync,
   statSync
 } from "node:fs"
+import { open } from "node:fs/promises"
 import { dirname, join } from "node:path"
+import * as Effect from "effect/Effect"
 import { damageAdvice } from "../../domain/bytes/Errors.ts"
 import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import * as DataDisks from "./DataDisks.ts"
@@ -92,6 +94,20 @@ export function succeed(successor: string, path: string): void {
   syncDirectory(path)
   rmSync(successor, { recursive: true })
 }
+
+/**
+ * Holds the environment's data file open while `replace` unlinks and closes it. The last descriptor to close
+ * frees the file's blocks, which takes seconds for a gibibyte. LMDB would close it on the main thread.
+ */
+export const freeingAfter = <A, E>(
+  path: string,
+  replace: Effect.Effect<A, E>
+): Effect.Effect<A, unknown> =>
+  Effect.acquireUseRelease(
+    Effect.tryPromise({ try: () => open(dataFileOf(path)), catch: (cause) => cause }),
+    () => replace,
+    (file) => Effect.promise(() => file.close())
+  )
 
 /** Removes the unfinished files that a crash left in an environment. */
 export function removeUnfinished(path: string): void {

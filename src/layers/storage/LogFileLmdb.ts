@@ -17,6 +17,7 @@ import * as Limits from "../../domain/Limits.ts"
 import { behind } from "../../domain/state/StateTransaction.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import { causeOf, observeLater } from "./LmdbFailure.ts"
+import * as LmdbFile from "./LmdbFile.ts"
 
 export const tableNames = ["entries", "pieces", "meta", "local"] as const
 type Name = (typeof tableNames)[number]
@@ -68,7 +69,7 @@ export class LogFile {
 
   /**
    * Replaces the log's file with a fresh copy, and stores `recordOf()` under `key` in the copy's `meta`
-   * table. Calls must not overlap.
+   * table. Returns once the old file is closed. Calls must not overlap.
    */
   writeAnew(key: Buffer, recordOf: () => Buffer): Effect.Effect<void, unknown> {
     return Effect.gen({ self: this }, function* () {
@@ -91,7 +92,7 @@ export class LogFile {
         Effect.ensuring(Effect.sync(() => this.resumeCommits()))
       )
       yield* Scope.close(old.scope, Exit.void)
-    })
+    }).pipe((replace) => LmdbFile.freeingAfter(LmdbEnvironment.pathOf(this.options), replace))
   }
 
   get close(): Effect.Effect<void> {
