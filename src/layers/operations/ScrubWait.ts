@@ -48,9 +48,7 @@ export function textOf({ nodeNames, waitsFor }: Waiting): string {
   return `waiting for ${texts[waitsFor]}`
 }
 
-/** How long to wait for a member that does not answer. It may only be busy, or be reconnecting. */
-const silenceMillisMax = 10_000
-/** How long to wait for a member that answers but shows no progress. */
+/** How long to wait for a member that shows no progress, or does not answer: it may be restarting. */
 const stallMillisMax = 60_000
 const waitMillisMax = 3_600_000
 const pauseMillis = 500
@@ -92,8 +90,7 @@ export const run = Effect.fnUntraced(function* <A, E extends { readonly _tag: st
     yield* reportChange(wait)
     const progress = yield* progressOf(client, wait)
     if (progress !== last.progress) last = { progress, atMillis: now() }
-    const limitMillis = wait.waitsFor === "answer" ? silenceMillisMax : stallMillisMax
-    if (now() - last.atMillis >= limitMillis || now() - startMillis >= waitMillisMax) {
+    if (now() - last.atMillis >= stallMillisMax || now() - startMillis >= waitMillisMax) {
       return yield* Effect.fail(result.failure)
     }
     yield* Effect.sleep(pauseMillis)

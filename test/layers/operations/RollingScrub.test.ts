@@ -76,9 +76,9 @@ describe("a rolling scrub", () => {
     })
   )
 
-  it.effect("outlasts a short silence, but not a dead member or an earlier release", () =>
+  it.effect("outlasts the restart of a member, but not a dead member or an earlier release", () =>
     Effect.gen(function* () {
-      const plan = (seconds: number) => (seconds < 5 ? heldUp("silent") : planOf(2))
+      const plan = (seconds: number) => (seconds < 55 ? heldUp("silent") : planOf(2))
       const waits = ["answer n2"]
       expect(yield* scrubWith({ plan })).toMatchObject({ result: { _tag: "Success" }, waits })
       const result = { failure: { _tag: "ScrubHeldUp" } }
