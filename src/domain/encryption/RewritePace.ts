@@ -1,6 +1,6 @@
 /**
- * Measures the speed of a rewrite (the re-encryption of stored rows). The speed is the mean rate at which a
- * progress counter grew over the last minute.
+ * Measures the speed of a rewrite (the re-encryption of stored rows), or of the requests beside it. The speed
+ * is the mean rate at which a counter grew within a window of time, by default the last minute.
  *
  * Proof: `test/domain/encryption/RewritePace.test.ts`.
  */
@@ -10,11 +10,14 @@ interface Sample {
   readonly count: number
 }
 
-const windowMillis = 60_000
-
 /** Computes the rate of one progress counter from its recent samples. The class is mutable. */
 export class RewritePace {
   private samples: ReadonlyArray<Sample> = []
+  private readonly windowMillis: number
+
+  constructor(windowMillis = 60_000) {
+    this.windowMillis = windowMillis
+  }
 
   /**
    * Adds a sample. If its count is lower than the previous sample's count, the rewrite has restarted, so the
@@ -23,7 +26,7 @@ export class RewritePace {
   look(sample: Sample): void {
     const last = this.samples.at(-1)
     const earlier = last !== undefined && sample.count < last.count ? [] : this.samples
-    const isRecent = ({ atMillis }: Sample) => atMillis >= sample.atMillis - windowMillis
+    const isRecent = ({ atMillis }: Sample) => atMillis >= sample.atMillis - this.windowMillis
     this.samples = [...earlier.filter(isRecent), sample]
   }
 

@@ -37,6 +37,7 @@ import * as Periodic from "../runtime/Periodic.ts"
 /** The maximum size of one step of a rewrite. A replica applies a step of this size in a few milliseconds. */
 const rowsMax = 1_024
 const bytesMax = 256 * Limits.kibibyte
+const sealing: BackgroundPace.Rest = { isUrgent: true }
 /** Clients add rows that are encrypted already. The rewrite must pass such rows faster than they arrive. */
 const passing: BackgroundPace.Rest = { factorMax: 1 }
 const checkIntervalMillis = 1_000
@@ -166,7 +167,7 @@ const makeRunSteps = Effect.gen(function* () {
           isSealing = outcomes.some(
             (outcome) => outcome._tag === "Applied" && outcome.sealedCount > 0
           )
-          return isSealing ? rest() : rest(passing)
+          return rest(isSealing ? sealing : passing)
         })
       ),
       Effect.as(true)

@@ -1,18 +1,23 @@
 /**
  * Paces a job that the leader proposes step by step: a rewrite, a purge, or a sweep of keys (SPEC §18).
  *
- * After a step, the job rests twice as long as the step took for each request of a client since the step
- * before. So it never sleeps on an idle cluster, and takes a tenth of a busy leader's time.
+ * After a step, the job rests for a multiple of the step's duration, which follows the clients' recent rate
+ * of requests. So it never sleeps on an idle cluster, and takes a tenth of a busy leader's time. A count of
+ * requests would not do: a longer rest sees more requests, which would lengthen the next rest.
  * Proof: `test/layers/runtime/BackgroundPace.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import { RewritePace } from "../../domain/encryption/RewritePace.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
-const restFactor = 2
+/** At this many requests a second, a job rests as long as it works. */
+const evenRate = 10
 const restFactorMax = 9
 const restMillisMax = 1_000
+/** Longer than a rest, so that the rate covers the time in which clients have the leader to themselves. */
+const windowMillis = 2 * restMillisMax
 /** A majority commits a step, so a slower member would fall behind without bound. */
 const lagEntriesMax = 16
 
@@ -21,6 +26,11 @@ export interface Rest {
   readonly ownCount?: number
   /** Lowers the longest rest, in lengths of the step, for a job that must overtake the clients. */
   readonly factorMax?: number | undefined
+  /**
+   * The rest grows only with the square root of the rate, for a job that an operator waits for. Beside 100
+   * requests a second, such a job has a quarter of the time.
+   */
+  readonly isUrgent?: boolean
 }
 
 export interface BackgroundPace {
@@ -33,24 +43,34 @@ export const make: Effect.Effect<BackgroundPace, never, RaftEngine | Telemetry> 
     const engine = yield* RaftEngine
     const { counters } = yield* Telemetry
     const nowMillis = yield* MonotonicClock.now
-    const servedCount = (): number => counters.proposals.applied + counters.reads
+    const requests = new RewritePace(windowMillis)
+    let ownTotal = 0
+    const sample = (): number => {
+      const atMillis = nowMillis()
+      requests.look({ atMillis, count: counters.proposals.applied + counters.reads - ownTotal })
+      return atMillis
+    }
     const isMemberBehind = (): boolean => {
       const { commit, progress } = engine.status()
       return [...progress.values()].some(
         ({ isRecentlyActive, match }) => isRecentlyActive && commit - match > lagEntriesMax
       )
     }
-    let countBefore = servedCount()
-    const restAfter = (startMillis: number, { factorMax = restFactorMax, ownCount = 0 }: Rest) => {
-      const requestCount = servedCount() - countBefore - ownCount
-      countBefore = servedCount()
-      const factor = isMemberBehind() ? factorMax : Math.min(requestCount * restFactor, factorMax)
-      const restMillis = Math.min(factor * (nowMillis() - startMillis), restMillisMax)
+    const restAfter = (startMillis: number, rest: Rest) => {
+      const { factorMax = restFactorMax, isUrgent = false, ownCount = 0 } = rest
+      ownTotal += ownCount
+      const stepMillis = sample() - startMillis
+      // A step that outlasts the window leaves no rate, and shows an overloaded machine.
+      const load = (requests.rate() ?? Number.POSITIVE_INFINITY) / evenRate
+      const factor = isMemberBehind()
+        ? factorMax
+        : Math.min(isUrgent ? Math.sqrt(load) : load, factorMax)
+      const restMillis = Math.min(factor * stepMillis, restMillisMax)
       return restMillis > 0 ? Effect.sleep(restMillis) : Effect.yieldNow
     }
     return {
       beginStep: () => {
-        const startMillis = nowMillis()
+        const startMillis = sample()
         return (rest = {}) => Effect.suspend(() => restAfter(startMillis, rest))
       }
     }
