@@ -1,6 +1,6 @@
 /**
  * `npm run -s campaign -- --minutes N`: runs the simulator, the nemesis, power losses, the fuzzer and planted
- * bugs in turn until the time is up. Each turn gets a new random seed.
+ * bugs in turn until the time is up. A random search gets a new seed in each turn.
  *
  * A turn that has started runs to its end, which takes a minute or two. A failed turn prints all its output,
  * with the seed and the command that repeats it. The last line is `turns N, failed N`. The exit code is 0
@@ -19,7 +19,7 @@ import * as ScriptCommand from "./ScriptCommand.ts"
 
 class CampaignFailed extends Data.TaggedError("CampaignFailed")<{ readonly message: string }> {}
 
-/** A script's name and its arguments. The campaign appends `--seed` and a number. */
+/** A script's name and its arguments. */
 type Turn = readonly [script: string, ...line: ReadonlyArray<string>]
 
 const workers = ["--workers", String(availableParallelism())]
@@ -27,6 +27,7 @@ const workers = ["--workers", String(availableParallelism())]
 /** Each turn takes about a minute on two cores. */
 const turns: ReadonlyArray<() => Turn> = [
   () => ["simulate", "--seeds", "100", ...workers],
+  () => ["sealing-bugs"],
   () => ["nemesis", "--episodes", "1"],
   () => ["power-loss", "--images", "60"],
   () => ["simulate", "--seeds", "40", "--nodes", "5", ...workers],
@@ -57,7 +58,8 @@ const command = Command.make(
     let [count, failedCount] = [0, 0]
     while ((yield* Clock.currentTimeMillis) < end) {
       const [script, ...line] = turns[count % turns.length]!()
-      const turn: Turn = [script, ...line, "--seed", String(randomInt(2 ** 31))]
+      const seed = script === "sealing-bugs" ? [] : ["--seed", String(randomInt(2 ** 31))]
+      const turn: Turn = [script, ...line, ...seed]
       const { code, lastLine, output } = yield* run(turn)
       count += 1
       if (code !== 0) failedCount += 1

@@ -24,7 +24,7 @@ import { movedFormat } from "../../domain/state/Errors.ts"
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { LogMove } from "../../services/database-log/LogMove.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
-import { PlantedBug, SharedSealing } from "../../services/database-log/SharedSealing.ts"
+import { SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
@@ -114,12 +114,11 @@ const movedFormatChanges = (groupId: GroupId) =>
 const dropPlaintext = Effect.gen(function* () {
   const { accepted, mode } = yield* SharedSealing
   if (mode === undefined) return
-  const bug = yield* PlantedBug
   const cutover = (yield* Sidecar).state().raftEnvelopeCutoverIndex
-  if (cutover === 0 && bug !== "movesPlaintextLog") return yield* refuse("notSealed")
+  if (cutover === 0) return yield* refuse("notSealed")
   accepted.openUnsafe()
   yield* (yield* StateStore).flush
-  if (bug !== "movesPlaintextEntries") yield* (yield* LogCompaction).forget(cutover)
+  yield* (yield* LogCompaction).forget(cutover)
 })
 
 const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {

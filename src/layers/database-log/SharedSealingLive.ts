@@ -13,7 +13,7 @@ import type { LogIndex } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { Members } from "../../domain/members/Members.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
-import { type Mode, PlantedBug, SharedSealing } from "../../services/database-log/SharedSealing.ts"
+import { type Mode, SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
@@ -41,7 +41,7 @@ const make = Effect.fnUntraced(function* (mode: Mode | undefined) {
   }
   return SharedSealing.of({
     mode,
-    accepted: Latch.makeUnsafe(mode === undefined || (yield* PlantedBug) === "compactsRejectedLog"),
+    accepted: Latch.makeUnsafe(mode === undefined),
     stored: { hasSealedSnapshot: false, firstIndex: 0 }
   })
 })
@@ -66,21 +66,20 @@ export const guard = Layer.effectDiscard(
   Effect.gen(function* () {
     const { accepted, mode, stored } = yield* SharedSealing
     if (mode === undefined) return
-    const bug = yield* PlantedBug
     const engine = yield* RaftEngine
     // If the replay halted, for example on a wrong KEK, report that error instead of a missing cutover.
     if (engine.halted() !== undefined) return yield* engine.stopped
     const cutover = (yield* Sidecar).state().raftEnvelopeCutoverIndex
-    if (cutover === 0 && bug !== "acceptsPlaintextLog") {
+    if (cutover === 0) {
       return yield* new SharedLogNotSealed({ reason: "notCutOver" })
     }
     const { members } = yield* AppliedState
     const hasPlaintext = stored.firstIndex <= cutover && !isOnlyFounding(cutover, members)
-    if (mode === "required" && hasPlaintext && bug !== "acceptsPlaintextEntries") {
+    if (mode === "required" && hasPlaintext) {
       return yield* new SharedLogNotSealed({ reason: "plaintextEntries" })
     }
     accepted.openUnsafe()
     // Compact even if no plaintext was found: an interrupted conversion can leave pieces of the old snapshot.
-    if (mode === "convert" && bug !== "keepsPlaintext") yield* compactAll
+    if (mode === "convert") yield* compactAll
   })
 )

@@ -17,7 +17,7 @@ import { SnapshotCorrupted, StateDamaged } from "../../domain/snapshot/Errors.ts
 import * as SnapshotFile from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type { Snapshot } from "../../services/database-log/SharedLog.ts"
-import { PlantedBug, SharedSealing } from "../../services/database-log/SharedSealing.ts"
+import { SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import * as SnapshotSource from "../engine/SnapshotSource.ts"
 
@@ -29,15 +29,11 @@ export type Needs = SharedSealing | SnapshotSource.Needs
  */
 export const take = Effect.fnUntraced(function* (groupId: GroupId) {
   const { accepted, mode, stored } = yield* SharedSealing
-  const bug = yield* PlantedBug
   yield* accepted.await
   const source = yield* Effect.orDie(SnapshotSource.open(groupId))
   invariant(source !== undefined, "entries were applied before a log is compacted or moved")
   const { index, term } = source.snapshot
-  const isSealed =
-    mode === undefined
-      ? stored.hasSealedSnapshot && bug !== "unsealsWithoutOption"
-      : bug !== "writesPlaintextSnapshot"
+  const isSealed = mode !== undefined || stored.hasSealedSnapshot
   const bytes = Stream.orDie(isSealed ? yield* seal(source) : source.bytes)
   return { at: { index, term }, bytes } satisfies Snapshot<never>
 })
@@ -52,7 +48,7 @@ export const failOnDamage = <A, E, R>(
 
 const seal = Effect.fnUntraced(function* (source: SnapshotSource.SnapshotSource) {
   const { clusterId, keys } = source.sidecar
-  const wrappedDek = (yield* PlantedBug) === "ignoresSlots" ? undefined : keys[0]?.wrapped
+  const wrappedDek = keys[0]?.wrapped
   // `drawFileKey` needs a KEK. This node has one, or it could not have opened a sealed log.
   const { key, wrapped } = yield* Effect.orDie((yield* Keystore).drawFileKey(clusterId, wrappedDek))
   const head: SnapshotFile.Head = {
@@ -92,15 +88,12 @@ export const isFile = <E>(bytes: Stream.Stream<Uint8Array, E>): Effect.Effect<bo
 /** Decrypts a sealed file, and fails for any other bytes. Call this before the keystore holds any DEKs. */
 export const unseal = Effect.fnUntraced(function* <E>(bytes: Stream.Stream<Uint8Array, E>) {
   const keystore = yield* Keystore
-  const bug = yield* PlantedBug
   const file = new SnapshotFile.SnapshotFileReader()
   let key: DataKey | undefined
   const contentsOf = Effect.fnUntraced(function* (piece: Uint8Array) {
     file.push(piece)
     const head = key === undefined ? yield* Effect.fromResult(file.head()) : undefined
-    if (head !== undefined && (head.slot !== undefined || bug !== "acceptsFileWithoutKey")) {
-      key = yield* unwrapKey(keystore, head)
-    }
+    if (head !== undefined) key = yield* unwrapKey(keystore, head)
     const contents: Array<Uint8Array> = []
     for (;;) {
       const content = yield* Effect.fromResult(file.next(key))
@@ -109,9 +102,7 @@ export const unseal = Effect.fnUntraced(function* <E>(bytes: Stream.Stream<Uint8
     }
   })
   const end = Stream.suspend(() =>
-    file.isComplete || bug === "acceptsMissingEnd"
-      ? Stream.empty
-      : Stream.fail(new SnapshotCorrupted({ reason: "truncated" }))
+    file.isComplete ? Stream.empty : Stream.fail(new SnapshotCorrupted({ reason: "truncated" }))
   )
   return Stream.concat(Stream.flattenIterable(Stream.mapEffect(bytes, contentsOf)), end)
 })

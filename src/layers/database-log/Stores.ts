@@ -22,7 +22,7 @@ import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { movedFormat } from "../../domain/state/Errors.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { SharedLog, type Snapshot } from "../../services/database-log/SharedLog.ts"
-import { PlantedBug, SharedSealing } from "../../services/database-log/SharedSealing.ts"
+import { SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
@@ -47,7 +47,7 @@ const inspect = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
   if (snapshot === undefined) return undefined
   const isSealed = yield* retryWhileUnavailable(shared, SharedSnapshot.isFile(snapshot.bytes))
   stored.hasSealedSnapshot = isSealed
-  if (mode === "required" && !isSealed && (yield* PlantedBug) !== "acceptsPlaintextSnapshot") {
+  if (mode === "required" && !isSealed) {
     return yield* new SharedLogNotSealed({ reason: "plaintextSnapshot" })
   }
   return snapshot

@@ -26,22 +26,3 @@ export class SharedSealing extends Context.Service<
     readonly stored: { hasSealedSnapshot: boolean; firstIndex: number }
   }
 >()("sealog/SharedSealing") {}
-
-export type PlantedBug =
-  | "writesPlaintextSnapshot"
-  | "unsealsWithoutOption"
-  | "ignoresSlots"
-  | "acceptsPlaintextLog"
-  | "acceptsPlaintextEntries"
-  | "acceptsPlaintextSnapshot"
-  | "acceptsFileWithoutKey"
-  | "acceptsMissingEnd"
-  | "compactsRejectedLog"
-  | "keepsPlaintext"
-  | "movesPlaintextLog"
-  | "movesPlaintextEntries"
-
-/** Injects one bug, to show that a test detects the bug. The package does not export this reference. */
-export const PlantedBug = Context.Reference<PlantedBug | undefined>("sealog/SharedSealingBug", {
-  defaultValue: () => undefined
-})

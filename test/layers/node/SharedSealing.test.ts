@@ -1,8 +1,6 @@
 /** With the option `sealing`, the operator of the database reads no key names and cannot force plaintext. */
 import { assert, describe, it } from "@effect/vitest"
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
@@ -15,7 +13,6 @@ import { EncryptionAdmin, NodeName } from "../../../src/index.ts"
 import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
-import { PlantedBug } from "../../../src/services/database-log/SharedSealing.ts"
 import type { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import {
   LogMove,
@@ -97,40 +94,32 @@ class Database extends MemoryDatabase {
   }
 }
 
-/** The scenario passes, and one of its assertions fails with each of the bugs. */
-function scenario(
+/** `SealingBugs.ts` names the scenario that must fail with each planted bug. */
+const scenario = (
   title: string,
-  bugs: ReadonlyArray<PlantedBug>,
   body: (database: Database) => Effect.fn.Return<void, unknown, Scope.Scope>
-) {
-  const run = Effect.gen(() => body(new Database())).pipe(
-    Effect.scoped,
-    Effect.provideService(References.MinimumLogLevel, "None")
-  )
-  it.live(title, () => run)
-  for (const bug of bugs) {
-    it.live(`notices the planted bug ${bug}`, () =>
-      Effect.map(Effect.exit(Effect.provideService(run, PlantedBug, bug)), (exit) =>
-        assert.match(String(Exit.isFailure(exit) && Cause.squash(exit.cause)), /^AssertionError/)
-      )
+) =>
+  it.live(title, () =>
+    Effect.gen(() => body(new Database())).pipe(
+      Effect.scoped,
+      Effect.provideService(References.MinimumLogLevel, "None")
     )
-  }
-}
+  )
 
 describe("snapshots in a database", () => {
-  scenario("show no key name", ["writesPlaintextSnapshot"], function* (database) {
+  scenario("show no key name", function* (database) {
     yield* Effect.provide(write, database.open(required))
     yield* database.fill(required)
     assert.isFalse(database.hasEverShownName)
     yield* database.expect("positive", required)
   })
 
-  scenario("keep the released format without the option", [], function* (database) {
+  scenario("keep the released format without the option", function* (database) {
     yield* database.fill({ beginSealed: true })
     assert.strictEqual(Buffer.concat(database.pieces).toString("latin1", 0, 8), "SEALSNP2")
   })
 
-  scenario("stay sealed if the option is dropped", ["unsealsWithoutOption"], function* (database) {
+  scenario("stay sealed if the option is dropped", function* (database) {
     const directory = yield* TemporaryDirectory.make("state")
     yield* database.fill({ ...required, directory })
     yield* database.fill({ directory })
@@ -138,7 +127,7 @@ describe("snapshots in a database", () => {
     assert.isFalse(database.hasEverShownName)
   })
 
-  scenario("open after a retried save, in pieces of any size", [], function* (database) {
+  scenario("open after a retried save, in pieces of any size", function* (database) {
     yield* Effect.provide(write, database.open(required))
     database.losesNextSnapshot = true
     yield* database.expect("positive", convert)
@@ -147,7 +136,7 @@ describe("snapshots in a database", () => {
     yield* database.expect("positive", required)
   })
 
-  scenario("follow a change of the KEK", ["ignoresSlots"], function* (database) {
+  scenario("follow a change of the KEK", function* (database) {
     yield* database.fill(required)
     yield* database.expect("KekMismatch", required, kek(8))
     const publicKey = new KeyEncryptionKey(Buffer.alloc(32, 8)).slotKey
@@ -166,7 +155,7 @@ describe("snapshots in a database", () => {
     yield* database.expect("positive", required, kek(8))
   })
 
-  scenario("open after their data keys are retired", [], function* (database) {
+  scenario("open after their data keys are retired", function* (database) {
     yield* database.fill(required)
     const oldKeys = yield* Effect.gen(function* () {
       const admin = yield* EncryptionAdmin
@@ -188,7 +177,7 @@ describe("snapshots in a database", () => {
 })
 
 describe("a log that was written without the option", () => {
-  scenario("has its snapshot converted", ["keepsPlaintext"], function* (database) {
+  scenario("has its snapshot converted", function* (database) {
     yield* database.fill({ beginSealed: true })
     yield* database.expect("plaintextSnapshot", required)
     yield* database.expect("positive", convert)
@@ -196,7 +185,7 @@ describe("a log that was written without the option", () => {
     yield* database.expect("positive", required)
   })
 
-  scenario("has its entries converted", ["acceptsPlaintextEntries"], function* (database) {
+  scenario("has its entries converted", function* (database) {
     yield* Effect.provide(Effect.andThen(write, encrypt), database.open({}))
     yield* database.expect("plaintextEntries", required)
     yield* database.expect("positive", convert)
@@ -204,15 +193,14 @@ describe("a log that was written without the option", () => {
     yield* database.expect("positive", required)
   })
 
-  scenario("gets no snapshot when it is rejected", ["compactsRejectedLog"], function* (database) {
+  scenario("gets no snapshot when it is rejected", function* (database) {
     yield* Effect.provide(Effect.replicateEffect(write, 300), database.open({}))
     const settings = { ...short.settings, applyBytesMax: 1 }
     yield* database.expect("notCutOver", { ...required, settings })
     assert.isUndefined(database.read(log).snapshot)
   })
 
-  const bugs = ["movesPlaintextLog", "movesPlaintextEntries"] as const
-  scenario("moves from a directory without its plaintext", bugs, function* (database) {
+  scenario("moves from a directory without its plaintext", function* (database) {
     const directory = yield* TemporaryDirectory.make("movable")
     yield* Effect.provide(write, database.openMovable({ directory }))
     const node = database.openMovable({ ...required, ...short, directory })
@@ -228,7 +216,7 @@ describe("a log that was written without the option", () => {
 })
 
 describe("rows that are put back", () => {
-  scenario("from before the cutover are rejected", ["acceptsPlaintextLog"], function* (database) {
+  scenario("from before the cutover are rejected", function* (database) {
     yield* Effect.provide(write, database.open({}))
     const phase0 = database.moment()
     yield* Effect.provide(enableStorage, database.open({}))
@@ -244,8 +232,7 @@ describe("rows that are put back", () => {
     assert.isFalse(bytesOf(database.read(log)).includes(name), "an empty log begins sealed")
   })
 
-  const bugs = ["acceptsPlaintextSnapshot", "acceptsFileWithoutKey"] as const
-  scenario("with a plaintext snapshot are rejected", bugs, function* (database) {
+  scenario("with a plaintext snapshot are rejected", function* (database) {
     yield* database.fill({ beginSealed: true })
     const before = database.moment()
     yield* database.expect("positive", convert)
@@ -261,38 +248,34 @@ describe("rows that are put back", () => {
     yield* database.expect("altered", required)
   })
 
-  scenario(
-    "with a wrong sealed snapshot are rejected",
-    ["acceptsMissingEnd"],
-    function* (database) {
-      const other = new Database()
-      yield* Effect.all([other.fill(required), database.fill(required)])
-      const older = database.pieces
-      yield* database.fill(required)
-      const { pieces } = database
-      for (const [outcome, replacement] of [
-        ["truncated", pieces.slice(0, -1)],
-        ["altered", pieces.with(2, older[2]!)],
-        ["cluster", other.pieces],
-        ["AppliedIndexOutsideLog", older],
-        ["positive", pieces]
-      ] as const) {
-        database.pieces = replacement
-        yield* database.expect(outcome, required)
-      }
+  scenario("with a wrong sealed snapshot are rejected", function* (database) {
+    const other = new Database()
+    yield* Effect.all([other.fill(required), database.fill(required)])
+    const older = database.pieces
+    yield* database.fill(required)
+    const { pieces } = database
+    for (const [outcome, replacement] of [
+      ["truncated", pieces.slice(0, -1)],
+      ["altered", pieces.with(2, older[2]!)],
+      ["cluster", other.pieces],
+      ["AppliedIndexOutsideLog", older],
+      ["positive", pieces]
+    ] as const) {
+      database.pieces = replacement
+      yield* database.expect(outcome, required)
     }
-  )
+  })
 })
 
 describe("the option sealing", () => {
-  scenario("is checked before a running process is fenced", [], function* (database) {
+  scenario("is checked before a running process is fenced", function* (database) {
     const running = yield* Layer.build(database.open(required))
     yield* database.expect("noKek", required, KekProviderNone.layer)
     yield* database.expect("invalid", { sealing: true as never })
     yield* Effect.provideContext(write, running)
   })
 
-  scenario("does not report a wrong KEK as plaintext", [], function* (database) {
+  scenario("does not report a wrong KEK as plaintext", function* (database) {
     yield* Effect.provide(write, database.open(required))
     const error = yield* Effect.flip(Effect.provide(Effect.void, database.open(required, kek(8))))
     assert.strictEqual(error._tag, "EncryptionApplyFailed")

@@ -1,0 +1,105 @@
+/**
+ * Bugs that weaken the encryption of a log in a database. `npm run -s sealing-bugs` plants each in a copy of
+ * the sources, so that the package holds no switch for them. Proof: `SealingBugs.test.ts`.
+ */
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
+
+export interface Bug {
+  /** A file in `src/layers/database-log`. */
+  readonly file: string
+  /** Occurs exactly once in that file. */
+  readonly text: string
+  readonly instead: string
+  /** The title of the scenario that must fail. */
+  readonly noticedBy: string
+}
+
+export const testFile = "test/layers/node/SharedSealing.test.ts"
+
+export const all: Readonly<Record<string, Bug>> = {
+  writesPlaintextSnapshot: {
+    file: "Snapshot.ts",
+    text: "isSealed ? yield* seal(source) : source.bytes",
+    instead: "source.bytes",
+    noticedBy: "show no key name"
+  },
+  unsealsWithoutOption: {
+    file: "Snapshot.ts",
+    text: " || stored.hasSealedSnapshot",
+    instead: "",
+    noticedBy: "stay sealed if the option is dropped"
+  },
+  ignoresSlots: {
+    file: "Snapshot.ts",
+    text: "keys[0]?.wrapped",
+    instead: "undefined",
+    noticedBy: "follow a change of the KEK"
+  },
+  acceptsPlaintextLog: {
+    file: "SharedSealingLive.ts",
+    text: "if (cutover === 0)",
+    instead: "if (false)",
+    noticedBy: "from before the cutover are rejected"
+  },
+  acceptsPlaintextEntries: {
+    file: "SharedSealingLive.ts",
+    text: 'mode === "required" && hasPlaintext',
+    instead: "false",
+    noticedBy: "has its entries converted"
+  },
+  acceptsPlaintextSnapshot: {
+    file: "Stores.ts",
+    text: 'mode === "required" && !isSealed',
+    instead: "false",
+    noticedBy: "with a plaintext snapshot are rejected"
+  },
+  acceptsFileWithoutKey: {
+    file: "Snapshot.ts",
+    text: "if (head !== undefined) key",
+    instead: "if (head?.slot !== undefined) key",
+    noticedBy: "with a plaintext snapshot are rejected"
+  },
+  acceptsMissingEnd: {
+    file: "Snapshot.ts",
+    text: "file.isComplete",
+    instead: "true",
+    noticedBy: "with a wrong sealed snapshot are rejected"
+  },
+  compactsRejectedLog: {
+    file: "SharedSealingLive.ts",
+    text: "Latch.makeUnsafe(mode === undefined)",
+    instead: "Latch.makeUnsafe(true)",
+    noticedBy: "gets no snapshot when it is rejected"
+  },
+  keepsPlaintext: {
+    file: "SharedSealingLive.ts",
+    text: 'if (mode === "convert")',
+    instead: "if (false)",
+    noticedBy: "has its snapshot converted"
+  },
+  movesPlaintextLog: {
+    file: "LogMoveLive.ts",
+    text: "if (cutover === 0)",
+    instead: "if (false)",
+    noticedBy: "moves from a directory without its plaintext"
+  },
+  movesPlaintextEntries: {
+    file: "LogMoveLive.ts",
+    text: "yield* (yield* LogCompaction).forget(cutover)",
+    instead: "",
+    noticedBy: "moves from a directory without its plaintext"
+  }
+}
+
+export const pathOf = (root: string, { file }: Bug): string =>
+  join(root, "src/layers/database-log", file)
+
+/** Returns the bug's file with the bug in it. Throws unless the text to replace occurs exactly once. */
+export function plantedIn(root: string, bug: Bug): string {
+  const parts = readFileSync(pathOf(root, bug), "utf8").split(bug.text)
+  if (parts.length !== 2) {
+    throw new Error(`${bug.file} has ${parts.length - 1} matches of \`${bug.text}\`, instead of 1`)
+  }
+  return parts.join(bug.instead)
+}
