@@ -11,22 +11,39 @@ import { LogThrottle } from "./LogThrottle.ts"
 /** The shortest stall that is reported. A stall this long is noticeable to clients. */
 export const reportedMillisMin = 500
 
+/** Decides which stalls are reported. Mutable: all engines on one thread share an instance. */
+export class StallReports {
+  private readonly pace = new LogThrottle()
+  private lastEndedAt = Number.NEGATIVE_INFINITY
+
+  /** Like `LogThrottle.toReport`. A stall that overlaps the previous stall is that same stall. */
+  toReport(endedAt: number, millis: number): number | undefined {
+    const isKnown = endedAt - millis < this.lastEndedAt
+    if (isKnown) return undefined
+    this.lastEndedAt = endedAt
+    return this.pace.toReport(endedAt)
+  }
+}
+
 /** Measures the stalls of the node's thread. Mutable: each engine has its own instance. */
 export class EventLoopStalls {
   private readonly intervalMillis: number
-  private readonly pace = new LogThrottle()
+  private readonly reports: StallReports
   private dueAt: number
   private heldMillis = 0
 
   /** The timer starts at `startedAt` and fires every `intervalMillis`. */
   constructor({
     intervalMillis,
+    reports = new StallReports(),
     startedAt
   }: {
     readonly intervalMillis: number
+    readonly reports?: StallReports | undefined
     readonly startedAt: number
   }) {
     this.intervalMillis = intervalMillis
+    this.reports = reports
     this.dueAt = startedAt + intervalMillis
   }
 
@@ -39,7 +56,7 @@ export class EventLoopStalls {
     this.heldMillis += millis
     this.dueAt = at + this.intervalMillis
     if (millis < reportedMillisMin) return undefined
-    const unreportedCount = this.pace.toReport(at)
+    const unreportedCount = this.reports.toReport(at, millis)
     return unreportedCount === undefined ? undefined : { millis, unreportedCount }
   }
 

@@ -11,7 +11,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Queue from "effect/Queue"
-import { EventLoopStalls } from "../../domain/telemetry/EventLoopStalls.ts"
+import { EventLoopStalls, StallReports } from "../../domain/telemetry/EventLoopStalls.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
@@ -25,6 +25,9 @@ export interface Ticks {
   readonly wake: () => void
 }
 
+/** The nodes of a process run on one thread, so only one of them reports a stall. */
+const processReports = new StallReports()
+
 export const make = Effect.fnUntraced(function* (
   inbox: Queue.Queue<Input>,
   isNeeded: () => boolean
@@ -33,8 +36,9 @@ export const make = Effect.fnUntraced(function* (
   const { tickMillis } = yield* NodeConfig
   const { report } = yield* Telemetry
   const nowMillis = () => MonotonicClock.nowMillisUnsafe(clock)
-  const held = new EventLoopStalls({ intervalMillis: tickMillis, startedAt: nowMillis() })
   const canRest = !RunningClock.isSystem(clock)
+  const reports = canRest ? undefined : processReports
+  const held = new EventLoopStalls({ intervalMillis: tickMillis, reports, startedAt: nowMillis() })
   let rest: Latch.Latch | undefined
 
   const tick = Effect.suspend(() => {

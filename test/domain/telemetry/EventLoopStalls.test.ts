@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { EventLoopStalls } from "../../../src/domain/telemetry/EventLoopStalls.ts"
+import { EventLoopStalls, StallReports } from "../../../src/domain/telemetry/EventLoopStalls.ts"
 import { reportMillisMin } from "../../../src/domain/telemetry/LogThrottle.ts"
 
 it("sums up by how much a timer was late, and what it is late already", () => {
@@ -18,4 +18,15 @@ it("reports once in a while, with the number of those between", () => {
   expect(held.fired(600)).toEqual({ millis: 500, unreportedCount: 0 })
   expect(held.fired(1_200)).toBeUndefined()
   expect(held.fired(600 + reportMillisMin)).toMatchObject({ unreportedCount: 1 })
+})
+
+it("the timers of many nodes report one stall once", () => {
+  const reports = new StallReports()
+  const timers = [0, 300, 600].map(
+    (startedAt) => new EventLoopStalls({ intervalMillis: 1_000, reports, startedAt })
+  )
+  const fire = (at: number) => timers.flatMap((timer, nth) => timer.fired(at + nth) ?? [])
+  expect(fire(5_000)).toEqual([{ millis: 4_000, unreportedCount: 0 }])
+  expect(fire(8_000), "a second stall, within the rate limit").toEqual([])
+  expect(fire(20_000)).toMatchObject([{ unreportedCount: 1 }])
 })
