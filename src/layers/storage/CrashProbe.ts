@@ -10,6 +10,7 @@
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
 import * as PeersNote from "../../domain/integrity/PeersNote.ts"
 import type { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
@@ -66,8 +67,14 @@ export const isSignal = (finding: Finding | undefined): finding is `SIG${string}
 export const describe = (finding: Finding): string =>
   isSignal(finding) ? `reading it ends in ${finding}` : "some of its rows cannot be read"
 
+/** All nodes of the process share these turns. After a kill, hundreds of them can be due for a walk. */
+const turns = Semaphore.makeUnsafe(3)
+
 /** Walks a file in a child process. Returns `undefined` for a sound file. */
 export const walk = (path: string): Effect.Effect<Finding | undefined> =>
+  turns.withPermit(walkNow(path))
+
+const walkNow = (path: string): Effect.Effect<Finding | undefined> =>
   Effect.callback((resume, interruption) => {
     try {
       LmdbFile.requireNotEmpty(path)
