@@ -6,6 +6,7 @@
  */
 import * as Schema from "effect/Schema"
 import * as Ids from "../Ids.ts"
+import * as DatabaseAudit from "./DatabaseAudit.ts"
 import * as FileHistory from "./FileHistory.ts"
 import { SealCount } from "./SealCount.ts"
 
@@ -66,6 +67,8 @@ export const MemberAudit = Schema.Struct({
   /** Why the file's free pages might hold plaintext. The field is absent if the file is clean. */
   logMayKeep: MayKeep,
   stateMayKeep: MayKeep,
+  /** The snapshot rows of a log in a database. `entries` counts the entry rows. */
+  database: Schema.optionalKey(DatabaseAudit.DatabaseAudit),
   /** How far back the member's files reach. Present once the member has applied the start of a purge. */
   oldest: Schema.optionalKey(
     Schema.Struct({
@@ -88,6 +91,7 @@ export type Left =
   | { readonly what: "nodeKey" | "unreadable"; readonly count: number }
   | { readonly what: "logFile" | "stateFile"; readonly reason: FileHistory.Reason }
   | { readonly what: Remain["kind"]; readonly path: string }
+  | DatabaseAudit.Left
 
 /** Lists the findings. The member is clean only if the list is empty. */
 export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
@@ -110,6 +114,7 @@ export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
   ]
   return [
     ...counts.filter(({ count }) => count > 0),
+    ...(audit.database === undefined ? [] : DatabaseAudit.leftOf(audit.database)),
     ...(logMayKeep === undefined ? [] : [{ what: "logFile", reason: logMayKeep } as const]),
     ...(stateMayKeep === undefined ? [] : [{ what: "stateFile", reason: stateMayKeep } as const]),
     ...remains.map(({ kind, path }) => ({ what: kind, path }))

@@ -118,18 +118,19 @@ const advice = {
   notAlone: "the cluster has other members; remove them first",
   notReady: "this node is not the leader yet; try again",
   notSealed:
-    "the `sealing` option is set, but the log is not encrypted; encrypt the log with EncryptionAdmin and Cutover first",
+    "the `sealing` option is set, but the log is not encrypted; run NodeProcedures.encryptEverything first",
   overtaken: "the node deleted old log entries before they could be copied; try again",
   database: "the database rejected the move"
 } as const
 
 const restore = "restore the database, because the log's rows have been overwritten"
-const convert = 'open the log once with sealing: "convert"'
+const finish =
+  "open the log without the sealing option, and run NodeProcedures.encryptEverything. Until then, a directory of this log can hold plaintext"
 const sealingAdvice = {
   noKek: "the program provides no KEK. Provide a KekProvider that has a KEK",
-  notCutOver: `it is not encrypted. If it was encrypted before, ${restore}. If it was never encrypted, open the log without the sealing option, encrypt it with EncryptionAdmin and Cutover, then ${convert}`,
-  plaintextEntries: `it has plaintext entries from before its cutover. If the log has opened successfully with the sealing option before, ${restore}. Otherwise, ${convert}`,
-  plaintextSnapshot: `its snapshot is plaintext. If the log has opened successfully with the sealing option before, ${restore}. Otherwise, ${convert}`
+  notCutOver: `it is not encrypted. If it was encrypted before, ${restore}. If it was never encrypted, ${finish}`,
+  plaintextEntries: `it has plaintext entries from before its cutover. If the log has opened successfully with the sealing option before, ${restore}. Otherwise, ${finish}`,
+  plaintextSnapshot: `its snapshot is plaintext. If the log has opened successfully with the sealing option before, ${restore}. Otherwise, ${finish}`
 } as const
 
 /**

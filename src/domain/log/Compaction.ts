@@ -6,6 +6,7 @@
  * Proof: `Compaction.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
+import * as Limits from "../Limits.ts"
 import * as Position from "../raft/Position.ts"
 
 export interface LogExtent {
@@ -26,7 +27,20 @@ export interface CompactionLimits {
    * take more than half of `bytesMax`.
    */
   readonly tailEntries: number
+  /** Limits the kept entries to this size, instead of half of `bytesMax`. */
+  readonly tailBytes?: number
 }
+
+/** The log may grow to the size of its last snapshot, so that snapshots cost about as much as writes. */
+export const databaseBytesMax = (snapshotBytes: number): number =>
+  Math.max(Limits.mebibyte, snapshotBytes)
+
+/** Lowers the limits for a log in a database, because each opening reads every entry. */
+export const inDatabase = (limits: CompactionLimits, snapshotBytes: number): CompactionLimits => ({
+  ...limits,
+  bytesMax: Math.min(limits.bytesMax, databaseBytesMax(snapshotBytes)),
+  tailBytes: 256 * Limits.kibibyte
+})
 
 const countOf = ({ first, last }: LogExtent): number => last - first + 1
 
@@ -45,7 +59,7 @@ export function through(
 ): LogIndex | undefined {
   if (!isDue(extent, limits)) return undefined
   const entryBytes = Math.max(1, extent.bytes / Math.max(1, countOf(extent)))
-  const tailEntriesMax = Math.floor(limits.bytesMax / 2 / entryBytes)
+  const tailEntriesMax = Math.floor((limits.tailBytes ?? limits.bytesMax / 2) / entryBytes)
   const last = Position.smaller(durable, extent.last)
   const end = Position.plus(last, -Math.min(limits.tailEntries, tailEntriesMax))
   // First remove only what no member needs. If the log is still too large, the next call ignores the hold.

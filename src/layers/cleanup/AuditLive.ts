@@ -14,6 +14,7 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
+import * as DatabaseAudit from "../../domain/audit/DatabaseAudit.ts"
 import * as FileHistory from "../../domain/audit/FileHistory.ts"
 import { LogAudit } from "../../domain/audit/LogAudit.ts"
 import type { MemberAudit } from "../../domain/audit/MemberAudit.ts"
@@ -24,11 +25,13 @@ import type { LogIndex } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as NameSealing from "../../domain/names/NameSealing.ts"
 import type * as NamesRecord from "../../domain/names/NamesRecord.ts"
+import * as Position from "../../domain/raft/Position.ts"
 import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { version } from "../../domain/Version.ts"
 import * as HistoryRecord from "../../domain/watch/HistoryRecord.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
+import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -61,6 +64,7 @@ const make = Effect.gen(function* () {
   const { passes } = (yield* Telemetry).counters
   const thread = yield* SharedTimeSlice.make
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
+  const lead = Option.getOrUndefined(yield* Effect.serviceOption(SharedLead))
   const isPlaintext = identity?.sealing?.isPlaintext
   // While an audit reads the state file, LMDB cannot reuse old pages, so new writes make the file grow. To
   // limit that growth, run only one audit at a time.
@@ -113,6 +117,8 @@ const make = Effect.gen(function* () {
     const counts = { entries: entries.count, values: values.count, results: results.count, names }
     if ([values.count, results.count, names].some(({ unreadableCount }) => unreadableCount > 0))
       mark.set("read")
+    const files = { logWrittenAnew: log.writtenAnew(), stateFile }
+    const contents = lead && (yield* lead.contents)
     return {
       clusterId,
       memberId,
@@ -127,7 +133,9 @@ const make = Effect.gen(function* () {
       lastIndex: last,
       ...counts,
       sealsNames: state.members.level >= Level.sealedNames,
-      ...filesMayKeep(state, counts, { logWrittenAnew: log.writtenAnew(), stateFile }),
+      ...(contents === undefined
+        ? filesMayKeep(state, counts, files)
+        : withDatabase(state, counts, files, contents)),
       ...(isPlaintext && { nodeKey: yield* auditNodeKey(isPlaintext, state) }),
       ...(oldest && { oldest }),
       remains: yield* remains.read
@@ -152,18 +160,15 @@ interface Files {
   }
 }
 
+type Counts = Record<"entries" | "names" | "results" | "values", SealCount>
+
 /**
  * Returns the reasons why old plaintext might remain in unused pages of the log file or the state file. The
  * audit cannot read those pages.
  */
 function filesMayKeep(
   { members, resealing, sidecar }: ReplicatedState.ReplicatedState,
-  {
-    entries,
-    names,
-    results,
-    values
-  }: Record<"entries" | "names" | "results" | "values", SealCount>,
+  { entries, names, results, values }: Counts,
   { logWrittenAnew, stateFile }: Files
 ): Pick<MemberAudit, "logMayKeep" | "stateMayKeep"> {
   const { isSealedFromStart } = members
@@ -185,6 +190,24 @@ function filesMayKeep(
   return {
     ...(logMayKeep === undefined ? {} : { logMayKeep }),
     ...(stateMayKeep === undefined ? {} : { stateMayKeep })
+  }
+}
+
+/** Like `filesMayKeep`. All rows of the log count as its log file, because one step scrubs them. */
+function withDatabase(
+  state: ReplicatedState.ReplicatedState,
+  counts: Counts,
+  files: Files,
+  contents: DatabaseAudit.Contents
+): Pick<MemberAudit, "database" | "logMayKeep" | "stateMayKeep"> {
+  const database = DatabaseAudit.of(contents, state)
+  // A move can copy entries that a concurrent scrub then removes only from the directory.
+  const logWrittenAnew =
+    files.logWrittenAnew && Position.smaller(files.logWrittenAnew, contents.firstIndex)
+  return {
+    database,
+    ...(DatabaseAudit.leftOf(database).length > 0 && { logMayKeep: "holdsClear" }),
+    ...filesMayKeep(state, counts, { ...files, logWrittenAnew })
   }
 }
 

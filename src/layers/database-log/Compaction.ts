@@ -2,44 +2,73 @@
  * Compacts a log in a database. A snapshot is saved in the database first, so that any other process can
  * start from that snapshot (SPEC §25).
  *
- * Proof: `test/layers/node/SharedNode.test.ts`.
+ * Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/node/SharedCompaction.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import type { GroupId } from "../../domain/Ids.ts"
+import * as Compaction from "../../domain/log/Compaction.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import type { NodeSettingsInput } from "../../services/node/NodeConfig.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
+import * as Following from "./Following.ts"
+import * as Scrub from "./Scrub.ts"
 import * as Snapshot from "./Snapshot.ts"
 
-/**
- * Stops the engine as soon as this process is no longer the leader of the log. The loss of leadership is
- * reported through `LogCompaction.failed`, which the engine already watches.
- */
-const withLeadFailure = Layer.effect(
-  LogCompaction,
-  Effect.gen(function* () {
-    const compaction = yield* LogCompaction
-    const { failed } = yield* SharedLead
-    return LogCompaction.of({
-      ...compaction,
-      failed: Effect.raceFirst(compaction.failed, failed)
-    })
-  })
-)
+export interface Options {
+  readonly groupId: GroupId
+  readonly settings?: NodeSettingsInput | undefined
+}
 
-export const layer = (options: LogCompactionLive.Options) =>
-  Layer.provide(
-    withLeadFailure,
-    Layer.unwrap(
-      Effect.gen(function* () {
-        const { keep } = yield* SharedLead
-        const context = yield* Effect.context<Snapshot.Needs>()
-        const before = keep(Snapshot.take(options.groupId)).pipe(
-          Snapshot.failOnDamage,
-          Effect.scoped,
-          Effect.provideContext(context)
-        )
-        return LogCompactionLive.layer({ ...options, before })
-      })
-    )
+/** A program that sets one of the limits gets exactly the limits of the settings. */
+const hasOwnLimits = ({ settings }: Options): boolean =>
+  (settings?.compactionBytes ?? settings?.compactionEntries ?? settings?.compactionTailEntries) !==
+  undefined
+
+const make = Effect.fnUntraced(function* (options: Options) {
+  const { groupId } = options
+  const { failed, keep, snapshotBytes } = yield* SharedLead
+  const context = yield* Effect.context<Snapshot.Needs>()
+  const before = keep(Snapshot.take(groupId)).pipe(
+    Snapshot.failOnDamage,
+    Effect.scoped,
+    Effect.provideContext(context)
   )
+  const polls = yield* Following.makePolls
+  const followsData = () => !hasOwnLimits(options) && snapshotBytes() !== undefined
+  const compaction = yield* LogCompactionLive.make({
+    groupId,
+    before,
+    delay: Effect.suspend(() => (followsData() ? polls.awaitNext : Effect.void)),
+    adapt: (limits) => (followsData() ? Compaction.inDatabase(limits, snapshotBytes()!) : limits)
+  })
+  return LogCompaction.of({
+    ...compaction,
+    progressed: () => {
+      polls.appended()
+      compaction.progressed()
+    },
+    // The engine watches `failed`, so it stops as soon as this process is no longer the leader of the log.
+    failed: Effect.raceFirst(compaction.failed, failed)
+  })
+})
+
+export const layer = (options: Options) =>
+  Layer.provideMerge(Scrub.layer, Layer.effect(LogCompaction, make(options)))
+
+/**
+ * Compacts a log that has grown far past its limit, before the node is used. Otherwise, processes that close
+ * the log soon after they open it would interrupt every compaction.
+ */
+export const catchUp = Effect.fnUntraced(function* (options: Options) {
+  const { bytes } = yield* RaftLogStore
+  const { snapshotBytes } = yield* SharedLead
+  const isOverdue = bytes() > 2 * Compaction.databaseBytesMax(snapshotBytes() ?? 0)
+  const isUsable =
+    (yield* RaftEngine).halted() === undefined && (yield* DamageMark).current() === undefined
+  if (isOverdue && isUsable && !hasOwnLimits(options)) yield* Scrub.compactAll
+})

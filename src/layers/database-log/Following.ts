@@ -5,11 +5,36 @@ import * as Stream from "effect/Stream"
 import { mebibyte } from "../../domain/Limits.ts"
 import type * as Position from "../../domain/raft/Position.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
 type Log = SharedLog["Service"]
 
 /** The size limit of a page. A larger entry gets a page of its own. */
 const pageBytes = mebibyte
+
+/** The default pause between two polls. It doubles from `min` to `max` while no entries arrive. */
+export const pollMillis = { min: 20, max: 1_000 } as const
+
+/** The time that a reader's query may take. */
+const readMillis = 30
+
+/**
+ * Tracks when readers with the default pauses will have polled the entries appended so far. A reader's pause
+ * is never longer than `min` plus the time since its last entry.
+ */
+export const makePolls = Effect.map(MonotonicClock.now, (now) => {
+  let appendedAt = Number.NEGATIVE_INFINITY
+  let polledAt = Number.NEGATIVE_INFINITY
+  return {
+    appended: (): void => {
+      const at = now()
+      const pauseMillis = Math.min(pollMillis.min + at - appendedAt, pollMillis.max)
+      polledAt = Math.max(polledAt, at + pauseMillis + readMillis)
+      appendedAt = at
+    },
+    awaitNext: Effect.suspend(() => Effect.sleep(Math.max(0, Math.ceil(polledAt - now()))))
+  }
+})
 
 /**
  * Builds `follow` from `read`. After an empty read or a database outage, `follow` waits by calling `pause`.

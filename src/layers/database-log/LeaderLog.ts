@@ -10,6 +10,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
 import {
   type SharedLogFenced,
   SharedLogMoving,
@@ -102,6 +103,8 @@ interface Options {
 /** The leader's mutable view of the log. A new instance is created each time the log is opened. */
 export class LeaderLog {
   readonly failure = Deferred.makeUnsafe<never, LogWriteFailure>()
+  /** The size of the newest snapshot in the database. */
+  snapshotBytes = 0
   private readonly shared: SharedLog["Service"]
   private readonly options: Options
   private readonly entries: Map<LogIndex, Buffer>
@@ -145,9 +148,19 @@ export class LeaderLog {
 
   /** Saves a snapshot next to the log. The entries that it covers may then be trimmed. */
   keep(snapshot: Snapshot<never>): Effect.Effect<void, LogWriteFailure> {
-    const save = Effect.suspend(() => this.shared.saveSnapshot(this.own, snapshot))
+    let size = 0
+    const bytes = Stream.map(snapshot.bytes, (piece) => {
+      size += piece.length
+      return piece
+    })
+    const save = Effect.suspend(() => {
+      size = 0
+      return this.shared.saveSnapshot(this.own, { at: snapshot.at, bytes })
+    })
     return Effect.map(this.asLeader("save a snapshot", save), () => {
       this.keptIndex = Math.max(this.keptIndex, snapshot.at.index)
+      // The database does not read a snapshot that is no newer than the stored snapshot.
+      if (size > 0) this.snapshotBytes = size
     })
   }
 
@@ -223,7 +236,7 @@ export class LeaderLog {
       return record && this.adaptToOpening(name, Buffer.from(record))
     },
     commit: (changes) => this.oneAtATime(Effect.suspend(() => this.commit(changes))),
-    // A scrub only records that it ran: Sealog cannot erase deleted rows from the database's files.
+    // `Scrub.ts` has replaced the rows by now. Sealog cannot erase deleted rows from the database's files.
     writeAnew: (recordOf) =>
       Effect.suspend(() => {
         const record = { name: "writtenAnew", record: recordOf() } as const
@@ -274,7 +287,11 @@ export class LeaderLog {
         yield* this.append(operation, batch, at === 0 ? records : [])
       }
       if (remove === undefined) return
-      for (let index = remove.from; index < remove.until; index++) this.forget(index)
+      // A move can have copied entries below `remove.from`. The cache is in the order of the indexes.
+      for (const index of this.entries.keys()) {
+        if (index >= remove.until) break
+        this.forget(index)
+      }
       if (!isCoveredBySnapshot) return
       yield* this.asLeader(operation, this.shared.trim(this.own, (remove.until - 1) as LogIndex))
     })
@@ -389,12 +406,31 @@ export const beginAfter = Effect.fnUntraced(function* (options: Options, after: 
   })
 })
 
+/**
+ * Moves the snapshot pointer back to where the database's entries begin. A compaction stores the pointer
+ * before it trims, so a crash can leave entries below the pointer. A state may need those entries, and the
+ * audit and the next compaction must see them.
+ */
+function withPointerAt(
+  groupId: GroupId,
+  records: ReadonlyMap<string, Uint8Array>,
+  { index, term }: Position.Position
+): ReadonlyMap<string, Uint8Array> {
+  const record = records.get("snapshotPointer")
+  const pointer = record && Result.getOrUndefined(SnapshotPointerRecord.decode(groupId, record))
+  if (pointer === undefined || pointer.index <= index) return records
+  const cutover = pointer.cutover <= index ? pointer.cutover : Position.noIndex
+  const moved = SnapshotPointerRecord.encode(groupId, { ...pointer, index, term, cutover })
+  return new Map(records).set("snapshotPointer", moved)
+}
+
 /** Takes over the log and reads all of it. */
 export const open = Effect.fnUntraced(function* (options: Options) {
   const shared = yield* SharedLog
   const { head, own } = yield* begin()
   const entries = yield* entriesOf(options.groupId, own, head)
-  const records = yield* retryWhileUnavailable(shared, shared.records)
+  const stored = yield* retryWhileUnavailable(shared, shared.records)
+  const records = withPointerAt(options.groupId, stored, head.trimmed)
   const log = new LeaderLog(options, { shared, own, last: head.last, entries, records })
   if ((records.get(moving)?.length ?? 0) === 0) return log
   // The move into the database is unfinished. This node may finish the move only if the log came from its

@@ -171,14 +171,17 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
     yield* Snapshot.failOnDamage(copyBulk(log))
     const finishMove = Effect.gen(function* (): Effect.fn.Return<
       Result.Result<LogIndex, unknown>,
-      LogWriteFailure
+      LogWriteFailure,
+      SharedLog
     > {
       const rest = copyRest(movable.own, log, lastIndex())
       const copyResult = yield* Effect.result(Effect.timeout(rest, restMillisMax))
       if (Result.isFailure(copyResult)) return Result.fail(copyResult.failure)
       return Result.succeed(yield* switchToDatabase(log))
     })
-    const outcome = yield* engine.betweenRounds(movable.betweenCommits(finishMove))
+    const outcome = yield* engine.betweenRounds(
+      movable.betweenCommits(Effect.provideContext(finishMove, context))
+    )
     return yield* Effect.fromResult(outcome)
   }).pipe(
     Effect.retry({

@@ -9,7 +9,8 @@ import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import type { GroupId, LogIndex, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import type { LogWriteFailure } from "../../domain/log/Errors.ts"
+import { LogWriteFailure } from "../../domain/log/Errors.ts"
+import * as Position from "../../domain/raft/Position.ts"
 import type { SharedLead } from "../../services/database-log/SharedLead.ts"
 import type { LogChanges, LogTables } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
@@ -64,8 +65,7 @@ export class MovableLog {
       extent: () => current().extent(),
       record: (name) => (isNote(name) ? tables : current()).record(name),
       commit: (changes) => this.betweenCommits(Effect.suspend(() => this.commit(changes))),
-      writeAnew: (recordOf) =>
-        this.betweenCommits(Effect.suspend(() => current().writeAnew(recordOf)))
+      writeAnew: (recordOf) => this.betweenCommits(Effect.suspend(() => this.writeAnew(recordOf)))
     }
   }
 
@@ -86,11 +86,38 @@ export class MovableLog {
   readonly lead: SharedLead["Service"] = {
     confirmed: Effect.suspend(() => this.destination?.lead.confirmed ?? Effect.void),
     keep: (snapshot) => Effect.suspend(() => this.destination?.lead.keep(snapshot) ?? Effect.void),
+    snapshotBytes: () => this.destination?.lead.snapshotBytes(),
+    contents: Effect.suspend(() => this.destination?.lead.contents ?? Effect.undefined),
     failed: Effect.flatMap(
       Deferred.await(this.whenMoved),
       ({ lead }): Effect.Effect<never, LogWriteFailure> => lead.failed
     ),
     giveUp: Effect.suspend(() => this.destination?.lead.giveUp ?? Effect.void)
+  }
+
+  /** After the move, the directory's file still has the old entries, so this scrubs that file too. */
+  private writeAnew(recordOf: () => Buffer): Effect.Effect<void, unknown> {
+    const { destination, own } = this
+    if (destination === undefined) return own.writeAnew(recordOf)
+    const commit = (changes: LogChanges) =>
+      Effect.mapError(
+        own.commit(changes),
+        (cause) => new LogWriteFailure({ operation: changes.operation, cause })
+      )
+    const { index } = LogReading.pointerOf(this.groupId, own)
+    const extent = own.extent()
+    const remove =
+      extent === undefined
+        ? Effect.void
+        : LogPrefix.removeBelow(
+            commit,
+            { from: extent.first, until: Position.after(Position.smaller(index, extent.last)) },
+            LogPrefix.removedAtOnce(extent)
+          )
+    return remove.pipe(
+      Effect.andThen(() => own.writeAnew(recordOf)),
+      Effect.andThen(() => destination.tables.writeAnew(recordOf))
+    )
   }
 
   private commit(changes: LogChanges): Effect.Effect<void, unknown> {

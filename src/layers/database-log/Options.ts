@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { sharedLogNameMax } from "../../domain/Limits.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
+import { pollMillis } from "./Following.ts"
 import { defaultPatienceMillis } from "./Retry.ts"
 import { isName } from "./Rules.ts"
 
@@ -49,7 +50,7 @@ export const check = Effect.fnUntraced(function* ({
   answerWithin = "5 seconds",
   connections = 4,
   log,
-  lookAgain = { min: "20 millis", max: "1 second" },
+  lookAgain = pollMillis,
   patience = defaultPatienceMillis,
   tablePrefix = "sealog",
   ...others

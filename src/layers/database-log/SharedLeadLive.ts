@@ -13,6 +13,8 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { SharedLog } from "../../services/database-log/SharedLog.ts"
+import * as Contents from "./Contents.ts"
 import type { LeaderLog } from "./LeaderLog.ts"
 
 export const make = Effect.fnUntraced(function* (log: LeaderLog) {
@@ -48,6 +50,8 @@ export const make = Effect.fnUntraced(function* (log: LeaderLog) {
   return SharedLead.of({
     confirmed,
     keep: (snapshot) => Effect.flatMap(snapshot, (value) => log.keep(value)),
+    snapshotBytes: () => log.snapshotBytes,
+    contents: Contents.read(yield* SharedLog),
     failed: Deferred.await(log.failure),
     giveUp: log.giveUp
   })

@@ -65,6 +65,7 @@ function make({ database, log }: Options): Log {
   const head = Effect.map(readLog("head"), (stored) => stored.head)
 
   return {
+    name: log,
     head,
     nextHead: Effect.delay(head, idleMillis),
     lead: (lead) =>
@@ -103,7 +104,11 @@ function make({ database, log }: Options): Log {
     snapshot: Effect.map(readLog("read the snapshot"), ({ snapshot }) =>
       snapshot === undefined
         ? undefined
-        : { at: snapshot.at, bytes: bytesOf(log, readLog("read the snapshot"), snapshot) }
+        : {
+            at: snapshot.at,
+            size: sizeOf(snapshot),
+            bytes: bytesOf(log, readLog("read the snapshot"), snapshot)
+          }
     ),
     trim: (lead, through) =>
       Effect.asVoid(
@@ -205,6 +210,9 @@ function applyTrim(stored: StoredLog, through: number): StoredLog {
   const head: Head = { ...stored.head, trimmed: { term: last.term, index } }
   return { ...stored, head, entries: stored.entries.after(index) }
 }
+
+const sizeOf = ({ pieces }: StoredSnapshot): number =>
+  pieces.reduce((size, { length }) => size + length, 0)
 
 /** Streams a snapshot. As with a real database, the stream fails if the snapshot is replaced midway. */
 const bytesOf = <E>(

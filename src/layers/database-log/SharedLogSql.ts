@@ -7,6 +7,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
 import type { SqlClient } from "effect/sql/SqlClient"
 import * as Backoff from "../../domain/Backoff.ts"
 import {
@@ -41,23 +43,47 @@ export const layer = (
 ): Layer.Layer<SharedLog, SharedLogFormatUnknown | SharedLogUnavailable, SqlClient> =>
   Layer.fresh(Layer.effect(SharedLog, make(options)))
 
+/**
+ * Lists the names of all logs in the database, without opening any log. A log that is created during the
+ * listing may be missing.
+ */
+export const names = (
+  options: Omit<Options, "log"> = {}
+): Stream.Stream<string, SharedLogFormatUnknown | SharedLogUnavailable, SqlClient> =>
+  Stream.unwrap(
+    Effect.map(connect({ ...options, log: "*" }), ({ access, ask }) =>
+      Stream.paginate("", (after) =>
+        Effect.map(ask("list the logs", access.statements.names, [after]), (rows) => {
+          const page = rows.map(({ name }) => String(name))
+          return [page, Option.fromUndefinedOr(page.at(-1))] as const
+        })
+      )
+    )
+  )
+
 type Log = SharedLog["Service"]
 
 /** A node waits at least this long for the database, even if the option `patience` is shorter. */
 const nodePatienceMillisMin = 60_000
 
-const make = Effect.fnUntraced(function* (options: Options) {
+const connect = Effect.fnUntraced(function* (options: Options) {
   const settings = yield* Effect.orDie(check(options))
-  const { connections, log, patienceMillis, pollMillisMax, pollMillisMin, tablePrefix } = settings
+  const { connections, patienceMillis, tablePrefix } = settings
   const statements = Statements.make(tablePrefix)
   const access = { ...settings, statements, pool: yield* Pool.acquire(connections) }
   const ask = StatementRunner.make(access)
   yield* prepareTables(ask, statements, { patienceMillis, prefix: tablePrefix })
+  return { access, ask }
+})
 
+const make = Effect.fnUntraced(function* (options: Options) {
+  const { access, ask } = yield* connect(options)
+  const { log, patienceMillis, pollMillisMax, pollMillisMin, statements } = access
   const read = makeRead(log, ask, statements)
   const pauses = { min: Math.min(pollMillisMin, pollMillisMax), max: pollMillisMax }
   const pause = (idlePolls: number) => Effect.sleep(Backoff.millis(idlePolls - 1, pauses))
   return SharedLog.of({
+    name: log,
     patienceMillis: Math.max(patienceMillis, nodePatienceMillisMin),
     nextHead: Heads.next(access),
     head: Effect.map(

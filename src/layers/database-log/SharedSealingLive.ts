@@ -8,18 +8,20 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
+import * as FileHistory from "../../domain/audit/FileHistory.ts"
 import { SharedLogNotSealed } from "../../domain/database-log/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { Members } from "../../domain/members/Members.ts"
+import * as NameSealing from "../../domain/names/NameSealing.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { type Mode, SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
-import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import { compactAll } from "./Scrub.ts"
 
 /**
  * Returns true if only setup entries precede the cutover, so the log cannot contain plaintext user data.
@@ -52,13 +54,6 @@ const make = Effect.fnUntraced(function* (mode: Mode | undefined) {
  */
 export const layer = (mode: Mode | undefined) => Layer.effect(SharedSealing, make(mode))
 
-/** Replaces the old snapshot and all applied entries with a new snapshot. */
-const compactAll = Effect.gen(function* () {
-  const { index } = (yield* AppliedState).position
-  yield* (yield* StateStore).flush
-  yield* (yield* LogCompaction).forget(index)
-})
-
 /**
  * Rejects or converts a log that has plaintext. Runs after the log is replayed, and before the node is used.
  */
@@ -83,3 +78,23 @@ export const guard = Layer.effectDiscard(
     if (mode === "convert") yield* compactAll
   })
 )
+
+/** The option `sealing` protects the database. Warns if the node's directory may hold plaintext even so. */
+export const warnOfDirectory = Effect.fnUntraced(function* (directory: string) {
+  const { members, resealing } = yield* AppliedState
+  const store = yield* StateStore
+  // The state file seals its names only once it is written.
+  yield* store.flush
+  const reason = FileHistory.whyStateMayKeep({
+    isSealedFromStart: members.isSealedFromStart,
+    mayKeepNames: NameSealing.mayKeepNames(members.level, store.names()),
+    clearCount: 0,
+    storageEnvelopeIndex: (yield* Sidecar).state().storageEnvelopeIndex,
+    writtenAnew: store.writtenAnew(),
+    cleanSince: resealing?.clearUntil || undefined
+  })
+  if (reason === undefined && members.level >= Level.sealedNames) return
+  yield* Effect.logWarning(
+    `the directory ${directory} may hold names or values in plaintext, because the encryption of this log or directory is unfinished. Run NodeProcedures.encryptEverything({ raiseLevel: true }) on this node`
+  )
+})

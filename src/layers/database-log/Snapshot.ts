@@ -8,11 +8,13 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import type { DataKey } from "../../domain/encryption/DataKey.ts"
 import { KekMismatch } from "../../domain/encryption/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as Level from "../../domain/level/Level.ts"
 import { SnapshotCorrupted, StateDamaged } from "../../domain/snapshot/Errors.ts"
 import * as SnapshotFile from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
@@ -24,8 +26,9 @@ import * as SnapshotSource from "../engine/SnapshotSource.ts"
 export type Needs = SharedSealing | SnapshotSource.Needs
 
 /**
- * Takes a snapshot of the durable state. The new snapshot is encrypted if the option `sealing` is set, or if
- * the database already holds an encrypted snapshot.
+ * Takes a snapshot of the durable state. The new snapshot is encrypted if the option `sealing` is set, if the
+ * database already holds an encrypted snapshot, or if the log is cut over at a level that encrypts names.
+ * Every release that knows such a level can read an encrypted snapshot.
  */
 export const take = Effect.fnUntraced(function* (groupId: GroupId) {
   const { accepted, mode, stored } = yield* SharedSealing
@@ -33,7 +36,8 @@ export const take = Effect.fnUntraced(function* (groupId: GroupId) {
   const source = yield* Effect.orDie(SnapshotSource.open(groupId))
   invariant(source !== undefined, "entries were applied before a log is compacted or moved")
   const { index, term } = source.snapshot
-  const isSealed = mode !== undefined || stored.hasSealedSnapshot
+  const hidesNames = source.level >= Level.sealedNames && source.of.cutover !== 0
+  const isSealed = mode !== undefined || stored.hasSealedSnapshot || hidesNames
   const bytes = Stream.orDie(isSealed ? yield* seal(source) : source.bytes)
   return { at: { index, term }, bytes } satisfies Snapshot<never>
 })
@@ -83,6 +87,26 @@ export const isFile = <E>(bytes: Stream.Stream<Uint8Array, E>): Effect.Effect<bo
       Stream.runHead(Stream.filter(prefixes, ({ length }) => length >= magic.length)),
       Option.exists((text) => text.startsWith(magic))
     )
+  })
+
+/** Returns the level in the head of a file that has a key, or `undefined` for any other bytes. */
+export const sealedLevelOf = <E>(
+  bytes: Stream.Stream<Uint8Array, E>
+): Effect.Effect<number | undefined, E> =>
+  Effect.suspend(() => {
+    const file = new SnapshotFile.SnapshotFileReader()
+    const heads = Stream.map(bytes, (piece) => {
+      file.push(piece)
+      return file.head()
+    })
+    const decided = Stream.filter(
+      heads,
+      (head) => Result.isFailure(head) || head.success !== undefined
+    )
+    return Effect.map(Stream.runHead(decided), (result) => {
+      const head = Option.getOrUndefined(Option.flatMap(result, Result.getSuccess))
+      return head?.slot === undefined ? undefined : head.level
+    })
   })
 
 /** Decrypts a sealed file, and fails for any other bytes. Call this before the keystore holds any DEKs. */

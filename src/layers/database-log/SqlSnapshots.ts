@@ -25,7 +25,7 @@ export const make = Effect.fnUntraced(function* (
   log: string,
   ask: Ask,
   statements: Statements
-): Effect.fn.Return<Pick<Log, "saveSnapshot" | "snapshot" | "trim">> {
+): Effect.fn.Return<Pick<Log, "leftoverPieceCount" | "saveSnapshot" | "snapshot" | "trim">> {
   const oneAtATime = yield* Semaphore.make(1)
   let saveCount = 0
 
@@ -102,7 +102,13 @@ export const make = Effect.fnUntraced(function* (
       }
     })
 
-  return { saveSnapshot, snapshot: makeSnapshot(log, ask, statements), trim }
+  // The pieces of a save in progress are not leftovers.
+  const leftoverPieceCount = ask("count old pieces", statements.countLeftovers, [log]).pipe(
+    Effect.map(([row]) => Number(row?.count)),
+    oneAtATime.withPermits(1)
+  )
+
+  return { leftoverPieceCount, saveSnapshot, snapshot: makeSnapshot(log, ask, statements), trim }
 })
 
 const makeSnapshot = (log: string, ask: Ask, statements: Statements): Log["snapshot"] => {
@@ -121,6 +127,7 @@ const makeSnapshot = (log: string, ask: Ask, statements: Statements): Log["snaps
       ? undefined
       : {
           at: snapshot.at,
+          size: snapshot.pieces * pieceBytes,
           bytes: Stream.paginate(0, (number) =>
             number === snapshot.pieces
               ? Effect.succeed([[], Option.none<number>()] as const)

@@ -17,6 +17,7 @@ export const format = 1
 export const entriesAtOnce = 1_000
 /** The maximum number of snapshot pieces that one commit removes. */
 export const piecesAtOnce = 64
+const namesAtOnce = 1_000
 
 const headColumns = `head.term, head.leader, head.commits, head.last_term, head.last_index,
   head.trimmed_term, head.trimmed_index,
@@ -82,6 +83,8 @@ export function make(prefix: string) {
 
     head: `SELECT ${headColumns} FROM ${log} AS head WHERE head.name = $1`,
     heads: `SELECT head.name, ${headColumns} FROM ${log} AS head WHERE head.name = ANY($1::text[])`,
+    /** Returns a page of the names that follow $1. */
+    names: `SELECT name FROM ${log} WHERE name > $1 ORDER BY name LIMIT ${namesAtOnce}`,
 
     /**
      * Makes the caller the leader. $2 is the new term, and $3 is the leader's name. Returns no row if another
@@ -204,6 +207,10 @@ export function make(prefix: string) {
         JOIN ${log} AS head ON head.name = old.log AND head.snapshot <> old.snapshot
         WHERE ${isLed} LIMIT ${piecesAtOnce})
       RETURNING number`,
+
+    countLeftovers: `SELECT count(*) AS count FROM ${piece} AS piece
+      JOIN ${log} AS head ON head.name = piece.log
+      WHERE piece.log = $1 AND piece.snapshot <> head.snapshot`,
 
     readPiece: `SELECT body FROM ${piece} WHERE log = $1 AND snapshot = $2 AND number = $3`,
 

@@ -32,6 +32,7 @@ import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as LogEnvironment from "../storage/LogEnvironment.ts"
 import { retryWhileUnavailable } from "./CallDeadline.ts"
 import * as LeaderLog from "./LeaderLog.ts"
+import * as MovedDirectory from "./MovedDirectory.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as SharedSnapshot from "./Snapshot.ts"
 
@@ -45,6 +46,7 @@ const inspect = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
   stored.firstIndex = log.tables.extent()?.first ?? log.lastIndex + 1
   const snapshot = yield* retryWhileUnavailable(shared, shared.snapshot)
   if (snapshot === undefined) return undefined
+  log.snapshotBytes = snapshot.size ?? 0
   const isSealed = yield* retryWhileUnavailable(shared, SharedSnapshot.isFile(snapshot.bytes))
   stored.hasSealedSnapshot = isSealed
   if (mode === "required" && !isSealed) {
@@ -152,6 +154,7 @@ const open = Effect.fnUntraced(function* (groupId: GroupId) {
   const store = Context.get(context, RaftLogStore)
   const combinedStore = RaftLogStore.of({
     ...store,
+    ...(local.format() === movedFormat && (yield* MovedDirectory.scrubOf(store, local))),
     replaceState: (generation) =>
       Effect.andThen(local.replaceState(generation), store.replaceState(generation))
   })

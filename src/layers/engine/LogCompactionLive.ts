@@ -36,22 +36,28 @@ export interface Options {
   readonly groupId: GroupId
   /** Runs before each compaction. After `StateDamaged`, the entries are kept for a rebuild. */
   readonly before?: Effect.Effect<void, LogWriteFailure | StateDamaged> | undefined
+  /** Runs after `before`, but only while no caller waits for a compaction. */
+  readonly delay?: Effect.Effect<void> | undefined
+  /** Returns the limits that apply now, given the limits of the settings. */
+  readonly adapt?: (limits: Compaction.CompactionLimits) => Compaction.CompactionLimits
 }
 
 const damagePauseMillis = 1_000
 
-const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Options) {
+export const make = Effect.fnUntraced(function* (options: Options) {
+  const { adapt, before = Effect.void, delay, groupId } = options
   const config = yield* NodeConfig
   const { bytes, compact, reader } = yield* RaftLogStore
   const { durable, flush } = yield* StateStore
   const sidecar = yield* Sidecar
   const mark = yield* DamageMark
   const { obstacle } = yield* Rebuilds
-  const limits: Compaction.CompactionLimits = {
+  const configured: Compaction.CompactionLimits = {
     entriesMax: config.compactionEntries,
     bytesMax: config.compactionBytes,
     tailEntries: config.compactionTailEntries
   }
+  const limits = () => adapt?.(configured) ?? configured
   const holds = new Set<{ readonly index: LogIndex }>()
   /** A damaged member sends no snapshot, so the last sound member may need its entries to catch up. */
   const keepsAll = (): boolean => Mark.isConvicted(mark.current()) && obstacle() !== "noPeers"
@@ -73,7 +79,7 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
     Result.gen(function* () {
       const applied = yield* ReplicatedState.appliedOf(durable, groupId)
       const index = applied?.index ?? Position.noIndex
-      const through = throughOf(extent(), index, limits, requests)
+      const through = throughOf(extent(), index, limits(), requests)
       if (through === undefined) return undefined
       const cutover = yield* ReplicatedState.cutoverOf(durable, groupId)
       return { through, cutover }
@@ -96,11 +102,14 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
 
   const hasWork = Latch.makeUnsafe(false)
   const waiting: Array<CompactionRequest> = []
+  const hasWaiting = Latch.makeUnsafe(false)
+  const pause = delay === undefined ? Effect.void : Effect.raceFirst(delay, hasWaiting.await)
   const step = Effect.gen(function* () {
     yield* hasWork.await
     hasWork.closeUnsafe()
-    if (Compaction.isDue(extent(), limits)) yield* flush
+    if (Compaction.isDue(extent(), limits())) yield* flush
     const hasCaller = waiting.length > 0
+    hasWaiting.closeUnsafe()
     const requests = yield* withRewrapped(waiting.splice(0))
     const compaction = yield* Effect.suspend(() => Effect.fromResult(dueCompaction(requests))).pipe(
       // The encryption state (sidecar) was checked at start-up, so an inconsistency here is a bug.
@@ -108,7 +117,10 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
     )
     if (compaction !== undefined) {
       yield* Effect.catchTag(
-        Effect.andThen(before, compact(compaction)),
+        before.pipe(
+          Effect.andThen(hasCaller ? Effect.void : pause),
+          Effect.andThen(compact(compaction))
+        ),
         "StateDamaged",
         (cause) =>
           hasCaller
@@ -127,12 +139,13 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
   )
   return LogCompaction.of({
     progressed: () => {
-      if (Compaction.isDue(extent(), limits) || rewrapped() !== undefined) hasWork.openUnsafe()
+      if (Compaction.isDue(extent(), limits()) || rewrapped() !== undefined) hasWork.openUnsafe()
     },
     forget: (through) =>
       Effect.suspend(() => {
         const done = Deferred.makeUnsafe<void>()
         waiting.push({ through, done })
+        hasWaiting.openUnsafe()
         hasWork.openUnsafe()
         return Effect.raceFirst(Deferred.await(done), Deferred.await(failure))
       }),

@@ -14,7 +14,10 @@ import { LogMove } from "../../services/database-log/LogMove.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
+import * as SoleNodeKey from "../cleanup/SoleNodeKey.ts"
 import * as LogMoveLive from "../database-log/LogMoveLive.ts"
+import * as LogName from "../database-log/LogName.ts"
+import * as LogParts from "../database-log/LogParts.ts"
 import { MovableLog } from "../database-log/MovableLog.ts"
 import * as SharedSealingLive from "../database-log/SharedSealingLive.ts"
 import * as Slots from "../database-log/Slots.ts"
@@ -25,6 +28,7 @@ import * as Node from "./Node.ts"
 import * as NodeOptions from "./NodeOptions.ts"
 import * as NodeParts from "./NodeParts.ts"
 import * as NodeWithParts from "./NodeWithParts.ts"
+import { type OwnNode, layer as ownNode } from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
 import type * as Sealog from "./Sealog.ts"
 import * as SharedNode from "./SharedNode.ts"
@@ -48,9 +52,10 @@ const inDirectory = ({ sealing, ...options }: Options) =>
       Layer.provideMerge(Node.stores({ ...options, over })),
       Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
     )
-    return LogMoveLive.layer({ groupId, movable }).pipe(
+    return Layer.merge(LogMoveLive.layer({ groupId, movable }), ownNode).pipe(
+      Layer.provide(SoleNodeKey.layer),
       Layer.provideMerge(Slots.layer),
-      Layer.provideMerge(NodeWithParts.ownKv(options, SharedNode.log)),
+      Layer.provideMerge(NodeWithParts.ownKv(options, LogParts.of({ ...options, groupId }))),
       Layer.provideMerge(NodeIdentityFile.layer(options)),
       Layer.provide(SharedSealingLive.layer(sealing)),
       Layer.provideMerge(NodeParts.layerOf(options)),
@@ -59,7 +64,8 @@ const inDirectory = ({ sealing, ...options }: Options) =>
       ProgramNode.isolatedAs({
         ...options,
         beginSealed: sealing !== undefined || options.beginSealed
-      })
+      }),
+      Layer.provide(Layer.fresh(LogName.layer))
     )
   })
 
@@ -78,7 +84,7 @@ const inDatabase = (options: Options) => {
 export const layerKv = (
   options: Options
 ): Layer.Layer<
-  Sealog.Services | Sealog.Store | LogMove,
+  OwnNode | Sealog.Services | Sealog.Store | LogMove,
   SharedNode.StartFailure,
   KekProvider | SharedLog
 > =>

@@ -21,8 +21,8 @@ import * as Handlers from "../rpc/Handlers.ts"
 type Rpc = Effect.Success<ReturnType<typeof Handlers.clientInProcess>>
 
 /**
- * The node that this program embeds. `NodeProcedures` require this service, and the layers of `Sealog` and
- * `Member` provide it. You do not need to use the service directly.
+ * The node that this program embeds. `NodeProcedures` require this service, and the layers of `Sealog`,
+ * `Member`, `SharedNode` and `MovableNode` provide it. You do not need to use the service directly.
  */
 export class OwnNode extends Context.Service<
   OwnNode,

@@ -26,6 +26,8 @@ import type { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as Compaction from "../database-log/Compaction.ts"
 import * as Engine from "../database-log/Engine.ts"
 import type * as LeaderLog from "../database-log/LeaderLog.ts"
+import * as LogName from "../database-log/LogName.ts"
+import * as LogParts from "../database-log/LogParts.ts"
 import * as SharedSealingLive from "../database-log/SharedSealingLive.ts"
 import * as Slots from "../database-log/Slots.ts"
 import * as Stores from "../database-log/Stores.ts"
@@ -36,11 +38,13 @@ import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as KvWithMachine from "./KvWithMachine.ts"
+import * as MachineKind from "./MachineKind.ts"
 import * as Node from "./Node.ts"
 import * as NodeMemory from "./NodeMemory.ts"
 import * as NodeOptions from "./NodeOptions.ts"
 import * as NodeParts from "./NodeParts.ts"
 import * as NodeWithParts from "./NodeWithParts.ts"
+import { type OwnNode, layer as ownNode } from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
 import type * as Sealog from "./Sealog.ts"
 
@@ -59,9 +63,10 @@ export interface Options extends Pick<Sealog.Options, "parts" | "routineLogLevel
    * Ensures that the database holds keys and values only in encrypted form. A new log is encrypted from its
    * first entry, and its snapshots are encrypted too.
    *
-   * With `"required"`, the node refuses to open a log that has plaintext in the database. With `"convert"`,
-   * the node replaces that plaintext with an encrypted snapshot. If you turned on a log's encryption without
-   * setting `sealing`, open that log once with `"convert"`.
+   * With `"required"`, the node refuses to open a log that has plaintext in the database. To remove that
+   * plaintext, open the log without this option, and run `NodeProcedures.encryptEverything`. With
+   * `"convert"`, the node replaces the plaintext of a cut-over log with an encrypted snapshot, but a
+   * `directory` still receives the older values in plaintext.
    *
    * Sealog releases that predate `sealing` cannot read encrypted snapshots.
    */
@@ -80,12 +85,11 @@ const newName = NodeName.make("shared-log")
 const { groupId } = Node
 
 /**
- * The engine and compaction layers for a log in a database. `MovableNode` also uses them, for a log that may
- * be moved into a database.
+ * The engine and compaction layers for a log in a database.
  *
  * @deprecated Meant only for Sealog itself. Use {@link layer} or {@link layerKv}.
  */
-export const log = { engine: Engine.layer, compaction: Compaction.layer({ groupId }) }
+export const log = LogParts.of({ groupId })
 
 const stateOf = ({ directory }: Options) =>
   directory === undefined
@@ -144,11 +148,28 @@ const openNode = <A, E, R>(
         Effect.failCause(Cause.map(cause, preferFenced))
       )
     ),
+    Layer.provide(LogName.layer),
     Node.isolated
   )
 }
 
-const guards = Layer.merge(SharedSealingLive.guard, Slots.layer)
+/** Runs once the log has passed the checks of the option `sealing`. */
+const prepare = Effect.fnUntraced(function* ({ directory, sealing, settings }: Options) {
+  yield* Compaction.catchUp({ groupId, settings })
+  if (sealing === undefined || directory === undefined) return
+  yield* SharedSealingLive.warnOfDirectory(directory)
+})
+
+const nodeOf = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, options: Options) =>
+  openNode(options, (nodeName) =>
+    Layer.merge(ownNode, Layer.effectDiscard(prepare(options))).pipe(
+      Layer.provide(kind.missingStore),
+      Layer.provideMerge(Layer.merge(SharedSealingLive.guard, Slots.layer)),
+      Layer.provideMerge(
+        ProgramNode.withoutServer(kind, { nodeName }, LogParts.of({ ...options, groupId }))
+      )
+    )
+  )
 
 /**
  * Opens the `SharedLog` as a node with your own state machine. This process becomes the leader of the log,
@@ -156,8 +177,8 @@ const guards = Layer.merge(SharedSealingLive.guard, Slots.layer)
  */
 export const layer = (
   options: Options = {}
-): Layer.Layer<Sealog.Services, StartFailure, KekProvider | SharedLog | StateMachine> =>
-  openNode(options, (nodeName) => Layer.provideMerge(guards, NodeWithParts.own({ nodeName }, log)))
+): Layer.Layer<OwnNode | Sealog.Services, StartFailure, KekProvider | SharedLog | StateMachine> =>
+  nodeOf(MachineKind.custom, options)
 
 /**
  * Opens the `SharedLog` as a node with the key-value store. This process becomes the leader of the log, and
@@ -165,21 +186,14 @@ export const layer = (
  */
 export const layerKv = (
   options: Options = {}
-): Layer.Layer<Sealog.Services | Sealog.Store, StartFailure, KekProvider | SharedLog> =>
-  openNode(options, (nodeName) =>
-    Layer.provideMerge(guards, NodeWithParts.ownKv({ nodeName }, log))
-  )
+): Layer.Layer<OwnNode | Sealog.Services | Sealog.Store, StartFailure, KekProvider | SharedLog> =>
+  nodeOf(MachineKind.kv, options)
 
 /** A node with the key-value store and your own state machine, as in `Sealog.layerKvWithMachine`. */
 export const layerKvWithMachine = (
   options: Options & Sealog.MachineOptions
 ): Layer.Layer<
-  Sealog.Services | Sealog.Store,
+  OwnNode | Sealog.Services | Sealog.Store,
   StartFailure,
   KekProvider | SharedLog | StateMachine
-> =>
-  KvWithMachine.layer(options, (kind) =>
-    openNode(options, (nodeName) =>
-      Layer.provideMerge(guards, ProgramNode.withoutServer(kind, { nodeName }, log))
-    )
-  )
+> => KvWithMachine.layer(options, (kind) => nodeOf(kind, options))

@@ -47,6 +47,8 @@ export type Outcomes = {
 export type Result = Outcomes & {
   /** True only if every member has answered the last audit, and none holds plaintext. */
   readonly isClean: boolean
+  /** For a log in a database, the copies that no audit can see. They may still hold plaintext. */
+  readonly outOfReach?: ReadonlyArray<string>
   /** The members that have not completed the change of node keys. Absent if there are none. */
   readonly waitsFor?: ReadonlyArray<NodeName>
 }
@@ -118,7 +120,16 @@ const encrypt = Effect.fnUntraced(function* (
     audit = yield* runStep("audit", EncryptionAudit.run(client))
   }
   const isClean = EncryptionAudit.isClean(audit)
-  const result: Result = { isClean, storageEnvelope, dryRun, cutover, rewrite, scrub, audit }
+  const result: Result = {
+    isClean,
+    storageEnvelope,
+    dryRun,
+    cutover,
+    rewrite,
+    scrub,
+    audit,
+    ...EncryptionAudit.outOfReachOf(audit)
+  }
   if (storageEnvelope.waitsFor === undefined) return result
   if (audit.members.some(({ unanswered }) => unanswered !== undefined)) {
     return { ...result, waitsFor: storageEnvelope.waitsFor } as Result

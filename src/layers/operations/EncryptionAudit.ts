@@ -110,6 +110,12 @@ const whyOf = (finding: MemberAudit.Left, audit: MemberAudit.MemberAudit): strin
         : "the private key in NODE-KEY is still plaintext; check the member's log, and that the member can replace this file"
     case "unreadable":
       return "some data cannot be checked, because it is damaged or needs a key that the cluster does not have"
+    case "snapshot":
+      return finding.kind === "plaintext"
+        ? "the snapshot in the database is not encrypted; run `NodeProcedures.encryptEverything`"
+        : "the snapshot in the database is older than the encryption of values and names; run `NodeProcedures.encryptEverything`"
+    case "pieces":
+      return `the database has ${finding.count} leftover pieces of snapshots; run \`NodeProcedures.encryptEverything\``
     case "logFile":
       return `the log file might hold old plaintext: ${whyFile[finding.reason]}`
     case "stateFile":
@@ -152,6 +158,20 @@ export const exceptionOf = (audit: ClusterAudit): string => {
   if (sealsNames(audit)) return ""
   return `, apart from the names of keys${hasUnsealableKey(audit) ? " and the private key in NODE-KEY" : ""}`
 }
+
+/** For a log in a database, lists the copies that no audit can see. */
+export const outOfReachOf = ({
+  members
+}: ClusterAudit): { readonly outOfReach?: ReadonlyArray<string> } =>
+  members.some(({ audit }) => audit?.database !== undefined) ? { outOfReach: databaseCopies } : {}
+
+const databaseCopies: ReadonlyArray<string> = [
+  "dead rows in the database's files",
+  "the database's write-ahead log and its archives",
+  "the database's standbys",
+  "backups and dumps of the database",
+  "the directories of processes that held the log earlier"
+]
 
 const alwaysClear =
   "the number of keys, the length of each name and value, revisions, and the names and addresses of nodes and clients"

@@ -7,6 +7,7 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type { Contents } from "../../domain/audit/DatabaseAudit.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import type { Snapshot } from "./SharedLog.ts"
@@ -24,6 +25,13 @@ export class SharedLead extends Context.Service<
     readonly keep: <R>(
       snapshot: Effect.Effect<Snapshot<never>, never, R>
     ) => Effect.Effect<void, LogWriteFailure, R>
+    /**
+     * The size of the newest snapshot in the database, or 0 if there is none. Returns `undefined` while the
+     * log has not moved to the database.
+     */
+    readonly snapshotBytes: () => number | undefined
+    /** Reads what the database holds of the log. Returns `undefined` while the log has not moved there. */
+    readonly contents: Effect.Effect<Contents | undefined>
     /** Fails when another process takes over or the database loses part of the log. The node then stops. */
     readonly failed: Effect.Effect<never, LogWriteFailure>
     /** Stops waiting for an unresponsive database. Run this at shutdown, so that no write delays the exit. */

@@ -81,6 +81,8 @@ export interface Snapshot<E> {
   readonly at: Position
   /** The content of the snapshot, in pieces. */
   readonly bytes: Stream.Stream<Uint8Array, E>
+  /** The approximate size of a stored snapshot, in bytes. A node uses it to decide when to compact. */
+  readonly size?: number | undefined
 }
 
 /**
@@ -106,6 +108,8 @@ export const idleMillis = 10_000
 export class SharedLog extends Context.Service<
   SharedLog,
   {
+    /** The name of the log. A node adds it to its log lines, as the annotation `log`. */
+    readonly name?: string | undefined
     /** Reads the current leader of the log, and the positions at which the log begins and ends. */
     readonly head: Effect.Effect<Head, SharedLogUnavailable>
     /**
@@ -199,6 +203,11 @@ export class SharedLog extends Context.Service<
       Snapshot<SharedLogTrimmed | SharedLogUnavailable> | undefined,
       SharedLogUnavailable
     >
+    /**
+     * Counts the stored pieces of replaced or unfinished snapshots, which the next save removes. Omit this
+     * method if a save can leave no such pieces.
+     */
+    readonly leftoverPieceCount?: Effect.Effect<number, SharedLogUnavailable> | undefined
     /**
      * Removes the entries up to and including `through`, in small commits, but never beyond the newest
      * snapshot. The term of the last removed entry is kept.

@@ -10,8 +10,11 @@ import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import * as References from "effect/References"
 import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { SqlClient } from "effect/sql/SqlClient"
 import { afterAll } from "vitest"
 import * as Postgres from "../../../scripts/processes/Postgres.ts"
+import { NodeProcedures, runProcedure } from "../../../src/index.ts"
 import * as SharedLogSql from "../../../src/layers/database-log/SharedLogSql.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
@@ -51,6 +54,33 @@ if (Postgres.missing === undefined) {
       yield* Effect.provideContext(Effect.andThen(enableStorage, cutOver), node)
       return Context.get(node, KvStore)
     })
+  )
+
+  const client = Layer.suspend(() =>
+    PgClient.layer({ url: Redacted.make(`postgres://postgres@127.0.0.1:${port}/postgres`) })
+  )
+
+  it.live("encryptEverything removes a leftover piece, although the log is otherwise clean", () =>
+    Effect.gen(function* () {
+      const sql = yield* SqlClient
+      const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+      assert.isTrue((yield* Effect.andThen(put("a", "1"), encrypt)).isClean)
+      yield* sql`INSERT INTO sealog_piece VALUES ('pieces', 'unfinished', 0, 'plaintext')`
+      assert.isTrue((yield* encrypt).isClean)
+      assert.isEmpty(yield* sql`SELECT 1 FROM sealog_piece WHERE snapshot = 'unfinished'`)
+    }).pipe(Effect.provide([openAt(() => port, "pieces"), client]))
+  )
+
+  it.live("SharedLogSql.names lists every log of its tables, beyond one page", () =>
+    Effect.gen(function* () {
+      const sql = yield* SqlClient
+      const names = Stream.runCollect(SharedLogSql.names({ tablePrefix: "listed" }))
+      assert.isEmpty(yield* names)
+      yield* sql`INSERT INTO listed_log
+        SELECT 'log' || n, 1, 'a', 0, 0, 0, 0, 0, '', 0, 0, 0 FROM generate_series(1, 2500) AS n`
+      const expected = Array.from({ length: 2_500 }, (_, at) => `log${at + 1}`)
+      assert.deepStrictEqual((yield* names).toSorted(), expected.toSorted())
+    }).pipe(Effect.provide(client))
   )
 } else {
   it("KvStore on a log in PostgreSQL", (context) => context.skip(true, Postgres.missing))

@@ -12,6 +12,7 @@ import * as SnapshotFile from "../../../src/domain/snapshot/SnapshotFile.ts"
 import { EncryptionAdmin, NodeName } from "../../../src/index.ts"
 import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
 import type { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import {
@@ -92,6 +93,9 @@ class Database extends MemoryDatabase {
   fill(options: SharedNode.Options) {
     return Effect.provide(Effect.andThen(write, this.compact), this.open({ ...short, ...options }))
   }
+
+  /** Below level 11, a log that is sealed from its first entry still gets plaintext snapshots. */
+  readonly fillAtLevel10 = Effect.provideService(this.fill({ beginSealed: true }), LevelLimit, 10)
 }
 
 /** `SealingBugs.ts` names the scenario that must fail with each planted bug. */
@@ -114,14 +118,19 @@ describe("snapshots in a database", () => {
     yield* database.expect("positive", required)
   })
 
-  scenario("keep the released format without the option", function* (database) {
-    yield* database.fill({ beginSealed: true })
+  scenario("keep the released format without the option, below level 11", function* (database) {
+    yield* database.fillAtLevel10
     assert.strictEqual(Buffer.concat(database.pieces).toString("latin1", 0, 8), "SEALSNP2")
+  })
+
+  scenario("are sealed without the option from level 11", function* (database) {
+    yield* Effect.provideService(database.fill({ beginSealed: true }), LevelLimit, 11)
+    assert.isFalse(database.hasEverShownName)
   })
 
   scenario("stay sealed if the option is dropped", function* (database) {
     const directory = yield* TemporaryDirectory.make("state")
-    yield* database.fill({ ...required, directory })
+    yield* Effect.provideService(database.fill({ ...required, directory }), LevelLimit, 10)
     yield* database.fill({ directory })
     yield* database.fill({})
     assert.isFalse(database.hasEverShownName)
@@ -178,7 +187,7 @@ describe("snapshots in a database", () => {
 
 describe("a log that was written without the option", () => {
   scenario("has its snapshot converted", function* (database) {
-    yield* database.fill({ beginSealed: true })
+    yield* database.fillAtLevel10
     yield* database.expect("plaintextSnapshot", required)
     yield* database.expect("positive", convert)
     assert.isFalse(bytesOf(database.read(log)).includes(name))
@@ -233,7 +242,7 @@ describe("rows that are put back", () => {
   })
 
   scenario("with a plaintext snapshot are rejected", function* (database) {
-    yield* database.fill({ beginSealed: true })
+    yield* database.fillAtLevel10
     const before = database.moment()
     yield* database.expect("positive", convert)
     const reader = new SnapshotFile.SnapshotFileReader()

@@ -131,7 +131,11 @@ it.effect("is refused below its level and with a log in a database, and then rai
   Effect.gen(function* () {
     const cases = [
       ["level", inMemory(), runProcedure(NodeProcedures.purge({ graceMillis: 0 }))],
-      ["database", Layer.provide(inMemory(), Layer.mock(SharedLead, {})), purge]
+      [
+        "database",
+        Layer.provide(inMemory(), Layer.mock(SharedLead, { snapshotBytes: () => 0 })),
+        purge
+      ]
     ] as const
     for (const [reason, node, attempt] of cases) {
       const refusal = Effect.all([Effect.flip(attempt), NodeStatus.status])

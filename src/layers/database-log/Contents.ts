@@ -1,0 +1,32 @@
+/**
+ * Reads what the database holds of a log, for the audit (SPEC §25). Nothing comes from the cache.
+ *
+ * Proof: `test/layers/node/SharedProcedures.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import type { Contents } from "../../domain/audit/DatabaseAudit.ts"
+import * as Position from "../../domain/raft/Position.ts"
+import type { SharedLog } from "../../services/database-log/SharedLog.ts"
+import { retryWhileUnavailable } from "./CallDeadline.ts"
+import * as Snapshot from "./Snapshot.ts"
+
+/** How often the read starts again, because a compaction has replaced the snapshot. */
+const retriesMax = 10
+
+/** A failure is a defect, which the audit reports as a member that did not answer. */
+export const read = (shared: SharedLog["Service"]): Effect.Effect<Contents> =>
+  retryWhileUnavailable(shared, readOnce(shared)).pipe(
+    Effect.retry({ times: retriesMax, while: ({ _tag }) => _tag === "SharedLogTrimmed" }),
+    Effect.orDie
+  )
+
+const readOnce = Effect.fnUntraced(function* (shared: SharedLog["Service"]) {
+  const { trimmed } = yield* shared.head
+  const stored = yield* shared.snapshot
+  const snapshot = stored && {
+    index: stored.at.index,
+    sealedLevel: yield* Snapshot.sealedLevelOf(stored.bytes)
+  }
+  const leftoverPieceCount = yield* shared.leftoverPieceCount ?? Effect.succeed(0)
+  return { firstIndex: Position.after(trimmed.index), snapshot, leftoverPieceCount }
+})

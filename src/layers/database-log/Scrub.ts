@@ -1,0 +1,40 @@
+/**
+ * Scrubs a log in a database (SPEC §25). There is no file to copy. Instead, a new snapshot replaces every
+ * applied entry, the old snapshot, and any leftover pieces.
+ *
+ * Proof: `test/layers/node/SharedProcedures.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { LogWriteFailure } from "../../domain/log/Errors.ts"
+import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { LogCompaction } from "../../services/engine/LogCompaction.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+
+/** Replaces the old snapshot and all applied entries with a new snapshot. */
+export const compactAll = Effect.gen(function* () {
+  const { index } = (yield* AppliedState).position
+  yield* (yield* StateStore).flush
+  yield* (yield* LogCompaction).forget(index)
+})
+
+const make = Effect.gen(function* () {
+  const store = yield* RaftLogStore
+  const { snapshotBytes } = yield* SharedLead
+  const context = yield* Effect.context<Effect.Services<typeof compactAll>>()
+  const replaceRows = compactAll.pipe(
+    Effect.provideContext(context),
+    Effect.mapError((cause) =>
+      cause._tag === "LogWriteFailure" ? cause : new LogWriteFailure({ operation: "scrub", cause })
+    )
+  )
+  const writeAnew = Effect.suspend(() =>
+    snapshotBytes() === undefined ? store.writeAnew : Effect.andThen(replaceRows, store.writeAnew)
+  )
+  return RaftLogStore.of({ ...store, writeAnew })
+})
+
+/** Wraps `RaftLogStore.writeAnew`, with which a scrub replaces the log. */
+export const layer = Layer.effect(RaftLogStore, make)

@@ -1,0 +1,101 @@
+/** A log in a database costs by its data, not by its history. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import * as Backoff from "../../../src/domain/Backoff.ts"
+import { kibibyte, mebibyte } from "../../../src/domain/Limits.ts"
+import { Kv } from "../../../src/index.ts"
+import * as Following from "../../../src/layers/database-log/Following.ts"
+import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import { MemoryDatabase, SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import { kek } from "../../support/MemoryNode.ts"
+
+const log = "documents"
+const document = "x".repeat(100 * kibibyte)
+
+class Database extends MemoryDatabase {
+  readonly shared = SharedLogMemory.layer({ database: this, log })
+  savedBytes = 0
+
+  override write(name: string, changed: StoredLog): void {
+    if (changed.snapshot !== this.read(log).snapshot) {
+      this.savedBytes += Buffer.concat(changed.snapshot!.pieces).length
+    }
+    super.write(name, changed)
+  }
+
+  get entryBytes(): number {
+    const { entries, head } = this.read(log)
+    const first = (head.trimmed.index + 1) as typeof head.last.index
+    return entries.slice(first, head.last.index).reduce((sum, { data }) => sum + data.length, 0)
+  }
+
+  open(settings?: SharedNode.Options["settings"]) {
+    const node = SharedNode.layerKv({ sealing: "required", settings })
+    return Effect.provide(Layer.provide(node, [this.shared, kek(), Logger.layer([])]))
+  }
+}
+
+/** Saves one document after the other, each under `keyOf` its number. */
+const save = (count: number, pauseMillis: number, keyOf = (_: number) => "document") =>
+  Effect.forEach(
+    Array.from({ length: count }),
+    (_, at) => Effect.andThen(Kv.put(keyOf(at), document), TestClock.adjust(pauseMillis)),
+    { discard: true }
+  )
+
+it.effect("a log with one key stays near 1 MiB", () =>
+  Effect.gen(function* () {
+    const database = new Database()
+    yield* database.open()(save(60, 500))
+    expect(database.entryBytes).toBeLessThan(1.5 * mebibyte)
+    expect(yield* database.open()(Kv.getText("document"))).toBe(document)
+  })
+)
+
+it.effect("the snapshots of a large log cost about as much as its writes", () =>
+  Effect.gen(function* () {
+    const database = new Database()
+    yield* database.open()(save(50, 500, String))
+    database.savedBytes = 0
+    // Each new process must learn the size of the snapshot.
+    for (let round = 0; round < 5; round++) yield* database.open()(save(20, 500, String))
+    expect(database.savedBytes).toBeGreaterThan(0)
+    expect(database.savedBytes).toBeLessThan(1.6 * 100 * document.length)
+  })
+)
+
+it.effect("an explicit limit wins, and the next opening without it compacts", () =>
+  Effect.gen(function* () {
+    const database = new Database()
+    yield* database.open({ compactionEntries: 1_000 })(save(30, 500))
+    yield* database.open({ compactionEntries: 1_000 })(Effect.void)
+    expect(database.savedBytes).toBe(0)
+    yield* database.open()(Effect.void)
+    expect(database.entryBytes).toBeLessThan(kibibyte)
+  })
+)
+
+it.effect("a reader that polls once a second misses no entry of a burst", () =>
+  Effect.gen(function* () {
+    const database = new Database()
+    const { head, read } = yield* Effect.provide(SharedLog, database.shared)
+    const follow = Following.follow(read, (idlePolls) =>
+      Effect.sleep(Backoff.millis(idlePolls - 1, Following.pollMillis))
+    )
+    yield* Effect.gen(function* () {
+      const { last } = yield* head
+      const entries = Stream.take(Stream.flattenIterable(follow(last)), 150)
+      const reader = yield* Effect.forkChild(Stream.runCount(entries))
+      yield* TestClock.adjust(5_300)
+      yield* save(150, 10)
+      yield* TestClock.adjust(1_000)
+      expect(yield* Fiber.join(reader)).toBe(150)
+      expect(database.read(log).head.trimmed.index).toBeGreaterThan(last.index)
+    }).pipe(database.open())
+  })
+)

@@ -1,0 +1,320 @@
+/** `NodeProcedures` on a log in a database. A clean result is true of the rows and of the directories. */
+import { existsSync } from "node:fs"
+import { join } from "node:path"
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import type * as Scope from "effect/Scope"
+import { Scanner } from "../../../scripts/processes/Scanner.ts"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import {
+  auditReasons,
+  EncryptionAdmin,
+  KeyEncryptionKey,
+  Kv,
+  NodeName,
+  NodeProcedures,
+  Replica,
+  restoreSnapshot,
+  runProcedure,
+  Sealog,
+  StateMachine
+} from "../../../src/index.ts"
+import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
+import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
+import {
+  LogMove,
+  MemoryDatabase,
+  MovableNode,
+  SharedLogMemory,
+  SharedNode
+} from "../../../src/shared.ts"
+import { LogLines } from "../../support/LogLines.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { cutOver, enableStorage } from "../../support/NodeCalls.ts"
+
+const log = "orders"
+const nodeName = NodeName.make("n1")
+const [name, value] = ["patients/jane-doe", "tested positive"]
+const short = { compactionEntries: 20, compactionTailEntries: 5 }
+const plain = { beginSealed: false } as const
+const required = { sealing: "required" } as const
+
+const write = Kv.put(name, value)
+const read = Kv.getText(name)
+const move = LogMove.use((service) => service.move)
+const cutOverOnly = Effect.andThen(enableStorage, cutOver)
+const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+const needsNoScrub = { isClean: true, scrub: { members: [{ wasClean: true }] } }
+const audit = OwnNode.use(({ connect }) =>
+  Effect.scoped(Effect.flatMap(connect, (rpc) => rpc.ClusterAudit()))
+)
+const ownAudit = Effect.map(audit, ({ members }) => members[0]!.audit!)
+const newDirectory = TemporaryDirectory.make("state")
+const secretsIn = (directory: string) =>
+  new Scanner([name, value]).searchDirectory(directory).map(({ secret }) => secret)
+
+class Database extends MemoryDatabase {
+  readonly lines = new LogLines()
+  /** Like a process that is killed after a compaction has stored its pointer. */
+  losesTrims = false
+
+  override write(logName: string, changed: StoredLog): void {
+    if (this.losesTrims && changed.head.trimmed !== this.read(log).head.trimmed) return
+    super.write(logName, changed)
+  }
+
+  get secrets(): ReadonlyArray<string> {
+    const { entries, head, records, snapshot } = this.read(log)
+    const first = (head.trimmed.index + 1) as typeof head.last.index
+    const bodies = entries.slice(first, head.last.index).map(({ data }) => data)
+    const bytes = Buffer.concat([...bodies, ...records.values(), ...(snapshot?.pieces ?? [])])
+    return [name, value].filter((secret) => bytes.includes(secret))
+  }
+
+  get warnings(): ReadonlyArray<string> {
+    return this.lines.all.flatMap(({ message }) =>
+      String(message).includes("encryptEverything") ? [String(message)] : []
+    )
+  }
+
+  around<A, E, R>(node: Layer.Layer<A, E, R>, provider = kek()) {
+    const shared = SharedLogMemory.layer({ database: this, log })
+    return Layer.provide(node, [shared, provider, Logger.layer([this.lines.logger])])
+  }
+
+  open(options: SharedNode.Options, provider = kek()) {
+    return Effect.provide(this.around(SharedNode.layerKv(options), provider))
+  }
+
+  openMovable(directory: string) {
+    return Effect.provide(this.around(MovableNode.layerKv({ ...plain, directory, nodeName })))
+  }
+
+  /** Writes the secrets, and then other keys until a snapshot has the secrets. */
+  fill(options: SharedNode.Options) {
+    return Effect.gen({ self: this }, function* () {
+      yield* write
+      const { index } = this.read(log).head.last
+      while ((this.read(log).snapshot?.at.index ?? 0) < index) yield* Kv.put("other", "1")
+      for (let count = 0; count < 5; count++) yield* Kv.put("other", "1")
+    }).pipe(this.open({ ...options, settings: short }))
+  }
+
+  /** The log opens with `required`, and neither its rows nor a new directory hold a secret. */
+  readonly expectClean = Effect.gen({ self: this }, function* () {
+    expect(this.secrets).toEqual([])
+    const directory = yield* newDirectory
+    const warningCount = this.warnings.length
+    yield* Effect.gen(function* () {
+      expect(yield* read).toBe(value)
+      expect(yield* encrypt).toMatchObject(needsNoScrub)
+    }).pipe(this.open({ ...required, directory }))
+    expect(secretsIn(directory)).toEqual([])
+    expect(this.warnings).toHaveLength(warningCount)
+  })
+}
+
+const scenario = (
+  title: string,
+  body: (database: Database) => Effect.fn.Return<void, unknown, Scope.Scope>
+) => it.live(title, () => Effect.gen(() => body(new Database())))
+
+describe("encryptEverything", () => {
+  scenario("leaves no plaintext in a log that is written to", function* (database) {
+    const directory = yield* newDirectory
+    yield* database.fill({ ...plain, directory })
+    expect(database.secrets).toEqual([name, value])
+    const result = yield* Effect.gen(function* () {
+      const encrypting = yield* Effect.forkChild(encrypt)
+      while (encrypting.pollUnsafe() === undefined) yield* Effect.delay(write, 2)
+      return yield* Fiber.join(encrypting)
+    }).pipe(database.open({ directory }))
+    expect(result.isClean).toBe(true)
+    expect(result.outOfReach?.join()).toMatch(/dead rows.*write-ahead.*standbys.*backups.*earlier/)
+    expect(secretsIn(directory)).toEqual([])
+    yield* database.expectClean
+    yield* database.fill({})
+    expect(database.secrets, "later snapshots are sealed without the option").toEqual([])
+  })
+
+  scenario("works on a node with a machine", function* (database) {
+    const machine = Layer.succeed(StateMachine, {
+      apply: (request, store) => {
+        store.put(Buffer.from(name), request)
+        return request
+      },
+      read: (query) => query
+    })
+    const node = Layer.provide(database.around(SharedNode.layer(plain)), machine)
+    const propose = Replica.use((replica) => replica.propose(Buffer.from(value)))
+    expect((yield* Effect.provide(Effect.andThen(propose, encrypt), node)).isClean).toBe(true)
+    expect(database.secrets).toEqual([])
+  })
+
+  scenario("finishes a log that was only cut over", function* (database) {
+    yield* database.fill(plain)
+    yield* Effect.gen(function* () {
+      yield* Effect.andThen(write, cutOverOnly)
+      const { database, entries } = yield* ownAudit
+      expect(database?.snapshot).toBe("plaintext")
+      expect(entries.clearCount).toBeGreaterThan(0)
+      expect(auditReasons(yield* audit).join()).toContain(
+        "snapshot in the database is not encrypted"
+      )
+    }).pipe(database.open({}))
+    const refusal = yield* Effect.flip(database.open(required)(read))
+    expect(refusal.message).toContain("encryptEverything")
+    expect((yield* database.open({})(encrypt)).isClean).toBe(true)
+    yield* database.expectClean
+  })
+
+  scenario("finishes a converted log, which warns until then", function* (database) {
+    const directory = yield* newDirectory
+    yield* database.open(plain)(Effect.andThen(write, cutOverOnly))
+    const converted = yield* database.open({ sealing: "convert" })(ownAudit)
+    expect(converted.database?.snapshot).toBe("outdated")
+    expect((yield* database.open({ ...required, directory })(encrypt)).isClean).toBe(true)
+    expect(database.warnings).toEqual([expect.stringContaining(directory)])
+    expect(secretsIn(directory)).toEqual([])
+    yield* database.expectClean
+  })
+
+  for (const options of [{ beginSealed: true }, required]) {
+    scenario(`renews a snapshot of level 10, with ${Object.keys(options)}`, function* (database) {
+      yield* Effect.provideService(database.fill(options), LevelLimit, 10)
+      expect((yield* database.open({})(encrypt)).isClean).toBe(true)
+      yield* database.expectClean
+    })
+  }
+
+  scenario("replaces a plaintext snapshot that is the only finding", function* (database) {
+    yield* Effect.provideService(database.fill({ beginSealed: true }), LevelLimit, 10)
+    const { pieces } = database.read(log).snapshot!
+    yield* Effect.gen(function* () {
+      yield* encrypt
+      const stored = database.read(log)
+      database.write(log, { ...stored, snapshot: { at: stored.snapshot!.at, pieces } })
+      yield* write
+      expect((yield* ownAudit).database?.snapshot).toBe("plaintext")
+      expect((yield* encrypt).isClean).toBe(true)
+    }).pipe(database.open({}))
+    yield* database.expectClean
+  })
+
+  scenario("finds the entries that an interrupted compaction has left", function* (database) {
+    database.losesTrims = true
+    yield* database.fill(plain)
+    database.losesTrims = false
+    expect(database.read(log).records.has("snapshotPointer")).toBe(true)
+    yield* Effect.gen(function* () {
+      expect((yield* ownAudit).firstIndex).toBe(1)
+      expect((yield* encrypt).isClean).toBe(true)
+    }).pipe(database.open({}))
+    yield* database.expectClean
+  })
+})
+
+describe("encryptEverything on a MovableNode", () => {
+  const expectClean = Effect.fnUntraced(function* (database: Database, directory: string) {
+    expect(new Scanner([name, value, "BEGIN PRIVATE KEY"]).searchDirectory(directory)).toEqual([])
+    expect(yield* database.openMovable(directory)(encrypt)).toMatchObject(needsNoScrub)
+    yield* database.expectClean
+  })
+
+  scenario("cleans the directory before the move", function* (database) {
+    const directory = yield* newDirectory
+    const [, result] = yield* database.openMovable(directory)(Effect.all([write, encrypt, move]))
+    expect(result).toMatchObject({ isClean: true })
+    expect(result.outOfReach).toBeUndefined()
+    yield* expectClean(database, directory)
+  })
+
+  scenario("cleans the old log file after the move", function* (database) {
+    const directory = yield* newDirectory
+    const [, , result] = yield* database.openMovable(directory)(Effect.all([write, move, encrypt]))
+    expect(result.isClean).toBe(true)
+    yield* expectClean(database, directory)
+  })
+
+  scenario("cleans the old log file after another process has scrubbed", function* (database) {
+    const directory = yield* newDirectory
+    yield* database.openMovable(directory)(Effect.all([write, move]))
+    yield* database.open({})(encrypt)
+    yield* Effect.gen(function* () {
+      expect((yield* ownAudit).logMayKeep).toBe("notWrittenAnew")
+      expect((yield* encrypt).isClean).toBe(true)
+    }).pipe(database.openMovable(directory))
+    yield* expectClean(database, directory)
+  })
+})
+
+describe("the other procedures", () => {
+  scenario("saveSnapshot saves a backup that restores", function* (database) {
+    const folder = yield* newDirectory
+    const [file, directory] = [join(folder, "backup"), join(folder, "restored")]
+    const save = runProcedure(NodeProcedures.saveSnapshot({ to: file }))
+    yield* database.open(required)(Effect.andThen(write, save))
+    expect(existsSync(file)).toBe(true)
+    expect(secretsIn(folder)).toEqual([])
+    yield* Effect.provide(runProcedure(restoreSnapshot({ from: file, directory, nodeName })), kek())
+    const node = Layer.provide(Sealog.layerKv({ directory, nodeName }), kek())
+    expect(yield* Effect.provide(read, node)).toBe(value)
+  })
+
+  scenario("rotateDek and retireDek leave a log that opens", function* (database) {
+    yield* database.fill(required)
+    yield* Effect.gen(function* () {
+      for (const purpose of ["raft", "storage"] as const) {
+        const { replacedKeyId } = yield* runProcedure(NodeProcedures.rotateDek({ purpose }))
+        yield* runProcedure(NodeProcedures.retireDek({ keyId: replacedKeyId }))
+      }
+      expect((yield* EncryptionAdmin).status().keys).toHaveLength(2)
+    }).pipe(database.open(required))
+    yield* database.expectClean
+  })
+
+  scenario("changeKek leaves a log that only the new KEK opens", function* (database) {
+    yield* database.fill(required)
+    const newKek = new KeyEncryptionKey(Buffer.alloc(32, 8))
+    const change = runProcedure(NodeProcedures.changeKek({ name: "next", kek: newKek }))
+    const refusal = yield* database.open(required)(Effect.flip(change))
+    expect(refusal._tag, "the node cannot load the new KEK").toBe("SlotNeeded")
+    const result = yield* database.open(required, kek(8))(change)
+    expect(result.removed).toEqual(["kek"])
+    expect(result.uncompacted).toBeUndefined()
+    expect((yield* Effect.flip(database.open(required)(read)))._tag).toBe("KekMismatch")
+    expect(yield* database.open(required, kek(8))(read)).toBe(value)
+  })
+
+  scenario("compact trims every entry, and checkCluster finds no damage", function* (database) {
+    const compact = runProcedure(NodeProcedures.compact())
+    const check = runProcedure(NodeProcedures.checkCluster())
+    const [, , { isClean }] = yield* database.open(plain)(Effect.all([write, compact, check]))
+    expect(isClean).toBe(true)
+    const { head, snapshot } = database.read(log)
+    expect(head.trimmed).toEqual(snapshot?.at)
+    expect(yield* database.open({})(read)).toBe(value)
+  })
+
+  scenario("purge refuses before it changes anything", function* (database) {
+    yield* Effect.provideService(database.open(required)(write), LevelLimit, 11)
+    yield* Effect.gen(function* () {
+      yield* write
+      const { last } = database.read(log).head
+      const refusal = yield* Effect.flip(runProcedure(NodeProcedures.purge({ raiseLevel: true })))
+      expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "database" })
+      expect(database.read(log).head.last).toEqual(last)
+    }).pipe(database.open(required))
+  })
+})
+
+scenario("a node's warnings name its log", function* (database) {
+  yield* database.open({})(Effect.void)
+  expect(database.lines.all.filter(({ level }) => level === "Warn")).toMatchObject([
+    { message: expect.stringContaining("writes plaintext"), fields: { log } }
+  ])
+})
