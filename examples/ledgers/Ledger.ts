@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
-import { type KekProvider, KvStore } from "../../src/index.ts"
+import { type KekProvider, KvStore, NodeProcedures, runProcedure } from "../../src/index.ts"
 import { SharedLogSql, SharedNode } from "../../src/shared.ts"
 
 /** The request failed temporarily, for example during a database failover. Send it again. */
@@ -16,7 +16,9 @@ class LedgerBusy extends Schema.TaggedError<LedgerBusy>()("LedgerBusy", {
 export const Ledger = Entity.make("Ledger", [
   /** Booking an entry twice stores it once. */
   Rpc.make("Book", { payload: { entry: Schema.Int }, error: LedgerBusy }),
-  Rpc.make("Count", { success: Schema.Int, error: LedgerBusy })
+  Rpc.make("Count", { success: Schema.Int, error: LedgerBusy }),
+  /** Encrypts and audits the ledger in the process that holds it. Returns true if the ledger is clean. */
+  Rpc.make("Encrypt", { success: Schema.Boolean, error: LedgerBusy })
 ])
 
 /** A stopped node is a defect, so that the cluster restarts the entity and opens the log again. */
@@ -34,21 +36,28 @@ export const open = { count: 0 }
 
 const entries = Buffer.from("entry/")
 
-const openStore = Effect.gen(function* () {
+/** The names of the ledgers' logs begin with this text. */
+export const logPrefix = "ledger/"
+
+/** Once every ledger is clean, an application replaces this with `sealing: "required"`. */
+const options: SharedNode.Options = { beginSealed: false }
+
+const openNode = Effect.gen(function* () {
   const { entityId } = yield* Entity.CurrentAddress
-  const log = SharedLogSql.layer({ log: `ledger/${entityId}` })
+  const log = SharedLogSql.layer({ log: `${logPrefix}${entityId}` })
   yield* Effect.acquireRelease(
     Effect.sync(() => void open.count++),
     () => Effect.sync(() => void open.count--)
   )
-  const node = yield* Layer.build(Layer.provide(SharedNode.layerKv({ sealing: "required" }), log))
-  return Context.get(node, KvStore)
+  const node = yield* Layer.build(Layer.provide(SharedNode.layerKv(options), log))
+  const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+  return { store: Context.get(node, KvStore), encrypt: Effect.provideContext(encrypt, node) }
 })
 
 /** `kek` unwraps the data keys of all ledgers. */
 export const layer = (kek: Layer.Layer<KekProvider>) =>
   Ledger.toLayer(
-    Effect.map(Effect.orDie(openStore), (store) => ({
+    Effect.map(Effect.orDie(openNode), ({ encrypt, store }) => ({
       Book: ({ payload }) =>
         orBusy(
           Effect.asVoid(store.put(Buffer.from(`entry/${payload.entry}`), Buffer.from("booked")))
@@ -59,7 +68,8 @@ export const layer = (kek: Layer.Layer<KekProvider>) =>
             store.range({ span: { _tag: "Prefix", prefix: entries }, limit: 1_000 }),
             (page) => page.entries.length
           )
-        )
+        ),
+      Encrypt: () => orBusy(Effect.map(encrypt, ({ isClean }) => isClean))
     })),
     { maxIdleTime: "10 seconds", concurrency: "unbounded" }
   ).pipe(Layer.provide(kek))

@@ -1,9 +1,10 @@
 /**
- * Spreads ten thousand ledgers over three processes, and kills one process:
+ * Spreads ten thousand ledgers over three processes, encrypts them all, and kills one process:
  * `npm run ledgers DATABASE [COUNT [PORT PORT PORT]]`. DATABASE is a URL such as `postgres://user@host/name`.
  *
- * Each ledger is a key-value store with its own log in that PostgreSQL database. The surviving processes take
- * over the ledgers of the killed process, and no booked entry is lost.
+ * Each ledger is a key-value store with its own log in that PostgreSQL database. The ledgers begin in
+ * plaintext, and one loop encrypts them while entries are booked. The surviving processes take over the
+ * ledgers of the killed process, and no booked entry is lost.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { randomBytes } from "node:crypto"
@@ -67,21 +68,30 @@ const report = async (label: string) => {
 try {
   await Promise.all(runners.map((runner) => runner.answer()))
   const half = Math.ceil(count / 2)
-  const book = (entry: number) =>
-    Promise.all([one.ask(`book ${entry} 0 ${half}`), other.ask(`book ${entry} ${half} ${count}`)])
   await report("before")
-  await book(1)
+  await Promise.all([one.ask(`book 1 0 ${half}`), other.ask(`book 1 ${half} ${count}`)])
   await report(`an entry is booked in each of ${count} ledgers`)
-  const booking = book(2)
+  let isEncrypting = true
+  const encrypting = one.ask("encrypt").finally(() => {
+    isEncrypting = false
+  })
+  let entriesEach = 1
+  const keepBooking = async () => {
+    while (isEncrypting) await other.ask(`book ${++entriesEach} 0 ${count}`)
+  }
   setTimeout(() => victim.process.kill("SIGKILL"), 1_000)
-  await booking
-  await report("another one is, and a process was killed meanwhile")
+  const [answer] = await Promise.all([encrypting, keepBooking()])
+  await report("all were encrypted under writes, and a process was killed meanwhile")
+  const [cleanCount, logCount] = answer.split(" ").map(Number)
+  console.log(`${cleanCount} of ${logCount} logs are clean`)
   const entryCount = Number(await one.ask(`count 0 ${count}`))
-  const isComplete = entryCount === 2 * count
+  const isComplete = entryCount === entriesEach * count
   console.log(
-    isComplete ? `all ${entryCount} entries are there` : `${entryCount} of ${2 * count} are there`
+    isComplete
+      ? `all ${entryCount} entries are there`
+      : `${entryCount} of ${entriesEach * count} are there`
   )
-  if (!isComplete) process.exitCode = 1
+  if (!isComplete || cleanCount !== count) process.exitCode = 1
 } finally {
   stop()
   rmSync(directory, { recursive: true })
