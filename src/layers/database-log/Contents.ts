@@ -27,6 +27,6 @@ const readOnce = Effect.fnUntraced(function* (shared: SharedLog["Service"]) {
     index: stored.at.index,
     sealedLevel: yield* Snapshot.sealedLevelOf(stored.bytes)
   }
-  const leftoverPieceCount = yield* shared.leftoverPieceCount ?? Effect.succeed(0)
+  const leftoverPieceCount = yield* shared.leftoverPieces?.count ?? Effect.succeed(0)
   return { firstIndex: Position.after(trimmed.index), snapshot, leftoverPieceCount }
 })

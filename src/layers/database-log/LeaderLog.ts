@@ -236,11 +236,13 @@ export class LeaderLog {
       return record && this.adaptToOpening(name, Buffer.from(record))
     },
     commit: (changes) => this.oneAtATime(Effect.suspend(() => this.commit(changes))),
-    // `Scrub.ts` has replaced the rows by now. Sealog cannot erase deleted rows from the database's files.
+    // `Scrub.ts` has replaced the other rows. Sealog cannot erase deleted rows from the database's files.
     writeAnew: (recordOf) =>
-      Effect.suspend(() => {
+      Effect.gen({ self: this }, function* () {
+        const remove = this.shared.leftoverPieces?.remove(this.own) ?? Effect.void
+        yield* this.asLeader("remove old pieces of snapshots", remove)
         const record = { name: "writtenAnew", record: recordOf() } as const
-        return this.tables.commit(LogPrefix.changesOf("record a scrub", undefined, [record]))
+        yield* this.tables.commit(LogPrefix.changesOf("record a scrub", undefined, [record]))
       })
   }
 

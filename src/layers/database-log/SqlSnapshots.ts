@@ -25,7 +25,7 @@ export const make = Effect.fnUntraced(function* (
   log: string,
   ask: Ask,
   statements: Statements
-): Effect.fn.Return<Pick<Log, "leftoverPieceCount" | "saveSnapshot" | "snapshot" | "trim">> {
+): Effect.fn.Return<Pick<Log, "leftoverPieces" | "saveSnapshot" | "snapshot" | "trim">> {
   const oneAtATime = yield* Semaphore.make(1)
   let saveCount = 0
 
@@ -103,12 +103,15 @@ export const make = Effect.fnUntraced(function* (
     })
 
   // The pieces of a save in progress are not leftovers.
-  const leftoverPieceCount = ask("count old pieces", statements.countLeftovers, [log]).pipe(
-    Effect.map(([row]) => Number(row?.count)),
-    oneAtATime.withPermits(1)
-  )
+  const leftoverPieces: Log["leftoverPieces"] = {
+    count: ask("count old pieces", statements.countLeftovers, [log]).pipe(
+      Effect.map(([row]) => Number(row?.count)),
+      oneAtATime.withPermits(1)
+    ),
+    remove: (lead) => oneAtATime.withPermit(Effect.asVoid(removePieces(lead)))
+  }
 
-  return { leftoverPieceCount, saveSnapshot, snapshot: makeSnapshot(log, ask, statements), trim }
+  return { leftoverPieces, saveSnapshot, snapshot: makeSnapshot(log, ask, statements), trim }
 })
 
 const makeSnapshot = (log: string, ask: Ask, statements: Statements): Log["snapshot"] => {

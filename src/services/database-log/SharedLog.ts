@@ -203,11 +203,15 @@ export class SharedLog extends Context.Service<
       Snapshot<SharedLogTrimmed | SharedLogUnavailable> | undefined,
       SharedLogUnavailable
     >
-    /**
-     * Counts the stored pieces of replaced or unfinished snapshots, which the next save removes. Omit this
-     * method if a save can leave no such pieces.
-     */
-    readonly leftoverPieceCount?: Effect.Effect<number, SharedLogUnavailable> | undefined
+    /** The stored pieces of replaced or unfinished snapshots. Omit this if a save can leave none. */
+    readonly leftoverPieces?:
+      | {
+          /** Counts the pieces, for the audit. */
+          readonly count: Effect.Effect<number, SharedLogUnavailable>
+          /** Removes the pieces, for the scrub. Does nothing if another process has taken over the log. */
+          readonly remove: (lead: Lead) => Effect.Effect<void, SharedLogUnavailable>
+        }
+      | undefined
     /**
      * Removes the entries up to and including `through`, in small commits, but never beyond the newest
      * snapshot. The term of the last removed entry is kept.
