@@ -177,7 +177,12 @@ export const RewriteStatus = Schema.Struct({
   rowsPerSecond: Schema.optionalKey(Schema.Finite),
   secondsLeft: Schema.optionalKey(Schema.Finite),
   /** True while this node's state is damaged. The rewrite skips damaged rows. */
-  isDamaged: Schema.optionalKey(Schema.Boolean)
+  isDamaged: Schema.optionalKey(Schema.Boolean),
+  /**
+   * Present while the rewrite waits for space on this node's disk. `freeBytesMin` includes the margin that
+   * the rewrite leaves for clients.
+   */
+  spaceLow: Schema.optionalKey(Schema.Struct({ freeBytes: Schema.Int, freeBytesMin: Schema.Int }))
 })
 export type RewriteStatus = typeof RewriteStatus.Type
 

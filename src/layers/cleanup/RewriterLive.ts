@@ -26,13 +26,13 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
-import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelUpgrade from "../administration/LevelUpgrade.ts"
 import * as BackgroundPace from "../runtime/BackgroundPace.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
+import * as RewriteSpace from "./RewriteSpace.ts"
 
 /** The maximum size of one step of a rewrite. A replica applies a step of this size in a few milliseconds. */
 const rowsMax = 1_024
@@ -50,7 +50,8 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const leading = yield* LeadingTerm.make
   const raiseLevel = yield* LevelUpgrade.make
-  const runSteps = yield* makeRunSteps
+  const space = yield* RewriteSpace.make
+  const runSteps = yield* makeRunSteps(space.isLow)
   const pace = new RewritePace()
   const nowMillis = yield* MonotonicClock.now
 
@@ -64,7 +65,7 @@ const make = Effect.gen(function* () {
   const nextCheck = Effect.suspend(() =>
     applied.resealing?.endedIndex === 0 ? Effect.void : appliedBeyond(applied.position.index)
   ).pipe(Effect.andThen(Effect.sleep(checkIntervalMillis)))
-  yield* Periodic.forever("rewrite pace", Effect.andThen(measure, nextCheck))
+  yield* Periodic.forever("rewrite pace", Effect.all([measure, space.check, nextCheck]))
   // A rejected step or a lost leadership is not fatal. Log the failure, and let the loop below try again.
   const runOrLog = Effect.catch(runSteps, (cause) =>
     Effect.logDebug("the rewrite is paused and will be retried", cause)
@@ -100,15 +101,18 @@ const make = Effect.gen(function* () {
       const { begunIndex: index, keyId } = resealing
       return { keyId, index, wasAlreadyBegun: outcome._tag === "AlreadySo" }
     }),
+    watchOthers: space.watchOthers,
     status: () => {
       const progress = applied.resealing ?? sealedFromStart(applied.members, sidecar.state())
+      const spaceLow = progress?.endedIndex === 0 ? space.own() : undefined
       return (
         progress && {
           ...statusOf(
             progress,
             mark.unlessDamaged(() => sizeOf("kv", "sessions", "history").rowCount) ?? 0,
-            pace.rate()
+            progress.endedIndex === 0 && space.isLow() ? undefined : pace.rate()
           ),
+          ...(spaceLow && { spaceLow }),
           ...(Mark.isConvicted(mark.current()) && { isDamaged: true })
         }
       )
@@ -127,13 +131,12 @@ const staleTimesMax = 8
  * step that had nothing to encrypt. No write can add a row between those two steps. So if the first step
  * reaches the table's last row, the second step finds no rows and finishes the table.
  */
-const makeRunSteps = Effect.gen(function* () {
+const makeRunSteps = Effect.fnUntraced(function* (isSpaceLow: () => boolean) {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const coordinator = yield* Coordinator
   const barrier = yield* QuiescenceBarrier
   const engine = yield* RaftEngine
-  const space = yield* FreeSpace
   const { beginStep } = yield* BackgroundPace.make
 
   /** Returns the next command to propose, or `undefined` if the rewrite is finished or must wait. */
@@ -150,18 +153,15 @@ const makeRunSteps = Effect.gen(function* () {
   const step = Effect.suspend(() => {
     const intake = engine.intake()
     const command = next()
-    if (intake._tag === "Shut" || command === undefined) return Effect.succeed(false)
+    if (intake._tag === "Shut" || command === undefined || isSpaceLow())
+      return Effect.succeed(false)
     const stepCount = isSealing ? 1 : 2
-    const reservedBytes = stepCount * bytesMax
-    const refusal = space.reserve(reservedBytes)
-    if (refusal !== undefined) return Effect.fail(refusal)
     const rest = beginStep()
     const propose = coordinator.reseal(command, { term: intake.term })
     return Effect.all(
       Array.from({ length: stepCount }, () => propose),
       { concurrency: 2 }
     ).pipe(
-      Effect.ensuring(Effect.sync(() => space.release(reservedBytes))),
       Effect.andThen((outcomes) =>
         Effect.suspend(() => {
           isSealing = outcomes.some(

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import { SpaceLow } from "../../domain/engine/Errors.ts"
 import type { LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Idempotent from "../client/Idempotent.ts"
@@ -64,18 +65,28 @@ export const requireUndamaged = Effect.fnUntraced(function* (
 
 /**
  * Waits for the rewrite that began at `begunIndex`, and returns its final status. If a newer rewrite has
- * replaced it, waits for the newer rewrite instead.
+ * replaced it, waits for the newer rewrite instead. Fails with `SpaceLow` if a disk holds up the rewrite,
+ * which then continues by itself once there is space.
  */
 export const run = Effect.fnUntraced(function* (
   client: Client,
   begunIndex: LogIndex,
   report: Procedure.Report<Progress>
 ) {
-  for (;;) {
+  for (let seenBefore = -1; ; ) {
     const status = yield* statusSince(client, begunIndex)
     if (status.endedIndex !== 0) return yield* Effect.as(requireUndamaged(client, status), status)
+    if (status.seenCount === seenBefore) yield* requireSpace(client)
+    seenBefore = status.seenCount
     yield* report({ _tag: "RewriteProgress", status })
     yield* pause(client, pollMillis, ({ resealing }) => resealing?.endedIndex !== 0)
+  }
+})
+
+const requireSpace = Effect.fnUntraced(function* (client: Client) {
+  for (const { nodeName, status } of yield* Idempotent.ask(client.encryptionSurvey, client)) {
+    const spaceLow = status?.rewrite?.spaceLow
+    if (spaceLow !== undefined) return yield* new SpaceLow({ ...spaceLow, nodeName })
   }
 })
 

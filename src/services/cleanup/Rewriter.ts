@@ -10,7 +10,7 @@ import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
 import type { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import type { StorageEnvelopeNotEnabled } from "../../domain/encryption/Errors.ts"
 import type { LeaderLost } from "../../domain/engine/Errors.ts"
-import type { KeyId, LogIndex } from "../../domain/Ids.ts"
+import type { KeyId, LogIndex, NodeName } from "../../domain/Ids.ts"
 import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import type { ProposeFailure } from "../requests/Coordinator.ts"
 
@@ -40,6 +40,11 @@ export class Rewriter extends Context.Service<
      * cluster to `Level.rewrite`.
      */
     readonly begin: Effect.Effect<RewriteBegun, RewriteFailure>
+    /**
+     * Sets how the leader finds the other members that lack space for the rewrite. The node's front calls
+     * this, because it owns the connections to the members.
+     */
+    readonly watchOthers: (lowMembers: Effect.Effect<ReadonlyArray<NodeName>>) => void
     /**
      * Returns the rewrite's progress according to this node's applied state, or `undefined` if no rewrite has
      * begun.

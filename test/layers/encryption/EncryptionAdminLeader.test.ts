@@ -78,7 +78,11 @@ class FakeNode {
           all: () => [],
           keyIdOf: () => undefined
         }),
-        Layer.mock(Rewriter, { begin: Effect.die("not asked"), status: () => undefined }),
+        Layer.mock(Rewriter, {
+          begin: Effect.die("not asked"),
+          status: () => undefined,
+          watchOthers: () => {}
+        }),
         Layer.succeed(Boot, {} as Boot["Service"]),
         QuiescenceBarrierLive.layer,
         WrapFlagLive.layer,

@@ -99,9 +99,15 @@ const rewritesTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> =
 export const rateOf = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0)
 
 /** Returns the remaining time of a rewrite, or the index at which it ended. */
-export const timeLeftOf = ({ endedIndex, isDamaged, secondsLeft }: RewriteStatus): string => {
+export const timeLeftOf = ({
+  endedIndex,
+  isDamaged,
+  secondsLeft,
+  spaceLow
+}: RewriteStatus): string => {
   if (endedIndex !== 0 && isDamaged === true) return "damaged rows"
   if (endedIndex !== 0) return `done at index ${endedIndex}`
+  if (spaceLow !== undefined) return "waits for disk space"
   return secondsLeft === undefined ? "-" : `${Math.ceil(secondsLeft)} s`
 }
 
