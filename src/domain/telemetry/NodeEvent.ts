@@ -413,6 +413,10 @@ export function lineOf(event: NodeEvent): Line {
   const line = lines[event._tag]
   if (event._tag === "CutoverEnded" && event.end !== "CutOver") return { ...line, severity: "Warn" }
   if (event._tag === "LeadershipLost" && event.isRequested) return { ...line, severity: "Info" }
+  // Every member of a program may start the encryption. All but one then wait for the running cutover.
+  if (event._tag === "CutoverRefused" && event.error === "CutoverInFlight") {
+    return { ...line, severity: "Info" }
+  }
   return line
 }
 

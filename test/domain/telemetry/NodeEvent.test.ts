@@ -71,7 +71,7 @@ const samples: {
   CutoverDrained: { afterMillis: 1.5 },
   MarkerAppended: { index, afterMillis: 2.5 },
   CutoverEnded: { end: "CutOver", barrierClosedMillis: 3.5 },
-  CutoverRefused: { error: "CutoverInFlight", reason: "in words" },
+  CutoverRefused: { error: "CapabilityCheckFailed", reason: "in words" },
   LogSyncSlow: { millis: 700, entryCount: 1, unreportedCount: 0 },
   RequestSlow: {
     ...{ outcome: "Applied", lastPhase: "answer", totalMillis: 700, unreportedCount: 0 },
@@ -165,6 +165,8 @@ describe("an event in the log", () => {
     ])
     const unknown = { _tag: "CutoverEnded", end: "TermLeft", barrierClosedMillis: 1 } as const
     expect(lineOf(unknown).severity).toBe("Warn")
+    const second = { _tag: "CutoverRefused", error: "CutoverInFlight", reason: "in words" } as const
+    expect(lineOf(second).severity).toBe("Info")
     const requested = {
       _tag: "LeadershipLost",
       term,
