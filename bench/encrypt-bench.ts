@@ -1,9 +1,9 @@
 /**
- * `npm run -s encrypt-bench -- --keys 200000`: measures `sealog encryption enable` on three processes, while
+ * `npm run -s encrypt-bench`: measures `sealog encryption enable` on three processes, while
  * a client writes.
  *
  * Each run founds a plaintext cluster, and fills it with values of 1 KiB. The benchmark fails if a write
- * fails, or if the audit is not clean.
+ * fails, if the audit is not clean, or if a term ends other than by the scrub's transfer.
  */
 import { join } from "node:path"
 import * as Command from "effect/cli/Command"
@@ -16,6 +16,7 @@ import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as Endpoint from "../src/domain/Endpoint.ts"
 import type { KvStore } from "../src/services/requests/KvStore.ts"
+import * as AskedProcess from "./AskedProcess.ts"
 import * as Footprint from "./cluster/Footprint.ts"
 import { names, storeAt } from "./cluster/SealogCluster.ts"
 import { Latencies } from "./Latencies.ts"
@@ -44,6 +45,8 @@ interface Run {
 /** Prints one line for each step. Mutable. */
 class Steps {
   puts = new Latencies()
+  /** The puts of all steps of the encryption. */
+  job: Latencies | undefined
   private name: string | undefined
   private peakBytes = 0
 
@@ -88,6 +91,7 @@ function write(store: KvStore["Service"], writer: Writer, steps: Steps) {
     yield* store.put(Buffer.from(`other/${count++ % 1_000}`), value)
     const millis = performance.now() - startMillis
     steps.puts.add(millis)
+    steps.job?.add(millis)
     if (millis < periodMillis) yield* Effect.sleep(periodMillis - millis)
   })
   const callers = Array.from({ length: callerCount }, (_, at) =>
@@ -97,7 +101,8 @@ function write(store: KvStore["Service"], writer: Writer, steps: Steps) {
 }
 
 const stepIn = (stderr: string): string =>
-  [...stderr.matchAll(/^\[[456]\/6\] (\w+)/gm)].at(-1)?.[1] ?? "cutover"
+  [...stderr.matchAll(/^\[[456]\/6\] (\w+)/gm)].at(-1)?.[1] ??
+  (stderr.includes("[1/6]") ? "cutover" : "room")
 
 const run = Effect.fnUntraced(function* ({ isChecked, keyCount, program, writer }: Run) {
   console.log(`${program ?? "this build"}, ${keyCount} keys, writer: ${writer}`)
@@ -122,6 +127,11 @@ const run = Effect.fnUntraced(function* ({ isChecked, keyCount, program, writer 
     const { code, stderr, stdout } = yield* child.end
     if (code !== 0) return yield* child.failure(`${stderr}${stdout}`)
   })
+  /** The number of terms that did not begin with a transfer of the leadership. */
+  const elections = Effect.map(Cluster.statusAt(endpoint), ({ term }) => {
+    const logs = [...cluster.nodes.values()].map((node) => node.stderr()).join("\n")
+    return term - (logs.match(/event=LeadershipLost.*isRequested=true/g)?.length ?? 0)
+  })
   steps.enter("fill")
   yield* fill(store, keyCount)
   steps.enter(undefined)
@@ -130,11 +140,16 @@ const run = Effect.fnUntraced(function* ({ isChecked, keyCount, program, writer 
       steps.enter(name)
       yield* Effect.sleep(roundMillis)
     }
-    const startMillis = performance.now()
+    const electionsBefore = yield* elections
+    steps.job = new Latencies()
     yield* sealog(["encryption", "enable", "--yes"])
-    const millis = performance.now() - startMillis
-    const perKey = `${Math.round((1_000 * millis) / keyCount)} µs a key`
-    console.log(`  enable took ${(millis / 1_000).toFixed(1)} s, ${perKey}; the audit is clean`)
+    const seconds = steps.job.seconds()
+    const perKey = `${Math.round((1e6 * seconds) / keyCount)} µs a key`
+    console.log(`  enable took ${seconds.toFixed(1)} s, ${perKey}; puts: ${steps.job.summary()}`)
+    const electionCount = (yield* elections) - electionsBefore
+    console.log(`  the audit is clean; terms that ended without a transfer: ${electionCount}`)
+    if (electionCount > 0 && program === undefined)
+      return yield* Effect.die("a leader lost its term")
     if (writer !== "none") {
       steps.enter("after")
       yield* Effect.sleep(roundMillis)
@@ -145,16 +160,41 @@ const run = Effect.fnUntraced(function* ({ isChecked, keyCount, program, writer 
   yield* Effect.raceFirst(encrypt, write(store, writer, steps))
 }, Effect.scoped)
 
+const runBare = Effect.fnUntraced(function* (keyCount: number) {
+  const directory = yield* TemporaryDirectory.make("encrypt-bench")
+  const program = join(import.meta.dirname, "bare-encrypt.ts")
+  const children = yield* Effect.forEach(names, (name) =>
+    AskedProcess.start(program, join(directory, name))
+  )
+  const askAll = (line: number | string) =>
+    Effect.forEach(children, ({ ask }) => ask(line), { concurrency: "unbounded" })
+  yield* askAll(keyCount)
+  const clock = new Latencies()
+  yield* askAll("encrypt")
+  console.log(`three bare programs, ${keyCount} keys: ${clock.seconds().toFixed(1)} s`)
+}, Effect.scoped)
+
+/** The rows of the manual's table. */
+const usualRuns: ReadonlyArray<Pick<Run, "keyCount" | "writer">> = [
+  { keyCount: 200_000, writer: "none" },
+  { keyCount: 200_000, writer: "light" },
+  { keyCount: 1_000_000, writer: "light" }
+]
+
 const command = Command.make(
   "encrypt-bench",
   {
     keys: Flag.Int("keys").pipe(
       Flag.atLeast(0),
-      Flag.withDescription("May be repeated. Default: 20000, 200000 and 1000000")
+      Flag.withDescription(
+        "May be repeated. Without --keys and --writer: 200000 idle and light, and 1000000 light"
+      )
     ),
     writer: Flag.Literals("writer", ["none", "slow", "light", "saturating"]).pipe(
-      Flag.withDefault("slow"),
-      Flag.withDescription("slow: 10 puts a second; light: 100; saturating: 64 callers")
+      Flag.atLeast(0),
+      Flag.withDescription(
+        "May be repeated. slow: 10 puts a second; light: 100; saturating: 64 callers"
+      )
     ),
     beside: Flag.String("beside").pipe(
       Flag.optional,
@@ -165,11 +205,15 @@ const command = Command.make(
       Flag.withDescription("Measure `sealog check` afterwards")
     )
   },
-  Effect.fnUntraced(function* ({ beside, keys, ...options }) {
-    for (const keyCount of keys.length > 0 ? keys : [20_000, 200_000, 1_000_000]) {
+  Effect.fnUntraced(function* ({ beside, isChecked, keys, writer: chosen }) {
+    const given = (keys.length > 0 ? keys : [200_000]).flatMap((keyCount) =>
+      (chosen.length > 0 ? chosen : ["slow" as const]).map((writer) => ({ keyCount, writer }))
+    )
+    for (const one of keys.length + chosen.length > 0 ? given : usualRuns) {
       for (const program of [undefined, ...Option.toArray(beside)]) {
-        yield* run({ ...options, keyCount, program })
+        yield* run({ ...one, isChecked, program })
       }
+      if (one.writer === "none") yield* runBare(one.keyCount)
     }
   })
 )
