@@ -4,7 +4,7 @@
  */
 
 import { spawnSync } from "node:child_process"
-import { existsSync } from "node:fs"
+import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -72,7 +72,7 @@ describe("sealog encryption enable", () => {
       assert.strictEqual((yield* client.encryptionStatus).phase, 0)
 
       const backup = join(yield* Process.temporaryDirectory, "backup")
-      for (const moment of [/\[3\/6\]/, /\[4\/6\]/, /scrubbing its files, which needs up to/]) {
+      for (const moment of [/\[3\/6\]/, /\[4\/6\]/, /scrubbing its files, which needs at least/]) {
         // The file is made once: before the first step.
         const running = yield* Process.start([...command, "--yes", "--backup", backup])
         yield* running.said(moment)
@@ -80,10 +80,12 @@ describe("sealog encryption enable", () => {
         assert.strictEqual(signal, "SIGKILL", `it was over before it was killed at ${moment}`)
       }
       assert.isTrue(existsSync(backup))
-      const done = yield* Process.sealog(...command, "--yes", "--json", "--backup", `${backup}.2`)
+      const done = yield* Process.sealog(...command, "--yes", "--json", "--backup", backup)
       const answer = Process.json(done) as Answer
-      assert.match(done.stderr, /--backup is ignored/)
-      assert.isFalse(existsSync(`${backup}.2`))
+      assert.match(
+        done.stderr,
+        /kept the backup in .*: revision 2000 of cluster \w+, as it was on 2/
+      )
       assert.match(done.stderr, /1\. storage envelope: done already, skipped/)
       assert.isTrue(answer.isClean && answer.audit.isClean)
       assert.isTrue(answer.storageEnvelope.wasAlreadyActive)
@@ -113,7 +115,10 @@ describe("sealog encryption enable", () => {
       const client = yield* cluster.clientOf(...cluster.names)
       const command = commandOf(cluster)
       const declined = yield* onTerminal("no", command)
-      assert.match(declined.stdout, /cannot be undone.*Encrypt the cluster\? \[y\/N\]/s)
+      assert.match(
+        declined.stdout,
+        /cannot be undone.*needs up to \d+ MiB.*Encrypt the cluster\? \[y\/N\]/s
+      )
       assert.match(declined.stdout, /nothing was done \(ConfirmationRefused\)/)
       assert.strictEqual(declined.code, 1)
       assert.strictEqual((yield* client.encryptionStatus).phase, 0)
@@ -122,6 +127,7 @@ describe("sealog encryption enable", () => {
       yield* cluster.end(away, "SIGKILL")
       const out = join(yield* Process.temporaryDirectory, "backup")
       const early = yield* onTerminal(`yes\n${out}`, command)
+      assert.match(early.stdout, new RegExp(`warning: the room on ${away} was not checked`))
       assert.match(early.stdout, /Path of a new backup file.*saved revision .* to /s)
       assert.match(early.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
       const verified = ["snapshot", "verify", out, "--kek-file", cluster.kekFile]
@@ -131,10 +137,58 @@ describe("sealog encryption enable", () => {
       yield* cluster.restart(away)
       yield* client.enableStorageEnvelope
       yield* cluster.end(away, "SIGKILL")
-      const refused = yield* onTerminal("yes", command)
+      const refused = yield* onTerminal("yes\n", command)
+      assert.match(refused.stdout, /Path of a new backup file/)
       assert.match(refused.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
       assert.strictEqual(refused.code, 1)
       assert.strictEqual((yield* client.encryptionStatus).phase, 1)
+    })
+  )
+
+  it.live("leaves a backup in every phase, and never overwrites a file", () =>
+    Effect.gen(function* () {
+      const { all, fileOf, kek } = yield* ProcessCluster.setUp(2)
+      const [own, other] = [all[0]!, all[1]!]
+      const at = ProcessCluster.socketOf(own)
+      for (const place of all)
+        yield* ProcessCluster.serveAt(place, [...kek, "--begin-in-plaintext"])
+      const enable = (name: string) =>
+        Process.sealog("encryption", "enable", "--yes", "--json", "--backup", fileOf(name), ...at)
+      const phase = Effect.map(
+        Process.sealog("status", "--json", ...at),
+        (ended) => (Process.json(ended) as { phase: number }).phase
+      )
+      yield* Process.succeed("snapshot", "save", "--out", fileOf("own"), ...at)
+      yield* Process.succeed(
+        "snapshot",
+        "save",
+        "--out",
+        fileOf("foreign"),
+        ...ProcessCluster.socketOf(other)
+      )
+      const whole = readFileSync(fileOf("own"))
+      writeFileSync(fileOf("cut"), whole.subarray(0, -1))
+      writeFileSync(fileOf("empty"), "")
+      assert.match((yield* enable("own")).stderr, /SnapshotNotWritten/)
+      assert.strictEqual(yield* phase, 0)
+
+      yield* Process.succeed("encryption", "enable-storage-envelope", ...at)
+      for (const name of ["cut", "empty", "foreign"]) {
+        assert.match(
+          (yield* enable(name)).stderr,
+          /not a complete backup of this cluster.*SnapshotNotWritten/
+        )
+      }
+      assert.strictEqual(yield* phase, 1)
+      assert.containSubset(Process.json(yield* enable("new")), { backup: { out: fileOf("new") } })
+      yield* Process.succeed("snapshot", "verify", fileOf("new"), ...kek)
+
+      assert.containSubset(Process.json(yield* enable("own")), { backup: { wasKept: true } })
+      const warned = yield* enable("cut")
+      assert.notProperty(Process.json(warned), "backup")
+      assert.match(warned.stderr, /warning: no backup was saved/)
+      assert.deepStrictEqual(readFileSync(fileOf("own")), whole)
+      assert.lengthOf(readFileSync(fileOf("cut")), whole.length - 1)
     })
   )
 

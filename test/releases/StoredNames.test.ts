@@ -167,7 +167,7 @@ describe(`a node that ${commit} has stored`, () => {
       expect(yield* blamedForNames(place)).toEqual([place.nodeName])
       const { stderr, wereClean } = yield* scrub(place)
       expect(wereClean).toEqual([false])
-      expect(stderr).toMatch(new RegExp(`${warning.source}.*needs up to \\d+ MiB.*done in`, "s"))
+      expect(stderr).toMatch(new RegExp(`${warning.source}.*needs at least \\d+ MiB.*done in`, "s"))
       expect(yield* audit(place, 0)).toMatchObject([{ names: { clearCount: 0 } }])
       expect((yield* scrub(place)).wereClean).toEqual([true])
       yield* stop(node, "SIGKILL")

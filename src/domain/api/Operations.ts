@@ -231,6 +231,7 @@ export const operations = {
   SlotAdd: administration,
   SlotsRemove: administration,
   ScrubReadiness: adminQuestion,
+  EncryptionRoom: { ...adminQuestion, runs: "member" },
   ScrubPlan: { ...adminQuestion, runs: "leader", takes: "survey" },
   ScrubMember: { ...ofOneNode, runs: "member", repeat: "untilKnown" },
 

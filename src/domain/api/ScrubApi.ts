@@ -13,6 +13,17 @@ const through = Schema.optionalKey(Ids.LogIndex)
 /** True if a scrub of this member will also encrypt the names of its stored keys. */
 const sealsNames = Schema.optionalKey(Schema.Boolean)
 
+const Room = Schema.Struct({
+  /** An upper bound on the disk space that the rewrite and the scrub need. */
+  neededBytes: Schema.Int,
+  /** The free disk space, minus the space that the node must keep free. */
+  freeBytes: Schema.Int,
+  /** The member's quota, if it has one, and the bounds of the encrypted data's size. */
+  quota: Schema.optionalKey(
+    Schema.Struct({ bytesMax: Schema.Int, dataBytesMin: Schema.Int, dataBytesMax: Schema.Int })
+  )
+})
+
 export class ScrubApi extends RpcGroup.make(
   /** Reports whether the responding node needs a scrub, and whether it has enough disk space for one. */
   Rpc.make("ScrubReadiness", {
@@ -28,6 +39,24 @@ export class ScrubApi extends RpcGroup.make(
       writtenAnew: Schema.optionalKey(Schema.Struct({ log: Ids.LogIndex, state: Ids.LogIndex }))
     }),
     error: Schema.Union([NodeStopped, NotLeader])
+  }),
+  /**
+   * Measures the room that the member `memberId` needs for the rest of the encryption. Any member forwards
+   * the request. Releases before 1.3.0 do not support it.
+   */
+  Rpc.make("EncryptionRoom", {
+    payload: {
+      memberId: Ids.MemberId,
+      /** The level to which the caller will raise the cluster first. */
+      level: Schema.optionalKey(Schema.Int)
+    },
+    success: Schema.Struct({
+      /** Absent if the member is clean, or cannot be measured. */
+      room: Schema.optionalKey(Room),
+      /** Why the member cannot be measured. */
+      reason: Schema.optionalKey(Schema.Literals(["damaged", "scrubbing"]))
+    }),
+    error: Schema.Union([NodeStopped, NotLeader, ScrubHeldUp])
   }),
   /** Lists all members, in the order in which to scrub them. */
   Rpc.make("ScrubPlan", {

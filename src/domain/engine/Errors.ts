@@ -84,7 +84,14 @@ export class SpaceLow extends ReadableError.WithSchema<SpaceLow>()("SpaceLow", {
   /** The node whose disk is low. */
   nodeName: Schema.optionalKey(NodeName),
   /** Present if the store's quota is the cause. `freeBytes` and `freeBytesMin` are then 0. */
-  quota: Schema.optionalKey(Schema.Struct({ bytes: Schema.Int, bytesMax: Schema.Int })),
+  quota: Schema.optionalKey(
+    Schema.Struct({
+      bytes: Schema.Int,
+      bytesMax: Schema.Int,
+      /** True if `bytes` is the size that the data may reach once they are encrypted. */
+      isEstimate: Schema.optionalKey(Schema.Boolean)
+    })
+  ),
   /** True if the write needs a damaged row of a single node. `freeBytes` and `freeBytesMin` are then 0. */
   isDamaged: Schema.optionalKey(Schema.Boolean)
 }) {
@@ -92,10 +99,13 @@ export class SpaceLow extends ReadableError.WithSchema<SpaceLow>()("SpaceLow", {
     if (this.isDamaged === true) {
       return "the write was refused, because it needs a damaged row and no other member has a copy; run `sealog check`, and follow its advice"
     }
+    const node = this.nodeName === undefined ? "this node" : `node ${this.nodeName}`
+    if (this.quota?.isEstimate === true) {
+      return `the encrypted data would exceed the quota of ${node}: they need up to ${this.quota.bytes} bytes, the limit is ${this.quota.bytesMax}; delete keys, or raise --store-bytes-max`
+    }
     if (this.quota !== undefined) {
       return `the store has reached its quota: it holds ${this.quota.bytes} bytes, the limit is ${this.quota.bytesMax}; delete keys, or raise --store-bytes-max`
     }
-    const node = this.nodeName === undefined ? "this node" : `node ${this.nodeName}`
     return `not enough disk space on ${node}: ${this.freeBytes} bytes would remain, the minimum is ${this.freeBytesMin}; free some disk space, then try again`
   }
 }

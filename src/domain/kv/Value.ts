@@ -89,6 +89,9 @@ export function decode(stored: Uint8Array): Decoded<Value> {
   return reader.end({ isSealed, revision, createRevision, lease, bytes: reader.rest() })
 }
 
+/** Reads only the flag that says whether a stored value is sealed. */
+export const isSealedIn = (stored: Uint8Array): boolean => ((stored[0] ?? 0) & flags.sealed) !== 0
+
 /**
  * Reads `createRevision` directly from the header, which is faster than {@link decode}. Returns 0 if the
  * value has a lease or a deadline, or if the header is invalid.

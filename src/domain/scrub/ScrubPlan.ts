@@ -15,7 +15,7 @@ export interface Readiness {
   readonly isClean: boolean
   /** True if the state file might hold the names of keys in plaintext. A scrub encrypts these names. */
   readonly sealsNames?: boolean
-  /** An estimate of the space that the new files need beside the old files. */
+  /** The space that the new files need beside the old files. Sealing the names can need more. */
   readonly neededBytes: number
   /** The free disk space, minus the space that the node must keep free. */
   readonly freeBytes: number

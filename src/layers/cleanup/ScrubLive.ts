@@ -33,6 +33,7 @@ import { successorOf } from "../../domain/raft/Successor.ts"
 import { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
 import * as ScrubPlan from "../../domain/scrub/ScrubPlan.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
+import * as RoomEstimate from "../../domain/snapshot/RoomEstimate.ts"
 import type { Verify } from "../../domain/snapshot/StateCopy.ts"
 import { Counters } from "../../domain/telemetry/Counters.ts"
 import { Boot } from "../../services/admission/Boot.ts"
@@ -49,23 +50,17 @@ import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
-import type { StateSize } from "../../services/storage/StateStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as ScrubRoom from "./ScrubRoom.ts"
 import * as StateScrub from "./StateScrub.ts"
 
-/** Extra space for the compacted log, and for the writes that arrive during the scrub. */
-const spareBytes = 64 * Limits.mebibyte
-
-/** Like `spareBytes`, above the mark for deletes. The copy of the log fits below that mark. */
+/** Like `ScrubRoom.spareBytes`, above the mark for deletes. The copy of the log fits below that mark. */
 const freeingSpareBytes = 16 * Limits.mebibyte
 
 /** The maximum size of a log that a scrub copies. Writes to the log are blocked during the copy. */
 const logBytesMax = 48 * Limits.mebibyte
-
-/** The extra disk space that each row needs once the name of its key is encrypted. */
-const sealedNameBytes = 64
 
 /** How long a scrub waits for this node to catch up with the leader. */
 const catchUpMillisMax = 30_000
@@ -79,20 +74,12 @@ const catchUpPauseMillis = 100
 /** How long a scrub waits for the readers of the old state file to finish. */
 const removalMillisMax = 60_000
 
-/**
- * Estimates the free disk space that a scrub needs. The copy of the state can be larger than the original,
- * because its pages may be less full. The estimate allows for that growth.
- */
-const neededBytesFor = ({ rowCount, usedBytes }: StateSize, sealsNames: boolean): number =>
-  spareBytes + Math.ceil(sealsNames ? 2 * usedBytes + sealedNameBytes * rowCount : 1.25 * usedBytes)
-
 const make = Effect.gen(function* () {
-  const { freeBytesMin } = yield* NodeConfig
   const { nodeName } = yield* Boot
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const log = yield* RaftLogStore
-  const space = yield* FreeSpace
+  const room = yield* ScrubRoom.make
   const store = yield* StateStore
   const { readIndex } = yield* RaftEngine
   const leftovers = yield* LeftoverFiles
@@ -120,8 +107,8 @@ const make = Effect.gen(function* () {
         })),
     ...(mayKeepNames() ? { sealsNames: true } : {}),
     writtenAnew: scrubIndices(),
-    neededBytes: neededBytesFor(store.sizeOf(), mayKeepNames()),
-    freeBytes: Math.max(0, space.freeBytes() - freeBytesMin),
+    neededBytes: ScrubRoom.spareBytes + RoomEstimate.copyBytesOf(store.sizeOf().usedBytes),
+    freeBytes: room.freeBytes(),
     ...(counters.snapshotSavedAtMillis === 0
       ? {}
       : { savedAtMillis: counters.snapshotSavedAtMillis })
@@ -167,11 +154,14 @@ const make = Effect.gen(function* () {
     yield* showWait("readers", removeOldStates(store, nodeName))
     return hasDamaged ? { removedDamaged: true } : {}
   })
+  const requireSpareRoom = Effect.flatMap(room.ofCopy, (copyBytes) => {
+    const [neededBytes, freeBytes] = [ScrubRoom.spareBytes + copyBytes, room.freeBytes()]
+    return freeBytes < neededBytes
+      ? Effect.fail(new ScrubSpaceLow({ nodeName, neededBytes, freeBytes }))
+      : Effect.void
+  })
   const scrub = Effect.fnUntraced(function* (through: LogIndex) {
-    const { freeBytes, neededBytes } = readiness()
-    if (freeBytes < neededBytes) {
-      return yield* new ScrubSpaceLow({ nodeName, neededBytes, freeBytes })
-    }
+    yield* requireSpareRoom
     yield* steps.trimLog(through)
     yield* steps.copyState(false)
     yield* steps.copyLog(through)
@@ -180,7 +170,7 @@ const make = Effect.gen(function* () {
   /** The log comes last, so that the files do not count as renewed while an old state file remains. */
   const renew = Effect.fnUntraced(function* (through: LogIndex) {
     yield* steps.trimLog(through)
-    yield* requireRoom(through, readiness().neededBytes - spareBytes + freeingSpareBytes)
+    yield* requireRoom(through, (yield* room.ofCopy) + freeingSpareBytes)
     yield* steps.copyState(true)
     return yield* Effect.tap(removeOld, steps.copyLog(through))
   })
@@ -206,9 +196,9 @@ const make = Effect.gen(function* () {
 
   const addChecksums = Effect.suspend(() => {
     if (applied.members.level < Level.rowChecksums || store.hasChecksums()) return Effect.void
-    const { freeBytes, neededBytes } = readiness()
-    return freeBytes < neededBytes ? Effect.void : steps.copyState(false)
+    return Effect.andThen(requireSpareRoom, steps.copyState(false))
   }).pipe(
+    Effect.catchTag("ScrubSpaceLow", () => Effect.void),
     scrubLock.withPermitsIfAvailable(1),
     Effect.catch(({ message }) => Effect.logWarning(`no checksums were added: ${message}`)),
     Effect.asVoid
@@ -217,6 +207,12 @@ const make = Effect.gen(function* () {
   return Scrub.of({
     readiness,
     addChecksums,
+    room: Effect.fnUntraced(function* (level) {
+      const answer = yield* room.ofEncryption(level, readiness().isClean)
+      // A running scrub holds space that it will return.
+      const isIdle = Option.isSome(yield* scrubLock.withPermitsIfAvailable(1)(Effect.void))
+      return isIdle || answer.room === undefined ? answer : { reason: "scrubbing" }
+    }),
     run: (request) =>
       Effect.flatMap(scrubLock.withPermitsIfAvailable(1)(run(request)), Effect.fromOption).pipe(
         Effect.catchTag("NoSuchElementError", () =>

@@ -28,7 +28,7 @@ const file = Argument.String("FILE").pipe(
 
 const momentOf = ({ savedAtMillis }: Head): string => new Date(savedAtMillis).toISOString()
 
-const jsonOf = (head: Head) => ({
+export const jsonOf = (head: Head) => ({
   savedAt: momentOf(head),
   clusterId: head.clusterId,
   index: head.index,
@@ -36,7 +36,7 @@ const jsonOf = (head: Head) => ({
   sealed: head.slot !== undefined
 })
 
-const textOf = (head: Head): string =>
+export const textOf = (head: Head): string =>
   `revision ${head.revision} of cluster ${head.clusterId}, as it was on ${momentOf(head)}`
 
 const toStdout = (client: RpcClientSocket.Client) =>

@@ -12,6 +12,7 @@ import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
+import * as Level from "../../domain/level/Level.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
 import * as ScrubPlan from "../../domain/scrub/ScrubPlan.ts"
@@ -35,6 +36,13 @@ const unansweredOf = (asker: NodeName, failure: AskFailure | Error) => {
   if (kind === "earlierRelease") return { reason: "outdated" } as const
   return { reason: "silent", detail: `asked by ${asker}: ${cause}` } as const
 }
+
+const askFailures = [
+  "ConnectionLost",
+  "EndpointUnknown",
+  "EndpointUnreachable",
+  "RequestDied"
+] as const
 
 /** How often the leader checks whether its members have received the entries that a scrub discards. */
 const matchPollMillis = 50
@@ -129,20 +137,20 @@ const make = Effect.gen(function* () {
 
   return ClusterScrub.of({
     readiness: () => ({ ...scrub.readiness(), ...(turn.isClaimed() && { isScrubbing: true }) }),
+    room: (request) => {
+      const { level = Level.first, memberId: id } = request
+      if (id === self) return scrub.room(level)
+      return connection
+        .ask(id, (member) => member.EncryptionRoom(request))
+        .pipe(Effect.catchTag(askFailures, (failure) => Effect.fail(heldUpBy(id, failure))))
+    },
     plan: (request) => atLeader("ScrubPlan", request, planHere(request)),
     member: (id, options) =>
       id === self
         ? turn.run(scrub.run(options))
         : connection
             .ask(id, (member) => member.ScrubMember({ memberId: id, ...options }))
-            .pipe(
-              Effect.catchTags({
-                ConnectionLost: (failure) => Effect.fail(heldUpBy(id, failure)),
-                EndpointUnknown: (failure) => Effect.fail(heldUpBy(id, failure)),
-                EndpointUnreachable: (failure) => Effect.fail(heldUpBy(id, failure)),
-                RequestDied: (failure) => Effect.fail(heldUpBy(id, failure))
-              })
-            )
+            .pipe(Effect.catchTag(askFailures, (failure) => Effect.fail(heldUpBy(id, failure))))
   })
 })
 

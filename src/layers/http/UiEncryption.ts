@@ -14,6 +14,7 @@ import * as EncryptEverything from "../operations/EncryptEverything.ts"
 import * as EncryptionAudit from "../operations/EncryptionAudit.ts"
 import * as Procedure from "../operations/Procedure.ts"
 import type { Client } from "../operations/ProcedureClient.ts"
+import * as RoomCheck from "../operations/RoomCheck.ts"
 import * as ScrubWait from "../operations/ScrubWait.ts"
 
 export interface Step {
@@ -25,6 +26,8 @@ export interface Step {
 
 export interface Run {
   readonly steps: ReadonlyArray<Step>
+  /** What the check of the room could not rule out. */
+  readonly warnings?: ReadonlyArray<string>
   /** The outcome of the encryption. The field is absent while the encryption is still running. */
   readonly result?: {
     readonly isClean: boolean
@@ -54,9 +57,14 @@ export const make = Effect.fnUntraced(function* (client: Client) {
       current = change(current ?? initial)
       return Effect.asVoid(PubSub.publish(runs, current))
     })
-  const encrypt = Procedure.run(EncryptEverything.make(client), (event) =>
-    update((run) => afterEvent(run, event))
-  ).pipe(
+  const encrypt = Effect.gen(function* () {
+    const room = yield* RoomCheck.measure(client)
+    const warnings = RoomCheck.warningsOf(room)
+    if (warnings.length > 0) yield* update((run) => ({ ...run, warnings }))
+    return yield* Procedure.run(EncryptEverything.make(client, room), (event) =>
+      update((run) => afterEvent(run, event))
+    )
+  }).pipe(
     Effect.matchCauseEffect({
       onSuccess: (result) => update((run) => ({ ...run, result: verdictOf(result) })),
       onFailure: (cause) => update((run) => afterFailure(run, Cause.squash(cause)))
@@ -80,8 +88,9 @@ export const make = Effect.fnUntraced(function* (client: Client) {
 
 const initial: Run = { steps: EncryptEverything.steps.map((name) => ({ name, state: "waiting" })) }
 
-const withStep = ({ steps }: Run, step: Step): Run => ({
-  steps: steps.map((other) => (other.name === step.name ? step : other))
+const withStep = (run: Run, step: Step): Run => ({
+  ...run,
+  steps: run.steps.map((other) => (other.name === step.name ? step : other))
 })
 
 const afterEvent = (run: Run, event: EncryptEverything.Event): Run => {
@@ -107,8 +116,9 @@ const afterEvent = (run: Run, event: EncryptEverything.Event): Run => {
   }
 }
 
-const afterFailure = ({ steps }: Run, error: unknown): Run => ({
-  steps: steps.map((step) => (step.state === "running" ? { ...step, state: "failed" } : step)),
+const afterFailure = (run: Run, error: unknown): Run => ({
+  ...run,
+  steps: run.steps.map((step) => (step.state === "running" ? { ...step, state: "failed" } : step)),
   result: {
     isClean: false,
     text: "Encryption did not finish.",

@@ -1,9 +1,9 @@
 /**
  * Encrypts a running cluster, then audits the members to confirm that no plaintext is left (SPEC §12, §18).
  *
- * Every step is idempotent, so the procedure can be interrupted at any point and run again. It never starts
- * the cutover if the dry run fails. The result is clean only if the audit is clean. The procedure neither
- * asks the operator to confirm nor saves a backup; the caller must do that. Proof:
+ * Every step is idempotent, so the procedure can be interrupted at any point and run again. It changes
+ * nothing if a member lacks room, and never starts the cutover if the dry run fails. The result is clean only
+ * if the audit is clean. The caller must ask the operator to confirm, and save a backup. Proof:
  * `test/layers/operations/EncryptEverything.test.ts`, `test/e2e/EncryptionEnable.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -18,6 +18,7 @@ import * as Procedure from "./Procedure.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 import * as RewriteWait from "./RewriteWait.ts"
 import * as RollingScrub from "./RollingScrub.ts"
+import * as RoomCheck from "./RoomCheck.ts"
 
 /** The steps in their order. */
 export const steps = ["storageEnvelope", "dryRun", "cutover", "rewrite", "scrub", "audit"] as const
@@ -75,19 +76,38 @@ export type Event = Procedure.Step<StepName> | StepDone | RewriteWait.Progress |
  */
 export type Failure = Effect.Error<ReturnType<typeof encrypt>>
 
-/** The procedure of an operator. It fails if a member is down. */
-export const make = (client: Client): Procedure.Procedure<Result, Event, Failure> =>
-  Procedure.make((report: Procedure.Report<Event>) => encrypt(client, report, true))
+/**
+ * The procedure of an operator. It fails if a member is down. A caller that shows the room passes its latest
+ * measurement.
+ */
+export const make = (
+  client: Client,
+  room?: RoomCheck.Room
+): Procedure.Procedure<Result, Event, Failure> =>
+  Procedure.make((report: Procedure.Report<Event>) =>
+    Effect.andThen(
+      room === undefined ? RoomCheck.run(client) : RoomCheck.requireEnough(room),
+      encrypt(client, report, true)
+    )
+  )
 
 /**
  * The procedure of a program, which may run it at every start. If only the scrub and the audit are left, a
  * member that is down ends the scrub instead of failing it. The audit then names that member.
+ *
+ * `needed.reach` may raise the cluster to `needed.level`, which cannot be undone either.
  */
-export const makeForProgram = (client: Client): Procedure.Procedure<Result, Event, Failure> =>
-  Procedure.make((report: Procedure.Report<Event>) =>
-    Effect.flatMap(untilKnown(client, client.encryptionStatus), ({ cutoverIndex, rewrite }) =>
-      encrypt(client, report, cutoverIndex === 0 || !hasEnded(rewrite))
-    )
+export const makeForProgram = <E = never>(
+  client: Client,
+  needed?: { readonly level: number; readonly reach: Effect.Effect<void, E> }
+): Procedure.Procedure<Result, Event, Failure | E> =>
+  Procedure.make(
+    Effect.fnUntraced(function* (report: Procedure.Report<Event>) {
+      yield* RoomCheck.run(client, needed?.level)
+      if (needed !== undefined) yield* needed.reach
+      const { cutoverIndex, rewrite } = yield* untilKnown(client, client.encryptionStatus)
+      return yield* encrypt(client, report, cutoverIndex === 0 || !hasEnded(rewrite))
+    })
   )
 
 const encrypt = Effect.fnUntraced(function* (

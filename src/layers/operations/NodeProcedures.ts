@@ -80,13 +80,16 @@ export const encryptEverything = (
   EncryptEverything.Failure | StartFailure,
   OwnNode
 > =>
-  Stream.suspend(() =>
-    onOwnNode(
-      EncryptEverything.makeForProgram,
-      Level.sealedNames,
-      checked("encryptEverything", options)
+  Stream.suspend(() => {
+    const level = Level.sealedNames
+    checked("encryptEverything", options)
+    return onOwnNode((client) =>
+      EncryptEverything.makeForProgram(client, {
+        level,
+        reach: RequiredLevel.reach(client, level, options)
+      })
     )
-  )
+  })
 
 /**
  * Replaces the KEK that the nodes start with, like `sealog encryption rotate-kek`. When you receive the step

@@ -82,7 +82,7 @@ export type Event =
        * skipped.
        */
       readonly isNeeded: boolean
-      /** An upper bound on the free disk space that the scrub needs on this member. */
+      /** The free disk space that the scrub needs on this member. Sealing the names can need more. */
       readonly neededBytes: number
     }
   | { readonly _tag: "MemberScrubbed"; readonly member: MemberResult }

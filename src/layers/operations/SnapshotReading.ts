@@ -101,6 +101,23 @@ export const headOf = Effect.fnUntraced(function* (path: string) {
   return Option.getOrUndefined(decoded) ?? (yield* new SnapshotCorrupted({ reason: "truncated" }))
 })
 
+/** Returns the header of a file that has all its frames. Decrypts nothing, so it needs no KEK. */
+export const headOfComplete = Effect.fnUntraced(function* (path: string) {
+  const reader = new SnapshotFile.SnapshotFileReader()
+  let head: Head | undefined
+  const skipFrames = Effect.fnUntraced(function* (piece: Uint8Array) {
+    reader.push(piece)
+    head ??= yield* Effect.fromResult(reader.head())
+    while ((yield* Effect.fromResult(reader.next(undefined))) !== undefined);
+  })
+  yield* Stream.runForEach(
+    Stream.mapError((yield* opened(path)).bytes, unreadable(path)),
+    skipFrames
+  )
+  if (head !== undefined && reader.isComplete) return head as Head
+  return yield* new SnapshotCorrupted({ reason: "truncated" })
+})
+
 const unreadable = (path: string) => (cause: Error) => new SnapshotFileUnreadable({ path, cause })
 
 export const opened = (path: string) => Effect.mapError(InputFile.open(path), unreadable(path))

@@ -62,10 +62,12 @@ export const purge = PurgeApi.toLayer(
 
 export const scrub = ScrubApi.toLayer(
   Effect.gen(function* () {
-    const { member, plan, readiness } = yield* ClusterScrub
+    const { member, plan, readiness, room } = yield* ClusterScrub
+    const untilStopped = yield* makeUntilStopped
     const { serve } = yield* Requests.make
     return ScrubApi.of({
       ScrubReadiness: (_, request) => serve(request, Effect.sync(readiness)),
+      EncryptionRoom: (payload, request) => serve(request, untilStopped(room(payload))),
       ScrubPlan: (options, request) => serve(request, plan(options)),
       ScrubMember: ({ memberId, ...options }, request) => serve(request, member(memberId, options))
     })

@@ -7,6 +7,7 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type { PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
 import type { LeaderLost, NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import type { LogIndex, MemberId } from "../../domain/Ids.ts"
 import type { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
@@ -18,6 +19,10 @@ export class ClusterScrub extends Context.Service<
   {
     /** Reports whether this node's files are clean, how much space a scrub needs, and how much is free. */
     readonly readiness: () => Readiness
+    /** Measures the room that a member needs for the rest of the encryption. */
+    readonly room: (
+      request: PayloadOf<"EncryptionRoom">
+    ) => Effect.Effect<SuccessOf<"EncryptionRoom">, NodeStopped | NotLeader | ScrubHeldUp>
     /** Plans the scrub. This runs on the leader, which knows which entries each member still needs. */
     readonly plan: (options: Request) => Effect.Effect<
       {

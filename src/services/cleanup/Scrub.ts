@@ -7,6 +7,7 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type { SuccessOf } from "../../domain/api/Operations.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import type { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
@@ -35,6 +36,8 @@ export class Scrub extends Context.Service<
   Scrub,
   {
     readonly readiness: () => Readiness
+    /** Measures the room that the rest of the encryption needs, if the cluster has at least this level. */
+    readonly room: (level: number) => Effect.Effect<SuccessOf<"EncryptionRoom">>
     /**
      * Compacts the log, then copies the state and the log into new files. Files that are already clean are
      * skipped; set `again` to copy them anyway. It is safe to interrupt and repeat the call.

@@ -19,7 +19,12 @@ import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 
 export type Tag = Exclude<
   ClientTag,
-  "SnapshotSave" | `Kv${string}` | `Lease${string}` | `Purge${string}` | `Watch${string}`
+  | "EncryptionRoom"
+  | "SnapshotSave"
+  | `Kv${string}`
+  | `Lease${string}`
+  | `Purge${string}`
+  | `Watch${string}`
 >
 
 /**

@@ -26,6 +26,8 @@ describe("the operations of a cluster", () => {
       )
       expect(left.filter((tag) => !/^(Kv|Lease|Purge|Watch)/.test(tag)).toSorted()).toEqual([
         ...["AccessSeen", "AccessUsers", "CheckHealth", "CheckPage", "CheckScan", "CheckVerdict"],
+        // `encryptEverything` asks for this.
+        "EncryptionRoom",
         ...["MemberClock", "MemberExpire", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
         ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"]
       ])

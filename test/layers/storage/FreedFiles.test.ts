@@ -28,7 +28,7 @@ function holdersOf(path: string) {
   ]
 }
 
-/** Returns what held the file when the last request to a worker thread began, and what holds it after `work`. */
+/** Returns what held the file at the last request to a worker thread, and what holds it after `work`. */
 const observe = Effect.fnUntraced(function* <E>(path: string, work: Effect.Effect<void, E>) {
   const holders = holdersOf(path)
   let last: ReadonlyArray<string> = []

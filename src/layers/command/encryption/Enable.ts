@@ -1,6 +1,6 @@
 /**
- * `sealog encryption enable` asks the operator to confirm, and offers to save a backup. It then runs
- * `EncryptEverything`, and prints the progress (SPEC §12, §18).
+ * `sealog encryption enable` shows the room that each member needs, asks the operator to confirm, and offers
+ * to save a backup. It then runs `EncryptEverything`, and prints the progress (SPEC §12, §18).
  *
  * Nothing changes without a confirmation, and the exit code is 0 only if the audit is clean. Proof:
  * `test/e2e/EncryptionEnable.test.ts`.
@@ -10,14 +10,15 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as EncryptEverything from "../../operations/EncryptEverything.ts"
+import * as RoomCheck from "../../operations/RoomCheck.ts"
 import * as CommandClient from "../Client.ts"
 import * as Confirmation from "../Confirmation.ts"
 import { AnswerIsNo } from "../Failure.ts"
 import * as KeyChangeNote from "../KeyChangeNote.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
-import * as Snapshot from "../Snapshot.ts"
 import * as Audit from "./Audit.ts"
+import * as Backup from "./Backup.ts"
 import * as Phases from "./Phases.ts"
 import * as Rewrite from "./Rewrite.ts"
 import * as Scrub from "./Scrub.ts"
@@ -99,8 +100,22 @@ const announcementOf = (completed: ReadonlySet<Step>): string => {
 const hasChangesLeft = (completed: ReadonlySet<Step>) =>
   names.some((name) => name !== "audit" && !completed.has(name))
 
-const noBackupText =
-  "--backup is ignored, because encryption has already begun; for a new backup, run `sealog snapshot save`"
+const lineOf = ({ freeBytes, neededBytes, nodeName, quota }: RoomCheck.MemberRoom): string => {
+  const { mebibytes } = Scrub
+  const disk = `${nodeName} needs up to ${mebibytes(neededBytes)} of disk space, and has ${mebibytes(freeBytes, "down")} beyond its reserve`
+  return quota === undefined
+    ? disk
+    : `${disk}; its data will take up to ${mebibytes(quota.dataBytesMax)} of its quota of ${mebibytes(quota.bytesMax)}`
+}
+
+/** Shows each member's figures, and fails if the room is too small. */
+const checkRoom = Effect.fnUntraced(function* (client: Client) {
+  const room = yield* Progress.untilAnswered(RoomCheck.measure(client))
+  for (const member of room.members) yield* Output.log(lineOf(member))
+  yield* RoomCheck.requireEnough(room)
+  for (const text of RoomCheck.warningsOf(room)) yield* Output.log(`warning: ${text}`)
+  return room
+})
 
 /** Asks for the path of a backup file. An empty answer means that the operator already has a backup. */
 const askForBackup = Effect.map(
@@ -115,7 +130,9 @@ export const command = Command.make(
     backup: CommandClient.given(
       Flag.String("backup").pipe(
         Flag.withMetavar("FILE"),
-        Flag.withDescription("Save a snapshot to this new file first, as `snapshot save` does")
+        Flag.withDescription(
+          "Save a snapshot to this file first. Once encryption has begun, an earlier backup there is kept"
+        )
       )
     ),
     isConfirmed: Confirmation.isGiven
@@ -125,24 +142,21 @@ export const command = Command.make(
     const completed = yield* EncryptEverything.completedSteps(client)
     if (hasChangesLeft(completed)) yield* Confirmation.possible(isConfirmed)
     yield* Output.log(announcementOf(completed))
+    const firstRoom = yield* checkRoom(client)
     const isAsked = hasChangesLeft(completed) && !isConfirmed
     if (isAsked) yield* Confirmation.ask("Encrypt the cluster?")
-    // Skip the backup if encryption has already begun. Otherwise, repeating the command with the same
-    // `--backup` path would fail, because the backup file already exists.
-    const path = completed.has("storageEnvelope")
-      ? undefined
-      : (backup ?? (isAsked ? yield* askForBackup : undefined))
-    const backupAnswer = path === undefined ? undefined : yield* Snapshot.backup(client, path)
-    if (backupAnswer !== undefined) yield* Output.log(backupAnswer.text)
-    else if (backup !== undefined) yield* Output.log(noBackupText)
-    const result = yield* Progress.follow(EncryptEverything.make(client), rendererOf(client))
+    const path = backup ?? (isAsked ? yield* askForBackup : undefined)
+    const backupJson = path === undefined ? undefined : yield* Backup.ensure(client, path)
+    // The backup may lie on a member's disk, and a question can wait for any time.
+    const room = isAsked || path !== undefined ? yield* checkRoom(client) : firstRoom
+    const result = yield* Progress.follow(EncryptEverything.make(client, room), rendererOf(client))
     const audit = Audit.answerOf(result.audit)
     yield* Output.answer({
       json: {
         ...result,
         dryRun: Phases.rehearsal(result.dryRun).json,
         audit: audit.json,
-        ...(backupAnswer === undefined ? {} : { backup: backupAnswer.json })
+        ...(backupJson === undefined ? {} : { backup: backupJson })
       },
       text: `${audit.text}${KeyChangeNote.textOf(result.waitsFor)}`
     })

@@ -15,7 +15,8 @@ import * as MemberProgress from "../MemberProgress.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 
-const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`
+export const mebibytes = (bytes: number, rounding: "up" | "down" = "up"): string =>
+  `${(rounding === "up" ? Math.ceil : Math.floor)(bytes / 2 ** 20)} MiB`
 
 const showCopy = (client: RpcClientSocket.Client, nodeName: NodeName) =>
   Progress.wait(
@@ -44,7 +45,7 @@ export const show = Effect.fnUntraced(function* (
       const { isNeeded, neededBytes, nodeName } = event
       if (isNeeded) {
         yield* Output.log(
-          `${nodeName}: scrubbing its files, which needs up to ${mebibytes(neededBytes)} of free space`
+          `${nodeName}: scrubbing its files, which needs at least ${mebibytes(neededBytes)} of free space`
         )
       }
       return yield* showCopy(client, nodeName)

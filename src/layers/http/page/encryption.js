@@ -40,6 +40,6 @@ export const showRun = (run) => {
   const verdict = at("run-result")
   verdict.className = result?.isClean === true ? "good" : "bad"
   verdict.textContent = result?.text ?? ""
-  const notes = result?.notes ?? []
+  const notes = [...(run?.warnings ?? []), ...(result?.notes ?? [])]
   shown("run-notes", notes, () => notes.map((text) => made("li", { text })))
 }

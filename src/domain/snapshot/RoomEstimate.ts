@@ -1,0 +1,185 @@
+/**
+ * Estimates the disk space that the rewrite and the scrub need, from the size of each row (SPEC §18).
+ *
+ * A state's totals cannot tell. Values of 4,200 and of 8,150 bytes take one page each, but only the larger
+ * ones take two once they are sealed. The factors describe how LMDB splits pages.
+ * Proof: `test/layers/cleanup/RoomEstimate.test.ts`, which compares the estimate with real files.
+ */
+import * as Envelope from "../encryption/Envelope.ts"
+import * as Value from "../kv/Value.ts"
+import * as Limits from "../Limits.ts"
+import * as NameNode from "../names/NameNode.ts"
+import * as RowChecksum from "../names/RowChecksum.ts"
+import * as StoredRows from "../names/StoredRows.ts"
+import type { Row } from "../state/StateTransaction.ts"
+
+/** What is left to do on a member. */
+export interface Work {
+  /** The rewrite has yet to seal the plaintext values. */
+  readonly sealsValues: boolean
+  /** The scrub will copy a plaintext file into a sealed file. */
+  readonly sealsNames: boolean
+  /** Whether the rows of the present file have checksums. */
+  readonly hasChecksums: boolean
+}
+
+/** A size that is certainly between two bounds. */
+export interface Bounds {
+  readonly min: number
+  readonly max: number
+}
+
+export interface Estimate {
+  /** The most that the rewrite and the scrub write, beyond the fixed reserve. */
+  readonly diskBytes: number
+  /** The size that the store's quota limits. `max` also covers the time between rewrite and scrub. */
+  readonly dataBytes: Bounds
+}
+
+/** The space for rows in a page. */
+const pageBytes = Limits.lmdbPageBytes - 24
+/** LMDB's header of a row, its entry in the page's index, and its padding. */
+const rowHeadBytes = 11
+/** The value of a larger row gets pages of its own. */
+const inlineBytesMax = 4_080
+/** The size of a pointer to such pages. */
+const pointerBytes = 24
+/** The mean size of a node of the name tree that was filled in order. */
+const nameNodeBytes = 1_730
+
+/** The most space that a copy of a state needs if its names stay as they are: its pages may be less full. */
+export const copyBytesOf = (usedBytes: number): number => Math.ceil(1.25 * usedBytes)
+
+/** Adds up the rows of one table, which must arrive in their stored order. Mutable. */
+export class TableEstimate {
+  /** The pages that the rewrite adds to the table. */
+  grownBytes = 0
+  /** The pages that the rewrite frees, and may fail to reuse because they do not adjoin. */
+  scatteredBytes = 0
+  /** The table in the new file. */
+  readonly copyBytes = { min: 0, max: 0 }
+  /** The table's names in the new file. */
+  readonly nameBytes = { min: 0, max: 0 }
+  private readonly table: StoredRows.StoredTable
+  private readonly work: Work
+  /** The latest rows that could share a page, with their sizes before and after the rewrite. */
+  private neighbours: Array<readonly [before: number, after: number]> = []
+  private bytesBefore = 0
+  private bytesAfter = 0
+
+  constructor(table: StoredRows.StoredTable, work: Work) {
+    this.table = table
+    this.work = work
+  }
+
+  /** The row's value has no checksums. */
+  add({ key, value }: Row): void {
+    const { hasChecksums, sealsNames, sealsValues } = this.work
+    const isNamed = StoredRows.prefixOf(this.table) !== 0
+    const isSealed = sealsValues && this.mayBePlaintext(value)
+    const valueBytes = value.length + (isSealed ? Envelope.overheadBytes : 0)
+    const checksumBytes = isNamed ? RowChecksum.overheadBytes : 0
+    const storedBytes = hasChecksums ? checksumBytes : 0
+    const after = placeOf(key.length, valueBytes + storedBytes)
+    if (sealsValues) this.rewrite(placeOf(key.length, value.length + storedBytes), after, isSealed)
+    if (!sealsNames) {
+      this.copyBytes.min += after.leafBytes + after.ownBytes
+      return
+    }
+    const copy = placeOf(isNamed ? NameNode.idBytes : key.length, valueBytes + checksumBytes)
+    addScattered(this.copyBytes, copy.leafBytes, 1)
+    this.copyBytes.min += copy.ownBytes
+    this.copyBytes.max += copy.ownBytes
+    if (isNamed) this.addName(key.length)
+  }
+
+  private mayBePlaintext(value: Uint8Array): boolean {
+    if (this.table === "sessions") return true
+    return (this.table === "kv" || this.table === "history") && !Value.isSealedIn(value)
+  }
+
+  /** The page boundaries are unknown. So any neighbours that fit in a page, but no longer do, split one. */
+  private rewrite(before: Place, after: Place, isSealed: boolean): void {
+    if (after.ownBytes > before.ownBytes) {
+      this.grownBytes += after.ownBytes - before.ownBytes
+      this.scatteredBytes += before.ownBytes
+    } else if (isSealed) this.scatteredBytes += after.ownBytes / 4
+    this.neighbours.push([before.leafBytes, after.leafBytes])
+    this.bytesBefore += before.leafBytes
+    this.bytesAfter += after.leafBytes
+    while (this.bytesBefore > pageBytes + this.neighbours.length) {
+      const [firstBefore, firstAfter] = this.neighbours.shift()!
+      this.bytesBefore -= firstBefore
+      this.bytesAfter -= firstAfter
+    }
+    if (this.bytesAfter <= pageBytes || this.bytesAfter <= this.bytesBefore) return
+    // Rows that double in size split both halves of their page again.
+    this.grownBytes += (this.bytesAfter > 1.8 * this.bytesBefore ? 1.6 : 1) * Limits.lmdbPageBytes
+    this.neighbours = []
+    this.bytesBefore = 0
+    this.bytesAfter = 0
+  }
+
+  /** A tree with `count` entries in each node has one node for `count - 1` names, with its branches. */
+  private addName(keyBytes: number): void {
+    const entryBytes = keyBytes + NameNode.leafDataBytes + 3
+    const count = Math.max(2, Math.floor(nameNodeBytes / entryBytes))
+    const rowBytes = rowHeadBytes + NameNode.idBytes + Envelope.overheadBytes + count * entryBytes
+    addScattered(this.nameBytes, rowBytes, 1 / (count - 1))
+  }
+}
+
+interface Place {
+  /** The row's part of a page that it shares with other rows. */
+  readonly leafBytes: number
+  /** The pages that hold only this row's value. */
+  readonly ownBytes: number
+}
+
+function placeOf(keyBytes: number, valueBytes: number): Place {
+  const leafBytes = rowHeadBytes + keyBytes + valueBytes
+  if (leafBytes <= inlineBytesMax) return { leafBytes, ownBytes: 0 }
+  const pageCount = Math.ceil(
+    (Limits.lmdbPageBytes - pageBytes + valueBytes) / Limits.lmdbPageBytes
+  )
+  return {
+    leafBytes: rowHeadBytes + keyBytes + pointerBytes,
+    ownBytes: pageCount * Limits.lmdbPageBytes
+  }
+}
+
+/** Adds the space of `share` rows that are stored under random ids, which leaves pages partly empty. */
+function addScattered(sum: { min: number; max: number }, rowBytes: number, share: number): void {
+  const rowsInPage = Math.floor(pageBytes / rowBytes)
+  const isMedium = rowsInPage >= 4 && rowsInPage <= 10
+  const maxBytes = rowsInPage <= 2 ? Limits.lmdbPageBytes : (isMedium ? 1.7 : 2) * rowBytes
+  sum.min += share * (rowsInPage <= 10 ? 1.15 : 1.5) * rowBytes
+  sum.max += share * maxBytes
+}
+
+/** The tables that the quota leaves out. Their names count, because all names share one tree. */
+const retained: ReadonlyArray<StoredRows.StoredTable> = ["history", "sessions"]
+
+/** `size` is the present size of the whole state, and of the part that the quota limits. */
+export function of(
+  tables: ReadonlyMap<StoredRows.StoredTable, TableEstimate>,
+  size: { readonly usedBytes: number; readonly dataBytes: number }
+): Estimate {
+  const sum = (bytesOf: (table: TableEstimate, isData: boolean) => number) =>
+    Math.ceil(
+      [...tables].reduce((all, [name, table]) => all + bytesOf(table, !retained.includes(name)), 0)
+    )
+  const dataCopy = (bound: keyof Bounds) =>
+    sum((table, isData) => table.nameBytes[bound] + (isData ? table.copyBytes[bound] : 0))
+  const grownBytes = sum((table) => table.grownBytes)
+  const rewrittenData = size.dataBytes + sum((table, isData) => (isData ? table.grownBytes : 0))
+  // The plan of every scrub asks for `copyBytesOf`, so less would end in a refusal after the cutover.
+  const copyBytes = Math.max(
+    copyBytesOf(size.usedBytes + grownBytes),
+    sum((table) => table.copyBytes.max + table.nameBytes.max)
+  )
+  return {
+    diskBytes: grownBytes + sum((table) => table.scatteredBytes) + copyBytes,
+    dataBytes: { min: dataCopy("min"), max: Math.max(dataCopy("max"), copyBytesOf(rewrittenData)) }
+  }
+}

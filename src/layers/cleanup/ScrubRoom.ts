@@ -1,0 +1,121 @@
+/**
+ * Measures the disk space that this node needs for a scrub, or for the rest of the encryption (SPEC §18).
+ *
+ * A measurement reads the size of every row, while the node keeps serving.
+ * Proof: `test/layers/cleanup/RoomEstimate.test.ts`, `test/layers/operations/RoomCheck.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Semaphore from "effect/Semaphore"
+import type { SuccessOf } from "../../domain/api/Operations.ts"
+import * as Limits from "../../domain/Limits.ts"
+import * as Level from "../../domain/level/Level.ts"
+import * as NameSealing from "../../domain/names/NameSealing.ts"
+import { type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
+import * as RoomEstimate from "../../domain/snapshot/RoomEstimate.ts"
+import { behind } from "../../domain/state/StateTransaction.ts"
+import * as StoreSize from "../../domain/state/StoreSize.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
+import * as TimeSlice from "../runtime/TimeSlice.ts"
+
+/** Extra space for the compacted log, and for the writes that arrive during the scrub. */
+export const spareBytes = 64 * Limits.mebibyte
+/** A commit copies the pages that it changes, and LMDB reuses the old pages only two commits later. */
+export const copiedBytesOf = (usedBytes: number): number =>
+  Math.min(usedBytes + Limits.mebibyte, 64 * Limits.mebibyte)
+/** Sealing the names makes no state this many times larger, so more room needs no measurement. */
+const sealedFactorMax = 8
+const page = { limit: 256, bytesMax: 256 * Limits.kibibyte }
+
+export interface ScrubRoom {
+  /** The free disk space, minus the space that the node must keep free. */
+  readonly freeBytes: () => number
+  /** The space that a copy of the state needs now. The figure can be too low if the room is ample. */
+  readonly ofCopy: Effect.Effect<number>
+  /** `isScrubbed` says whether the files are clean at the present level, and `level` may be a higher one. */
+  readonly ofEncryption: (
+    level: number,
+    isScrubbed: boolean
+  ) => Effect.Effect<SuccessOf<"EncryptionRoom">>
+}
+
+export const make: Effect.Effect<
+  ScrubRoom,
+  never,
+  AppliedState | DamageMark | FreeSpace | NodeConfig | Sidecar | StateStore
+> = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const sidecar = yield* Sidecar
+  const space = yield* FreeSpace
+  const store = yield* StateStore
+  const mark = yield* DamageMark
+  const { freeBytesMin, storeBytesMax: bytesMax = 0 } = yield* NodeConfig
+  // While a measurement reads the file, LMDB cannot reuse old pages. So only one runs at a time.
+  const turn = yield* Semaphore.make(1)
+  const freeBytes = () => Math.max(0, space.freeBytes() - freeBytesMin)
+  const sealsNamesAt = (level: number) => level >= Level.sealedNames && store.names() === undefined
+  /** Returns `undefined` if the state is damaged. */
+  const measure = (level: number, sealsValues: boolean) =>
+    Effect.suspend(() => {
+      const sealsNames = sealsNamesAt(level)
+      return estimate(store, { sealsNames, sealsValues, hasChecksums: store.hasChecksums() })
+    }).pipe(
+      mark.reading,
+      turn.withPermit,
+      Effect.orElseSucceed(() => undefined)
+    )
+
+  const ofCopy = Effect.gen(function* () {
+    const { level } = applied.members
+    const sealsNames = sidecar.state().storageEnvelopeIndex !== 0 && sealsNamesAt(level)
+    const { usedBytes } = store.sizeOf()
+    const mayLackRoom = freeBytes() < spareBytes + sealedFactorMax * usedBytes
+    // The copy itself reports damage.
+    const measured = sealsNames && mayLackRoom ? yield* measure(level, false) : undefined
+    return measured?.diskBytes ?? RoomEstimate.copyBytesOf(usedBytes)
+  })
+  const ofEncryption = Effect.fnUntraced(function* (nextLevel: number, isScrubbed: boolean) {
+    const { members, resealing } = applied
+    const level = Math.max(members.level, nextLevel)
+    const sealsValues = !members.isSealedFromStart && !resealing?.clearUntil
+    if (isScrubbed && !sealsValues && !NameSealing.mayKeepNames(level, store.names())) return {}
+    const measured = yield* measure(level, sealsValues)
+    if (measured === undefined) return { reason: "damaged" as const }
+    const { dataBytes, diskBytes, usedBytes } = measured
+    const copiedBytes = sealsValues ? copiedBytesOf(usedBytes) : 0
+    const quota = { bytesMax, dataBytesMin: dataBytes.min, dataBytesMax: dataBytes.max }
+    const neededBytes = spareBytes + copiedBytes + diskBytes
+    return { room: { neededBytes, freeBytes: freeBytes(), ...(bytesMax > 0 && { quota }) } }
+  })
+  return { freeBytes, ofCopy, ofEncryption }
+})
+
+const estimate = Effect.fnUntraced(function* (
+  store: StateStore["Service"],
+  work: RoomEstimate.Work
+) {
+  const slice = yield* TimeSlice.make
+  // The engine reports a failed flush.
+  yield* Effect.ignore(store.flush)
+  const { stored } = yield* store.snapshot
+  const size = { usedBytes: store.sizeOf().usedBytes, ...StoreSize.of(store) }
+  const tables = new Map<StoredTable, RoomEstimate.TableEstimate>()
+  for (const table of storedTables) {
+    const sum = new RoomEstimate.TableEstimate(table, work)
+    tables.set(table, sum)
+    let from: Uint8Array | undefined
+    const addPage = (): boolean => {
+      const rows = stored.range(table, { from, ...page })
+      for (const row of rows) sum.add(row)
+      const last = rows.at(-1)
+      from = last && behind(last.key)
+      return last !== undefined
+    }
+    while (slice.portion(addPage)) yield* slice.pause
+  }
+  return { ...size, ...RoomEstimate.of(tables, size) }
+}, Effect.scoped)

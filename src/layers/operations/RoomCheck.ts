@@ -1,0 +1,114 @@
+/**
+ * Checks that every member has room for what is left of the encryption (SPEC §18).
+ *
+ * The check changes nothing. A member that cannot be measured causes only a warning, because the steps
+ * themselves decide whether they can run without it.
+ * Proof: `test/layers/operations/RoomCheck.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import type { SurveyedNode } from "../../domain/api/AdminApi.ts"
+import type { SuccessOf } from "../../domain/api/Operations.ts"
+import { SpaceLow } from "../../domain/engine/Errors.ts"
+import type { NodeName } from "../../domain/Ids.ts"
+import { ScrubSpaceLow } from "../../domain/scrub/Errors.ts"
+import * as Connection from "../wire/Connection.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+
+/** The room of a member that has work left. */
+export type MemberRoom = NonNullable<SuccessOf<"EncryptionRoom">["room"]> & {
+  readonly nodeName: NodeName
+}
+
+const unmeasuredTexts = {
+  silent: "it does not answer",
+  outdated: "it, or the connected node, runs an earlier release",
+  scrubbing: "it is scrubbing its files",
+  damaged: "its state is damaged"
+} as const
+
+export interface Unmeasured {
+  readonly nodeName: NodeName
+  readonly reason: keyof typeof unmeasuredTexts
+}
+
+export interface Room {
+  /** Clean members need no room, and are in neither list. */
+  readonly members: ReadonlyArray<MemberRoom>
+  readonly unmeasured: ReadonlyArray<Unmeasured>
+  readonly isCutOver: boolean
+}
+
+/** Measures all members at once. `level` is the level to which the caller is about to raise the cluster. */
+export const measure = Effect.fnUntraced(function* (client: Client, level?: number) {
+  const nodes = yield* untilKnown(client, client.encryptionSurvey)
+  const answers = yield* Effect.forEach(nodes, (node) => ask(client, node, level), {
+    concurrency: "unbounded"
+  })
+  const room: Room = {
+    members: answers.flatMap(({ nodeName, room }) => (room ? [{ nodeName, ...room }] : [])),
+    unmeasured: answers.flatMap(({ nodeName, reason }) => (reason ? [{ nodeName, reason }] : [])),
+    isCutOver: nodes.some(({ status }) => status?.phase === 2)
+  }
+  return room
+})
+
+/** Fails if a disk is too small, or if the quota will clearly be exceeded and the cutover is still ahead. */
+export function requireEnough({
+  isCutOver,
+  members
+}: Room): Effect.Effect<void, ScrubSpaceLow | SpaceLow> {
+  const full = members.find(({ freeBytes, neededBytes }) => freeBytes < neededBytes)
+  if (full !== undefined) {
+    const { freeBytes, neededBytes, nodeName } = full
+    return Effect.fail(new ScrubSpaceLow({ nodeName, neededBytes, freeBytes }))
+  }
+  const over = members.find(({ quota }) => quota && quota.dataBytesMin >= quota.bytesMax)
+  if (isCutOver || over?.quota === undefined) return Effect.void
+  const { bytesMax, dataBytesMax: bytes } = over.quota
+  const quota = { bytes, bytesMax, isEstimate: true }
+  return Effect.fail(
+    new SpaceLow({ freeBytes: 0, freeBytesMin: 0, nodeName: over.nodeName, quota })
+  )
+}
+
+export const warningsOf = ({ members, unmeasured }: Room): ReadonlyArray<string> => [
+  ...unmeasured.map(
+    ({ nodeName, reason }) => `the room on ${nodeName} was not checked: ${unmeasuredTexts[reason]}`
+  ),
+  ...members.flatMap(({ nodeName, quota }) =>
+    quota === undefined || quota.dataBytesMax < quota.bytesMax
+      ? []
+      : `the encrypted data on ${nodeName} will take ${quota.dataBytesMin} to ${quota.dataBytesMax} bytes, and puts fail from its quota of ${quota.bytesMax} on; delete keys, or raise --store-bytes-max`
+  )
+]
+
+/**
+ * Checks the room for a program, and logs the warnings. Every member may call this at every start. So it
+ * logs neither another caller's scrub, nor anything about a cluster that seems to be clean.
+ */
+export const run = Effect.fnUntraced(function* (client: Client, level?: number) {
+  const room = yield* Effect.tap(measure(client, level), requireEnough)
+  if (room.isCutOver && room.members.length === 0) return
+  const unmeasured = room.unmeasured.filter(({ reason }) => reason !== "scrubbing")
+  for (const text of warningsOf({ ...room, unmeasured })) yield* Effect.logWarning(text)
+})
+
+type Answer = SuccessOf<"EncryptionRoom"> | { readonly reason: Unmeasured["reason"] }
+
+function ask(client: Client, { id, nodeName, status }: SurveyedNode, level: number | undefined) {
+  const unmeasured = (reason: Unmeasured["reason"]) => Effect.succeed<Answer>({ reason })
+  const request = client.call("EncryptionRoom", { memberId: id, ...(level && { level }) })
+  const answer = untilKnown(client, request).pipe(
+    Effect.catchTag("ScrubHeldUp", ({ nodes }) =>
+      unmeasured(nodes[0]?.reason === "outdated" ? "outdated" : "silent")
+    ),
+    Effect.catchTag("RequestDied", (failure) =>
+      Connection.isUnknownRequest(failure) ? unmeasured("outdated") : Effect.fail(failure)
+    )
+  )
+  return Effect.map(status === undefined ? unmeasured("silent") : answer, (fields) => ({
+    room: "room" in fields ? fields.room : undefined,
+    reason: fields.reason,
+    nodeName
+  }))
+}

@@ -1,0 +1,128 @@
+/** SPEC §18: the estimate of the room against the real files, for data of several shapes. */
+import { createHash } from "node:crypto"
+import { readdirSync, statSync } from "node:fs"
+import { join } from "node:path"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as Level from "../../../src/domain/level/Level.ts"
+import {
+  KekProviderNone,
+  KvStore,
+  NodeName,
+  NodeProcedures,
+  NodeStatus,
+  runProcedure,
+  Sealog,
+  Watch
+} from "../../../src/index.ts"
+import { copiedBytesOf, spareBytes } from "../../../src/layers/cleanup/ScrubRoom.ts"
+import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+
+interface Shape {
+  readonly count: number
+  readonly nameBytes?: number
+  readonly valueBytes: (at: number) => number
+  /** Names in order fill the pages, so that the rewrite splits more of them. */
+  readonly isOrdered?: boolean
+  readonly hasHistory?: boolean
+}
+
+/** ROOM_SCALE=10 repeats the test at ten times the size. */
+const scale = Number(process.env.ROOM_SCALE ?? 1)
+
+const shapes: Record<string, Shape> = {
+  "empty values with short names": {
+    count: 12_000,
+    nameBytes: 4,
+    valueBytes: () => 0,
+    isOrdered: true
+  },
+  "tiny values": { count: 10_000, valueBytes: () => 1 },
+  "tokens in order": { count: 6_000, nameBytes: 38, valueBytes: () => 60, isOrdered: true },
+  tokens: { count: 6_000, nameBytes: 38, valueBytes: () => 60 },
+  "values of 1 KiB": { count: 3_000, valueBytes: () => 1_024 },
+  "values that no longer share a page": { count: 600, valueBytes: () => 2_660, isOrdered: true },
+  "values that get a page of their own": { count: 600, valueBytes: () => 4_010 },
+  "values that keep their page": { count: 600, valueBytes: () => 4_200 },
+  "values that get a second page": { count: 600, valueBytes: () => 8_130 },
+  "values of all sizes": { count: 900, valueBytes: (at) => (at * 7_919) % 10 ** (1 + (at % 5)) },
+  "large values": { count: 12, valueBytes: (at) => 2 ** 20 - at },
+  "long names": { count: 1_200, nameBytes: 1_024, valueBytes: () => 20 },
+  "a full history": { count: 6_000, valueBytes: () => 700, hasHistory: true }
+}
+
+const fill = Effect.fnUntraced(function* (shape: Shape) {
+  const { hasHistory, isOrdered, nameBytes = 14, valueBytes } = shape
+  const store = yield* KvStore
+  if (hasHistory) yield* (yield* Watch).keep({ bytes: 8 * 2 ** 20 })
+  const idOf = (at: number) =>
+    isOrdered
+      ? at.toString(36).padStart(4, "0")
+      : createHash("sha256").update(String(at)).digest("hex").slice(0, 12)
+  const count = scale * shape.count
+  const lotCount = valueBytes(0) > 100_000 ? 3 : 100
+  for (let from = 0; from < (hasHistory ? 2 : 1) * count; from += lotCount) {
+    const onSuccess = Array.from({ length: lotCount }, (_, at) => ({
+      _tag: "Put" as const,
+      key: Buffer.from(idOf((from + at) % count).padStart(nameBytes, "p")),
+      value: Buffer.alloc(valueBytes(from + at))
+    }))
+    yield* store.txn({ compares: [], onSuccess, onFailure: [] })
+  }
+})
+
+it.live.each(Object.keys(shapes))(
+  "%s need no more than the estimate, and over half of it",
+  (name) =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      const settings = { storeBytesMax: 2 ** 40 }
+      const node = Sealog.layerKv({ directory, nodeName: NodeName.make("n1"), settings })
+      const fileBytes = () => {
+        const states = readdirSync(join(directory, "state")).filter((name) => /^\d+$/.test(name))
+        expect(states).toHaveLength(1)
+        return statSync(join(directory, "state", states[0]!, "data.mdb")).size
+      }
+      yield* Effect.provide(fill(shapes[name]!), Layer.provide(node, KekProviderNone.layer))
+      yield* Effect.gen(function* () {
+        const status = yield* NodeStatus
+        const rpc = yield* (yield* OwnNode).connect
+        const sizes = Effect.sync(() => {
+          const { dataBytes, retainedBytes } = status.read()
+          return { file: fileBytes(), used: dataBytes! + retainedBytes! }
+        })
+        const { memberId } = status.read()
+        const { room } = yield* rpc.EncryptionRoom({ memberId, level: Level.sealedNames })
+        const before = yield* sizes
+        let rewritten = before
+        let scrubBytes = 0
+        const encrypt = NodeProcedures.encryptEverything({ raiseLevel: true })
+        const { isClean } = yield* runProcedure(encrypt, (event) =>
+          Effect.gen(function* () {
+            if (event._tag !== "Step" || event.step !== "scrub") return
+            scrubBytes = (yield* rpc.EncryptionRoom({ memberId })).room!.neededBytes
+            rewritten = yield* sizes
+          })
+        )
+        expect(isClean).toBe(true)
+        const { neededBytes, quota } = room!
+        const copy = yield* sizes
+        const grownBytes = rewritten.file - before.file
+        // The scrub's own check passes whenever the first check has passed.
+        expect(grownBytes + scrubBytes).toBeLessThanOrEqual(neededBytes)
+        // The reserve and the pages that commits copy would hide any error at this size, so leave them out.
+        const estimatedBytes = neededBytes - spareBytes - copiedBytesOf(before.used)
+        const realBytes = rewritten.used - before.used + copy.used
+        expect(estimatedBytes).toBeGreaterThanOrEqual(realBytes)
+        expect(estimatedBytes).toBeLessThanOrEqual(2 * realBytes)
+        expect(grownBytes + copy.file).toBeLessThanOrEqual(neededBytes - spareBytes)
+        expect(status.read().dataBytes).toBeGreaterThanOrEqual(quota!.dataBytesMin)
+        expect(status.read().dataBytes).toBeLessThanOrEqual(quota!.dataBytesMax)
+        expect(yield* rpc.EncryptionRoom({ memberId })).toEqual({})
+      }).pipe(Effect.provide(Layer.provide(node, kek())))
+    }).pipe(Effect.provide(Logger.layer([])))
+)

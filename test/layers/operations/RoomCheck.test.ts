@@ -1,0 +1,195 @@
+/** SPEC §18: the encryption checks the room before it changes anything, and leaves the clients a margin. */
+import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import { RequestDied } from "../../../src/domain/api/Errors.ts"
+import { ScrubHeldUp } from "../../../src/domain/scrub/Errors.ts"
+import {
+  Cutover,
+  EncryptionAdmin,
+  KekProviderNone,
+  Kv,
+  Member,
+  MemoryCluster,
+  MemoryDisk,
+  NodeName,
+  NodeProcedures,
+  NodeStatus,
+  runProcedure,
+  Sealog
+} from "../../../src/index.ts"
+import * as RoomCheck from "../../../src/layers/operations/RoomCheck.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+import { kek } from "../../support/MemoryNode.ts"
+
+const mebibyte = 2 ** 20
+const reserveBytes = 256 * mebibyte
+const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+const status = NodeStatus.useSync(({ read }) => read())
+const fill = Effect.forEach(
+  Array.from({ length: 300 }, (_, at) => at),
+  (at) => Kv.put(`token/${at}`, "v".repeat(60)),
+  { concurrency: 50, discard: true }
+)
+
+/** Collects the warnings that are logged. */
+const logInto = (warnings: Array<string>) =>
+  Logger.layer([
+    Logger.make(({ logLevel, message }) => {
+      if (logLevel === "Warn") warnings.push(String(message))
+    })
+  ])
+
+/** Three members with a KEK, which have begun in plaintext. */
+const plaintextCluster = Effect.gen(function* () {
+  const names = ["n1", "n2", "n3"]
+  const cluster = new MemoryCluster(names)
+  const start = Effect.forEach(
+    names,
+    (name) => Layer.build(Member.layerKvMemory({ cluster, nodeName: NodeName.make(name) })),
+    { concurrency: "unbounded" }
+  )
+  yield* Effect.flatMap(start, ([first]) => Effect.provide(fill, first!)).pipe(
+    Effect.scoped,
+    Effect.provide(KekProviderNone.layer)
+  )
+  const members = yield* Effect.provide(start, kek())
+  yield* Effect.provide(Kv.put("a", "1"), members[0]!)
+  const statusOf = (member: (typeof members)[number]) => Context.get(member, NodeStatus).read()
+  const leader = members.find((member) => statusOf(member).role === "Leader")!
+  const follower = statusOf(members.find((member) => member !== leader)!).nodeName
+  return { cluster, follower, leader, members }
+})
+
+it.effect("a follower's small disk stops the procedure while nothing has changed", () =>
+  Effect.gen(function* () {
+    const { cluster, follower, leader } = yield* plaintextCluster
+    const disk = cluster.disk(follower)
+    yield* Effect.gen(function* () {
+      const { level } = yield* status
+      disk.freeBytes = reserveBytes + 64 * mebibyte
+      const refusal = yield* Effect.flip(encrypt)
+      expect(refusal).toMatchObject({ _tag: "ScrubSpaceLow", nodeName: follower })
+      expect(yield* status).toMatchObject({ level, phase: 0 })
+      disk.freeBytes = reserveBytes + (refusal as { neededBytes: number }).neededBytes
+      expect((yield* encrypt).isClean).toBe(true)
+      // A clean cluster needs no room.
+      disk.freeBytes = reserveBytes
+      expect((yield* encrypt).isClean).toBe(true)
+    }).pipe(Effect.provide(leader))
+  }).pipe(Effect.provide(Logger.layer([])), inTime)
+)
+
+it.effect("a small quota refuses before the cutover, and only warns after it", () => {
+  const warnings: Array<string> = []
+  const disk = new MemoryDisk()
+  const node = (storeBytesMax: number) =>
+    Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1"), settings: { storeBytesMax } })
+  return Effect.gen(function* () {
+    const { dataBytes, level } = yield* Effect.andThen(fill, status).pipe(
+      Effect.provide(Layer.provide(node(0), KekProviderNone.layer))
+    )
+    const bytesMax = Math.ceil(dataBytes! / 0.72)
+    yield* Effect.gen(function* () {
+      const refusal = yield* Effect.flip(encrypt)
+      expect(refusal).toMatchObject({ _tag: "SpaceLow", nodeName: "n1", quota: { bytesMax } })
+      expect(refusal.message).toMatch(
+        /would exceed the quota of node n1: they need up to \d+ bytes/
+      )
+      expect(yield* status).toMatchObject({ level, phase: 0 })
+      yield* (yield* EncryptionAdmin).enableStorageEnvelope
+      expect((yield* Effect.flip(encrypt))._tag).toBe("SpaceLow")
+      expect(warnings).toEqual([])
+      yield* (yield* Cutover).enableRaftEnvelope
+      expect((yield* encrypt).isClean).toBe(true)
+      expect(warnings).toEqual([expect.stringContaining(`its quota of ${bytesMax}`)])
+    }).pipe(Effect.provide(Layer.provide(node(bytesMax), kek())))
+  }).pipe(Effect.provide(logInto(warnings)), inTime)
+})
+
+it.effect("a member that cannot be measured causes a warning, and so does an unsure quota", () =>
+  Effect.gen(function* () {
+    const quota = { bytesMax: 100, dataBytesMin: 99, dataBytesMax: 100 }
+    const heldUp = (reason: string) =>
+      Effect.fail(new ScrubHeldUp({ cutoverIndex: 0, nodes: [{ nodeName: "n", reason }] } as never))
+    const answers = [
+      Effect.die("a silent member is not asked"),
+      heldUp("silent"),
+      heldUp("outdated"),
+      Effect.fail(new RequestDied({ endpoint: "n", cause: "Unknown request tag: EncryptionRoom" })),
+      Effect.succeed({ reason: "scrubbing" }),
+      Effect.succeed({}),
+      Effect.succeed({ room: { neededBytes: 5, freeBytes: 5, quota } })
+    ]
+    const nodes = answers.map((_, id) => ({
+      id,
+      nodeName: `n${id}`,
+      ...(id > 0 && { status: {} })
+    }))
+    const room = yield* RoomCheck.measure({
+      encryptionSurvey: Effect.succeed(nodes),
+      call: (_: string, { memberId }: { memberId: number }) => answers[memberId]
+    } as never)
+    yield* RoomCheck.requireEnough(room)
+    expect(RoomCheck.warningsOf(room)).toEqual([
+      "the room on n0 was not checked: it does not answer",
+      "the room on n1 was not checked: it does not answer",
+      expect.stringMatching(/n2 .* earlier release/),
+      expect.stringMatching(/n3 .* earlier release/),
+      "the room on n4 was not checked: it is scrubbing its files",
+      expect.stringMatching(/n6 will take 99 to 100 bytes/)
+    ])
+  })
+)
+
+it.effect(
+  "after a key rotation, any member's low disk stops the rewrite while puts still work",
+  () => {
+    const warnings: Array<string> = []
+    return Effect.gen(function* () {
+      const { cluster, members } = yield* plaintextCluster
+      yield* Effect.gen(function* () {
+        yield* encrypt
+        const statuses = members.map((member) => Context.get(member, NodeStatus).read())
+        const [leader, follower] = ["Leader", "Follower"].map(
+          (role) => statuses.find((one) => one.role === role)!.nodeName
+        )
+        const { freeBytes } = cluster.disk(leader!)
+        const { replacedKeyId: keyId } = yield* runProcedure(
+          NodeProcedures.rotateDek({ purpose: "storage" })
+        )
+        const retire = runProcedure(NodeProcedures.retireDek({ keyId }))
+        const rewrite = EncryptionAdmin.useSync((admin) => admin.status().rewrite)
+        for (const nodeName of [leader!, follower!]) {
+          cluster.disk(nodeName).freeBytes = reserveBytes + 40 * mebibyte
+          yield* Effect.sleep("2 seconds")
+          if (nodeName === follower) cluster.disk(leader!).freeBytes = freeBytes
+          expect(yield* Effect.flip(retire)).toMatchObject({ _tag: "SpaceLow", nodeName })
+          yield* Kv.put("b", "2")
+          yield* Effect.sleep("2 seconds")
+          expect(yield* rewrite).toMatchObject({ endedIndex: 0 })
+        }
+        expect(warnings).toEqual([`the rewrite waits for free disk space on ${leader}`])
+        cluster.disk(follower!).freeBytes = freeBytes
+        yield* retire
+      }).pipe(Effect.provide(members[0]!))
+    }).pipe(Effect.provide(logInto(warnings)), inTime)
+  }
+)
+
+it.effect("members that encrypt together log no warnings", () => {
+  const warnings: Array<string> = []
+  return Effect.gen(function* () {
+    const { members } = yield* plaintextCluster
+    warnings.length = 0
+    const results = yield* Effect.forEach(
+      members,
+      (member, at) => Effect.delay(Effect.provide(encrypt, member), at),
+      { concurrency: "unbounded" }
+    )
+    expect(results.map(({ isClean }) => isClean)).toEqual([true, true, true])
+    expect(warnings).toEqual([])
+  }).pipe(Effect.provide(logInto(warnings)), inTime)
+})
