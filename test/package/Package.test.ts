@@ -239,7 +239,7 @@ describe("the package", () => {
   it("is shown in programs that are all found here, and run but for one of several machines", () => {
     expect(pagePrograms).toHaveLength(page.match(/^```ts/gm)!.length)
     expect(printing).toHaveLength(pagePrograms.length - 1)
-    expect(clients).toHaveLength(3)
+    expect(clients).toHaveLength(4)
   })
 
   it("lets nobody import what is inside", async () => {

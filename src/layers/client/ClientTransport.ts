@@ -7,9 +7,9 @@ import type * as Target from "../../domain/api/Target.ts"
 import * as Endpoints from "./Endpoints.ts"
 import * as LeaderWay from "./LeaderWay.ts"
 
-export interface Options extends Pick<Endpoints.Options, "credentials"> {
+export interface Options extends Pick<Endpoints.Options, "credentials" | "startMillis"> {
   readonly endpoints: ReadonlyArray<Target.Target>
-  /** How long a request is retried. It is always tried at least once. */
+  /** How long a request is retried. */
   readonly deadlineMillis: number
 }
 
@@ -24,7 +24,7 @@ export class ClientTransport extends Context.Service<
     readonly way: Endpoints.Sender
     /** Carries writes and linearizable gets to the leader. If it is absent, they use `way`. */
     readonly leaderWay?: Endpoints.Sender
-    /** How long a request is retried. It is always tried at least once. */
+    /** How long a request is retried. */
     readonly deadlineMillis: number
   }
 >()("sealog/ClientWay") {}
@@ -33,12 +33,22 @@ export class ClientTransport extends Context.Service<
 export const layer = ({
   credentials,
   deadlineMillis,
-  endpoints
+  endpoints,
+  startMillis
 }: Options): Layer.Layer<ClientTransport, EndpointUnreachable> =>
   Layer.effect(
     ClientTransport,
     Effect.gen(function* () {
-      const way = yield* Endpoints.make(endpoints, { credentials, deadlineMillis })
+      const absenceAdvice =
+        startMillis === undefined
+          ? "to wait for a node that starts later, pass the option `deadline`"
+          : `the client has waited for its \`deadline\` of ${startMillis} ms`
+      const way = yield* Endpoints.make(endpoints, {
+        absenceAdvice,
+        credentials,
+        deadlineMillis,
+        startMillis
+      })
       const leaderWay = yield* LeaderWay.make(way, endpoints, { credentials })
       return { way, leaderWay, deadlineMillis }
     })

@@ -32,6 +32,10 @@ export interface Options {
   readonly credentials?: Credentials | undefined
   /** How long a request is retried across nodes. The default is 30 s. */
   readonly deadlineMillis?: number | undefined
+  /** How long the first connection is retried while no node is there. By default, it is tried once. */
+  readonly startMillis?: number | undefined
+  /** Advice for the error of a first connection that found no node there. */
+  readonly absenceAdvice?: string | undefined
   /** Opens a connection. The default uses a socket; the simulator uses its own network. */
   readonly open?: typeof Connection.open
 }
@@ -168,7 +172,7 @@ const makeConnections = Effect.fnUntraced(function* (
       )
       return Effect.race(probe, others)
     }
-    const { connection, place } = yield* Effect.mapError(from(0), () => combineFailures(failures))
+    const { connection, place } = yield* Effect.mapError(from(0), () => failures)
     current = place
     return connection
   })
@@ -179,10 +183,13 @@ const makeConnections = Effect.fnUntraced(function* (
   }
   const connected = Effect.suspend(() => {
     const connection = answering()
-    return connection === undefined ? firstToAnswer : Effect.succeed(connection)
+    return connection === undefined
+      ? Effect.mapError(firstToAnswer, combineFailures)
+      : Effect.succeed(connection)
   })
 
   return {
+    firstToAnswer,
     current: () => openOf(current),
     connected: Effect.suspend(() => {
       const connection = answering()
@@ -208,19 +215,35 @@ function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): Endpoint
   })
 }
 
-/**
- * Connects to the cluster, and fails at once if no node can be reached. The connections close with the scope.
- */
+/** Whether a node that starts later could end these failures. Wrong credentials would stay wrong. */
+const areAbsent = (failures: ReadonlyArray<EndpointUnreachable>): boolean =>
+  failures.every(Connection.isAbsence)
+
+/** Connects to the cluster, and fails if no node can be reached. The connections close with the scope. */
 export const make = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Target.Target>,
-  { deadlineMillis = Limits.retryMillisDefault, ...options }: Options = {}
+  {
+    absenceAdvice,
+    deadlineMillis = Limits.retryMillisDefault,
+    startMillis = 0,
+    ...options
+  }: Options = {}
 ) {
   const {
     connected,
     current: currentConnection,
+    firstToAnswer,
     leave
   } = yield* makeConnections(endpoints, options)
-  yield* connected
+  yield* firstToAnswer.pipe(
+    Effect.retry({ schedule: yield* RetrySchedule.until(startMillis), while: areAbsent }),
+    Effect.mapError((failures) => {
+      const failure = combineFailures(failures)
+      if (absenceAdvice === undefined || !areAbsent(failures)) return failure
+      const { cause, endpoint } = failure
+      return new EndpointUnreachable({ endpoint, cause: `${cause}; ${absenceAdvice}` })
+    })
+  )
 
   const once = <A, E, R>(
     repeat: Repeat,

@@ -204,7 +204,8 @@ export interface ConnectedClient extends SubscribingClient {
 const closeMillisMax = 10_000
 
 /**
- * Connects to a cluster, for programs that do not use Effect. Rejects if no node can be reached.
+ * Connects to a cluster, for programs that do not use Effect. Rejects if no node can be reached. With
+ * `deadline`, it first waits that long for a node to start.
  *
  * @example
  * ```ts

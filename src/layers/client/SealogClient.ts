@@ -47,7 +47,10 @@ export interface Options {
    * The content of a file from `sealog access add`. Required unless the client runs on the node's machine.
    */
   readonly access?: Redacted.Redacted<string> | undefined
-  /** How long a request is retried through elections and lost connections. Default: 30 s. */
+  /**
+   * How long a request is retried through elections and lost connections. Default: 30 s. If you pass this
+   * option, the client also waits this long for a node that has not started yet.
+   */
   readonly deadline?: Duration.Input | undefined
 }
 
@@ -83,7 +86,7 @@ const isTextList = (value: unknown): boolean =>
 
 const decodeOptions = Effect.fnUntraced(function* ({
   access,
-  deadline = Limits.retryMillisDefault,
+  deadline,
   endpoints,
   ...others
 }: Options): Effect.fn.Return<ClientTransport.Options, ClientOptionsInvalid> {
@@ -103,20 +106,24 @@ const decodeOptions = Effect.fnUntraced(function* ({
   const targets = endpoints?.map(Target.ofInput) ?? file?.endpoints ?? []
   const validTargets = targets.filter((target) => target !== undefined)
   if (validTargets.length < targets.length) return yield* invalid("endpoint")
-  const deadlineMillis = Option.match(Duration.fromInput(deadline), {
-    onNone: () => Number.NaN,
-    onSome: Duration.toMillis
-  })
+  const deadlineMillis = Option.match(
+    Duration.fromInput(deadline === undefined ? Limits.retryMillisDefault : deadline),
+    {
+      onNone: () => Number.NaN,
+      onSome: Duration.toMillis
+    }
+  )
   // Effect converts NaN to a duration of zero, so a NaN must be detected in the unconverted `deadline`.
   if (Number.isNaN(deadline) || !Number.isFinite(deadlineMillis) || deadlineMillis < 0)
     return yield* invalid("deadline")
   if (validTargets.length === 0) return yield* invalid("noEndpoint")
-  return { endpoints: validTargets, credentials: file, deadlineMillis }
+  const startMillis = deadline === undefined ? undefined : deadlineMillis
+  return { endpoints: validTargets, credentials: file, deadlineMillis, startMillis }
 })
 
 /**
- * Provides the services of a cluster over the network. Connects to the first node that answers, and fails
- * after a few seconds if no node answers.
+ * Provides the services of a cluster over the network. Connects to the first node that answers. If no node
+ * answers, the layer fails within seconds, unless you pass `deadline`.
  *
  * Each use of the layer creates a client with its own services, so one program can use several clusters.
  *

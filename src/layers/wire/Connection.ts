@@ -231,9 +231,19 @@ const silent = "the connection went silent"
 /** The cause reported when the other end has closed the connection. */
 export const closed = "it was closed"
 
+/** A name in a container network resolves only while its container runs. */
+const absence = new RegExp(
+  `ECONNREFUSED|ENOENT|E(HOST|NET)UNREACH|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|no (connection|answer) within|${silent}`
+)
+
+/** Whether the connection was refused or stayed silent, so that no node has seen the client's credentials. */
+export const isAbsence = ({ cause }: EndpointUnreachable): boolean => absence.test(cause)
+
 /** Describes a socket failure, with the operating system's message if there is one. */
 const reasonOf = ({ reason }: RpcClientError): string => {
   if (reason._tag === "SocketCloseError") return closed
-  const cause = "cause" in reason ? reason.cause : undefined
+  const found = "cause" in reason ? reason.cause : undefined
+  // A name with several addresses, such as `localhost`, fails with one error for each address.
+  const cause: unknown = found instanceof AggregateError ? found.errors.at(-1) : found
   return cause instanceof Error && cause.message !== "" ? cause.message : reason.message
 }
