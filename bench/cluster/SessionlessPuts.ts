@@ -13,10 +13,10 @@ const unanswered = new RequestDied({ endpoint: "the cluster", cause: "it was not
 export const make = Effect.fnUntraced(function* (endpoint: Endpoint) {
   const endpoints = yield* RpcEndpoints.make([endpoint], {})
   const outbox = yield* Outbox.make<WriteFailure, WriteCall<WriteFailure>>({
-    ask: (frame) =>
-      endpoints.ask("never", (node) =>
-        Effect.flatMap(FramedCalls.writeAll(node, frame), Outbox.orFailure)
-      ),
+    way: endpoints,
+    deadlineMillis: Number.POSITIVE_INFINITY,
+    ask: FramedCalls.writeAll,
+    giveUp: (call, failure) => call.end(failure),
     settle: (call, answer) => {
       call.end(answer ?? unanswered)
       return undefined

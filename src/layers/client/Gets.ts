@@ -19,11 +19,10 @@ export type GetFailure = KvFrame.CallFailure | Endpoints.CallFailure
 
 interface Get extends Outbox.Outgoing<GetFailure> {
   readonly key: Uint8Array
-  readonly startedAt: number
 }
 
 export interface Options {
-  /** How long one `get` call is retried. It is tried at least once. */
+  /** How long one `get` call is retried. */
   readonly deadlineMillis: number
   readonly stale: boolean
   readonly withExpiry?: boolean
@@ -36,12 +35,15 @@ export const make = Effect.fnUntraced(function* (
 ) {
   const nowMillis = yield* RunningClock.now
   const outbox = yield* Outbox.make<GetFailure, Get>({
-    ask: (frame) => {
-      const keys = frame.map(({ key }) => key)
-      return way.ask("never", (node) =>
-        Effect.flatMap(FramedCalls.getAll(node, keys, options), Outbox.orFailure)
-      )
-    },
+    way,
+    deadlineMillis,
+    ask: (node, frame) =>
+      FramedCalls.getAll(
+        node,
+        frame.map(({ key }) => key),
+        options
+      ),
+    giveUp: (get, failure) => get.end(failure),
     settle: (get, answer) => {
       // The node omits the answer if the value does not fit in the frame's response. Retry without a pause.
       if (answer === undefined) return 0

@@ -9,6 +9,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Semaphore from "effect/Semaphore"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
@@ -33,23 +35,70 @@ type Store = KvStore["Service"]
 interface Turns {
   readonly permit: Semaphore.Semaphore
   callerCount: number
+  /** How many calls an outage has failed. */
+  outageCount: number
 }
 
 /** For each `KvStore`, the keys being changed. A key leaves the map when its last caller has finished. */
 const turnsByStore = new WeakMap<Store, Map<string, Turns>>()
 
-const inTurn = <A, E, R>(store: Store, key: Uint8Array, work: Effect.Effect<A, E, R>) => {
+interface Failure {
+  readonly _tag: string
+}
+
+/** Wraps a call of the store, so that the waiters learn of an outage. */
+type Observe = <A, E extends Failure>(call: Effect.Effect<A, E>) => Effect.Effect<A, E>
+
+/** Whether the call waited in vain for the cluster. A member reports a lost leader without any wait. */
+function isOutage(failure: Failure): boolean {
+  if (failure instanceof LeaderLost) return failure.leader === 0
+  const { passes } = FailureMeaning.of(failure)
+  return passes !== undefined && passes !== "load" && !FailureMeaning.isOfExpiry(failure)
+}
+
+const behindOutage = Effect.failSync(
+  () =>
+    new NotLeader({
+      leader: undefined,
+      detail:
+        "an outage failed an earlier update of the same key, so this update was not applied; try again"
+    })
+)
+
+/** Without the check for an outage, each waiter would wait for a whole deadline of its own, one by one. */
+const inTurn = <A, E, R>(
+  store: Store,
+  key: Uint8Array,
+  work: (observe: Observe) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E | NotLeader, R> => {
   const turnsByKey = turnsByStore.get(store) ?? new Map<string, Turns>()
   turnsByStore.set(store, turnsByKey)
   const name = Buffer.from(key).toString("latin1")
   return Effect.acquireUseRelease(
     Effect.sync(() => {
-      const turns = turnsByKey.get(name) ?? { permit: Semaphore.makeUnsafe(1), callerCount: 0 }
+      const turns = turnsByKey.get(name) ?? {
+        permit: Semaphore.makeUnsafe(1),
+        callerCount: 0,
+        outageCount: 0
+      }
       turnsByKey.set(name, turns)
       turns.callerCount += 1
       return turns
     }),
-    ({ permit }) => permit.withPermit(work),
+    (turns) => {
+      const { outageCount } = turns
+      const observe: Observe = (call) =>
+        Effect.mapError(call, (failure) => {
+          if (isOutage(failure)) turns.outageCount += 1
+          return failure
+        })
+      return turns.permit.withPermit(
+        Effect.suspend(
+          (): Effect.Effect<A, E | NotLeader, R> =>
+            turns.outageCount === outageCount ? work(observe) : behindOutage
+        )
+      )
+    },
     (turns) =>
       Effect.sync(() => {
         turns.callerCount -= 1
@@ -122,10 +171,10 @@ export const run = <A, E, R>(
       : inTurn(
           store,
           key,
-          Effect.gen(function* () {
+          Effect.fnUntraced(function* (observe) {
             const needsLifetime = Boolean(options.keepExpiry)
             const mayWarn = isLifetimeOmitted(options)
-            const read = () => store.get(key, { withExpiry: needsLifetime || mayWarn })
+            const read = () => observe(store.get(key, { withExpiry: needsLifetime || mayWarn }))
             let entry = yield* read()
             let hadDeadline = false
             for (let attempt = 0; attempt < attemptsMax; attempt++) {
@@ -142,7 +191,7 @@ export const run = <A, E, R>(
                 entry,
                 needsLifetime,
                 write,
-                transact: (txn) => ExpiringWrites.txn(store, txn)
+                transact: (txn) => observe(ExpiringWrites.txn(store, txn))
               })
               if (succeeded && mayWarn && hadDeadline) yield* warnOnce(store)
               if (succeeded) return replacement.result

@@ -11,6 +11,7 @@ import {
   KvCompare,
   KvStore,
   KvValues,
+  LeaderLost,
   LeaseId,
   Leases,
   ProposalTimedOut
@@ -27,6 +28,42 @@ const counters = KvValues.make({ prefix: "count/", value: Schema.Int })
 const countersOver = (over: (store: Store) => Partial<Store>) =>
   Effect.updateService(counters, KvStore, (store) => ({ ...store, ...over(store) }))
 const increment = (count = 0) => count + 1
+
+describe("the waiters of modify", () => {
+  /** Three calls for one key, of which the first fails. */
+  const outcomesAfter = Effect.fnUntraced(
+    function* (failure: unknown, isInChange = false) {
+      let count = 0
+      const failFirst = Effect.suspend(() =>
+        count++ === 0 ? Effect.andThen(Effect.yieldNow, Effect.fail(failure as never)) : Effect.void
+      )
+      const view = yield* countersOver((store) =>
+        isInChange ? {} : { txn: (txn) => Effect.andThen(failFirst, store.txn(txn)) }
+      )
+      const call = view
+        .upsert("a", (value) => Effect.as(isInChange ? failFirst : Effect.void, increment(value)))
+        .pipe(Effect.catch(({ _tag }) => Effect.succeed(_tag)))
+      return [...(yield* Effect.all([call, call, call], { concurrency: 3 })), yield* call]
+    },
+    (test) => Effect.provide(test, quietNode())
+  )
+  const timedOut = new ProposalTimedOut({ timeoutMillis: 1 })
+
+  it.effect("fail as not applied when an outage fails the call ahead", () =>
+    Effect.gen(function* () {
+      for (const failure of [timedOut, new LeaderLost({ leader: 0, cause: "no answer" })])
+        expect(yield* outcomesAfter(failure)).toEqual([failure._tag, "NotLeader", "NotLeader", 1])
+    })
+  )
+
+  it.effect("go on after an election, and after an error of the caller's function", () =>
+    Effect.gen(function* () {
+      const deposed = new LeaderLost({ leader: 2, cause: "member 3 is the leader now" })
+      expect(yield* outcomesAfter(deposed)).toEqual(["LeaderLost", 1, 2, 3])
+      expect(yield* outcomesAfter(timedOut, true)).toEqual(["ProposalTimedOut", 1, 2, 3])
+    })
+  )
+})
 
 describe("modify and upsert", () => {
   it.effect("differ for a missing key, and write nothing after a refusal", () =>

@@ -1,0 +1,181 @@
+/** SPEC §7: which calls a client gives up in an outage, and which it still sends. In virtual time. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import * as TestClock from "effect/testing/TestClock"
+import { ConnectionLost } from "../../../src/domain/api/Errors.ts"
+import * as Failure from "../../../src/domain/api/Failure.ts"
+import type * as KvFrame from "../../../src/domain/api/KvFrame.ts"
+import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
+import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import type { SessionId } from "../../../src/domain/log/Request.ts"
+import type { Sender } from "../../../src/layers/client/Endpoints.ts"
+import * as Gets from "../../../src/layers/client/Gets.ts"
+import * as Writes from "../../../src/layers/client/Writes.ts"
+import { wayTo } from "../../support/WayToNode.ts"
+
+const noLeader = new NotLeader({ leader: undefined })
+const lost = new ConnectionLost({ endpoint: "n", cause: "it was cut" })
+const keyOf = (at: number) => Buffer.from(`${at}`)
+const putOf = (at: number) => ({ _tag: "Put", key: keyOf(at), value: Buffer.of() }) as const
+const txnOf = (at: number): KvFrame.Write["command"] => ({
+  _tag: "Txn",
+  compares: [],
+  onSuccess: [putOf(at), { _tag: "Get", key: Buffer.from("other") }],
+  onFailure: []
+})
+
+/** Advances the clock in steps, between which the client can send its frames. */
+const pass = (millis: number) =>
+  Effect.forEach(Array(10).keys(), () => TestClock.adjust(millis / 10), { discard: true })
+
+/** A node that answers each request after `node.reply`, and records when each key first arrived. */
+const connect = Effect.fnUntraced(function* (deadlineMillis: number) {
+  const clock = yield* Clock.Clock
+  const isReachable = yield* Latch.make(true)
+  const node = { reply: Effect.sleep(1) as Effect.Effect<void, unknown>, isReachable }
+  const sentAt = new Map<number, number>()
+  const receive = <A>(keys: ReadonlyArray<Uint8Array>, answer: A) => {
+    for (const at of keys.map(Number))
+      if (!sentAt.has(at)) sentAt.set(at, clock.currentTimeMillisUnsafe())
+    return Effect.as(node.reply, answer)
+  }
+  const frame = (keys: ReadonlyArray<Uint8Array>) =>
+    receive(keys, { answers: keys.map(() => new Uint8Array()) })
+  type Put = ReturnType<typeof putOf>
+  const direct = wayTo({
+    KvOpenSession: () => node.reply,
+    KvCloseSession: () => Effect.void,
+    KvWriteAll: ({ writes }: { writes: ReadonlyArray<{ command: Put }> }) =>
+      frame(writes.map(({ command }) => command.key)),
+    KvTxn: ({ onSuccess: [put] }: { onSuccess: [Put] }) =>
+      receive([put.key], { succeeded: true, revision: 1, results: [] }),
+    KvGetAll: ({ keys }: { keys: ReadonlyArray<Uint8Array> }) => frame(keys)
+  })
+  const way: Sender = {
+    ...direct,
+    ask: (repeat, call) => Effect.andThen(isReachable.await, direct.ask(repeat, call))
+  }
+  const write = yield* Writes.make(way, { deadlineMillis, isPatient: true })
+  const get = yield* Gets.make(way, { deadlineMillis, stale: false })
+  const calls = {
+    put: (at: number) => write(putOf(at)),
+    txn: (at: number) => write(txnOf(at)),
+    get: (at: number) => get(keyOf(at))
+  }
+  /** Starts a call, which ends with "done", "unknown" or "notApplied". */
+  const start = (call: Effect.Effect<unknown, unknown>) =>
+    Effect.forkChild(
+      Effect.match(call, {
+        onSuccess: () => "done",
+        onFailure: (failure) => (Failure.isOpen(failure) ? "unknown" : "notApplied")
+      }),
+      { startImmediately: true }
+    )
+  const warmUp = Effect.andThen(start(calls.put(-1)), pass(10))
+  return { calls, node, sentAt, start, warmUp, write }
+})
+
+const held = (millis: number, failure: unknown) =>
+  Effect.andThen(Effect.sleep(millis), Effect.fail(failure))
+
+describe("in an outage, a client", () => {
+  it.effect.each(["put", "txn", "get"] as const)("first sends no %s after its deadline", (kind) =>
+    Effect.gen(function* () {
+      const { calls, node, sentAt, start, warmUp } = yield* connect(3_000)
+      yield* warmUp
+      node.reply = held(10_000, noLeader)
+      const started = []
+      for (let at = 0; at < 100; at++) {
+        started.push({
+          at,
+          millis: yield* Clock.currentTimeMillis,
+          end: yield* start(calls[kind](at))
+        })
+        yield* TestClock.adjust(250)
+      }
+      node.reply = Effect.sleep(1)
+      yield* pass(11_000)
+      const unsent = started.filter(({ at }) => !sentAt.has(at))
+      expect(unsent.length).toBeGreaterThan(20)
+      for (const { end } of unsent) expect(yield* Fiber.join(end)).toBe("notApplied")
+      expect(started.filter(({ at, millis }) => sentAt.get(at)! > millis + 3_000)).toEqual([])
+    })
+  )
+
+  it.effect("does not send a frame that has waited for a connection", () =>
+    Effect.gen(function* () {
+      const { calls, node, sentAt, start, warmUp } = yield* connect(3_000)
+      yield* warmUp
+      yield* node.isReachable.close
+      const overdue = yield* start(calls.put(1))
+      yield* pass(2_000)
+      const timely = yield* start(calls.put(2))
+      yield* pass(1_200)
+      expect(yield* Fiber.join(overdue)).toBe("notApplied")
+      yield* Effect.andThen(node.isReachable.open, pass(10))
+      expect([yield* Fiber.join(timely), [...sentAt.keys()]]).toEqual(["done", [-1, 2]])
+    })
+  )
+
+  it.effect("keeps the unknown outcome of a write whose retry is overdue", () =>
+    Effect.gen(function* () {
+      const { calls, node, start, warmUp } = yield* connect(3_000)
+      yield* warmUp
+      node.reply = Effect.andThen(node.isReachable.close, Effect.fail(lost))
+      const put = yield* start(calls.put(1))
+      yield* pass(3_200)
+      expect(yield* Fiber.join(put)).toBe("unknown")
+    })
+  )
+
+  it.effect("fails a write as not applied if its session was never confirmed", () =>
+    Effect.gen(function* () {
+      const { calls, node, start } = yield* connect(3_000)
+      node.reply = Effect.fail(lost)
+      const early = yield* start(calls.put(1))
+      yield* pass(2_000)
+      const late = yield* start(calls.put(2))
+      yield* pass(1_200)
+      node.reply = Effect.void
+      yield* pass(1_000)
+      expect(yield* Fiber.joinAll([early, late])).toEqual(["notApplied", "done"])
+    })
+  )
+})
+
+describe("a backlog that outlasts the deadline succeeds", () => {
+  it.effect.each([
+    { across: "a deadline of 0", deadlineMillis: 0, failure: undefined },
+    { across: "an election", deadlineMillis: 3_000, failure: noLeader },
+    { across: "a cutover", deadlineMillis: 3_000, failure: new CutoverInFlight({}) }
+  ])("with $across", ({ deadlineMillis, failure }) =>
+    Effect.gen(function* () {
+      const { calls, node, start } = yield* connect(deadlineMillis)
+      node.reply = Effect.sleep(400)
+      const backlog = yield* Effect.forEach(Array(400).keys(), (at) => start(calls.txn(at)))
+      yield* pass(4_000)
+      expect(backlog.filter((call) => call.pollUnsafe() === undefined).length).toBeGreaterThan(200)
+      if (failure !== undefined) node.reply = held(50, failure)
+      yield* pass(2_000)
+      node.reply = Effect.sleep(400)
+      yield* pass(60_000)
+      expect(new Set(yield* Fiber.joinAll(backlog))).toEqual(new Set(["done"]))
+    })
+  )
+})
+
+it.effect("an invalid sequence number fails only its own write", () =>
+  Effect.gen(function* () {
+    const { calls, sentAt, start, write } = yield* connect(3_000)
+    const valid = yield* start(calls.put(1))
+    const session = { sessionId: "ab".repeat(16) as SessionId, sequence: 0 }
+    expect(yield* Effect.flip(write(putOf(2), session))).toMatchObject({
+      _tag: "SequenceOutOfRange"
+    })
+    yield* pass(10)
+    expect([yield* Fiber.join(valid), [...sentAt.keys()]]).toEqual(["done", [1]])
+  })
+)
