@@ -6,12 +6,23 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as TestClock from "effect/testing/TestClock"
 import * as TestConsole from "effect/testing/TestConsole"
 import { partsOf, program, write } from "../../examples/cutover/Program.ts"
 import { Keystore, type PartReplacements, QuiescenceBarrier } from "../../src/extend.ts"
 import { Kv, Member, MemoryCluster, NodeName, NodeStatus } from "../../src/index.ts"
-import { inTime } from "../support/FrontedCluster.ts"
 import { kek } from "../support/MemoryNode.ts"
+
+/** Runs a test while the cluster's time advances. */
+const inTime = Effect.fnUntraced(function* <A, E, R>(test: Effect.Effect<A, E, R>) {
+  const fiber = yield* Effect.forkChild(test)
+  while (fiber.pollUnsafe() === undefined) {
+    yield* TestClock.adjust("50 millis")
+    // Let the members exchange their messages before more time passes.
+    yield* Effect.repeat(Effect.yieldNow, { times: 200 })
+  }
+  return yield* Fiber.join(fiber)
+})
 
 /** Opens three members. `swappedAt` returns the layers to swap at one of them. */
 const open = Effect.fnUntraced(function* (swappedAt: (name: string) => PartReplacements) {

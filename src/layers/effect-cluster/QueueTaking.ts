@@ -17,7 +17,7 @@ import { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { keyText } from "../../domain/state/Changes.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
-import * as HeldLease from "../locks/HeldLease.ts"
+import * as SharedLease from "../locks/SharedLease.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import type { QueueContention } from "./QueueContention.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
@@ -30,7 +30,9 @@ export interface Taken {
   readonly place: Place
   readonly placeKey: Uint8Array
   readonly item: Item
-  readonly lease: HeldLease.HeldLease
+  readonly lease: SharedLease.SharedLease
+  /** Ends this item's use of the lease. Call it once, after the item's result is stored. */
+  readonly release: () => void
   readonly revision: Revision
 }
 
@@ -58,7 +60,7 @@ export const ended = (
     placeKey,
     place: { itemName },
     queue
-  }: Omit<Taken, "lease" | "revision">,
+  }: Omit<Taken, "lease" | "release" | "revision">,
   over: NonNullable<Item["over"]>
 ): ReadonlyArray<Operation> => {
   // An item from an earlier release may be too large to store once the `over` field is added. Drop its
@@ -147,19 +149,16 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   })
 })
 
-/**
- * Runs a write under a lease that has room for its keys. Another lease is granted only if all are full, so
- * the program keeps as many leases as it needed at its busiest time.
- */
+/** Runs a write under a lease that has room for its keys. Another lease is granted only if all are full. */
 const makeWithLease = Effect.fnUntraced(function* (ttlMillis: number) {
   const context = yield* Effect.context<Leases | Scope.Scope>()
-  const makeSlot = Effect.provideContext(HeldLease.makeRenewed({ ttlMillis }), context)
+  const makeSlot = Effect.provideContext(SharedLease.make({ ttlMillis }), context)
   const slots = new Set([yield* makeSlot])
   return Effect.fnUntraced(function* <A, E>(
-    write: (lease: HeldLease.HeldLease) => Effect.Effect<A, E>
+    write: (lease: SharedLease.SharedLease) => Effect.Effect<A, E>
   ) {
     for (const slot of [...slots]) {
-      const result = yield* Effect.result(write(yield* slot))
+      const result = yield* Effect.result(slot(write))
       const isFull = result._tag === "Failure" && result.failure instanceof LeaseFull
       if (!isFull) return yield* Effect.fromResult(result)
       // Later writes try the full lease last.
@@ -168,7 +167,7 @@ const makeWithLease = Effect.fnUntraced(function* (ttlMillis: number) {
     }
     const slot = yield* makeSlot
     slots.add(slot)
-    return yield* write(yield* slot)
+    return yield* slot(write)
   })
 })
 
@@ -183,7 +182,7 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
   const take = Effect.fnUntraced(function* (
     queue: string,
     free: ReadonlyArray<FreeItem & { readonly entry: Writes.Found | undefined }>,
-    lease: HeldLease.HeldLease
+    lease: SharedLease.SharedLease
   ) {
     // A grant that waited through an outage returns a lost lease. Using it would waste an attempt.
     if (lease.isLost()) return []
@@ -211,7 +210,9 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
     return free.flatMap(({ entry, placeKey }, at): ReadonlyArray<Taken> => {
       if (entry === undefined) return []
       const item = decodeJson<Item>(entry)
-      return [{ queue, placeKey, item, lease, revision, place: places[at]! }]
+      return [
+        { queue, placeKey, item, lease, release: lease.retain(), revision, place: places[at]! }
+      ]
     })
   })
 
@@ -226,7 +227,7 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
     const scan = yield* findFree(queue, timesMax, windowItems)
     const result = { ...scan, isScarce: scan.free.length < windowItems }
     if (scan.free.length === 0) return result
-    // Read the items first, because a transaction with a get fits no frame.
+    // Read the items first, because a transaction with many gets fills a whole frame.
     const batch = yield* Effect.forEach(
       contention.pick(scan.free, { count, random: yield* Random.next }),
       (free) =>

@@ -146,7 +146,7 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
     exit: Exit.Exit<unknown, unknown>,
     { maxAttempts, retryDelay }: TakeOptions
   ) {
-    const { lease, place, placeKey, queue, revision } = item
+    const { lease, place, placeKey, queue, release, revision } = item
     const now = clock.currentTimeMillisUnsafe()
     const { attempts, itemName } = place
     const takenKey = keys.taken(queue, itemName)
@@ -162,7 +162,7 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
       const delayMillis = Duration.toMillis(yield* retryDelay(attempts))
       return [remove(placeKey), enqueue(queue, place, { delayMillis, revision })]
     })
-    const operations = yield* planOperations
+    const operations = yield* Effect.onError(planOperations, () => Effect.sync(release))
     const transaction = store.txn({
       // The consumer's lease may have expired, so store the result only if the consumer still holds the item.
       compares: [{ _tag: "Revision", key: takenKey, operator: "equal", revision }],
@@ -181,7 +181,11 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
     )
     // Wait for the write for up to `waitMillisMax`, which is long enough for a leader election. After that,
     // the write continues in the background.
-    const fiber = yield* Effect.forkIn(Effect.ignore(logFailures(operation, confirmedWrite)), scope)
+    const fiber = yield* logFailures(operation, confirmedWrite).pipe(
+      Effect.ignore,
+      Effect.ensuring(Effect.sync(release)),
+      Effect.forkIn(scope)
+    )
     yield* Effect.timeoutOption(Effect.interruptible(Fiber.join(fiber)), waitMillisMax)
   })
 })

@@ -9,10 +9,7 @@
 import { randomBytes } from "node:crypto"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import * as Scope from "effect/Scope"
-import * as Semaphore from "effect/Semaphore"
 import { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseTimeOutOfRange, LeaseUnknown } from "../../domain/lease/Errors.ts"
@@ -119,32 +116,4 @@ export const make = Effect.fnUntraced(function* (
     })
   }
   return lease
-})
-
-/**
- * Builds an effect that returns the current lease. If there is no lease yet, or the current lease is lost,
- * the effect first grants a new lease.
- */
-export const makeRenewed = Effect.fnUntraced(function* (times: Times, draw = drawId) {
-  const parentScope = yield* Effect.scope
-  const leases = yield* Leases
-  const oneAtATime = yield* Semaphore.make(1)
-  let current: { readonly lease: HeldLease; readonly scope: Scope.Closeable } | undefined
-  const replaceLease = Effect.gen(function* () {
-    if (current !== undefined)
-      yield* Effect.forkIn(Scope.close(current.scope, Exit.void), parentScope)
-    const scope = yield* Scope.fork(parentScope)
-    const lease = yield* make(times, draw()).pipe(
-      Effect.provideService(Leases, leases),
-      Scope.provide(scope),
-      Effect.onError((cause) => Scope.close(scope, Exit.failCause(cause)))
-    )
-    current = { lease, scope }
-    return lease
-  })
-  return oneAtATime.withPermits(1)(
-    Effect.suspend(() =>
-      current === undefined || current.lease.isLost() ? replaceLease : Effect.succeed(current.lease)
-    )
-  )
 })

@@ -29,8 +29,9 @@ import { KvStore } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchFailure } from "../../services/requests/Watch.ts"
 import * as OutageRetry from "../runtime/OutageRetry.ts"
 import * as HeldLease from "./HeldLease.ts"
+import * as SharedLease from "./SharedLease.ts"
 
-type Lease = HeldLease.HeldLease
+type Lease = SharedLease.SharedLease
 
 /** One waiter's place in the line for a lock. The place is stored as a key under the waiter's lease. */
 interface Place extends Pick<Held, "fencing"> {
@@ -38,6 +39,8 @@ interface Place extends Pick<Held, "fencing"> {
   /** The random id at the end of the key. The whole key has the form `name/id`. */
   readonly id: string
   readonly lease: Lease
+  /** Ends this place's use of the lease. */
+  readonly release: () => void
   /** Completes when this waiter leaves the line. The value is true if the waiter had reached the front. */
   readonly departure: Deferred.Deferred<boolean>
   isFirst: boolean
@@ -84,7 +87,7 @@ export const make = Effect.fnUntraced(function* (
   aroundWait: AroundWait = (wait) => wait
 ) {
   const store = yield* KvStore
-  const currentLease = yield* HeldLease.makeRenewed(times, drawId)
+  const withLease = yield* SharedLease.make(times, drawId)
   const places = yield* makePlaces(drawId)
   let isOpen = true
   yield* Effect.addFinalizer(() =>
@@ -94,8 +97,9 @@ export const make = Effect.fnUntraced(function* (
   )
 
   const enter = (name: string, value: Uint8Array) =>
-    Effect.flatMap(Effect.andThen(requireName(name), currentLease), (lease) =>
-      acquireInBackground(places.enter(name, value, lease), places.leave)
+    Effect.andThen(
+      requireName(name),
+      withLease((lease) => acquireInBackground(places.enter(name, value, lease), places.leave))
     )
 
   /**
@@ -194,10 +198,12 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   const freeIds: Array<string> = []
 
   const enter = Effect.fnUntraced(function* (name: string, value: Uint8Array, lease: Lease) {
+    const release = lease.retain()
     const id = freeIds.pop() ?? drawId()
     const key = encoder.encode(`${name}/${id}`)
     const put = store.put(key, value, { lease: lease.leaseId })
     const { revision: fencing } = yield* Effect.tapError(put, (failure) => {
+      release()
       if (failure instanceof LeaseUnknown) return lease.giveUp
       return FailureMeaning.isOutcomeUnknown(failure) ? addDoubtful(key, lease) : Effect.void
     })
@@ -205,6 +211,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
       key,
       id,
       lease,
+      release,
       fencing,
       departure: Deferred.makeUnsafe(),
       isFirst: false
@@ -239,7 +246,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
    * Leaves the line, and deletes the key in the background. If the next waiter is in this program,
    * {@link Place.departure} wakes it. Otherwise the next waiter wakes when it sees the deletion.
    */
-  const leave = ({ fencing, id, isFirst, key, lease, departure }: Place) =>
+  const leave = ({ fencing, id, isFirst, key, lease, departure, release }: Place) =>
     Effect.suspend(() => {
       if (!Deferred.doneUnsafe(departure, Effect.succeed(isFirst))) return Effect.void
       const deleteKey = store.delete(key)
@@ -252,7 +259,12 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
         // Reuse the id only on success. A failed delete could be applied later and remove a new waiter's key.
         Effect.andThen(Effect.sync(() => freeIds.push(id))),
         Effect.catch(() => Effect.ignore(retryDelete)),
-        Effect.ensuring(Effect.sync(() => localPlaces.delete(fencing))),
+        Effect.ensuring(
+          Effect.sync(() => {
+            localPlaces.delete(fencing)
+            release()
+          })
+        ),
         // Do not wait for the delete, so that it can share a log entry with the caller's next write.
         Effect.forkIn(scope)
       )

@@ -8,6 +8,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Backoff from "../../domain/Backoff.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
@@ -15,8 +16,7 @@ import * as FailureLog from "./FailureLog.ts"
 
 /** A record stays this long after it expires, because a process with a slower clock may still need it. */
 const graceMillis = 60_000
-const pauseMillisMin = 60_000
-const pauseMillisMax = 60 * 60_000
+const pauses: Backoff.Pauses = { min: 60_000, max: 60 * 60_000 }
 const pauseMillisPerRecord = 10
 
 /** Returns the time at which a stored record expires, or `undefined` if the bytes are not a record. */
@@ -24,19 +24,23 @@ type ExpiryOf = (value: Uint8Array) => number | undefined
 
 /**
  * Sweeps repeatedly. The first sweep starts at once, so that short-lived programs clean up too. The pause
- * after a sweep grows with the number of remaining records.
+ * after a sweep grows with the number of remaining records, and doubles for as long as there is no record.
  */
 export const run = Effect.fnUntraced(function* (prefix: Uint8Array, expiryOf: ExpiryOf) {
   const logFailures = yield* FailureLog.make
+  let emptyCount = 0
   while (true) {
-    const keptCount = yield* logFailures("remove expired records", sweep(prefix, expiryOf)).pipe(
-      Effect.orElseSucceed(() => 0)
-    )
-    yield* Effect.sleep(Math.min(pauseMillisMin + keptCount * pauseMillisPerRecord, pauseMillisMax))
+    const { isEmpty, keptCount } = yield* logFailures(
+      "remove expired records",
+      sweep(prefix, expiryOf)
+    ).pipe(Effect.orElseSucceed(() => ({ isEmpty: false, keptCount: 0 })))
+    emptyCount = isEmpty ? emptyCount + 1 : 0
+    const idleMillis = Backoff.millis(Math.max(0, emptyCount - 1), pauses)
+    yield* Effect.sleep(Math.min(idleMillis + keptCount * pauseMillisPerRecord, pauses.max))
   }
 })
 
-/** Removes the expired records once. Returns the number of keys that were not due for removal. */
+/** Removes the expired records once. `keptCount` is the number of keys that were not due for removal. */
 const sweep = Effect.fnUntraced(function* (prefix: Uint8Array, expiryOf: ExpiryOf) {
   const store = yield* KvStore
   const query = {
@@ -44,6 +48,7 @@ const sweep = Effect.fnUntraced(function* (prefix: Uint8Array, expiryOf: ExpiryO
     limit: Limits.transactionOperationsMax
   } as const
   let keptCount = 0
+  let isEmpty = true
   let continuation: Uint8Array | undefined
   do {
     const page = yield* store.range({ ...query, continuation })
@@ -53,9 +58,10 @@ const sweep = Effect.fnUntraced(function* (prefix: Uint8Array, expiryOf: ExpiryO
     )
     yield* removeUnchanged(store, due)
     keptCount += page.entries.length - due.length
+    isEmpty &&= page.entries.length === 0
     continuation = page.continuation
   } while (continuation !== undefined)
-  return keptCount
+  return { isEmpty, keptCount }
 })
 
 /**

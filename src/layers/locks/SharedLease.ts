@@ -1,0 +1,88 @@
+/**
+ * One lease for all locks or queue items of a program (SPEC §23). It is granted on demand, replaced when it
+ * is lost, and revoked one TTL after its last use, so that an idle program causes no renewals.
+ *
+ * A lease is never revoked for idleness while a caller has it. Proof:
+ * `test/layers/locks/SharedLease.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Latch from "effect/Latch"
+import * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
+import { Leases } from "../../services/requests/Leases.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as HeldLease from "./HeldLease.ts"
+
+export interface SharedLease extends HeldLease.HeldLease {
+  /**
+   * Keeps the lease in use until you call the returned function. Call `retain` only while you have the lease.
+   */
+  readonly retain: () => () => void
+}
+
+/** Builds a function that runs `use` with the current lease, or with a new lease if there is none. */
+export const make = Effect.fnUntraced(function* (times: HeldLease.Times, draw = HeldLease.drawId) {
+  const parentScope = yield* Effect.scope
+  const leases = yield* Leases
+  const nowMillis = yield* MonotonicClock.now
+  const oneAtATime = yield* Semaphore.make(1)
+  let current: { readonly lease: SharedLease; readonly scope: Scope.Closeable } | undefined
+  /** Forgets the lease before it is revoked, so that a caller meanwhile gets a new lease. */
+  const retire = () => {
+    const scope = current?.scope
+    current = undefined
+    return scope ? Effect.forkIn(Scope.close(scope, Exit.void), parentScope) : Effect.void
+  }
+
+  const replace = Effect.gen(function* () {
+    yield* retire()
+    const scope = yield* Scope.fork(parentScope)
+    const held = yield* HeldLease.make(times, draw()).pipe(
+      Effect.provideService(Leases, leases),
+      Scope.provide(scope),
+      Effect.onError((cause) => Scope.close(scope, Exit.failCause(cause)))
+    )
+    const isUnused = Latch.makeUnsafe(true)
+    let userCount = 0
+    let usedAt = nowMillis()
+    const retain = () => {
+      userCount += 1
+      isUnused.closeUnsafe()
+      return () => {
+        userCount -= 1
+        usedAt = nowMillis()
+        if (userCount === 0) isUnused.openUnsafe()
+      }
+    }
+    const lease: SharedLease = { ...held, retain }
+    const retireWhenIdle: Effect.Effect<unknown> = Effect.flatMap(isUnused.await, () => {
+      if (current?.lease !== lease) return Effect.void
+      if (userCount > 0) return retireWhenIdle
+      const millis = MonotonicClock.remainingMillis(usedAt + times.ttlMillis, nowMillis())
+      return millis === 0 ? retire() : Effect.andThen(Effect.sleep(millis), retireWhenIdle)
+    })
+    current = { lease, scope }
+    yield* Effect.uninterruptible(Effect.forkIn(retireWhenIdle, scope))
+    return lease
+  })
+  const obtain = oneAtATime.withPermit(
+    Effect.suspend(() =>
+      current === undefined || current.lease.isLost() ? replace : Effect.succeed(current.lease)
+    )
+  )
+
+  return <A, E, R>(use: (lease: SharedLease) => Effect.Effect<A, E, R>) =>
+    Effect.uninterruptibleMask((restore) => {
+      const attempt: Effect.Effect<A, E | Effect.Error<typeof obtain>, R> = Effect.flatMap(
+        restore(obtain),
+        (lease) => {
+          // The lease may have been retired since `obtain` chose it.
+          if (current?.lease !== lease) return attempt
+          const release = Effect.sync(lease.retain())
+          return Effect.ensuring(restore(Effect.suspend(() => use(lease))), release)
+        }
+      )
+      return attempt
+    })
+})
