@@ -21,7 +21,7 @@ import type { Token } from "./Tokens.ts"
 const totalBytesMax = 128 * Limits.mebibyte
 const shareBytesMax = shareOf(totalBytesMax)
 /** The limit of requests bounds smaller sizes well enough, so they never wait. */
-const smallBytesMax = 64 * Limits.kibibyte
+export const smallBytesMax = 64 * Limits.kibibyte
 const standstillSecondsMax = 10
 const stallMillis = 30_000
 

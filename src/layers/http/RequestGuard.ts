@@ -5,6 +5,8 @@
  * without creating them. Proof: `test/layers/http/KvHttpRequests.test.ts`.
  */
 import { isUtf8 } from "node:buffer"
+import type { IncomingMessage } from "node:http"
+import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
 import * as ByteSize from "effect/ByteSize"
 import * as Effect from "effect/Effect"
 import * as HttpIncomingMessage from "effect/http/HttpIncomingMessage"
@@ -40,8 +42,13 @@ export const layer: Layer.Layer<KvHttpApi.Guarded> = Layer.succeed(
       if (payload.size > 0) {
         const bytesMax = identifier === "ticket" ? ticketBytesMax : bodyBytesMax
         const isChunked = "transfer-encoding" in request.headers
-        const bytes = isChunked ? bytesMax : Number(request.headers["content-length"] ?? 0)
-        yield* MemoryShares.reserve("body", Math.min(bytes, bytesMax))
+        const bytes = Number(request.headers["content-length"] ?? 0)
+        yield* isChunked
+          ? reserveIfLarge(
+              NodeHttpServerRequest.toIncomingMessage(request) as IncomingMessage,
+              bytesMax
+            )
+          : MemoryShares.reserve("body", Math.min(bytes, bytesMax))
         const body = yield* readBody(request, bytesMax)
         const rooms = yield* MemoryShares.Current
         rooms?.body.settle(body.length)
@@ -50,6 +57,33 @@ export const layer: Layer.Layer<KvHttpApi.Guarded> = Layer.succeed(
       return yield* handler
     })
 )
+
+/**
+ * Lets a body of unknown size arrive in the request's own buffer, until it ends or is no longer small. It
+ * then reserves its largest size at once, because bodies that reserve in steps could all wait for each other.
+ */
+function reserveIfLarge(
+  source: IncomingMessage,
+  bytesMax: number
+): Effect.Effect<void, KvHttpApi.NotNow> {
+  const bufferedBytes = Effect.callback<number>((resume) => {
+    const stop = () => void source.off("readable", check).off("close", check)
+    const check = () => {
+      const isLarge = source.readableLength > MemoryShares.smallBytesMax
+      // A read of more than is buffered takes nothing, and lets the buffer grow.
+      if (!isLarge && !source.complete && !source.destroyed)
+        return void source.read(MemoryShares.smallBytesMax + 1)
+      stop()
+      resume(Effect.succeed(source.complete ? source.readableLength : isLarge ? bytesMax : 0))
+    }
+    source.on("readable", check).on("close", check)
+    check()
+    return Effect.sync(stop)
+  })
+  return Effect.flatMap(bufferedBytes, (bytes) =>
+    MemoryShares.reserve("body", Math.min(bytes, bytesMax))
+  )
+}
 
 /** The request keeps its body, so the decoder does not read the socket again. */
 function readBody(

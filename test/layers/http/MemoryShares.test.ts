@@ -196,3 +196,43 @@ it.effect("a request waits while the queue of its token moves, and is refused on
     expect(prompt[4]!.state()).toBe("Failure")
   })
 )
+
+it.effect("a chunked upload reserves nothing until it is large, and then its largest size", () =>
+  Effect.gen(function* () {
+    const sizes: Array<number> = []
+    const put = (_: unknown, value: Uint8Array) =>
+      Effect.sync(() => ({ revision: sizes.push(value.length) }) as never)
+    const { host, port } = yield* serve(Layer.mock(KvStore, { put }))
+    const chunk = (text: string) => `${text.length.toString(16)}\r\n${text}\r\n`
+    const upload = (...chunks: ReadonlyArray<string>) => {
+      const socket = connect(port, host).on("error", () => {})
+      const state = { socket, response: "" }
+      socket.on("data", (bytes) => Object.assign(state, { response: `${bytes}` }))
+      socket.write(
+        `PUT /v1/keys/a HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${one}\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n${chunks.map(chunk).join("")}`
+      )
+      return state
+    }
+    const statusOf = (state: ReturnType<typeof upload>, stepMillis = 0) =>
+      Effect.map(
+        until(() => state.response !== "", stepMillis),
+        () => Number(state.response.split(" ")[1])
+      )
+    const start = `{"value":"${"x".repeat(60_000)}`
+    const large = () => upload(start, "x".repeat(500_000), '"}', "")
+    const stalled = Array.from({ length: 8 }, () => upload(start))
+    expect(yield* statusOf(large())).toBe(200)
+    expect(yield* statusOf(upload(""))).toBe(400)
+
+    for (const { socket } of stalled.slice(0, 4)) socket.write(chunk("x".repeat(10_000)))
+    expect(yield* statusOf(upload(start, '"}', ""))).toBe(200)
+    expect(yield* statusOf(large(), 1_000)).toBe(503)
+    for (const { socket } of stalled) socket.write(chunk('"}') + chunk(""))
+    expect(yield* Effect.forEach(stalled, (each) => statusOf(each))).toEqual(Array(8).fill(200))
+    expect(sizes.toSorted((a, b) => a - b)).toEqual([
+      ...Array(5).fill(60_000),
+      ...Array(4).fill(70_000),
+      560_000
+    ])
+  })
+)
