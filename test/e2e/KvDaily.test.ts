@@ -31,7 +31,7 @@ it.live("kv import reads a spreadsheet, and writes nothing if a row is ambiguous
 
     writeFileSync(file, table, "utf16le")
     assertRefused(yield* sealog(...line, "--format", "csv", "--delimiter", "tab"), /line 1 /)
-    expect(yield* succeed(...line, "--format", "csv")).toMatch(/^imported 2 keys/)
+    expect(yield* succeed(...line, "--format", "csv")).toMatch(/^imported 2 pairs/)
     expect(yield* succeed("kv", "range", ...at)).toBe('a\t1,50\nb\t5" disk\n')
   })
 )

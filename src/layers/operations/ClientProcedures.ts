@@ -101,6 +101,8 @@ export interface ImportOptions {
   readonly format?: "export" | "jsonl" | "csv" | "etcd" | "consul" | "vault" | "env" | undefined
   /** The columns and the delimiter, for the format `csv`. */
   readonly csv?: KeyValueCsv.Options | undefined
+  /** Text to put before each name, for the formats `vault` and `env`. The other formats refuse it. */
+  readonly prefix?: string | undefined
 }
 
 /**
@@ -115,12 +117,21 @@ export const importKeys = (
       const {
         csv = {},
         format = "export",
-        from
-      } = OptionArguments.ofProcedure("importKeys", options, "from", "format", "csv")
+        from,
+        prefix = ""
+      } = OptionArguments.ofProcedure("importKeys", options, "from", "format", "csv", "prefix")
+      if (typeof prefix !== "string")
+        throw OptionArguments.refusal(
+          `\`prefix\` must be a string, not ${OptionArguments.typeOf(prefix)}`
+        )
+      if (prefix !== "" && !KvImport.takesPrefix(format))
+        throw OptionArguments.refusal(
+          "`prefix` applies only to the formats vault and env; the other formats hold whole keys"
+        )
       const input = yield* Effect.mapError(
         InputFile.openSource(from),
         KvImport.readFailure(String(from))
       )
-      return KvImport.make(yield* KvStore, input, KvImport.formatOf(format, csv))
+      return KvImport.make(yield* KvStore, input, KvImport.formatOf(format, csv, prefix))
     })
   )

@@ -145,6 +145,10 @@ export type Failure =
 
 export const formatNames = ["export", "jsonl", "csv", "etcd", "consul", "vault", "env"] as const
 
+/** The other formats hold whole keys. */
+export const takesPrefix = (name: (typeof formatNames)[number]): boolean =>
+  name === "vault" || name === "env"
+
 /** Returns the format with this name. `options` applies only to CSV, and `prefix` to `vault` and `env`. */
 export const formatOf = (
   name: (typeof formatNames)[number],
@@ -286,7 +290,12 @@ const importAll = (
         const due =
           dueCount > 0 &&
           `${dueCount} imported keys are past their deadline, so they expire at once`
-        const warning = [reader.warning?.(), due, outcome.warning].filter(Boolean).join(". Also, ")
+        // An export has a trailer, so an empty one is known to be complete.
+        const none =
+          count === 0 && format !== exported && "the input holds no keys, so nothing was imported"
+        const warning = [reader.warning?.(), none, due, outcome.warning]
+          .filter(Boolean)
+          .join(". Also, ")
         return { count, revision, ...outcome, ...(warning !== "" && { warning }) }
       })
     )

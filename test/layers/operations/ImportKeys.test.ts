@@ -4,13 +4,14 @@ import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { importKeys, Kv, runProcedure } from "../../../src/client.ts"
+import { type ImportOptions, importKeys, Kv, runProcedure } from "../../../src/client.ts"
 import {
   assertRefused,
   sealogReading,
   succeed,
   temporaryDirectory
 } from "../../support/ProcessSealog.ts"
+import { quietNode } from "../../support/QuietNode.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"
 
@@ -25,6 +26,31 @@ const fileOf = Effect.fnUntraced(function* (text: string) {
 const keyCount = Stream.runCount(Kv.entries())
 
 describe("importKeys", () => {
+  it.effect("obeys `prefix` as the command does, and warns of an input without keys", () =>
+    Effect.gen(function* () {
+      const load = (text: string, options: Omit<ImportOptions, "from">) =>
+        runProcedure(importKeys({ ...options, from: Stream.make(Buffer.from(text)) }))
+      yield* load("PASSWORD=one\n", { format: "env", prefix: "shop/" })
+      yield* load('{"request_id":"1","data":{"PASSWORD":"two"}}', {
+        format: "vault",
+        prefix: "mail/"
+      })
+      for (const options of [
+        { prefix: "a/" },
+        { format: "env", prefix: 1 },
+        { format: "env", prefx: "a/" }
+      ]) {
+        const loading = load(lines, { format: "jsonl", ...options } as never)
+        expect(yield* Effect.catchDefect(loading, Effect.succeed)).toBeInstanceOf(TypeError)
+      }
+      expect((yield* load("", { format: "jsonl" })).warning).toContain("holds no keys")
+      expect(yield* Stream.runCollect(Kv.entries())).toEqual([
+        ["mail/PASSWORD", "two"],
+        ["shop/PASSWORD", "one"]
+      ])
+    }).pipe(Effect.provide(quietNode()))
+  )
+
   it.live("checks a file, then writes it, and reports how far it is", () =>
     Effect.gen(function* () {
       const run = yield* clientAt((yield* servedNode).address)

@@ -161,7 +161,7 @@ export const importation = Command.make(
     csv: csvFlags
   },
   Effect.fnUntraced(function* ({ csv, file, prefix, ...flags }) {
-    if (prefix !== undefined && flags.format !== "vault" && flags.format !== "env") {
+    if (prefix !== undefined && !KvImport.takesPrefix(flags.format)) {
       return yield* new FormatTakesNoPrefix()
     }
     const hasCsvFlag = Object.values(csv).some((value) => value !== undefined)
@@ -179,7 +179,7 @@ export const importation = Command.make(
     if (result.warning !== undefined) yield* Output.complain(result.warning)
     yield* Output.answer({
       json: result,
-      text: `imported ${result.count} keys, revision ${result.raisedRevision ?? result.revision}`
+      text: `imported ${result.count} pairs, revision ${result.raisedRevision ?? result.revision}`
     })
   }, Effect.scoped)
 ).pipe(
