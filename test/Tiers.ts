@@ -53,7 +53,7 @@ const release: ReadonlyArray<string> = [
   ...deferred,
   "test/{package,releases,security}/*.test.ts",
   "test/e2e/Purge.test.ts",
-  "test/simulation/{SomeSeeds,story/Story}.test.ts"
+  "test/simulation/{SomeSeeds,outage/Outages,story/Story}.test.ts"
 ]
 
 /** These measure time or memory, or fill a disk, so no other test runs at the same time. */

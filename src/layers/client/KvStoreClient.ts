@@ -2,7 +2,7 @@
  * Implements a node's `KvStore` service for a remote client.
  *
  * Small calls are sent in batches, called frames (`Writes`, `Gets`). A range read is sent as a separate
- * request, and so is a transaction that reads values.
+ * request, and so is a transaction that only reads.
  * Proof: `test/layers/client/KvStoreClient.test.ts`, which runs the suite shared by all `KvStore` layers.
  */
 import * as Effect from "effect/Effect"

@@ -35,14 +35,14 @@ export class SessionWindow {
 
   /**
    * Opens the next sequence number. Returns `undefined` if the window is full. Number N cannot be opened
-   * while number N - 64 is still open.
+   * while number N - 64 is still open. `sharing` multiplies `largeMax`, for results that have been small.
    */
-  next(isLarge = false): SessionSequence | undefined {
+  next(isLarge = false, sharing = 1): SessionSequence | undefined {
     const sequence = this.lastSequence + 1
     if (this.open[sequence % openMax] === true) return undefined
     if (isLarge) {
-      if (this.isOpenThrough(this.large[largeMax - 1] ?? 0)) return undefined
-      this.large = [sequence, ...this.large.slice(0, largeMax - 1)]
+      if (this.isOpenThrough(this.large[sharing * largeMax - 1] ?? 0)) return undefined
+      this.large = [sequence, ...this.large.slice(0, openMax - 1)]
     }
     this.open[sequence % openMax] = true
     this.lastSequence = sequence

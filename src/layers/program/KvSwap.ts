@@ -1,8 +1,9 @@
 /**
  * One attempt of a compare-and-swap.
  *
- * A transaction with a get fits no frame, but saves a read after a conflict. So an attempt includes the get
- * only if its key had a conflict recently. Proof: `test/layers/program/KvValuesModify.test.ts`.
+ * A transaction with a get shares its frame with few others, but saves a read after a conflict. So an attempt
+ * includes the get only if its key had a conflict recently. Proof:
+ * `test/layers/program/KvValuesModify.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { Revision } from "../../domain/Ids.ts"

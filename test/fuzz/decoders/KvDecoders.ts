@@ -87,6 +87,14 @@ const expiringWrite = {
   command: expiring
 }
 
+/** The transaction with a get from `commands`, as often as one frame holds it. */
+const writesWithGets = commands.flatMap(
+  (command): ReadonlyArray<KvFrame.Write> =>
+    command._tag === "Txn"
+      ? Array(4).fill({ session: writes[0]!.session, content: Command.encode(command), command })
+      : []
+)
+
 const descriptions = [
   '{"compare":[{"key":"a","exists":true},{"keyBase64":"YQ==","revision":{"less":4}}],"then":[{"put":{"key":"a","value":"b"}}],"else":[{"get":{"key":"a"}}]}',
   '{"compare":[{"key":"a","value":{"equal":"b"}},{"key":"a","valueBase64":{"greater":"Yg=="}}],"then":[{"delete":{"key":"a"}}]}',
@@ -163,7 +171,14 @@ export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "frame-of-writes",
     modules: ["domain/api/KvFrame.ts"],
-    seeds: [writes, writes.slice(1), [], [expiringWrite, ...writes]].map(KvFrame.encodeWrites),
+    seeds: [
+      writes,
+      writes.slice(1),
+      [],
+      [expiringWrite, ...writes],
+      writesWithGets,
+      [...writes, ...writesWithGets]
+    ].map(KvFrame.encodeWrites),
     refusals: malformed,
     decode: KvFrame.decodeWrites,
     encode: KvFrame.encodeWrites

@@ -127,6 +127,7 @@ describe("in an outage, a client", () => {
       node.reply = Effect.andThen(node.isReachable.close, Effect.fail(lost))
       const put = yield* start(calls.put(1))
       yield* pass(3_200)
+      yield* node.isReachable.open
       expect(yield* Fiber.join(put)).toBe("unknown")
     })
   )
@@ -155,13 +156,13 @@ describe("a backlog that outlasts the deadline succeeds", () => {
     Effect.gen(function* () {
       const { calls, node, start } = yield* connect(deadlineMillis)
       node.reply = Effect.sleep(400)
-      const backlog = yield* Effect.forEach(Array(400).keys(), (at) => start(calls.txn(at)))
+      const backlog = yield* Effect.forEach(Array(800).keys(), (at) => start(calls.txn(at)))
       yield* pass(4_000)
       expect(backlog.filter((call) => call.pollUnsafe() === undefined).length).toBeGreaterThan(200)
       if (failure !== undefined) node.reply = held(50, failure)
       yield* pass(2_000)
       node.reply = Effect.sleep(400)
-      yield* pass(60_000)
+      for (let second = 0; second < 60; second++) yield* pass(1_000)
       expect(new Set(yield* Fiber.joinAll(backlog))).toEqual(new Set(["done"]))
     })
   )
