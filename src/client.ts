@@ -42,6 +42,7 @@ export * as Kv from "./layers/program/Kv.ts"
 export { KvReadFailure, KvWriteFailure, LockFailure } from "./layers/program/KvFailures.ts"
 export { KeyContended } from "./layers/program/KvModify.ts"
 export { KvCompare, KvOperation, KvSpan } from "./layers/program/KvParts.ts"
+export { KeysNotNamed, type RangeDeleted } from "./layers/program/KvRanges.ts"
 /** Stores typed values in `KvStore`, encoded with a schema. */
 export * as KvValues from "./layers/program/KvValues.ts"
 /** Keeps the state of Effect's `CircuitBreaker` in `KvStore`, so that processes share their circuits. */

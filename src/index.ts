@@ -66,6 +66,7 @@ export * as Kv from "./layers/program/Kv.ts"
 export { KvReadFailure, KvWriteFailure, LockFailure } from "./layers/program/KvFailures.ts"
 export { KeyContended } from "./layers/program/KvModify.ts"
 export { KvCompare, KvOperation, KvSpan } from "./layers/program/KvParts.ts"
+export { KeysNotNamed, type RangeDeleted } from "./layers/program/KvRanges.ts"
 /** Stores typed values, encoded with a schema, under a key prefix in {@link KvStore}. */
 export * as KvValues from "./layers/program/KvValues.ts"
 /** Keeps the state of Effect's `CircuitBreaker` in `KvStore`, so that processes share their circuits. */

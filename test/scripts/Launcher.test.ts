@@ -12,23 +12,26 @@ const root = join(import.meta.dirname, "../..")
 const asProcessOne = ["--user", "--map-root-user", "--pid", "--fork"]
 const signal = 'process.kill(1, "SIGTERM"); await new Promise((end) => setTimeout(end, 20_000))'
 
-it.effect.for([
+const cases = [
   { when: "while the command loads", command: signal, code: 143 },
   {
     when: "after the command has loaded",
     command: `process.on("SIGTERM", () => process.exit(7)); setTimeout(async () => { ${signal} })`,
     code: 7
   }
-])("as process 1, a SIGTERM $when ends the process", ({ code, command }, context) =>
-  Effect.gen(function* () {
-    const canUnshare = spawnSync("unshare", [...asProcessOne, "true"]).status === 0
-    context.skip(!canUnshare, "this machine does not allow a namespace of process ids")
-    const folder = yield* temporaryDirectory
-    mkdirSync(join(folder, "dist/command"), { recursive: true })
-    cpSync(join(root, "package.json"), join(folder, "package.json"))
-    cpSync(join(root, "scripts/build/main.js"), join(folder, "dist/main.js"))
-    writeFileSync(join(folder, "dist/command/main.js"), `if (process.pid === 1) { ${command} }`)
-    const line = [...asProcessOne, process.execPath, join(folder, "dist/main.js")]
-    expect(spawnSync("unshare", line).status).toBe(code)
-  })
-)
+]
+
+for (const { code, command, when } of cases)
+  it.effect(`as process 1, a SIGTERM ${when} ends the process`, (context) =>
+    Effect.gen(function* () {
+      const canUnshare = spawnSync("unshare", [...asProcessOne, "true"]).status === 0
+      context.skip(!canUnshare, "this machine does not allow a namespace of process ids")
+      const folder = yield* temporaryDirectory
+      mkdirSync(join(folder, "dist/command"), { recursive: true })
+      cpSync(join(root, "package.json"), join(folder, "package.json"))
+      cpSync(join(root, "scripts/build/main.js"), join(folder, "dist/main.js"))
+      writeFileSync(join(folder, "dist/command/main.js"), `if (process.pid === 1) { ${command} }`)
+      const line = [...asProcessOne, process.execPath, join(folder, "dist/main.js")]
+      expect(spawnSync("unshare", line).status).toBe(code)
+    })
+  )

@@ -50,6 +50,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   http: ["locks", "socket", "client", "encryption", "operations"],
   command: [
     "locks",
+    "program",
     "socket",
     "storage",
     "telemetry",

@@ -42,6 +42,7 @@ import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as LocksLive from "../locks/LocksLive.ts"
 import * as Kv from "../program/Kv.ts"
+import type { RangeDeleted } from "../program/KvRanges.ts"
 import * as SealogWatch from "../program/SealogWatch.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
@@ -49,6 +50,7 @@ import { ClientTransport } from "./ClientTransport.ts"
 import * as Endpoints from "./Endpoints.ts"
 import * as PromiseLeases from "./PromiseLeases.ts"
 import * as PromiseLocks from "./PromiseLocks.ts"
+import * as PromiseModify from "./PromiseModify.ts"
 import * as SealogClient from "./SealogClient.ts"
 
 /** A key or a value. Strings are encoded as UTF-8. */
@@ -155,7 +157,8 @@ export interface Client extends AsyncDisposable {
   readonly status: (options?: CallOptions) => Promise<NodeStatus>
   /**
    * Closes the client, and rejects its pending calls. First aborts the functions that hold a lock, and waits
-   * for them for 10 seconds, or for `deadline` if that is shorter. A slower function keeps its lock.
+   * for them for 10 seconds, or for `deadline` if that is shorter. A slower function keeps its lock, and
+   * so does a function that calls `close` itself.
    */
   readonly close: () => Promise<void>
 }
@@ -174,6 +177,12 @@ export interface SubscribingClient extends Client {
   ) => Promise<{ readonly firstRevision: Revision; readonly changes: AsyncIterable<ChangeSet> }>
 }
 
+/** The lifetime of a key after `modify`. By default, the key is permanent. */
+type ModifyOptions = (Pick<PutOptions, "lease"> | ExpiringWrites.ExpiryOptions) & {
+  /** If true, an existing key keeps its lease or its deadline. */
+  readonly keepExpiry?: boolean | undefined
+}
+
 /** The client that {@link connect} returns. Let a test double implement only the methods that you call. */
 export interface ConnectedClient extends SubscribingClient {
   /** Stores a value. With `ttl` or `expiresAt`, the key expires. */
@@ -190,6 +199,23 @@ export interface ConnectedClient extends SubscribingClient {
   readonly find: (key: string, options?: GetOptions) => Promise<Kv.Entry | undefined>
   /** Lists the keys of a prefix and their values as text. A key that is written meanwhile may be missed. */
   readonly entries: (prefix?: string) => AsyncIterable<readonly [key: string, value: string]>
+  /** Counts the keys of a range, or all keys. It reads every page, and is not atomic. */
+  readonly count: (options?: CallOptions & Kv.CountOptions) => Promise<number>
+  /**
+   * Deletes the keys of a range. Rejects with `KeysNotNamed` if a bound is empty or if there is none, unless
+   * you pass `all: true`. It is not atomic, and is safe to repeat.
+   */
+  readonly deleteRange: (options: CallOptions & Kv.DeleteRangeOptions) => Promise<RangeDeleted>
+  /**
+   * Stores the text that `change` returns, and resolves to that text. No concurrent write is lost, because
+   * `change` runs again after a conflict. It receives `undefined` for a missing key, and can return
+   * `undefined` to write nothing.
+   */
+  readonly modify: (
+    key: Bytes,
+    change: (value: string | undefined) => string | undefined | PromiseLike<string | undefined>,
+    options?: CallOptions & ModifyOptions
+  ) => Promise<string | undefined>
   /** Grants, renews and revokes leases. */
   readonly leases: PromiseLeases.ClientLeases
   /** Like `withLock`, but does not run `use` if another caller holds the lock or waits for it. */
@@ -247,14 +273,23 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
     )
   }
   const { changes } = Context.get(context, Watch)
-  const shutDown = Effect.gen(function* () {
-    const end = Effect.runFork(Effect.andThen(holders.close, Scope.close(scope, Exit.void)))
+  const shutDown = Effect.fnUntraced(function* (ownLocks: PromiseLocks.OwnLocks) {
+    const end = Effect.runFork(Effect.andThen(holders.close(), Scope.close(scope, Exit.void)))
     const waitMillis = Math.min(deadlineMillis, closeMillisMax)
-    const isSettled = Option.isSome(yield* Effect.timeoutOption(holders.close, waitMillis))
-    yield* isSettled ? Effect.andThen(Fiber.join(end), overdue.open) : refuseCalls
+    const isSettled = Option.isSome(
+      yield* Effect.timeoutOption(holders.close(ownLocks), waitMillis)
+    )
+    const canEnd = isSettled && ownLocks.length === 0
+    yield* canEnd ? Effect.andThen(Fiber.join(end), overdue.open) : refuseCalls
   })
   let closing: Promise<void> | undefined
-  const close = () => (closing ??= Effect.runPromise(shutDown))
+  const close = () => {
+    const ownLocks = holders.ownLocks()
+    // An earlier `close` may be waiting for the very function that calls this one.
+    if (closing !== undefined && ownLocks.length > 0) return Promise.resolve()
+    closing ??= Effect.runPromise(shutDown(ownLocks))
+    return closing
+  }
   const find: ConnectedClient["find"] = async (key, input) => {
     const call = OptionArguments.of("get", input, OptionArguments.get)
     return run(Effect.provideContext(Kv.find(key, readOptionsOf(call)), context), call)
@@ -285,6 +320,13 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
     find,
     getText: async (key, input) => (await find(key, input))?.value,
     entries: (prefix) => iterate(Stream.provideContext(Kv.entries(prefix), context)),
+    count: async (input) => run(Effect.provideContext(Kv.count(input), context), input || {}),
+    deleteRange: async (input) =>
+      run(Effect.provideContext(Kv.deleteRange(input), context), input || {}),
+    modify: async (key, change, input) => {
+      const call = OptionArguments.of("modify", input, OptionArguments.upsert)
+      return run(PromiseModify.make(store, { ...call, key: bytesOf(key) }, change), call)
+    },
     range: async (input, ...others: ReadonlyArray<GetOptions | undefined>) => {
       if (others[0]?.withExpiry)
         throw OptionArguments.refusal("range takes all its options in one object")

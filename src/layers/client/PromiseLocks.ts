@@ -10,6 +10,10 @@ import * as Latch from "effect/Latch"
 import { LockLost } from "../../domain/lease/Errors.ts"
 import type { Held } from "../../services/locks/Locks.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
+import { RunningCallback } from "./RunningCallback.ts"
+
+/** Identifies calls by their controllers. */
+export type OwnLocks = ReadonlyArray<AbortController>
 
 export interface PromiseLocks {
   /** Runs `use` under `withLock`, a method of `Locks`. If `use` throws, the call dies with the same error. */
@@ -18,14 +22,18 @@ export interface PromiseLocks {
     use: (held: Held, signal: AbortSignal) => Promise<A>,
     withLock: (name: string, use: (held: Held) => Effect.Effect<A>) => Effect.Effect<B, Error>
   ) => Effect.Effect<B, Error>
-  /** Fails every call, and waits until each running function has settled or has lost its lock. */
-  readonly close: Effect.Effect<void>
+  /** Returns the calls whose functions have led to the present call. */
+  readonly ownLocks: () => OwnLocks
+  /** Fails every call, and waits until each other running function has settled or has lost its lock. */
+  readonly close: (except?: OwnLocks) => Effect.Effect<void>
 }
 
 /** `refusal` fails the calls whose function has not begun when the client closes. */
 export function make(refusal: Effect.Effect<never, Error>): PromiseLocks {
   const closing = Latch.makeUnsafe(false)
-  const fibers = new Set<Fiber.Fiber<unknown, unknown>>()
+  const fibers = new Map<AbortController, Fiber.Fiber<unknown, unknown>>()
+  const functions = new RunningCallback<OwnLocks>()
+  const ownLocks = () => functions.current ?? []
 
   const call: PromiseLocks["call"] = (name, use, withLock) => {
     if (typeof use !== "function") {
@@ -34,20 +42,23 @@ export function make(refusal: Effect.Effect<never, Error>): PromiseLocks {
     if (closing.isOpen()) return refusal
     const controller = new AbortController()
     const abort = Effect.sync(() => controller.abort())
+    const nesting = [...ownLocks(), controller]
     let hasBegun = false
     const locked = withLock(name, (held) =>
       Effect.suspend(() => {
         // The caller is about to interrupt this fiber.
         if (closing.isOpen()) return Effect.never
         hasBegun = true
-        const settled = Effect.promise(() => use(held, controller.signal))
+        const settled = Effect.promise(() =>
+          functions.run(nesting, () => use(held, controller.signal))
+        )
         return Effect.onInterrupt(settled, () => abort)
       })
     )
     const start = Effect.sync(() => {
       const fiber = Effect.runFork(locked)
-      fibers.add(fiber)
-      fiber.addObserver(() => fibers.delete(fiber))
+      fibers.set(controller, fiber)
+      fiber.addObserver(() => fibers.delete(controller))
       return fiber
     })
     const failOnClose = Effect.flatMap(closing.await, () =>
@@ -63,9 +74,11 @@ export function make(refusal: Effect.Effect<never, Error>): PromiseLocks {
         })
     )
   }
-  const close = Effect.suspend(() => {
-    closing.openUnsafe()
-    return Effect.asVoid(Fiber.awaitAll([...fibers]))
-  })
-  return { call, close }
+  const close: PromiseLocks["close"] = (except = []) =>
+    Effect.suspend(() => {
+      closing.openUnsafe()
+      const others = [...fibers].filter(([controller]) => !except.includes(controller))
+      return Effect.asVoid(Fiber.awaitAll(others.map(([, fiber]) => fiber)))
+    })
+  return { call, close, ownLocks }
 }

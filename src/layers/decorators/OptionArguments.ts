@@ -285,6 +285,20 @@ export const promiseRange: Rules = {
   options: { prefix, from, until, limit: words("max take pageSize"), continuation },
   unsupported: [history, order, notBounds("span", "key")]
 }
+const wholeRange: Unsupported = {
+  names: ["limit", "continuation", ...continuation],
+  advice: "the call covers the whole range, so narrow it with `from` and `until`"
+}
+export const count: Rules = {
+  options: { prefix, from, until },
+  others: ["stale"],
+  unsupported: [history, wholeRange, notBounds("span", "key")]
+}
+export const deleteRange: Rules = {
+  options: { prefix, from, until },
+  others: ["all"],
+  unsupported: [condition, rehearsal, wholeRange, notBounds("span", "key")]
+}
 export const promiseWatch: Rules = {
   options: { key: [], prefix, from, until, revision: firstRevision },
   unsupported: [notBounds("span"), { names: ["marks"], advice: "use `subscribe`" }]

@@ -12,6 +12,7 @@ import * as Stream from "effect/Stream"
 import type { Malformed } from "../../domain/bytes/Errors.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type * as Errors from "../../domain/kv/Errors.ts"
+import * as Span from "../../domain/kv/Span.ts"
 import type { AnyOperation, Compare, Operation } from "../../domain/kv/Txn.ts"
 import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts"
 import type { KvDeleted, KvPut, KvTxn } from "../../services/requests/Answers.ts"
@@ -27,6 +28,7 @@ import * as ByteArguments from "../decorators/ByteArguments.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as KvPages from "./KvPages.ts"
+import * as KvRanges from "./KvRanges.ts"
 import * as Text from "./Text.ts"
 
 /** The options of a read. By default, a read sees every write that was acknowledged before it began. */
@@ -151,6 +153,60 @@ export const entries = (
     Stream.mapEffect((page) => Effect.fromResult(Result.all(page.entries.map(pairOf)))),
     Stream.flattenIterable
   )
+
+/** Selects the keys that begin with `prefix` and lie in `[from, until)`. */
+export interface Bounds {
+  /** Selects the keys that begin with this text or these bytes. */
+  readonly prefix?: Text.TextOrBytes | undefined
+  /** The lower bound, which is included. */
+  readonly from?: Text.TextOrBytes | undefined
+  /** The upper bound, which is excluded. */
+  readonly until?: Text.TextOrBytes | undefined
+}
+
+/** The options of {@link count}. Without a bound, every key counts. */
+export interface CountOptions extends Bounds, Pick<GetOptions, "stale"> {}
+
+/** The options of {@link deleteRange}. */
+export interface DeleteRangeOptions extends Bounds {
+  /** Allows an empty bound, or no bound at all. Any other bound still applies. */
+  readonly all?: boolean | undefined
+}
+
+const boundOf = (bound: Text.TextOrBytes | undefined) =>
+  bound === undefined
+    ? Effect.undefined
+    : Effect.map(bytesOf(bound), (bytes) => ByteArguments.of(bytes, "key"))
+
+const boundsOf = ({ from, prefix, until }: Bounds) =>
+  Effect.all({ prefix: boundOf(prefix), from: boundOf(from), until: boundOf(until) })
+
+/** Counts keys, as in `Kv.count({ prefix: "orders/" })`. It reads every page, and is not atomic. */
+export const count = (
+  input?: CountOptions
+): Effect.Effect<number, KvReadFailure | Errors.RangeRefusal | Schema.SchemaError, KvStore> =>
+  Effect.gen(function* () {
+    const options = OptionArguments.of("count", input, OptionArguments.count)
+    const span = Span.of(yield* boundsOf(options))
+    return (yield* KvRanges.count(yield* KvStore, { span, stale: options.stale === true })).count
+  })
+
+/**
+ * Deletes a range, as in `Kv.deleteRange({ prefix: "orders/" })`. It fails with `KeysNotNamed` if a bound is
+ * empty or if there is none, unless you pass `all: true`. It is not atomic, and is safe to repeat.
+ */
+export const deleteRange = (
+  input: DeleteRangeOptions
+): Effect.Effect<
+  KvRanges.RangeDeleted,
+  Effect.Error<TxnResult> | Errors.RangeRefusal | KvRanges.KeysNotNamed,
+  KvStore
+> =>
+  Effect.gen(function* () {
+    const options = OptionArguments.of("deleteRange", input, OptionArguments.deleteRange)
+    const span = yield* KvRanges.spanToDelete(yield* boundsOf(options), options.all === true)
+    return yield* KvRanges.remove(yield* KvStore, span)
+  })
 
 /**
  * A list of compares or operations. An item can also be an Effect. A `KvValues` view builds its items as

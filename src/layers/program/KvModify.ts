@@ -115,7 +115,7 @@ const IsChanging = Context.Reference<boolean>("sealog/KvModify/IsChanging", {
   defaultValue: () => false
 })
 
-const nested = Effect.suspend(() =>
+export const nested: Effect.Effect<never> = Effect.suspend(() =>
   Effect.die(
     new Error("calls to modify and upsert cannot be nested; to change several keys, use Kv.txn")
   )

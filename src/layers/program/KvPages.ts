@@ -2,26 +2,27 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
-import type { RangeRefusal } from "../../domain/kv/Errors.ts"
 import type { Span } from "../../domain/kv/Span.ts"
-import type {
-  KvReadFailure,
-  KvStore,
-  RangePage,
-  ReadOptions
-} from "../../services/requests/KvStore.ts"
+import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
 
 const pageEntries = 1_000
 
+/** A `KvStore`, or the command line's client. */
+export interface Source<E> {
+  readonly range: (options: RangeOptions) => Effect.Effect<RangePage, E>
+}
+
+export type Options = Partial<Pick<RangeOptions, "continuation" | "limit" | "stale" | "withExpiry">>
+
 /** Streams the pages on demand. There is always at least one page. */
-export const of = (
-  store: KvStore["Service"],
+export const of = <E>(
+  store: Source<E>,
   span: Span,
-  options?: Pick<ReadOptions, "withExpiry">
-): Stream.Stream<RangePage, KvReadFailure | RangeRefusal> =>
-  Stream.paginate(undefined as Uint8Array | undefined, (continuation) =>
+  options?: Options
+): Stream.Stream<RangePage, E> =>
+  Stream.paginate(options?.continuation, (continuation) =>
     Effect.map(
-      store.range({ ...options, span, limit: pageEntries, continuation }),
+      store.range({ limit: pageEntries, ...options, span, continuation }),
       (page) => [[page], Option.fromUndefinedOr(page.continuation)] as const
     )
   )

@@ -2,7 +2,7 @@
 import { once } from "node:events"
 import { setImmediate } from "node:timers/promises"
 import { format } from "node:util"
-import { assert, describe, expect, it } from "@effect/vitest"
+import { assert, describe, expect, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { type ConnectedClient, connect } from "../../../src/layers/client/PromiseClient.ts"
 import { KvCompare } from "../../../src/layers/program/KvParts.ts"
@@ -25,6 +25,60 @@ const withClient = (body: (client: ConnectedClient, address: string) => Promise<
       await body(client, address)
     })
   })
+
+describe("the modify of a client of promises", () => {
+  const increment = (value = "0") => `${Number(value) + 1}`
+
+  it.live("loses no write of two clients, and keeps a deadline on request", () =>
+    withClient(async (client, address) => {
+      await using other = await connect({ endpoints: [address] })
+      const calls = Array.from({ length: 20 }, (_, at) =>
+        at % 2 === 0 ? client.modify("n", increment) : other.modify("n", async (n) => increment(n))
+      )
+      expect(new Set(await Promise.all(calls)).size).toBe(20)
+      expect(await client.modify("n", () => undefined)).toBeUndefined()
+      expect(await client.getText("n")).toBe("20")
+      const { leaseId: lease } = await client.leases.grant("1 minute")
+      await client.modify("n", increment, { lease })
+      await client.modify("n", increment, { keepExpiry: true })
+      expect(await client.find("n", { withExpiry: true })).toMatchObject({ value: "22", lease })
+    })
+  )
+
+  it.live("writes nothing after an error, a wrong result or a nested call", () =>
+    withClient(async (client) => {
+      const error = new Error("no")
+      await expect(client.modify("n", () => Promise.reject(error))).rejects.toBe(error)
+      await expect(client.modify("n", () => 1 as never)).rejects.toThrow("must return a string")
+      await expect(client.modify("n", "1" as never)).rejects.toThrow(TypeError)
+      const nested = async () => {
+        await client.get("other")
+        return client.modify("n", increment)
+      }
+      await expect(client.modify("n", nested)).rejects.toThrow("cannot be nested")
+      expect(await client.count()).toBe(0)
+    })
+  )
+})
+
+it.live("`close` inside a lock's function does not wait for that function", () =>
+  Effect.flatMap(servedNode, ({ address }) =>
+    Effect.promise(async () => {
+      await using other = await connect({ endpoints: [address] })
+      const client = await connect({ endpoints: [address] })
+      const isFree = async () => (await other.withLockIfAvailable("a", async () => {})).acquired
+      const wasFree = Promise.withResolvers<boolean>()
+      const holding = client.withLock("a", async () => {
+        // The wait for a function would need a timer, which cannot fire now.
+        vi.useFakeTimers({ toFake: ["setTimeout"] })
+        await client.close().finally(vi.useRealTimers)
+        wasFree.resolve(await isFree())
+      })
+      expect([await tagOf(holding), await wasFree.promise]).toEqual(["LockLost", false])
+      await other.withLock("a", async () => {})
+    })
+  )
+)
 
 describe("a client of promises", () => {
   it.live("delivers a write that follows a subscription", () =>

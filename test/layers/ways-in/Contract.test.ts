@@ -168,10 +168,33 @@ function* drawn(model: Model, count: number): Iterable<Step> {
   }
 }
 
-function* allSteps(model: Model): Iterable<Step> {
+/** HTTP has no route for these calls. */
+function* wholeRanges(): Iterable<Step> {
+  const selections: ReadonlyArray<Bounds> = [
+    {},
+    { prefix: "" },
+    { prefix: "a", until: "" },
+    { prefix: "k".repeat(keyBytesMax + 1) },
+    { prefix: "a", from: "a/", until: "a;" },
+    { from: "z", until: "a" },
+    { until: "." },
+    { prefix: "\xff" }
+  ]
+  for (const bounds of selections)
+    for (const _tag of ["Count", "DeleteRange", "Count"] as const) yield { _tag, bounds }
+}
+
+function* httpSteps(model: Model): Iterable<Step> {
   yield* everyKey(model)
   yield* otherLimits(model)
   yield* drawn(model, 200)
+}
+
+function* allSteps(model: Model): Iterable<Step> {
+  yield* httpSteps(model)
+  yield* wholeRanges()
+  for (const key of ["", "new", "\xff", "k".repeat(keyBytesMax + 1)])
+    for (const value of ["", utf8("\ufeffİ🔑"), "\0"]) yield { _tag: "Modify", key, value }
 }
 
 function* sampleSteps(model: Model): Iterable<Step> {
@@ -179,6 +202,7 @@ function* sampleSteps(model: Model): Iterable<Step> {
   yield* roundTrip(model, "large", "\xff".repeat(valueBytesMax))
   yield { _tag: "Delete", key: "large" }
   yield* drawn(model, 40)
+  yield* wholeRanges()
 }
 
 /** Replaces long strings with digests, so that a failure is readable. */
@@ -299,7 +323,7 @@ describe("the contract of all ways in", () => {
   )
 
   it.live("holds for HTTP", () =>
-    remote(() => Effect.map(servedGateway(), ({ ask }) => Ways.http(ask)))
+    remote(() => Effect.map(servedGateway(), ({ ask }) => Ways.http(ask)), httpSteps)
   )
 
   it.live("holds for a sample on the command line", () =>

@@ -48,6 +48,10 @@ export type Step =
   | Operation
   | Txn
   | Range
+  | { readonly _tag: "Count"; readonly bounds: Bounds }
+  | { readonly _tag: "DeleteRange"; readonly bounds: Bounds }
+  /** Appends to a value, or creates it. */
+  | { readonly _tag: "Modify"; readonly key: string; readonly value: string }
   | { readonly _tag: "Watch"; readonly key: string; readonly revision: number }
   | { readonly _tag: "Watch"; readonly bounds: Bounds; readonly revision: number }
 
@@ -76,8 +80,11 @@ function refusalOf(step: Step | Compare): string | undefined {
     return lists.flat().map(refusalOf).find(Boolean) ?? (isRepeated ? "KeyRepeated" : undefined)
   }
   if ("bounds" in step) {
-    if (Object.values(step.bounds).some(({ length }) => length > keyBytesMax)) return "KeyTooLarge"
-    if (step._tag === "Watch") return undefined
+    const bounds = Object.values(step.bounds)
+    if (step._tag === "DeleteRange" && (bounds.length === 0 || bounds.includes("")))
+      return "KeysNotNamed"
+    if (bounds.some(({ length }) => length > keyBytesMax)) return "KeyTooLarge"
+    if (step._tag !== "Range") return undefined
     return step.limit < 1 || step.limit > 10_000 ? "RangeLimitOutOfRange" : undefined
   }
   if (step._tag === "Put") {
@@ -123,6 +130,17 @@ export class Model {
       }
     }
     const next = this.revision + 1
+    if (step._tag === "Modify") {
+      const value = (this.values.get(step.key)?.value ?? "") + step.value
+      this.run({ _tag: "Put", key: step.key, value, isLeased: false }, next)
+      return { value }
+    }
+    if ("bounds" in step) {
+      const keys = [...this.values.keys()].filter((key) => isInside(key, step.bounds))
+      if (step._tag === "Count") return { count: keys.length }
+      for (const key of keys) this.run({ _tag: "Delete", key }, next)
+      return { revision: this.revision, deletedCount: keys.length }
+    }
     if (step._tag === "Get") return this.run(step, next)
     if (step._tag !== "Txn") return { ...this.run(step, next), revision: this.revision }
     const succeeded = step.compares.every((compare) => this.isTrue(compare))

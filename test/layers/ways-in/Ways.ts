@@ -15,6 +15,7 @@ import {
   type Watch
 } from "../../../src/client.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
+import * as KvModify from "../../../src/layers/program/KvModify.ts"
 import { KvOperation } from "../../../src/layers/program/KvParts.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import type { Ask } from "../../support/ServedGateway.ts"
@@ -74,6 +75,8 @@ export function normalize(answer: any = {}): object {
     isLeased: answer.lease ? true : undefined,
     expiresAt: answer.expiresAt,
     deleted: answer.deleted,
+    count: answer.count,
+    deletedCount: answer.deletedCount,
     succeeded: answer.succeeded,
     entries: answer.entries?.map(normalize),
     results: answer.results?.map(normalize),
@@ -123,6 +126,17 @@ export const services =
           })
         )
       }
+      case "Count":
+        return run(Effect.map(Kv.count(selectionOptionsOf(step)), (count) => ({ count })))
+      case "DeleteRange":
+        return run(Kv.deleteRange(selectionOptionsOf(step)))
+      case "Modify":
+        return run(
+          KvModify.run(store, { key: bytesOf(step.key) }, (entry) => {
+            const bytes = Buffer.concat([entry?.value ?? Buffer.of(), bytesOf(step.value)])
+            return Effect.succeed({ bytes, result: { value: bytes } })
+          })
+        )
       case "Watch": {
         const sets = watch.changes({
           span: "key" in step ? KvSpan.key(bytesOf(step.key)) : spanOf(step.bounds),
@@ -154,6 +168,17 @@ export const promises =
           continuation,
           withExpiry
         })
+      }
+      case "Count":
+        return { count: await client.count(selectionOptionsOf(step)) }
+      case "DeleteRange":
+        return client.deleteRange(selectionOptionsOf(step))
+      case "Modify": {
+        const value = await client.modify(
+          textOrBytes(step.key),
+          (text = "") => text + textOf(step.value)
+        )
+        return { value: Buffer.from(value!) }
       }
       case "Watch": {
         const revision = step.revision as Revision
@@ -240,7 +265,17 @@ function lifetimeFlagsOf({ expiresAt, isLeased, ttlSeconds }: Put, lease: LeaseI
 export const commandLine =
   (address: string, valuePath: string): Way =>
   async (step, lease) => {
-    const line = ["kv", step._tag.toLowerCase(), "--json", "--endpoint", address]
+    const commands: Record<string, ReadonlyArray<string>> = {
+      Count: ["range", "--count"],
+      DeleteRange: ["delete"]
+    }
+    const line = [
+      "kv",
+      ...(commands[step._tag] ?? [step._tag.toLowerCase()]),
+      "--json",
+      "--endpoint",
+      address
+    ]
     let input = ""
     if (step._tag === "Txn") input = jsonOf(step, lease)
     else {

@@ -7,34 +7,21 @@
  * Proof: `test/e2e/KvDelete.test.ts`.
  */
 
-import * as Arr from "effect/Array"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import type * as GlobalFlag from "effect/cli/GlobalFlag"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
-import type { Revision } from "../../../domain/Ids.ts"
 import type * as Span from "../../../domain/kv/Span.ts"
-import * as Limits from "../../../domain/Limits.ts"
 import { KvStore } from "../../../services/requests/KvStore.ts"
+import * as KvRanges from "../../program/KvRanges.ts"
 import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as Key from "./Key.ts"
 import * as Range from "./Range.ts"
-
-/** The command selected no key and no range, so nothing was deleted. */
-class KeysNotNamed extends Data.TaggedError("KeysNotNamed") {
-  override get message() {
-    return "nothing was deleted. Pass a key, or select a range by passing a non-empty --prefix, --from or --until. To delete every key, pass --all"
-  }
-}
-
-/** The maximum number of transactions in flight. */
-const concurrency = 4
 
 const deleteKey = Effect.fnUntraced(function* (options: Client.ConnectionFlags, key: Uint8Array) {
   const client = yield* Client.connectToWrite(options)
@@ -46,42 +33,14 @@ const deleteKey = Effect.fnUntraced(function* (options: Client.ConnectionFlags, 
 })
 
 const deleteSpan = Effect.fnUntraced(function* (options: Client.ConnectionFlags, span: Span.Span) {
-  const { range, txn } = yield* Client.service(options, KvStore)
+  const store = yield* Client.service(options, KvStore)
   const progress = yield* Progress.make({ unit: "keys" })
-  let deletedCount = 0
-  let revision = 0 as Revision
-  const deleteBatch = Effect.fnUntraced(function* (keys: ReadonlyArray<Uint8Array>) {
-    const onSuccess = keys.map((key) => ({ _tag: "Delete", key }) as const)
-    const answer = yield* txn({ compares: [], onSuccess, onFailure: [] })
-    const count = answer.results.filter((each) => each._tag === "Deleted" && each.deleted).length
-    deletedCount += count
-    progress.add(count)
-    revision = Math.max(revision, answer.revision) as Revision
-  })
-  let continuation: Uint8Array | undefined
-  do {
-    const page = yield* range({
-      span,
-      limit: Limits.rangeEntriesMax,
-      ...(continuation === undefined ? {} : { continuation })
-    })
-    const keys = page.entries.map(({ key }) => key)
-    const batches = Arr.chunksOf(keys, Limits.transactionOperationsMax)
-    yield* Effect.forEach(batches, deleteBatch, { concurrency, discard: true })
-    revision = Math.max(revision, page.revision) as Revision
-    continuation = page.continuation
-  } while (continuation !== undefined)
+  const { deletedCount, revision } = yield* KvRanges.remove(store, span, progress.add)
   yield* Output.answer({
     json: { deletedCount, revision },
     text: `deleted ${keysOf(deletedCount)}${deletedCount === 0 ? "" : `, the last at revision ${revision}`}`
   })
 })
-
-/**
- * Whether the text decodes to an empty key. Base64 text is trimmed first, because the decoder ignores line
- * breaks.
- */
-const isEmpty = (text: string, isBase64: boolean) => (isBase64 ? text.trim() : text) === ""
 
 const keysOf = (count: number) => `${count} ${count === 1 ? "key" : "keys"}`
 
@@ -94,7 +53,7 @@ const dryRun = Effect.fnUntraced(function* (
   const count =
     keys instanceof Uint8Array
       ? Number((yield* Progress.untilAnswered(client.get(keys))) !== undefined)
-      : (yield* Range.count(client, { span: keys, limit: Limits.rangeEntriesMax })).count
+      : (yield* Range.count(client, { span: keys })).count
   yield* Output.answer({
     json: { dryRun: true, count },
     text: `would delete ${keysOf(count)}; nothing was deleted`
@@ -124,12 +83,10 @@ export const command = Command.make(
       const bytes = yield* Key.bytesOf(key.value, options.isBase64)
       return yield* isDryRun ? dryRun(options, bytes) : deleteKey(options, bytes)
     }
-    const span = yield* Range.spanOf(options)
-    const hasEmpty = [options.prefix, options.from, options.until].some(
-      Option.exists((text) => isEmpty(text, options.isBase64))
+    const span = yield* Effect.mapError(
+      KvRanges.spanToDelete(yield* Range.boundsOf(options), isAll),
+      () => new KvRanges.KeysNotNamed({ isOfCommand: true })
     )
-    const isNamed = Range.isGiven(options) && !hasEmpty
-    if (!isNamed && !isAll) return yield* new KeysNotNamed()
     yield* isDryRun ? dryRun(options, span) : deleteSpan(options, span)
   }, Effect.scoped)
 ).pipe(

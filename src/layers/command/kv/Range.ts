@@ -13,8 +13,9 @@ import * as Schema from "effect/Schema"
 import * as Span from "../../../domain/kv/Span.ts"
 import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
 import * as Limits from "../../../domain/Limits.ts"
-import type { RangeOptions, RangePage } from "../../../services/requests/KvStore.ts"
+import type { RangePage } from "../../../services/requests/KvStore.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
+import * as KvRanges from "../../program/KvRanges.ts"
 import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
@@ -81,7 +82,7 @@ interface SpanOptions {
 }
 
 /** Whether any range flag was passed. */
-export const isGiven = ({ from, prefix, until }: SpanOptions): boolean =>
+const isGiven = ({ from, prefix, until }: SpanOptions): boolean =>
   [prefix, from, until].some(Option.isSome)
 
 /** Fails if both a key and a range were passed. */
@@ -91,9 +92,9 @@ export const eitherOr = (
 ): Effect.Effect<void, KeyAndSpan> =>
   Option.isSome(key) && isGiven(options) ? Effect.fail(new KeyAndSpan()) : Effect.void
 
-export const spanOf = Effect.fnUntraced(function* (
-  options: SpanOptions & { readonly isBase64: boolean }
-) {
+type BoundFlags = SpanOptions & { readonly isBase64: boolean }
+
+export const boundsOf = Effect.fnUntraced(function* (options: BoundFlags) {
   const [prefix, from, until] = yield* Effect.forEach(
     [options.prefix, options.from, options.until],
     Option.match({
@@ -101,8 +102,10 @@ export const spanOf = Effect.fnUntraced(function* (
       onSome: (text) => Key.bytesOf(text, options.isBase64)
     })
   )
-  return Span.of({ prefix, from, until })
+  return { prefix, from, until }
 })
+
+export const spanOf = (options: BoundFlags) => Effect.map(boundsOf(options), Span.of)
 
 /** Prints one page. Returns false if the reader has closed the pipe. */
 const print = Effect.fnUntraced(function* (page: RangePage, isKeysOnly: boolean) {
@@ -131,26 +134,13 @@ const print = Effect.fnUntraced(function* (page: RangePage, isKeysOnly: boolean)
 
 const base64Of = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64")
 
-/**
- * Counts the keys in the span, starting from `options.continuation` if that is set. The function has to read
- * every page, because the protocol cannot ask a node for the number of keys.
- */
+/** Counts the keys in the span, and shows the progress. */
 export const count = Effect.fnUntraced(function* (
   client: RpcClientSocket.Client,
-  options: RangeOptions
+  options: Parameters<typeof KvRanges.count>[1]
 ) {
   const progress = yield* Progress.make({ unit: "keys" })
-  const total = { count: 0, firstRevision: Number.POSITIVE_INFINITY, lastRevision: 0 }
-  let { continuation } = options
-  do {
-    const page = yield* client.range({ ...options, continuation })
-    total.count += page.entries.length
-    total.firstRevision = Math.min(total.firstRevision, page.revision)
-    total.lastRevision = Math.max(total.lastRevision, page.revision)
-    progress.add(page.entries.length)
-    continuation = page.continuation
-  } while (continuation !== undefined)
-  return total
+  return yield* KvRanges.count(client, options, progress.add)
 }, Effect.scoped)
 
 export const command = Command.make(
