@@ -5,6 +5,7 @@
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type { CheckedMember, ClusterCheck } from "../../domain/api/CheckApi.ts"
+import { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import type * as Finding from "../../domain/integrity/Finding.ts"
 import { recoverAdvice } from "../../domain/integrity/Mark.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
@@ -56,6 +57,9 @@ function adviceOnDamage(members: ReadonlyArray<CheckedMember>, isHalted: boolean
     : `This node has the last copy, and deleting keys does not repair it. ${recoverAdvice}. See docs/operate/damage.md.`
 }
 
+const silence =
+  "a member does not answer while it rebuilds its state, from `RebuildStarted` to `StateRebuilt` in its log"
+
 function conclusionOf(check: ClusterCheck, isHalted: boolean): string {
   const { comparedCount, isClean, isConfirmed, members, writtenCount } = check
   const has = (result: CheckedMember["result"]) =>
@@ -68,7 +72,8 @@ function conclusionOf(check: ClusterCheck, isHalted: boolean): string {
     return `The members differ, and no majority is right about every row. ${canOverwrite ? "Overwrite the named keys, or restart" : "Restart"} each wrong member with --rebuild-state.`
   }
   if (!isConfirmed) return "The check is incomplete: no leader has confirmed this list of members."
-  if (!isClean) return "The check is incomplete, because not every member was checked."
+  if (!isClean)
+    return `The check is incomplete, because not every member was checked. Check again later: ${silence}.`
   if (members.length === 1) return "No damage was found. There is no other member to compare with."
   const skipped = writtenCount === 0 ? "" : `, and ${writtenCount} were being written`
   return `No damage was found. ${comparedCount} rows are equal on all members${skipped}.`
@@ -104,7 +109,11 @@ export const command = Command.make(
   "check",
   Client.flags,
   Effect.fnUntraced(function* (flags) {
-    const client = yield* Client.connect(flags)
+    const client = yield* Effect.mapError(Client.connect(flags), (error) =>
+      error instanceof EndpointUnreachable
+        ? new EndpointUnreachable({ endpoint: error.endpoint, cause: `${error.cause}; ${silence}` })
+        : error
+    )
     const look = MemberProgress.look(
       client,
       (all) => MemberProgress.passOf(all, "comparison") ?? MemberProgress.passOf(all, "scan")
