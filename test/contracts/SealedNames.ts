@@ -30,7 +30,8 @@ export const rowsOf = (table: TableRow["table"], count: number): ReadonlyArray<T
   Array.from({ length: count }, (_, at) => ({
     table,
     key: nameOf(at),
-    value: Buffer.from(String(at))
+    // In a file without checksums, any longer row of `leases` must be a record.
+    value: table === "leases" ? Buffer.of(at) : Buffer.from(String(at))
   }))
 
 const grant = grantRow("app", nameOf(0))

@@ -38,6 +38,6 @@ export const others: Readonly<Record<string, string>> = {
   "domain/bytes/ByteReader.ts": "the cursor of all decoders, run by each of them",
   "domain/access/CallerHeader.ts": "takes any text: what it cannot read is nobody in particular",
   "domain/kv/KvMachine.ts": "hands a query to `kv/Command` and decodes nothing itself",
-  "domain/names/CheckedReader.ts": "hands each row to `RowChecksum` and decodes nothing itself",
+  "domain/names/CheckedReader.ts": "hands each row to its table's check and decodes nothing itself",
   "domain/names/StateFile.ts": "its `lockedReader` passes rows on and decodes nothing itself"
 }

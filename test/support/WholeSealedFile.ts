@@ -10,7 +10,7 @@ import type { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import type { GroupId } from "../../src/domain/Ids.ts"
 import * as Value from "../../src/domain/kv/Value.ts"
 import { StateFile } from "../../src/domain/names/StateFile.ts"
-import { namedTables, type StoredReader } from "../../src/domain/names/StoredRows.ts"
+import { namedTables, type StoredReader, type Walk } from "../../src/domain/names/StoredRows.ts"
 import { keyText } from "../../src/domain/state/Changes.ts"
 import { type Row, type Table, tables } from "../../src/domain/state/StateTransaction.ts"
 
@@ -43,10 +43,12 @@ function readOrThrow({ activeKey, groupId, stored }: Options): Result.Result<Con
     visited.add(`${table} ${keyText(key)}`)
     return stored.get(table, key, bytesMax)
   }
+  // Whole tables are read, so only a walk up from the start is needed.
+  const walk: Walk = (table, from) => stored.range(table, { from })
   const drawBytes = () => {
     throw new Error("a reader draws no random bytes")
   }
-  const file = new StateFile({ groupId, stored: { get, range: stored.range }, drawBytes })
+  const file = new StateFile({ groupId, stored: { get, range: stored.range, walk }, drawBytes })
   file.unlock((keyId) => (keyId === activeKey.id ? activeKey : undefined))
   const rows = new Map(tables.map((table) => [table, file.reader.range(table, {})]))
   for (const table of [...namedTables, "names"] as const) {

@@ -31,6 +31,7 @@ import type { RangeQuery, ValueReader, ValueStore } from "../machine/ValueStore.
 import * as Members from "../members/Members.ts"
 import type { Entry } from "../raft/Entry.ts"
 import type { Position } from "../raft/Position.ts"
+import type { RetryDoubts } from "../session/RetryDoubts.ts"
 import type * as SessionRecord from "../session/SessionRecord.ts"
 import * as SessionTable from "../session/SessionTable.ts"
 import { SessionWrites } from "../session/SessionWrites.ts"
@@ -78,6 +79,8 @@ export interface Parts {
   readonly onCutOver: (cause: "markerApplied" | "snapshotInstalled") => void
   /** Verifies each row that the rewrite visits. */
   readonly checkRow?: RewriteSteps.CheckRow
+  /** Set only in a recovery. Without it, an entry that needs a damaged record of a session fails. */
+  readonly doubts?: RetryDoubts | undefined
 }
 
 /** The outcomes of the applied entries, and the reason why the next entry was not applied. */
@@ -393,7 +396,10 @@ export class Applier {
       case "normal": {
         const payload = this.payloadOf(entry, state.sidecar)
         if (SidecarState.isEntrySealed(state.sidecar, entry.index)) state.sealed("raft")
-        return this.applyPayload(entry, payload, state, transaction)
+        const { doubts } = this.parts
+        const apply = () => this.applyPayload(entry, payload, state, transaction)
+        if (doubts === undefined) return apply()
+        return doubts.around(payload, entry.index, apply) ?? { _tag: "Noop" }
       }
     }
   }
@@ -414,7 +420,10 @@ export class Applier {
       }
       case "ExpireSessions": {
         this.writes.forget()
-        const count = SessionTable.expire(transaction, this.parts.groupId, payload.sessions)
+        const isSole = state.members.byId.size === 1
+        const count = SessionTable.expire(transaction, this.parts.groupId, payload.sessions, {
+          isSole
+        })
         return { _tag: "SessionsExpired", count }
       }
       case "RaiseLevel": {
@@ -519,7 +528,12 @@ export class Applier {
     transaction: StateTransaction
   ): RequestOutcome {
     const context = this.context(state)
-    const lookup = this.writes.find(transaction, context, write)
+    const { doubts } = this.parts
+    const lookup =
+      doubts === undefined
+        ? this.writes.find(transaction, context, write)
+        : doubts.find(write, () => this.writes.find(transaction, context, write))
+    if (lookup === undefined) return this.applyContent(write.content, state, transaction)
     if (lookup._tag === "Refused") return lookup.refusal
     if (lookup._tag === "Repeated") return lookup.result
     const result = this.applyContent(write.content, state, transaction)

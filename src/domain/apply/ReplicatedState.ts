@@ -19,7 +19,7 @@ import type { ClusterId, GroupId, LogIndex, Revision, Term } from "../Ids.ts"
 import * as Members from "../members/Members.ts"
 import * as MembersRecord from "../members/MembersRecord.ts"
 import * as PurgeRecord from "../state/PurgeRecord.ts"
-import type { StateReader, StateTransaction } from "../state/StateTransaction.ts"
+import type { StateReader, StateTransaction, Table } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import * as AppliedRecord from "./AppliedRecord.ts"
 import * as RewriteRecord from "./RewriteRecord.ts"
@@ -208,7 +208,9 @@ export function loadHead(
 ): Result.Result<Head | undefined, LoadFailure> {
   const appliedBytes = state.get("applied", singleton)
   const sidecarBytes = state.get("sidecar", singleton)
-  if (appliedBytes === undefined && sidecarBytes === undefined) return Result.succeed(undefined)
+  const isEmpty = (table: Table) => state.range(table, { limit: 1 }).length === 0
+  if (!appliedBytes && !sidecarBytes && isEmpty("applied") && isEmpty("sidecar"))
+    return Result.succeed(undefined)
   if (appliedBytes === undefined) return missingRecord("applied", groupId)
   if (sidecarBytes === undefined) return missingRecord("sidecar", groupId)
   return Result.gen(function* () {
@@ -246,27 +248,28 @@ function loadOrThrow(
     const head = yield* loadHead(state, groupId)
     if (head === undefined) return undefined
     const members = yield* MembersRecord.decodeTable(groupId, state.range("members", {}))
-    const resealingBytes = state.get("sidecar", RewriteRecord.key)
-    const resealing = resealingBytes && (yield* RewriteRecord.decode(groupId, resealingBytes))
-    const sealsBytes = state.get("sidecar", SealsRecord.key)
-    const seals = sealsBytes && (yield* SealsRecord.decode(groupId, sealsBytes))
-    const historyBytes = state.get("sidecar", HistoryRecord.key)
-    const history = historyBytes && (yield* HistoryRecord.decode(groupId, historyBytes))
-    const datesBytes = state.get("sidecar", KeyDates.key)
-    const keyDates = datesBytes && (yield* KeyDates.decode(groupId, datesBytes))
-    const purgeBytes = state.get("sidecar", PurgeRecord.key)
-    const purge = purgeBytes && (yield* PurgeRecord.decode(groupId, purgeBytes))
-    return new ReplicatedState({
-      ...head,
-      groupId,
-      members,
-      resealing,
-      history,
-      seals,
-      keyDates,
-      purge
-    })
+    const rows = state.range("sidecar", {})
+    const optional = <A>({ decode, key }: OptionalRecord<A>) => {
+      const row = rows.find((one) => Buffer.compare(one.key, key) === 0)
+      return row === undefined ? Result.succeed(undefined) : decode(groupId, row.value)
+    }
+    const records = {
+      resealing: yield* optional(RewriteRecord),
+      seals: yield* optional(SealsRecord),
+      history: yield* optional(HistoryRecord),
+      keyDates: yield* optional(KeyDates),
+      purge: yield* optional(PurgeRecord)
+    }
+    // An optional record with a damaged key looks absent, so every stored row must have been loaded.
+    const loadedCount = [head, ...Object.values(records)].filter(Boolean).length
+    if (rows.length > loadedCount) return yield* missingRecord("sidecar", groupId)
+    return new ReplicatedState({ ...head, ...records, groupId, members })
   })
+}
+
+interface OptionalRecord<A> {
+  readonly key: Uint8Array
+  readonly decode: (groupId: GroupId, record: Uint8Array) => Result.Result<A, RecordCorrupted>
 }
 
 const missingRecord = (record: string, groupId: GroupId) =>

@@ -132,14 +132,6 @@ const isInPlace = (reader: StateReader, table: RowCheck.CheckedTable, { key }: R
   key.length <= keyBytesMax &&
   unlessDamaged(() => reader.get(table, key, 1)) !== undefined
 
-/** An optional record with a damaged key looks absent, so every stored row must have been loaded. */
-export function hasSoundMetadata(reader: StateReader, groupId: GroupId): boolean {
-  const state = Result.getOrUndefined(ReplicatedState.load(reader, groupId))
-  if (state === undefined) return false
-  let loadedCount = 0
-  const put = (table: string) => {
-    if (table === "sidecar") loadedCount += 1
-  }
-  state.save({ ...reader, put, putLate: put, remove: () => {} }, undefined)
-  return reader.range("sidecar", {}).length === loadedCount
-}
+/** Loading verifies every record of the tables that a scan does not walk. */
+export const hasSoundMetadata = (reader: StateReader, groupId: GroupId): boolean =>
+  Result.getOrUndefined(ReplicatedState.load(reader, groupId)) !== undefined

@@ -9,7 +9,7 @@
  *   with a recorded time is `version 0x02 ‖ ttlMillis(8) ‖ keyCount(4) ‖ remainingMillis(8)`
  * - key `0x02 ‖ leaseId(16) ‖ key`: `0x01`, without a checksum
  */
-import type * as Result from "effect/Result"
+import * as Result from "effect/Result"
 import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
@@ -99,6 +99,11 @@ export const decodeLease = (groupId: GroupId, { key, value }: Row): Decoded<Leas
     const lease = { ttlMillis: reader.u64(), keyCount: reader.u32() }
     return reader.end(isTimed ? { ...lease, remainingMillis: reader.u64() } : lease)
   })
+
+/** Verifies the checksum of a record. A row that names a user's key has no checksum, and passes. */
+export const isSound = (groupId: GroupId, { key, value }: Row): boolean =>
+  value.length === attached.length ||
+  Result.isSuccess(Record.decode(identityOf(groupId, key), value))
 
 const identityOf = (groupId: GroupId, key: Uint8Array): Record.Identity => ({
   label: `leases/${asBuffer(key).toString("hex")}`,

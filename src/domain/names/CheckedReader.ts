@@ -1,9 +1,9 @@
 /**
- * Reads a plaintext state file that has checksums (SPEC §8, format 3).
+ * Reads the tables of a state file whose checksums cover the stored keys (SPEC §8).
  *
  * A row whose key is damaged looks absent, and can mislead the search for other keys. Such a search always
  * ends next to the damaged row. So a miss, and each end of a range, verifies the rows on both sides.
- * Proof: `RowChecksum.test.ts`, `test/layers/storage/Checksums.test.ts`.
+ * Proof: `RowChecksum.test.ts`, `test/layers/integrity/DamagedReplay.test.ts`.
  */
 import type { GroupId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -18,7 +18,23 @@ import {
   taken
 } from "../state/StateTransaction.ts"
 import * as RowChecksum from "./RowChecksum.ts"
-import { prefixOf, type StoredReader, type Walk } from "./StoredRows.ts"
+import type { StoredReader, Walk } from "./StoredRows.ts"
+
+/** How the rows of a table are verified. */
+export type Check = Pick<typeof RowChecksum, "hasSoundHead" | "read" | "verified">
+
+/**
+ * The check of a table of records. A record has one checksum for its key and its body, so all its damage
+ * counts as damage to the head. A record that a lookup finds is verified when it is decoded.
+ */
+export const ofRecords = (isSound: (row: Row) => boolean): Check => ({
+  hasSoundHead: (_table, row) => isSound(row),
+  verified: (_table, row) => (isSound(row) ? row : { ...row, damage: "head" }),
+  read: (stored, table, key, bytesMax) => {
+    const value = stored.get(table, key, bytesMax)
+    return value && { key, value }
+  }
+})
 
 /** Even a tolerant read throws after this many consecutive rows that are damaged or out of place. */
 const strayRowsMax = 4_096
@@ -29,17 +45,18 @@ export class CheckedReader implements StateReader {
   private readonly stored: StoredReader
   private readonly walk: Walk
   private readonly groupId: GroupId
+  private readonly check: Check
 
-  constructor(stored: StoredReader, groupId: GroupId) {
-    invariant(stored.walk !== undefined, "a file with checksums can be walked")
+  constructor(stored: StoredReader, groupId: GroupId, check: Check) {
+    invariant(stored.walk !== undefined, "a state file can be walked")
+    this.check = check
     this.stored = stored
     this.walk = stored.walk
     this.groupId = groupId
   }
 
   get(table: Table, key: Uint8Array, bytesMax?: number): Uint8Array | undefined {
-    if (prefixOf(table) === 0) return this.stored.get(table, key, bytesMax)
-    const row = RowChecksum.read(this.stored, table, key, bytesMax)
+    const row = this.check.read(this.stored, table, key, bytesMax)
     if (row !== undefined) return row.damage === undefined ? row.value : this.refuse(table)
     this.verifyNeighbour(table, key, "down")
     this.verifyNeighbour(table, key, "up")
@@ -47,7 +64,6 @@ export class CheckedReader implements StateReader {
   }
 
   range(table: Table, range: KeyRange): ReadonlyArray<Row> {
-    if (prefixOf(table) === 0) return this.stored.range(table, range)
     return isEmptyRange(range) ? [] : taken(this.rowsIn(table, range), range)
   }
 
@@ -55,7 +71,7 @@ export class CheckedReader implements StateReader {
     const [row] = this.walk(table, key, direction)
     if (row === undefined) return
     const isInOrder = direction === "up" ? isBelow(key, row.key) : isBelow(row.key, key)
-    if (!isInOrder || !RowChecksum.hasSoundHead(table, row)) this.refuse(table)
+    if (!isInOrder || !this.check.hasSoundHead(table, row)) this.refuse(table)
   }
 
   private *rowsIn(table: Table, range: KeyRange): Generator<Row> {
@@ -75,7 +91,7 @@ export class CheckedReader implements StateReader {
     }
     let previous: Uint8Array | undefined
     for (const stored of this.walk(table, from, "up")) {
-      const row = RowChecksum.verified(table, stored)
+      const row = this.check.verified(table, stored)
       const isInOrder = previous ? isBelow(previous, row.key) : !isBelow(row.key, from)
       if (!isInOrder || row.damage === "head") this.refuse(table)
       if (previous === undefined) verifyStart(row)
@@ -102,7 +118,7 @@ export class CheckedReader implements StateReader {
       }
     }
     for (const stored of this.rowsAround(table, from)) {
-      const row = stored.lost ? stored : RowChecksum.verified(table, stored)
+      const row = stored.lost ? stored : this.check.verified(table, stored)
       if ((row.damage === "head" && !row.lost) || !isBelow(previous, row.key)) {
         if (strays.push(row) > strayRowsMax) this.refuse(table)
         continue
@@ -119,7 +135,7 @@ export class CheckedReader implements StateReader {
     const earlier: Array<Row> = []
     for (const row of from.length === 0 ? [] : this.walk(table, from, "down", true)) {
       if (earlier.push(row) > strayRowsMax) this.refuse(table)
-      if (isBelow(row.key, from) && RowChecksum.hasSoundHead(table, row)) break
+      if (isBelow(row.key, from) && this.check.hasSoundHead(table, row)) break
     }
     let [shared] = earlier
     yield* earlier.reverse()

@@ -20,11 +20,13 @@ import * as RequiredKey from "../encryption/RequiredKey.ts"
 import type { GroupId, KeyId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
+import * as LeaseRecord from "../lease/LeaseRecord.ts"
 import * as Level from "../level/Level.ts"
+import * as SessionRecord from "../session/SessionRecord.ts"
 import { type Changes, keyText } from "../state/Changes.ts"
 import * as FormatVersion from "../state/FormatVersion.ts"
 import type { StateReader, Table } from "../state/StateTransaction.ts"
-import { CheckedReader } from "./CheckedReader.ts"
+import { CheckedReader, ofRecords } from "./CheckedReader.ts"
 import * as NameKeys from "./NameKeys.ts"
 import * as NameSealing from "./NameSealing.ts"
 import * as NamesRecord from "./NamesRecord.ts"
@@ -79,18 +81,14 @@ export class StateFile {
     this.options = options
     this.head = recordIn(stored, groupId)
     this.hasChecksums = hasChecksumsIn(stored, groupId)
-    this.current = this.head === undefined ? plaintextReader(stored, groupId) : lockedReader(stored)
+    this.current =
+      this.head === undefined
+        ? plaintextReader(stored, groupId, this.hasChecksums)
+        : lockedReader(stored)
     this.isConvertible = this.head === undefined && !NameSealing.hasHeldKey(stored, groupId)
     this.sealing = new NameSealing.NameSealing(groupId)
     this.sealing.observeStored(stored)
-    const current = () => this.current
-    this.reader = {
-      get: (table, key, bytesMax) => current().get(table, key, bytesMax),
-      range: (table, range) => current().range(table, range),
-      get createRevisionOf() {
-        return current().createRevisionOf
-      }
-    }
+    this.reader = withSessions(stored, groupId, () => this.current)
   }
 
   /** True if a write is needed even without changes, to switch to a new key or to reseal tree nodes. */
@@ -175,7 +173,7 @@ export class StateFile {
       return
     this.hasChecksums = true
     if (this.writer !== undefined) this.writer.reader.hasChecksums = true
-    else if (this.head === undefined) this.current = new CheckedReader(stored, groupId)
+    else if (this.head === undefined) this.current = plaintextReader(stored, groupId, true)
   }
 
   private bareRowsFor(changes: Changes): ReadonlyArray<StoredRows.StoredChange> {
@@ -210,14 +208,21 @@ export class StateFile {
 
   /** Returns a reader for `moment`, a point-in-time view of the disk. The view must have just been opened. */
   readerAt(moment: StoredRows.StoredReader): StateReader {
+    const reader = this.namesAt(moment)
+    return withSessions(moment, this.options.groupId, () => reader)
+  }
+
+  private namesAt(moment: StoredRows.StoredReader): StateReader {
     const { groupId } = this.options
-    if (moment.get("meta", NamesRecord.key) === undefined) return plaintextReader(moment, groupId)
+    const hasChecksums = hasChecksumsIn(moment, groupId)
+    if (moment.get("meta", NamesRecord.key) === undefined)
+      return plaintextReader(moment, groupId, hasChecksums)
     // The write in progress may rotate the name key. `keys` includes both the old and the new name key, so it
     // can decrypt a view from before or after that write.
     const keys = this.writer?.reader.keys
     if (keys === undefined) return lockedReader(moment)
     const reader = new SealedReader(moment, keys, smallCacheBytes)
-    reader.hasChecksums = hasChecksumsIn(moment, groupId)
+    reader.hasChecksums = hasChecksums
     return reader
   }
 
@@ -264,10 +269,41 @@ function hasChecksumsIn(stored: StoredRows.StoredReader, groupId: GroupId): bool
   return FormatVersion.stateFormatOf(version).hasChecksums
 }
 
-const plaintextReader = (stored: StoredRows.StoredReader, groupId: GroupId): StateReader =>
-  hasChecksumsIn(stored, groupId)
-    ? new CheckedReader(stored, groupId)
-    : orderedReader(stored, groupId)
+const byTable = (readerOf: (table: Table) => StateReader): StateReader => ({
+  get: (table, key, bytesMax) => readerOf(table).get(table, key, bytesMax),
+  range: (table, range) => readerOf(table).range(table, range),
+  get createRevisionOf() {
+    return readerOf("kv").createRevisionOf
+  }
+})
+
+/** The table `sessions` is the same in every format: its records have checksums, and are stored by key. */
+function withSessions(
+  stored: StoredRows.StoredReader,
+  groupId: GroupId,
+  others: () => StateReader
+): StateReader {
+  const check = ofRecords((row) => SessionRecord.isSound(groupId, row))
+  const sessions = new CheckedReader(stored, groupId, check)
+  return byTable((table) => (table === "sessions" ? sessions : others()))
+}
+
+function plaintextReader(
+  stored: StoredRows.StoredReader,
+  groupId: GroupId,
+  hasChecksums: boolean
+): StateReader {
+  if (hasChecksums) {
+    const rows = new CheckedReader(stored, groupId, RowChecksum)
+    return byTable((table) => (StoredRows.prefixOf(table) === 0 ? stored : rows))
+  }
+  const check = ofRecords((row) => LeaseRecord.isSound(groupId, row))
+  const [leases, others] = [
+    new CheckedReader(stored, groupId, check),
+    orderedReader(stored, groupId)
+  ]
+  return byTable((table) => (table === "leases" ? leases : others))
+}
 
 /** A damaged key can lead a range back below its start. A caller that reads page by page would never end. */
 const orderedReader = (stored: StateReader, groupId: GroupId): StateReader => ({

@@ -18,7 +18,7 @@ export type StoredTable = (typeof storedTables)[number]
 export interface StoredReader {
   readonly get: (table: StoredTable, key: Uint8Array, bytesMax?: number) => Uint8Array | undefined
   readonly range: (table: StoredTable, range: KeyRange) => ReadonlyArray<Row>
-  /** Required for a plaintext file with checksums. */
+  /** Required by `StateFile`. */
   readonly walk?: Walk | undefined
 }
 

@@ -18,10 +18,10 @@
  *   `index` and `position` are those of the session's latest write. `bytes` holds
  *   `sequence(8) ‖ length(1) ‖ result` for each result, by ascending sequence, and is sealed as a whole.
  */
-import type * as Result from "effect/Result"
+import * as Result from "effect/Result"
 import { asBuffer, ByteReader, type Decoded as DecodedBytes } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { RecordCorrupted } from "../bytes/Errors.ts"
+import { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -79,6 +79,8 @@ export const gatheredKey = (sessionId: SessionId): Buffer =>
 
 /** Whether this table key belongs to a row of results: one result, or all small results of a session. */
 export const isResult = (key: Uint8Array): boolean => key[0]! >= prefixes.result
+/** The lower bound of the keys of the sessions. */
+export const sessionsFrom: Uint8Array = Buffer.from([prefixes.session])
 /** The lower bound of all result keys in the table. */
 export const resultsFrom: Uint8Array = Buffer.from([prefixes.result])
 
@@ -183,6 +185,14 @@ export function decodeGathered(bytes: Uint8Array): DecodedBytes<ReadonlyArray<Ga
   }
   return reader.end(results)
 }
+
+/** Verifies the checksum of any record of the table. */
+export const isSound = (groupId: GroupId, { key, value }: Row): boolean =>
+  Result.isSuccess(Record.decode(identityOf(groupId, key), value))
+
+/** The error for a record that is absent, although another record shows that it must exist. */
+export const missing = (groupId: GroupId): RecordCorrupted =>
+  new RecordCorrupted({ record: "sessions", groupId, reason: "missing" })
 
 const identityOf = (groupId: GroupId, key: Uint8Array): Record.Identity => ({
   label: `sessions/${asBuffer(key).toString("hex")}`,

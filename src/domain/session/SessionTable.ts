@@ -31,13 +31,13 @@ export function open(
   groupId: GroupId,
   { index, sessionId }: { readonly sessionId: SessionId; readonly index: LogIndex }
 ): OpenOutcome {
-  const key = SessionRecord.sessionKey(sessionId)
-  if (transaction.get("sessions", key) !== undefined) return { _tag: "AlreadyOpen" }
+  if (StoredResults.sessionOf(transaction, groupId, sessionId)) return { _tag: "AlreadyOpen" }
   const count = countOf(transaction, groupId)
   if (count >= Limits.sessionsMax) {
     const { sessionsMax } = Limits
     return { _tag: "Refused", refusal: new TooManySessions({ sessionsMax }) }
   }
+  const key = SessionRecord.sessionKey(sessionId)
   const session = { lastIndex: index, floor: 0, resultCount: 0, resultBytes: 0 }
   transaction.put("sessions", key, SessionRecord.encodeSession(groupId, key, session))
   putCount(transaction, groupId, count + 1)
@@ -47,18 +47,23 @@ export function open(
 /**
  * Ends these sessions and deletes their results. Skips any session that was used after the leader found it
  * idle. Returns the number of ended sessions. Throws `RecordCorrupted`.
+ *
+ * A sole member passes damaged results, because it has no peer to differ from, and no entry needs the
+ * results of an ended session.
  */
 export function expire(
   transaction: StateTransaction,
   groupId: GroupId,
-  sessions: ReadonlyArray<IdleSession>
+  sessions: ReadonlyArray<IdleSession>,
+  { isSole = false } = {}
 ): number {
   let expiredCount = 0
   for (const { lastIndex, sessionId } of sessions) {
     const session = StoredResults.sessionOf(transaction, groupId, sessionId)
     if (session?.lastIndex !== lastIndex) continue
-    for (const { key } of StoredResults.rowsOf(transaction, { sessionId, floor: session.floor })) {
-      transaction.remove("sessions", key)
+    for (const row of StoredResults.rowsOf(transaction, { ...session, sessionId }, isSole)) {
+      if (row.lost !== undefined) throw SessionRecord.missing(groupId)
+      transaction.remove("sessions", row.key)
     }
     transaction.remove("sessions", SessionRecord.gatheredKey(sessionId))
     transaction.remove("sessions", SessionRecord.sessionKey(sessionId))
@@ -98,7 +103,7 @@ export function reseal(
     count += 1
     if (write.sequence === 0) continue
     const session = StoredResults.sessionOf(transaction, groupId, write.sessionId)
-    invariant(session !== undefined, "a stored result belongs to an existing session")
+    if (session === undefined) throw SessionRecord.missing(groupId)
     const resultBytes = session.resultBytes + bytes.length - row.value.length
     const key = SessionRecord.sessionKey(write.sessionId)
     const record = SessionRecord.encodeSession(groupId, key, { ...session, resultBytes })
@@ -127,8 +132,8 @@ export function list(
   { after, limit }: { readonly after: SessionId | undefined; readonly limit: number }
 ): ReadonlyArray<IdleSession> {
   const from =
-    after === undefined ? Buffer.from([0x01]) : Span.behind(SessionRecord.sessionKey(after))
-  const rows = reader.range("sessions", { from, until: Buffer.from([0x02]), limit })
+    after === undefined ? SessionRecord.sessionsFrom : Span.behind(SessionRecord.sessionKey(after))
+  const rows = reader.range("sessions", { from, until: SessionRecord.resultsFrom, limit })
   return rows.map((row) => ({
     sessionId: Buffer.from(row.key).toString("hex", 1) as SessionId,
     lastIndex: StoredResults.orThrow(SessionRecord.decodeSession(groupId, row)).lastIndex
@@ -154,7 +159,15 @@ export function countOf(reader: StateReader, groupId: GroupId): number {
     : StoredResults.orThrow(SessionRecord.decodeCount(groupId, record))
 }
 
+/** Throws `RecordCorrupted` if the record of a session has vanished, which its neighbours cannot show. */
+export function requireAll(reader: StateReader, groupId: GroupId): void {
+  const range = { from: SessionRecord.sessionsFrom, until: SessionRecord.resultsFrom }
+  if (reader.range("sessions", range).length < countOf(reader, groupId))
+    throw SessionRecord.missing(groupId)
+}
+
 function putCount(transaction: StateTransaction, groupId: GroupId, count: number): void {
-  invariant(count >= 0 && count <= Limits.sessionsMax, "the session count is within its limits")
+  if (count < 0) throw SessionRecord.missing(groupId)
+  invariant(count <= Limits.sessionsMax, "the session count is within its limit")
   transaction.put("sessions", SessionRecord.countKey, SessionRecord.encodeCount(groupId, count))
 }

@@ -22,6 +22,7 @@ import type { SessionId, SessionSequence } from "../log/Request.ts"
 import type { StateReader, StateTransaction } from "../state/StateTransaction.ts"
 import { SequenceForgotten, SessionUnknown } from "./Errors.ts"
 import * as SessionRecord from "./SessionRecord.ts"
+import * as SessionTable from "./SessionTable.ts"
 import * as StoredResults from "./StoredResults.ts"
 
 /** The outcome of looking up a write. */
@@ -72,12 +73,16 @@ const cachedSessionsMax = 512
 export class SessionWrites {
   private readonly cache = new Map<SessionId, CachedSession>()
   private readonly unsaved = new Set<CachedSession>()
+  /** The sessions are counted only at the first refusal, so that a client cannot make a node repeat that. */
+  private hasCounted = false
 
   /** Looks up whether a write is new, repeated or refused. Throws `RecordCorrupted` and `ValueCorrupted`. */
   find(reader: StateReader, context: StoredResults.Context, write: SessionSequence): Known {
     const { sequence, sessionId } = write
     const cached = this.load(reader, context, sessionId)
     if (cached === undefined) {
+      if (!this.hasCounted) SessionTable.requireAll(reader, context.groupId)
+      this.hasCounted = true
       return { _tag: "Refused", refusal: new SessionUnknown({ sessionId }) }
     }
     const { floor } = cached.session
@@ -91,7 +96,7 @@ export class SessionWrites {
     }
     const key = SessionRecord.resultKey(write)
     const value = reader.get("sessions", key)
-    invariant(value !== undefined, "a cached result has a record")
+    if (value === undefined) throw SessionRecord.missing(context.groupId)
     const { orThrow, resultOf } = StoredResults
     const stored = orThrow(SessionRecord.decodeResult(context.groupId, { key, value }))
     return { _tag: "Repeated", result: resultOf(stored, context, write) }
@@ -197,8 +202,12 @@ export class SessionWrites {
     if (cached !== undefined) return cached
     const session = StoredResults.sessionOf(reader, context.groupId, sessionId)
     if (session === undefined) return undefined
-    const gathered = gatheredOf(reader, context, sessionId)
-    const rows = StoredResults.rowsOf(reader, { sessionId, floor: session.floor })
+    // The session counts its results, so a read that can find nothing is left out.
+    const { floor, resultCount } = session
+    const gathered = resultCount === 0 ? [] : gatheredOf(reader, context, sessionId)
+    const rows =
+      gathered.length === resultCount ? [] : StoredResults.rowsOf(reader, { sessionId, floor })
+    if (gathered.length + rows.length !== resultCount) throw SessionRecord.missing(context.groupId)
     const results: Array<CachedResult> = gathered.map(({ latin1, sequence }) => ({
       sequence,
       latin1,

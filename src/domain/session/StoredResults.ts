@@ -92,11 +92,12 @@ const mustSeal = (sidecar: SidecarState.SidecarState, index: LogIndex): boolean 
 /** Returns the session's separately stored results (one row each), ordered by sequence number. */
 export function rowsOf(
   reader: StateReader,
-  { floor, sessionId }: { readonly sessionId: SessionId; readonly floor: number }
+  { floor, sessionId }: { readonly sessionId: SessionId; readonly floor: number },
+  isTolerant = false
 ): ReadonlyArray<Row> {
   const from = Span.behind(SessionRecord.resultKey({ sessionId, sequence: floor }))
   const last = SessionRecord.resultKey({ sessionId, sequence: Number.MAX_SAFE_INTEGER })
-  return reader.range("sessions", { from, until: Span.behind(last) })
+  return reader.range("sessions", { from, until: Span.behind(last), isTolerant })
 }
 
 /** Reads a session, or returns `undefined` if it does not exist. Throws `RecordCorrupted`. */

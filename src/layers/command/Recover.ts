@@ -37,7 +37,15 @@ export const command = Command.make(
       Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess, skipsDamaged }))),
       yield* KekSource.layerOf(flags)
     )
-    const { clusterId, head, incomplete, kept: position, keyCount, survivor } = result
+    const {
+      clusterId,
+      head,
+      incomplete,
+      kept: position,
+      keyCount,
+      possibleRetryCount,
+      survivor
+    } = result
     const { commitIndex, nodeName } = survivor
     // Report the index and term of the last recovered entry. An operator can run a separate recovery on each
     // surviving member, and use these numbers to pick the most complete result.
@@ -49,6 +57,11 @@ export const command = Command.make(
       lastIndex > commitIndex
         ? `; entries ${commitIndex + 1} to ${lastIndex} are kept too, although it is unknown whether they were acknowledged to clients`
         : ""
+    if (possibleRetryCount > 0) {
+      yield* Output.complain(
+        `warning: ${possibleRetryCount} of the recovered writes may have been retries, because a record of the client sessions is damaged. A retry is then applied twice, and can undo a later write to its key. Check the keys that were written last`
+      )
+    }
     yield* Output.answer({
       json: {
         directory: into,
@@ -59,6 +72,7 @@ export const command = Command.make(
         lastTerm,
         lastIndex,
         commitIndex,
+        possibleRetryCount,
         ...(yield* SkipDamaged.report(result)),
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },

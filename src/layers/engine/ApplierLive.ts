@@ -26,6 +26,7 @@ import { Applier } from "../../services/engine/Applier.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
+import { ReplayDoubts } from "../../services/integrity/ReplayDoubts.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { StateMachine } from "../../services/requests/StateMachine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
@@ -57,6 +58,7 @@ const make = Effect.gen(function* () {
       counters,
       logFormat: log.format,
       onCutOver: wrapFlag.set,
+      doubts: yield* ReplayDoubts,
       checkRow: (table, row, reading) => {
         const isSound = RowCheck.isSound(table, row, reading)
         if (!isSound) mark.set("read")

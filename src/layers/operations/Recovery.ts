@@ -26,6 +26,7 @@ import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import { LogCorrupted, LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import { RetryDoubts } from "../../domain/session/RetryDoubts.ts"
 import { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import {
   AppliedIndexOutsideLog,
@@ -35,6 +36,7 @@ import {
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
+import { ReplayDoubts } from "../../services/integrity/ReplayDoubts.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -118,12 +120,10 @@ export const recover = Effect.fnUntraced(function* (options: Options) {
   yield* removeAtEnd(copy)
   yield* copyDirectory(directory, copy)
   const restoration: Restoration = yield* Effect.gen(function* () {
-    return skipsDamaged ? yield* restoreRest(options, copy) : yield* restoreAll(options, copy)
-  }).pipe(
-    explainDamage(directory, !skipsDamaged),
-    silently,
-    ProgressMeter.during(`creating a new cluster from the data of ${directory}`)
-  )
+    const creating = ProgressMeter.during(`creating a new cluster from the data of ${directory}`)
+    if (!skipsDamaged) return yield* creating(restoreAll(options, copy))
+    return yield* creating(restoreRest(options, yield* rescue(copy)))
+  }).pipe(explainDamage(directory, !skipsDamaged), silently)
   const { halt: cause, kept: position, survivor } = restoration
   const { nodeName } = survivor
   if (cause === undefined || position.index >= survivor.lastIndex)
@@ -138,6 +138,8 @@ export interface Restoration extends SnapshotRestore.Restored {
   /** Why the replay ended early. */
   readonly halt: Error | undefined
   readonly kept: Position.Position
+  /** The writes that were applied although they may have been retries, because their session is damaged. */
+  readonly possibleRetryCount: number
   /** With `skipsDamaged`: the number of keys that were left out. */
   readonly lostCount?: number
   /** With `skipsDamaged`: what was left out besides keys. */
@@ -152,6 +154,7 @@ const restoreAll = Effect.fnUntraced(function* (
   yield* requireWalkable(copy, `state/${generation}`)
   const survivor = yield* Effect.provide(takenForCommitted, Node.storesOffline({ directory: copy }))
   const { nodeName } = survivor
+  const doubts = new RetryDoubts({ hasLostRows: false })
   return yield* Effect.gen(function* () {
     const halt = yield* replay
     const position = (yield* AppliedState).position
@@ -163,24 +166,34 @@ const restoreAll = Effect.fnUntraced(function* (
       nodeName,
       keepsAccess
     })
-    return { ...created, survivor, halt, kept: position }
-  }).pipe(Effect.provide(Node.layerCutOff({ directory: copy, nodeName })), Effect.scoped)
+    const possibleRetryCount = doubts.countThrough(position.index)
+    return { ...created, survivor, halt, kept: position, possibleRetryCount }
+  }).pipe(Effect.provide(replayingNode(copy, nodeName, doubts)), Effect.scoped)
 })
 
-/**
- * Restores the sound rows, even if the node cannot start. The replay ends at an entry that needs a damaged
- * row, because any outcome of that entry would be a guess.
- */
-const restoreRest = Effect.fnUntraced(function* (
-  { directory, into, keepsAccess }: Options,
-  copy: string
-) {
-  const log = Result.getOrUndefined(yield* unlessDamaged(readLog(copy)))
+const replayingNode = (directory: string, nodeName: NodeName, doubts?: RetryDoubts) =>
+  Layer.provide(Node.layerCutOff({ directory, nodeName }), Layer.succeed(ReplayDoubts, doubts))
+
+/** Reads the log, and copies the state's reachable rows. That copy shows its own progress. */
+const rescue = Effect.fnUntraced(function* (copy: string) {
+  const log = Result.getOrUndefined(
+    yield* unlessDamaged(readLog(copy)).pipe(ProgressMeter.during("reading the log"))
+  )
   const original = {
     directory: copy,
     generation: log?.pointer.generation ?? (yield* Rescue.generationIn(copy))
   }
-  const reachable = yield* unlessDamaged(Rescue.state(original))
+  return { log, original, reachable: yield* unlessDamaged(Rescue.state(original)) }
+})
+
+/**
+ * Restores the sound rows, even if the node cannot start. The replay ends at an entry that needs a damaged
+ * row, because any outcome of that entry would be a guess. Only the records of sessions are passed.
+ */
+const restoreRest = Effect.fnUntraced(function* (
+  { directory, into, keepsAccess }: Options,
+  { log, original, reachable }: Effect.Success<ReturnType<typeof rescue>>
+) {
   // A log that was never compacted holds every write.
   const isLogWhole = log?.pointer.index === Position.noIndex
   const rescued =
@@ -194,9 +207,13 @@ const restoreRest = Effect.fnUntraced(function* (
       ? yield* replayFromStart(original)
       : undefined
   const { place, rows } = replayed ?? { place: original, rows: rescued }
+  const doubts = new RetryDoubts({
+    hasLostRows: rescued.losses.some(({ table }) => table === "sessions")
+  })
   const halt = replayed
     ? undefined
-    : (rescued.obstacle ?? (log && Result.merge(yield* unlessDamaged(replayIn(copy)))))
+    : (rescued.obstacle ??
+      (log && Result.merge(yield* unlessDamaged(replayIn(original.directory, doubts)))))
   return yield* Effect.gen(function* () {
     const { bytes, losses, state } = yield* SalvagedSnapshot.open(Node.groupId, place, rows)
     const { index, term } = state.applied
@@ -219,7 +236,8 @@ const restoreRest = Effect.fnUntraced(function* (
     })
     const isLogLost = log === undefined || survivor.lastIndex < rescued.appliedIndex
     const lostRecords = [...losses().lostRecords, ...(isLogLost ? (["log"] as const) : [])]
-    return { ...created, ...losses(), lostRecords, survivor, halt, kept: state.applied }
+    const replay = { halt, kept: state.applied, possibleRetryCount: doubts.countThrough(index) }
+    return { ...created, ...losses(), ...replay, lostRecords, survivor }
   }).pipe(
     Effect.scoped,
     Effect.provide(Layer.provide(KeystoreLive.layer, CsprngNode.layer), { local: true })
@@ -248,11 +266,11 @@ const replayFromStart = Effect.fnUntraced(
 const removeAtEnd = (path: string) =>
   Effect.addFinalizer(() => Effect.sync(() => rmSync(path, { recursive: true, force: true })))
 
-const replayIn = Effect.fnUntraced(function* (directory: string) {
+const replayIn = Effect.fnUntraced(function* (directory: string, doubts?: RetryDoubts) {
   const { nodeName } = yield* Effect.provide(takenForCommitted, Node.storesOffline({ directory }))
   return yield* replay.pipe(
     Effect.tap(StateStore.use(({ flush }) => flush)),
-    Effect.provide(Node.layerCutOff({ directory, nodeName })),
+    Effect.provide(replayingNode(directory, nodeName, doubts)),
     Effect.scoped
   )
 })

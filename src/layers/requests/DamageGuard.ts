@@ -1,5 +1,5 @@
 /**
- * Refuses a write that would halt the last copy of a state (SPEC §26). Only a marked node pays for this.
+ * Refuses a write that would halt the last copy of a state (SPEC §26).
  *
  * Proof: `test/layers/integrity/LastCopyWrites.test.ts`.
  */
@@ -7,15 +7,22 @@ import * as Effect from "effect/Effect"
 import { SpaceLow } from "../../domain/engine/Errors.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import { isDamage } from "../../domain/integrity/StateDamage.ts"
-import type { Request } from "../../domain/log/Request.ts"
+import type { Request, SessionId } from "../../domain/log/Request.ts"
 import { SessionUnknown } from "../../domain/session/Errors.ts"
+import * as SessionTable from "../../domain/session/SessionTable.ts"
+import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { type ProposeRejection, RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { makeIsLastCopy } from "../../services/integrity/LastCopy.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 
 export type Refusal = ProposeRejection | SessionUnknown | SpaceLow
 
+/** Of the released errors of every write, only `SpaceLow` means "not applied, and do not retry". */
+const refusal = (): SpaceLow => new SpaceLow({ freeBytes: 0, freeBytesMin: 0, isDamaged: true })
+
+/** Only a marked node pays for this guard. */
 export const make: Effect.Effect<
   (write: Request) => Refusal | undefined,
   never,
@@ -36,9 +43,23 @@ export const make: Effect.Effect<
       // A refusal of a repeated write would deny that it was applied.
       if (!isNew) return undefined
     }
-    // Of the released errors of every write, only `SpaceLow` means "not applied, and do not retry".
-    return isDamage(applied.rehearse(content)?.error)
-      ? new SpaceLow({ freeBytes: 0, freeBytesMin: 0, isDamaged: true })
-      : undefined
+    return isDamage(applied.rehearse(content)?.error) ? refusal() : undefined
+  }
+})
+
+/** Guards a new session even before a mark, because its id can lie next to any damaged record. */
+export const makeForSessions: Effect.Effect<
+  (sessionId: SessionId) => SpaceLow | undefined,
+  never,
+  AppliedState | Boot | DamageMark | StateStore
+> = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const mark = yield* DamageMark
+  const { groupId } = yield* Boot
+  const { reader } = yield* StateStore
+  const isLastCopy = yield* makeIsLastCopy(applied)
+  return (sessionId) => {
+    const read = () => applied.session(sessionId) ?? SessionTable.countOf(reader, groupId)
+    return isLastCopy() && mark.unlessDamaged(read) === undefined ? refusal() : undefined
   }
 })

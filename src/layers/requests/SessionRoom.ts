@@ -21,6 +21,7 @@ import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as DamageGuard from "./DamageGuard.ts"
 
 const { entrySessionsMax, ownedSessionsMax, sessionsMax } = Limits
 const noteMillis = 1_000
@@ -43,6 +44,7 @@ export const make = Effect.gen(function* () {
   const mark = yield* DamageMark
   const { groupId } = yield* Boot
   const { reader } = yield* StateStore
+  const damageAt = yield* DamageGuard.makeForSessions
   const idle = new IdleSessions({ idleMillis: Limits.retryMillisDefault })
   /**
    * The sessions that are proposed but not applied yet. They count towards the limit, so that concurrent
@@ -103,6 +105,8 @@ export const make = Effect.gen(function* () {
 
   const open: Open = Effect.fnUntraced(
     function* (sessionId: SessionId) {
+      const refusal = engine.intake()._tag === "Shut" ? undefined : damageAt(sessionId)
+      if (refusal !== undefined) return yield* refusal
       for (let entryCount = 0; ; entryCount++) {
         const shortage = yield* reserve(sessionId)
         if (shortage === undefined) return yield* coordinator.openSession(sessionId)

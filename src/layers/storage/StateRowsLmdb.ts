@@ -111,10 +111,15 @@ export const readerOfTables = (reads: StateReads): StoredReader => {
     table: StoredTable,
     { from = noKey, isTolerant, until }: KeyRange
   ): Generator<Row> {
+    let count = 0
     for (const row of walk(table, from, "up", isTolerant)) {
       if (until !== undefined && !isBelow(row.lost?.from ?? row.key, until)) return
+      count += 1
       yield row
     }
+    // A page can drop its last rows without a trace. A start reads the tables of metadata whole, to notice.
+    const isWhole = from.length === 0 && !isTolerant && reads.options === undefined
+    if (isWhole && count < reads.read(table, rowCountOf)) throw reads.damageIn(table)
   }
   return {
     get: (table, key, bytesMax) => {

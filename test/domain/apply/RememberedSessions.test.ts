@@ -62,9 +62,9 @@ it("a write is applied though an earlier attempt at its run was given up", () =>
 it("a session that the state of a snapshot does not have is gone", () => {
   const { apply, applier, store } = replica()
   apply(put(1))
-  store.transact((transaction) =>
-    transaction.remove("sessions", SessionRecord.sessionKey(sessionId))
-  )
+  store.transact((transaction) => {
+    for (const { key } of transaction.range("sessions", {})) transaction.remove("sessions", key)
+  })
   const state = ReplicatedState.initial({ groupId, clusterId })
   state.applied = { ...state.applied, index: 100 as LogIndex, term: 1 as Term }
   applier.restore(state)

@@ -36,7 +36,7 @@ export const allKeys = holding(storageKey, raftKey)
 export function stateOnDisk() {
   const disk = new MemoryDisk()
   const layer = Layer.provide(
-    StateStoreMemory.layer({ disk }),
+    StateStoreMemory.layer({ disk, groupId }),
     LogEnvironmentMemory.layer({ disk, groupId })
   )
   const store = Effect.runSync(StateStore.pipe(Effect.provide(layer)))

@@ -58,6 +58,7 @@ export function checkReopened(disk: FakeDisk, expected: Expected): void {
   const readIds = new Set<string>()
   const file = fileOn({
     range: disk.range,
+    walk: disk.walk,
     get: (table, key) => {
       if (table === "names") readIds.add(keyText(key))
       return disk.get(table, key)

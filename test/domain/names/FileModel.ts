@@ -9,8 +9,10 @@ import * as Result from "effect/Result"
 import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
+import * as LeaseRecord from "../../../src/domain/lease/LeaseRecord.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import { headerOf } from "../../../src/domain/names/NameKeys.ts"
+import * as SessionRecord from "../../../src/domain/session/SessionRecord.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
 import type { StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import { SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
@@ -164,8 +166,16 @@ export class FileModel {
     const value = Buffer.from(`value ${below(1e6)}`)
     const choice = below(this.latest.isSealed ? 20 : 4)
     if (choice === 0) return grantRow(`client${below(4)}`, name)
-    if (choice === 1) return { table: "sessions", key: Buffer.of(1 + below(5)), value }
-    if (choice === 2) return { table: "leases", key: Buffer.alloc(16, below(5)), value }
+    if (choice === 1) {
+      const key = Buffer.of(1 + below(5))
+      const result = { index: 1 as LogIndex, position: 0, isSealed: false, bytes: value }
+      return { table: "sessions", key, value: SessionRecord.encodeResult(groupId, key, result) }
+    }
+    if (choice === 2) {
+      const key = Buffer.alloc(16, below(5))
+      const lease = { ttlMillis: Number(value.subarray(6).toString()), keyCount: 0 }
+      return { table: "leases", key, value: LeaseRecord.encodeLease(groupId, key, lease) }
+    }
     if (choice === 3) {
       const index = 1 as LogIndex
       const progress = RewriteRecord.encode(groupId, {

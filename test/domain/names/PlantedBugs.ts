@@ -33,7 +33,10 @@ function patch<A extends Record<K, Method>, K extends keyof A>(
   })
 }
 
-const writerOf = (file: StateFile): SealedWriter | undefined => Reflect.get(file, "writer")
+/** The private method that opens the named tables of a moment. */
+type NamesAt = Record<"namesAt", StateFile["readerAt"]>
+
+const writerOf = (file: object): SealedWriter | undefined => Reflect.get(file, "writer")
 
 export const plantedBugs: ReadonlyArray<PlantedBug> = [
   {
@@ -74,7 +77,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
     name: "readers of two moments share a cache",
     caughtBy: /^a reader keeps its moment|^the store reads the last commit/,
     plant: () =>
-      patch(StateFile.prototype, "readerAt", (real) => {
+      patch(StateFile.prototype as unknown as NamesAt, "namesAt", (real) => {
         return function (moment) {
           const reader = real.call(this, moment)
           if (!(reader instanceof SealedReader)) return reader

@@ -143,7 +143,8 @@ describe("a sealed file", () => {
     const noting = <A>(table: string, result: A) => tablesRead.add(table) && result
     fileOn({
       get: (table, key) => noting(table, disk.get(table, key)),
-      range: (table, range) => noting(table, disk.range(table, range))
+      range: (table, range) => noting(table, disk.range(table, range)),
+      walk: (table, key, direction) => noting(table, disk.walk(table, key, direction))
     }).unlock(keysOf(1))
     expect([...tablesRead].sort()).toEqual(["members", "meta", "sidecar"])
   })

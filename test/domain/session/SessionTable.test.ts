@@ -288,7 +288,7 @@ describe("client sessions (SPEC §7)", () => {
   it("take a result in clear that should be sealed, or was moved, for corruption", () => {
     const table = tableOn(sealing)
     table.open(a)
-    table.write(a, 1, text("one"), 11)
+    for (const sequence of [1, 2, 3]) table.write(a, sequence, text("one"), 11)
     const put = (sequence: number, result: Omit<SessionRecord.StoredResult, "position">) => {
       const key = SessionRecord.resultKey({ sessionId: a, sequence })
       const value = SessionRecord.encodeResult(groupId, key, { position: 0, ...result })
@@ -297,7 +297,7 @@ describe("client sessions (SPEC §7)", () => {
     put(2, { index: indexOf(11), isSealed: false, bytes: text("two") })
     table.forget()
     expect(() => table.find(a, 2)).toThrow("notSealed")
-    const sealed = SessionRecord.decodeResult(groupId, table.rows().at(-2)!)
+    const sealed = SessionRecord.decodeResult(groupId, table.rows().at(-3)!)
     put(3, sealed._tag === "Success" ? sealed.success : expect.unreachable())
     table.forget()
     expect(() => table.find(a, 3)).toThrow(expect.objectContaining({ reason: "tagMismatch" }))

@@ -75,6 +75,17 @@ it.live("treats a damaged session as ended", () =>
   })
 )
 
+it.live("refuses to open a session next to a damaged one, and does not halt", () =>
+  Effect.gen(function* () {
+    const onNode = yield* damaged(false, flipAfter(`\x01${"Z".repeat(15)}`, 0))
+    const open = KvStore.use((store) => store.openSession(session.sessionId))
+    const [opening, retry] = yield* onNode(
+      Effect.all([Effect.flip(open), Effect.flip(putOnce), put("k/000", "1")])
+    )
+    expect([opening, retry]).toMatchObject([refusal, { _tag: "SessionUnknown" }])
+  })
+)
+
 it.live("loses only the keys of a zeroed page in an encrypted file", () =>
   Effect.gen(function* () {
     const onNode = yield* damaged(true, (file) => {

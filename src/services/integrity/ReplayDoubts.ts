@@ -1,0 +1,7 @@
+/** Set only for the temporary node of a recovery, which then passes damaged sessions (SPEC §26). */
+import * as Context from "effect/Context"
+import type { RetryDoubts } from "../../domain/session/RetryDoubts.ts"
+
+export const ReplayDoubts: Context.Reference<RetryDoubts | undefined> = Context.Reference<
+  RetryDoubts | undefined
+>("sealog/ReplayDoubts", { defaultValue: () => undefined })
