@@ -2,7 +2,15 @@
  * Damages the state or the log of a single node, reads every key, and saves the rest (SPEC §26). Each round
  * works on a copy of a prepared directory. Proof: `test/e2e/LastCopy.test.ts`.
  */
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync
+} from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -16,8 +24,9 @@ import * as FileDamage from "./FileDamage.ts"
 
 export const outcomes = ["all saved", "some saved", "nothing saved", "wrong"] as const
 export const keyCount = 600
-/** The latest writes. After a kill, only the log has them. */
-const tailCount = 10
+/** The latest writes, which use a session. After a kill, only the log has them. */
+export const tailCount = 10
+export const sessionId = "ab".repeat(16) as SessionId
 /** The supervisor gives up after this many starts in a row. */
 const startsMax = 6
 /** After this many crashes, the remaining keys count as unreadable. */
@@ -35,9 +44,10 @@ export interface Variant {
   readonly isKilled: boolean
 }
 
+/** In every round, the state lags behind the log. */
 export const variantOf = (seed: number): Variant => ({
   isEncrypted: seed % 2 === 0,
-  isKilled: seed % 4 >= 2
+  isKilled: true
 })
 
 const keys = Array.from({ length: keyCount }, (_, at) => `k/${1_000 + at}`)
@@ -86,7 +96,8 @@ export const prepare = Effect.fnUntraced(function* (folder: string, variant: Var
   const putAll = (some: ReadonlyArray<string>, textOf: (key: string) => string) =>
     Effect.forEach(some, (key) => client.put(key, textOf(key)), { concurrency: 50 })
   yield* client.call("WatchKeep", { isRenewed: false })
-  yield* client.openSession("ab".repeat(16) as SessionId)
+  yield* client.openSession(sessionId)
+  yield* client.put(keys[0]!, "first", { session: { sessionId, sequence: 1 } })
   yield* putAll(keys.slice(0, 300), valueFor)
   yield* NodeProcess.run("compact", "--endpoint", node.address)
   // A check writes the rows to the file. The old values then stay in free pages, and must never return.
@@ -94,8 +105,12 @@ export const prepare = Effect.fnUntraced(function* (folder: string, variant: Var
     yield* putAll(keys.slice(300, -tailCount), textOf)
     yield* client.call("ClusterCheck")
   }
-  for (const key of keys.slice(-tailCount)) yield* client.put(key, valueFor(key))
+  const earlierState = readFileSync(fileOf(directory, "state"))
+  for (const [at, key] of keys.slice(-tailCount).entries())
+    yield* client.put(key, valueFor(key), { session: { sessionId, sequence: 2 + at } })
   yield* stop(node, variant.isKilled ? "SIGKILL" : "SIGTERM")
+  // On a slow machine, the node may have written its state before the kill.
+  if (variant.isKilled) writeFileSync(fileOf(directory, "state"), earlierState)
   renameSync(directory, target)
   return target
 }, Effect.scoped)

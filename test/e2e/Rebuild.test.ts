@@ -19,15 +19,10 @@ const fileOf = (place: Place) => join(stateOf(place), "data.mdb")
 const launch = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false", KEK: "5a17".repeat(16) } }
 const kek = ["--kek-env", "KEK"]
 
-const runToEnd = (place: Place) =>
-  Effect.flatMap(ProcessCluster.startAt(place, kek, launch), ({ end }) => end)
+const runToEnd = (place: Place, ...flags: ReadonlyArray<string>) =>
+  Effect.flatMap(ProcessCluster.startAt(place, [...kek, ...flags], launch), ({ end }) => end)
 
-/** Cuts the file after its header, and lets the node die of that twice. */
-const cutAndCrash = Effect.fnUntraced(function* (place: Place) {
-  truncateSync(fileOf(place), 2 * lmdbPageBytes)
-  for (let starts = 0; starts < 2; starts++)
-    assert.strictEqual((yield* runToEnd(place)).signal, "SIGBUS")
-})
+const cutAfterHeader = (place: Place) => truncateSync(fileOf(place), 2 * lmdbPageBytes)
 
 const damageHeaders = (place: Place) =>
   Effect.promise(() => {
@@ -60,7 +55,7 @@ describe("a damaged state", () => {
       for (const place of all) yield* holds(place, "1")
 
       yield* Process.stop(nodes[0]!, "SIGTERM")
-      yield* cutAndCrash(n1)
+      cutAfterHeader(n1)
       const first = yield* rebuilt(n1)
       assert.lengthOf(statesOf(n1), 1)
 
@@ -113,9 +108,9 @@ describe("a damaged state", () => {
     Effect.gen(function* () {
       const [place] = (yield* ProcessCluster.places(1)) as [Place]
       yield* Process.stop(yield* ProcessCluster.serveAt(place, kek, launch), "SIGTERM")
-      yield* cutAndCrash(place)
-      yield* cutAndCrash(place)
-      Process.assertRefused(yield* runToEnd(place), /SIGBUS.*sealog recover/)
+      cutAfterHeader(place)
+      Process.assertRefused(yield* runToEnd(place), /cut short.*sealog recover/)
+      Process.assertRefused(yield* runToEnd(place, "--rebuild-state"), /sealog member replace/)
       assert.strictEqual(statSync(fileOf(place)).size, 2 * lmdbPageBytes)
     })
   )

@@ -15,7 +15,7 @@ import type { PeersNote } from "./PeersNote.ts"
 
 const advice = {
   noPeers:
-    "this node knows no other member. Replace the node if its cluster has other members, or restore a backup",
+    "this node knows no other member. If its cluster has other members, replace the node with `sealog member replace`. Otherwise run `sealog recover --skip-damaged`, or restore a backup",
   tooSoon:
     "this node has already rebuilt its state within a day. Check its disk, then start it once with --rebuild-state",
   noDonor:

@@ -56,8 +56,8 @@ export const around = Effect.fnUntraced(function* <E, R>(
   if (Exit.isSuccess(old))
     yield* rebuilds.keepPeers(PeersNote.of(old.value.applied.index, old.value))
   else if (!StateDamage.isDamageIn(error)) return yield* old
-  else if (rebuilds.obstacle() === "noPeers") return yield* old
-  else mark.set("unreadable")
+  else if (rebuilds.obstacle() !== "noPeers") mark.set("unreadable")
+  else if (!isForced) return yield* old
   const reason = mark.current()
   if (!isForced && (reason === undefined || !Mark.isGraver(reason, "read"))) return yield* old
 

@@ -21,6 +21,7 @@ import * as LmdbHeader from "../storage/LmdbHeader.ts"
 import * as RescuedRows from "../storage/RescuedRows.ts"
 import * as StateEnvironmentLmdb from "../storage/StateEnvironmentLmdb.ts"
 import * as Underway from "../storage/Underway.ts"
+import * as ProgressMeter from "./ProgressMeter.ts"
 
 export interface Place {
   readonly directory: string
@@ -78,13 +79,16 @@ export const state: (
       Effect.suspend(() => {
         rmSync(path, { recursive: true, force: true })
         LmdbHeader.impose(LmdbFile.dataFileOf(source), header)
-        return RescuedRows.copy(source, { ...place, groupId, mapSizeBytes })
+        return RescuedRows.copy(source, { ...place, groupId, mapSizeBytes, showRows })
       }).pipe(Effect.flatMap((losses) => Effect.exit(judge(place, losses))))
     let outcome = yield* tryHeader(headers[0]!)
     if (Exit.isFailure(outcome) && headers[1] !== undefined) outcome = yield* tryHeader(headers[1])
     rmSync(source, { recursive: true })
     return yield* outcome
   })
+
+const showRows = <E>(total: Effect.Effect<number, E>) =>
+  ProgressMeter.count({ unit: "rows", totalIs: "at most" }, total)
 
 /** Replaces the state with an empty one, into which a whole log can be replayed. */
 export const emptyState = ({ directory, generation }: Place): Effect.Effect<Rescued, Failure> =>
@@ -110,6 +114,7 @@ const judge = Effect.fnUntraced(function* (place: Place, all: Rescued["losses"])
   const allowsReplay = ({ isLocated, table }: RescuedRows.Loss): boolean =>
     table === "history" ||
     table === "meta" ||
+    table === "sessions" ||
     (isSealed ? table === "names" || prefixOf(table) !== 0 : isLocated && file.hasChecksums)
   const unnoticed = losses.find((loss) => !allowsReplay(loss))
   const appliedIndex = head?.applied.index ?? Position.noIndex

@@ -3,7 +3,8 @@
  * file can end in a signal, which no code can catch.
  *
  * A note counts the starts that did not end in an orderly stop. After two of them, a child process walks the
- * file. Only a crash or a missing row counts as damage. A kill, a time-out or any other failure does not.
+ * file. It walks a file that ends before its last page at once. Only a crash or a missing row counts as
+ * damage. A kill, a time-out or any other failure does not.
  * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/e2e/Rebuild.test.ts`.
  */
 
@@ -18,6 +19,7 @@ import * as Note from "../../domain/log/Note.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import * as LmdbChild from "./LmdbChild.ts"
 import * as LmdbFile from "./LmdbFile.ts"
+import * as LmdbHeader from "./LmdbHeader.ts"
 import * as Underway from "./Underway.ts"
 
 const uncleanCountMax = 2
@@ -29,11 +31,18 @@ const trialMillis = 10_000
 /**
  * The child's program. It reads every row, and changes nothing: its one write transaction is aborted. That
  * write reads the list of free pages, and touches each table's last rows, because some damage kills only a
- * writer. The program copies each value, because a damaged length crashes only a reader of the bytes.
+ * writer. The program copies each value, because a damaged length crashes only a reader of the bytes. It
+ * closes each cursor, because an open cursor keeps a failed transaction, which would hide the later tables.
  */
 const program = `
 const say = (word) => fs.writeSync(1, word)
 const attempt = (work) => { try { work() } catch { root.resetReadTxn() } }
+const each = (range, visit) => {
+  const cursor = range[Symbol.iterator]()
+  try {
+    for (let next = cursor.next(); !next.done; next = cursor.next()) visit(next.value)
+  } finally { cursor.return() }
+}
 say("walking")
 const root = openRoot()
 const lastKeys = new Map()
@@ -41,12 +50,10 @@ for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
   const table = root.openDB({ name: String(key).replace("\\0", ""), create: false, ...options })
   const { entryCount } = table.getStats()
   let count = 0
-  attempt(() => {
-    for (const key of table.getKeys({ limit: entryCount + 1 })) if (table.getBinary(key)) count++
-  })
+  attempt(() => each(table.getKeys({ limit: entryCount + 1 }), (key) => table.getBinary(key) && count++))
   if (count === entryCount) return lastKeys.set(table, [...table.getKeys({ limit: 4096, reverse: true })])
   say(" incomplete")
-  for (const _ of table.getRange({ limit: entryCount, reverse: true }));
+  each(table.getRange({ limit: entryCount, reverse: true }), () => {})
 })
 root.transactionSync(() => {
   root.put(Buffer.from("probe"), Buffer.alloc(1 << 24))
@@ -64,8 +71,12 @@ export const isDamage = (finding: Finding | undefined): finding is Exclude<Findi
 export const isSignal = (finding: Finding | undefined): finding is `SIG${string}` =>
   isDamage(finding) && finding !== "incomplete"
 
-export const describe = (finding: Finding): string =>
-  isSignal(finding) ? `reading it ends in ${finding}` : "some of its rows cannot be read"
+export function describe(finding: Finding, isShort: boolean): string {
+  const what = isSignal(finding)
+    ? `reading it ends in ${finding}`
+    : "some of its rows cannot be read"
+  return isShort ? `it is cut short, and ${what}` : what
+}
 
 /** All nodes of the process share these turns. After a kill, hundreds of them can be due for a walk. */
 const turns = Semaphore.makeUnsafe(3)
@@ -128,14 +139,20 @@ export const guard = Effect.fnUntraced(function* ({
     ((peers && Result.getOrUndefined(PeersNote.decode(peers)))?.members.length ?? 1) < 2
   const wasScanning = Underway.has(path, "scan")
   const isDue = isForced || wasScanning || count >= uncleanCountMax
-  const finding = isDue ? yield* walk(path) : undefined
+  const isShort = LmdbHeader.isShort(LmdbFile.dataFileOf(path))
+  const finding = isDue || isShort ? yield* walk(path) : undefined
   const refusalOf = (environment: "log" | "state", reason: Finding) => {
     const file = LmdbFile.dataFileOf(environment === "log" ? logPath : path)
-    return { environment, cause: LmdbFile.damaged(file, describe(reason)) }
+    const cause = LmdbFile.damaged(file, describe(reason, isShort && environment === "state"))
+    return { environment, cause }
   }
   // After a crash of the child, every start walks the file until a walk succeeds.
   const keepProbing = store(uncleanCountMax)
-  if (isSignal(finding) && !isSole)
+  // A forced rebuild reads the old file only to refuse a wrong directory, so it takes no risk for that.
+  const isUnfit = isDamage(finding)
+    ? isShort || isForced || (isSignal(finding) && !isSole)
+    : isForced && (isShort || count > 0)
+  if (finding !== undefined && isUnfit)
     return yield* Effect.as(keepProbing, { refusal: refusalOf("state", finding) })
   // Such a file can crash the replay before any scan runs. With this mark it still opens as the last copy.
   if (isDamage(finding) && String(read(Note.damage)) !== "outvoted") {
@@ -146,7 +163,7 @@ export const guard = Effect.fnUntraced(function* ({
 
   const logFinding = count >= uncleanCountMax ? yield* walk(logPath) : undefined
   const ofLog = isDamage(logFinding) ? refusalOf("log", logFinding) : undefined
-  const refusal = isSole && isDamage(finding) ? refusalOf("state", finding) : ofLog
+  const refusal = isDamage(finding) ? refusalOf("state", finding) : ofLog
   // One refusal ends a loop of crashes with advice. The next start tries again, so nothing is locked.
   if (refusal && count >= uncleanCountMax + trialsMax)
     return yield* Effect.as(keepProbing, { refusal })

@@ -5,7 +5,7 @@
  * or report that it is out of memory. Damaged records are detected separately, by their checksums.
  * Proof: `test/layers/storage/LmdbHeader.test.ts`.
  */
-import { closeSync, existsSync, fstatSync, openSync, readSync, writeSync } from "node:fs"
+import { closeSync, existsSync, openSync, readSync, statSync, writeSync } from "node:fs"
 import * as Limits from "../../domain/Limits.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 
@@ -38,12 +38,21 @@ export const soundOnesIn = (path: string): ReadonlyArray<Buffer> =>
     )
     .toSorted((a, b) => Number(idOf(b) - idOf(a)))
 
-/** True if the file ends before its last page. So can a sound file, because LMDB skips free pages. */
+/** Returns the size that the file has if it reaches to the last page of this header's commit. */
+export const fileBytesOf = (header: Buffer): number =>
+  (Number(header.readBigUInt64LE(lastPageAt)) + 1) * Limits.lmdbPageBytes
+
+/**
+ * True if the file ends before its last page. So can a sound file, because LMDB skips free pages. Never
+ * throws, because the opening reports a file that cannot be read.
+ */
 export function isShort(path: string): boolean {
-  const [newest] = soundOnesIn(path)
-  if (newest === undefined) return false
-  const pageCount = Number(newest.readBigUInt64LE(lastPageAt)) + 1
-  return withFile(path, "r", (file) => fstatSync(file).size) < pageCount * Limits.lmdbPageBytes
+  try {
+    const [newest] = soundOnesIn(path)
+    return newest !== undefined && statSync(path).size < fileBytesOf(newest)
+  } catch {
+    return false
+  }
 }
 
 /** Makes LMDB open the commit of this header. Use it only on a copy. */
@@ -68,14 +77,20 @@ function problemOf(descriptor: number, isLog: boolean): string | undefined {
   if (!isPageSize(pageBytes)) return `invalid page size ${pageBytes}`
   const second = headerAt(descriptor, pageBytes)
   if (second === undefined) return undefined
-  if (isLog && !areConsecutive(idOf(first), idOf(second)))
-    return `its headers are of the commits ${idOf(first)} and ${idOf(second)}, so the latest write may be lost`
+  if (isLog && !areConsecutive(idOf(first), idOf(second))) {
+    const hint = idOf(first) === 0n ? compactionHint : ""
+    return `its headers are of the commits ${idOf(first)} and ${idOf(second)}, so the latest write may be lost${hint}`
+  }
   if (!isNewer(second, first)) return undefined
   const newerBytes = second.readUInt32LE(pageBytesAt)
   return newerBytes === pageBytes
     ? undefined
     : `conflicting page sizes ${pageBytes} and ${newerBytes}`
 }
+
+/** Such a copy has only its second header, and nothing shows that the first is not lost. */
+const compactionHint =
+  ". A compacting copy by an LMDB tool, such as `mdb_copy -c`, leaves such headers too: use the original file then"
 
 /**
  * Both headers of a new file have the id 0. Commit N then writes header N mod 2, within one sector. An

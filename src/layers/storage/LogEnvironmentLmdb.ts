@@ -12,7 +12,6 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Result from "effect/Result"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -81,12 +80,11 @@ const guardOpening = Effect.fnUntraced(function* (directory: string) {
     isOpening = false
   }
   yield* Effect.addFinalizer(() => Effect.sync(end))
-  // The opening itself reports a file that cannot be read.
-  const isShort = Result.getOrUndefined(Result.try(() => LmdbHeader.isShort(file)))
+  const isShort = LmdbHeader.isShort(file)
   const finding =
     isShort || Underway.has(path, "opening") ? yield* CrashProbe.walk(path) : undefined
   if (CrashProbe.isDamage(finding)) {
-    const cause = LmdbFile.damaged(file, CrashProbe.describe(finding))
+    const cause = LmdbFile.damaged(file, CrashProbe.describe(finding, isShort))
     return yield* new DataDirectoryFailure({ directory, operation: "open log", cause })
   }
   Underway.begin(path, "opening")

@@ -6,8 +6,10 @@
  * empty row stands for each gap. That row fails its checksum, so a key in the gap does not look absent.
  * Proof: `test/layers/operations/Rescue.test.ts`.
  */
+import { statSync, truncateSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import type * as Scope from "effect/Scope"
 import type { GroupId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as RowChecksum from "../../domain/names/RowChecksum.ts"
@@ -16,6 +18,8 @@ import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { ChildWalker, type Walk, type WalkedRow } from "./ChildWalker.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
+import * as LmdbFile from "./LmdbFile.ts"
+import * as LmdbHeader from "./LmdbHeader.ts"
 import type { Databases } from "./StateRowsLmdb.ts"
 
 /** What a table lacks. */
@@ -41,9 +45,13 @@ const doubtfulBytesMax = 64 * Limits.mebibyte
 
 type Target = Omit<LmdbEnvironment.Options<StoredTable>, "environment" | "tables"> & {
   readonly groupId: GroupId
+  /** Shows the progress until the scope closes. */
+  readonly showRows: (
+    total: Effect.Effect<number, DataDirectoryFailure>
+  ) => Effect.Effect<{ readonly add: (count: number) => void }, never, Scope.Scope>
 }
 
-/** Copies the environment at `path` to `target`, which must not exist. */
+/** Copies the environment at `path`, which it may change, to `target`, which must not exist. */
 export const copy: (
   path: string,
   target: Target
@@ -61,15 +69,43 @@ export const copy: (
     Effect.sync(() => new ChildWalker(path)),
     (open) => Effect.promise(() => open.close())
   )
-  const losses = yield* Effect.forEach(storedTables, (table) =>
+  const attempt = <A>(work: () => Promise<A>) =>
     Effect.tryPromise({
-      try: () => new TableCopy(walker, table, tables[table]).run(),
+      try: work,
       catch: (cause) => new DataDirectoryFailure({ directory, operation: "copy the rows", cause })
     })
-  )
+  const { add } = yield* target.showRows(attempt(() => rowCountIn(walker)))
+  const copyTable = (table: StoredTable) =>
+    attempt(() => new TableCopy(walker, table, tables[table], add).run())
+  const ofMeta = yield* copyTable("meta")
+  if (hasChecksums(tables, target.groupId)) Result.try(() => fillUp(path, target.mapSizeBytes))
+  const others = storedTables.filter((table) => table !== "meta")
+  const losses = [ofMeta, ...(yield* Effect.forEach(others, copyTable))]
   if (!losses.some((loss) => loss?.table === "names")) deriveFormat(tables, target.groupId)
   return losses.filter((loss) => loss !== undefined)
 }, Effect.scoped)
+
+async function rowCountIn(walker: ChildWalker): Promise<number> {
+  for (const table of storedTables)
+    await walker.walk({ table, reverse: false, isCountOnly: true }, () => {})
+  return [...walker.rowCounts.values()].reduce((sum, count) => sum + count, 0)
+}
+
+function hasChecksums({ meta }: Databases, groupId: GroupId): boolean {
+  const version = FormatVersion.check("state", groupId, meta.get(FormatVersion.key))
+  return Result.isSuccess(version) && FormatVersion.stateFormatOf(version.success).hasChecksums
+}
+
+/**
+ * Fills a cut file up with zeros, which take no disk space. A search that reaches a missing page costs a
+ * process, but at a page of zeros it only fails. A large value can now end in zeros, so this needs checksums.
+ */
+function fillUp(path: string, bytesMax: number): void {
+  const file = LmdbFile.dataFileOf(path)
+  const { size } = statSync(file)
+  const bytes = LmdbHeader.fileBytesOf(LmdbHeader.soundOnesIn(file)[0]!)
+  if (size < bytes) truncateSync(file, Math.min(bytes, size + bytesMax))
+}
 
 /** Replaces a lost format record if the rows prove the format: they have checksums, and no name tree. */
 function deriveFormat({ kv, meta, names }: Databases, groupId: GroupId): void {
@@ -85,13 +121,20 @@ class TableCopy {
   private readonly walker: ChildWalker
   private readonly table: StoredTable
   private readonly target: LmdbEnvironment.TableDatabase
+  private readonly onRows: (count: number) => void
   private readonly batch = new Map<string, Buffer>()
   private batchBytes = 0
   /** True once a row was out of order. Its true place is then unknown. */
   private isDisordered = false
   private hasMetDamage = false
 
-  constructor(walker: ChildWalker, table: StoredTable, target: LmdbEnvironment.TableDatabase) {
+  constructor(
+    walker: ChildWalker,
+    table: StoredTable,
+    target: LmdbEnvironment.TableDatabase,
+    onRows: (count: number) => void
+  ) {
+    this.onRows = onRows
     this.walker = walker
     this.table = table
     this.target = target
@@ -187,6 +230,7 @@ class TableCopy {
       const isOtherSound = RowChecksum.hasSoundHead(this.table, { key, value: other })
       if (!(isSound === isOtherSound ? isConfirmed : isSound)) return
     }
+    if (other === undefined) this.onRows(1)
     this.batch.set(hex, value)
     this.batchBytes += hex.length + value.length
     if (this.batchBytes >= Limits.stagedBatchBytes) this.flush()

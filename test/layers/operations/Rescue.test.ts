@@ -5,11 +5,19 @@ import { join } from "node:path"
 import { afterAll, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import * as NodeProcess from "../../../scripts/processes/NodeProcess.ts"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
-import { zero } from "../../damage-rounds/FileDamage.ts"
-import { fileOf, keyCount, optionsOf, prepare } from "../../damage-rounds/SingleRounds.ts"
+import { pagesInUse, zero } from "../../damage-rounds/FileDamage.ts"
+import {
+  fileOf,
+  keyCount,
+  optionsOf,
+  prepare,
+  sessionId,
+  tailCount
+} from "../../damage-rounds/SingleRounds.ts"
 import { copied } from "../../support/CopiedDirectory.ts"
 import * as Process from "../../support/ProcessSealog.ts"
 
@@ -61,6 +69,36 @@ describe.each([false, true])("encrypted: %s", (isEncrypted) => {
       expect(bytes().equals(before)).toBe(true)
     })
   )
+
+  it.live(
+    "a node halts at the writes of a session with a damaged key, and recover saves them",
+    () =>
+      Effect.gen(function* () {
+        const { directory, state } = yield* setUp(isEncrypted, true)
+        const [sound, damaged] = ["ab", "aa"].map((last) =>
+          Buffer.from(`01${sessionId.slice(0, -2)}${last}`, "hex").toString("latin1")
+        )
+        fs.writeFileSync(
+          state,
+          fs.readFileSync(state, "latin1").replaceAll(sound!, damaged!),
+          "latin1"
+        )
+        const node = yield* Process.serve(optionsOf(folder, directory))
+        yield* node.said(/Halted.*sessions.*sealog recover/)
+        expect(
+          (yield* Process.sealog("status", "--check", "--endpoint", node.address)).code
+        ).not.toBe(0)
+        yield* Process.stop(node, "SIGTERM")
+        const stderr = expect.stringContaining(
+          `${tailCount} of the recovered writes may have been retries`
+        )
+        for (const flags of [[], ["--skip-damaged"]]) {
+          const result = yield* recover(directory, flags)
+          expect(result).toMatchObject({ code: 0, keyCount, possibleRetryCount: tailCount, stderr })
+          fs.rmSync(`${directory}-new`, { recursive: true })
+        }
+      })
+  )
 })
 
 it.live.each([
@@ -74,6 +112,37 @@ it.live.each([
     const { directory, state } = yield* setUp(true)
     zero(state, what, 0)
     expect(yield* recover(directory)).toMatchObject(whole)
+  })
+)
+
+it.live("replays the log although the page of the sessions is lost", () =>
+  Effect.gen(function* () {
+    const { directory, state } = yield* setUp(true, true)
+    zero(state, "leaf of sessions", 0)
+    expect(yield* recover(directory)).toMatchObject({ ...whole, possibleRetryCount: tailCount })
+  })
+)
+
+it.live("needs no process for each search in a cut file", () =>
+  Effect.gen(function* () {
+    const { directory, state } = yield* setUp(true)
+    const leaves = pagesInUse(fs.readFileSync(state), 8192).filter(
+      ({ what }) => what === "leaf of kv"
+    )
+    fs.truncateSync(state, 8192 * leaves.map(({ number }) => number).toSorted((a, b) => b - a)[3]!)
+    const line = [
+      "recover",
+      "--skip-damaged",
+      "--data-dir",
+      directory,
+      "--into",
+      `${directory}-new`
+    ]
+    const recovery = yield* NodeProcess.start([...line, "--kek-file", join(folder, "kek")], {
+      environment: { NODE_DEBUG: "child_process" }
+    })
+    const { stderr } = yield* recovery.end
+    expect(stderr.match(/^CHILD_PROCESS \d+: spawn/gm)?.length).toBeLessThan(leaves.length)
   })
 )
 

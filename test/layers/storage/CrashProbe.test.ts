@@ -1,7 +1,7 @@
 /** SPEC §26: a state file that would crash the process, or open with an empty table, is found. */
 
-import { readFileSync, truncateSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
+import { readFileSync, statSync, writeFileSync } from "node:fs"
+import { basename, join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
@@ -14,6 +14,8 @@ import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmen
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { StateReads } from "../../../src/layers/storage/StateReadsLmdb.ts"
 import { readerOfTables } from "../../../src/layers/storage/StateRowsLmdb.ts"
+import type { LocalStore } from "../../../src/services/storage/LocalStore.ts"
+import { pagesInUse, zero } from "../../damage-rounds/FileDamage.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const setUp = Effect.gen(function* () {
@@ -78,26 +80,85 @@ describe("the crash probe", () => {
     })
   )
 
-  it.live(
-    "runs after two unclean exits in a row, and then at every start until the file is sound",
-    () =>
-      Effect.gen(function* () {
-        const { file, path } = yield* setUp
-        const sound = readFileSync(file)
-        truncateSync(file, 3 * lmdbPageBytes)
-        const guard = Effect.map(
-          CrashProbe.guard({ path, logPath: join(path, "none"), isForced: false }),
-          ({ refusal, walkRisk }) => refusal?.environment ?? walkRisk
-        )
-        const clean = Effect.scoped(guard)
-        const unclean = Scope.provide(guard, yield* Scope.make())
-        for (const run of [unclean, clean, unclean, unclean]) expect(yield* run).toBeUndefined()
-        for (const run of [clean, unclean, unclean]) expect(yield* run).toBe("proven")
-        // A loop of crashes ends with one refusal, which locks nothing.
-        expect([yield* clean, yield* clean]).toEqual(["state", "proven"])
-        writeFileSync(file, sound)
-        expect(yield* clean).toBeUndefined()
-      }).pipe(Effect.provide(LogEnvironmentMemory.layer({ groupId, disk: new MemoryDisk() })))
+  it.live("finds a missing page behind a table that it cannot read", () =>
+    Effect.gen(function* () {
+      const { file, open, path } = yield* setUp
+      yield* Effect.scoped(
+        Effect.map(open, ({ tables }) => tables.kv.putSync(Buffer.of(1), Buffer.of(1)))
+      )
+      zero(file, "leaf of kv", 0)
+      expect(yield* CrashProbe.walk(path)).toBe("incomplete")
+      const bytes = readFileSync(file)
+      bytes[bytes.indexOf(Buffer.of(150, 0, 0, 0, 0, 0, 1, 0, 150)) + 2] = 0x40
+      writeFileSync(file, bytes)
+      expect(yield* CrashProbe.walk(path)).toBe("SIGBUS")
+    })
+  )
+})
+
+describe("a start", () => {
+  const withLog = Effect.fnUntraced(function* <A, E>(
+    test: Effect.Effect<A, E, LocalStore | Scope.Scope>
+  ) {
+    return yield* Effect.provide(
+      test,
+      LogEnvironmentMemory.layer({ groupId, disk: new MemoryDisk() })
+    )
+  })
+  const startsOn = Effect.fnUntraced(function* (path: string, isForced = false) {
+    const guard = Effect.map(
+      CrashProbe.guard({ path, logPath: join(path, "none"), isForced }),
+      ({ refusal, walkRisk }) => refusal?.environment ?? walkRisk
+    )
+    return { clean: Effect.scoped(guard), unclean: Scope.provide(guard, yield* Scope.make()) }
+  })
+
+  it.live("probes after two unclean exits in a row, and then until the file is sound", () =>
+    Effect.gen(function* () {
+      const { file, path } = yield* setUp
+      const sound = readFileSync(file)
+      zero(file, "leaf of values", 1)
+      const { clean, unclean } = yield* startsOn(path)
+      for (const run of [unclean, clean, unclean, unclean]) expect(yield* run).toBeUndefined()
+      for (const run of [clean, unclean, unclean]) expect(yield* run).toBe("proven")
+      // A loop of crashes ends with one refusal, which locks nothing.
+      expect([yield* clean, yield* clean]).toEqual(["state", "proven"])
+      writeFileSync(file, sound)
+      expect(yield* clean).toBeUndefined()
+    }).pipe(withLog)
+  )
+
+  it.live("refuses a cut file at once and every time, unless only free pages are missing", () =>
+    Effect.gen(function* () {
+      const { file, open } = yield* setUp
+      const { tables } = yield* open
+      const usedBytes = () =>
+        lmdbPageBytes *
+        (1 + Math.max(...pagesInUse(readFileSync(file), lmdbPageBytes).map(({ number }) => number)))
+      for (let count = 0; count < 20 && usedBytes() === statSync(file).size; count++)
+        tables.kv.putSync(Buffer.of(1), Buffer.of(count))
+      const copy = yield* temporaryDirectory
+      const sound = readFileSync(file).subarray(0, usedBytes())
+      expect(sound.length).toBeLessThan(statSync(file).size)
+      const { clean } = yield* startsOn(copy)
+      const cutAt = (bytes: number) =>
+        Effect.suspend(() => {
+          writeFileSync(join(copy, basename(file)), sound.subarray(0, bytes))
+          return clean
+        })
+      expect(yield* cutAt(sound.length)).toBeUndefined()
+      for (let bytes = 2 * lmdbPageBytes; bytes < sound.length; bytes += lmdbPageBytes)
+        expect(yield* cutAt(bytes)).toBe("state")
+    }).pipe(withLog)
+  )
+
+  it.live("with a forced rebuild does not open a file that has lost rows", () =>
+    Effect.gen(function* () {
+      const { file, path } = yield* setUp
+      expect(yield* (yield* startsOn(path, true)).clean).toBeUndefined()
+      zero(file, "leaf of values", 0)
+      expect(yield* (yield* startsOn(path, true)).clean).toBe("state")
+    }).pipe(withLog)
   )
 })
 

@@ -17,6 +17,7 @@ const second = 8192
 /** A file that LMDB has written. The second meta record is the newer. */
 let file: Buffer
 let newFile: Buffer
+let compactFile: Buffer
 const earlierFiles: Array<Buffer> = []
 beforeAll(async () => {
   mkdirSync(join(directory, "log"))
@@ -31,6 +32,9 @@ beforeAll(async () => {
     earlierFiles.push(readFileSync(dataFile))
     await table.put("key", count)
   }
+  mkdirSync(join(directory, "compact"))
+  await environment.backup(join(directory, "compact"), true)
+  compactFile = readFileSync(join(directory, "compact", "data.mdb"))
   await environment.close()
   file = readFileSync(dataFile)
 })
@@ -80,6 +84,10 @@ describe("a data file of LMDB", () => {
         Buffer.concat([files[at]!.subarray(0, 2 * second), next.subarray(2 * second)])
       )
     expect(new Set(opened(...files, ...interrupted))).toEqual(new Set(["opened"]))
+  })
+
+  it("is refused after LMDB's compacting copy, and the error names that cause", () => {
+    expect(opened(compactFile)[0]).toMatch(/commits 0 and 9.*compacting copy.*replace this node/)
   })
 
   it("is refused when its header is damaged, with what to do", () => {
