@@ -41,7 +41,7 @@ const deferred: ReadonlyArray<string> = [
   "test/layers/database-log/{SharedLogSql,Standby}.test.ts",
   "test/layers/expiry/{Clocks,DueKeys}.test.ts",
   "test/layers/http/{Page,UiEncryption,UiServer}.test.ts",
-  "test/layers/integrity/{Check,LastCopy}.test.ts",
+  "test/layers/integrity/{Check,DamagedReplay,LastCopy}.test.ts",
   "test/layers/{client/Rotation,operations/NodeProcedures,program/LimitStores}.test.ts",
   "test/layers/node/{SharedCompaction,SharedProcedures}.test.ts",
   "test/layers/{node/SharedNodeSql,operations/OneRevision,operations/StoppedClock}.test.ts",
