@@ -15,11 +15,17 @@ export class NotLeader extends ReadableError.WithSchema<NotLeader>()("NotLeader"
    * Explains why there is no known leader, and what to do. The field is present only if a retry will not
    * help.
    */
-  detail: Schema.optionalKey(Schema.String)
+  detail: Schema.optionalKey(Schema.String),
+  /** The voters that do not answer. The field is present only if the others are not a majority. */
+  absent: Schema.optionalKey(Schema.Array(NodeName))
 }) {
   override get message() {
     if (this.leader !== undefined)
       return `this node does not lead the cluster; ask member ${this.leader}, which is the leader`
+    if (this.absent !== undefined) {
+      const [verb, them] = this.absent.length === 1 ? ["does", "that member"] : ["do", "those members"]
+      return `this node finds no majority, because ${this.absent.join(", ")} ${verb} not answer; start ${them}, or check the network`
+    }
     return this.detail === undefined
       ? "this node does not lead the cluster, and no leader is known; try again"
       : `this node knows no leader: ${this.detail}`

@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as Health from "../../domain/api/Health.ts"
+import { NotLeader } from "../../domain/engine/Errors.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import { ImportStopped } from "../operations/KvImport.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -52,7 +53,8 @@ export class FailureWithAbsence extends Data.TaggedError("FailureWithAbsence")<{
   readonly sentence: string
 }> {
   override get message() {
-    return `${this.cause.message}; ${this.sentence}`
+    const namesThem = this.cause instanceof NotLeader && this.cause.absent !== undefined
+    return namesThem ? this.sentence : `${this.cause.message}; ${this.sentence}`
   }
 }
 

@@ -21,6 +21,7 @@ import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as AbsentVoters from "./AbsentVoters.ts"
 
 type Passing = NonNullable<FailureMeaning.Meaning["passes"]>
 
@@ -66,6 +67,7 @@ export const make = Effect.gen(function* () {
   const clock = yield* Clock.Clock
   const barrier = yield* QuiescenceBarrier
   const { proposalTimeoutMillis } = yield* NodeConfig
+  const withAbsent = yield* AbsentVoters.make
   const now = () => RunningClock.nowMillisUnsafe(clock)
 
   /**
@@ -87,8 +89,8 @@ export const make = Effect.gen(function* () {
           Effect.catch(request, (refusal) => {
             if (isPending(refusal) && isOpen(refusal)) unknownOutcome = refusal
             const remainingMillis = MonotonicClock.remainingMillis(deadline, now())
-            const isLast = !isPending(refusal) || remainingMillis === 0
-            if (isLast) return Effect.fail(unknownOutcome ?? refusal)
+            if (!isPending(refusal)) return Effect.fail(unknownOutcome ?? refusal)
+            if (remainingMillis === 0) return Effect.fail(unknownOutcome ?? withAbsent(refusal))
             return awaitRetry(refusal, attempt).pipe(
               Effect.timeoutOption(remainingMillis),
               Effect.andThen(attemptFrom(attempt + 1))
@@ -123,7 +125,13 @@ export const make = Effect.gen(function* () {
                 isPending(answers[place]) && (isWhole || !FailureMeaning.isOfExpiry(answers[place]))
             )
             const remainingMillis = MonotonicClock.remainingMillis(deadline, now())
-            if (pending.length === 0 || remainingMillis === 0) return Effect.succeed(answers)
+            if (pending.length === 0) return Effect.succeed(answers)
+            if (remainingMillis === 0) {
+              const explained = new Map(
+                [...new Set(answers)].map((each) => [each, withAbsent(each)])
+              )
+              return Effect.succeed(answers.map((each) => explained.get(each)!))
+            }
             return awaitRetry(answers[pending[0]!], attempt).pipe(
               Effect.timeoutOption(remainingMillis),
               Effect.andThen(attemptFrom(attempt + 1, pending))
