@@ -1,4 +1,4 @@
-/** Writes the history of an episode into a folder, once for each checker (docs/internals/proof.md). */
+/** Writes the history of an episode into a folder, once for each checker (test/nemesis/README.md). */
 import { writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import type { Call } from "../History.ts"
