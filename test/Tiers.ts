@@ -38,6 +38,7 @@ const tooSlow: ReadonlyArray<string> = [
 /** Exceptions to `usual` that `.ci/run` still runs, so that `npm test` stays within six minutes. */
 const deferred: ReadonlyArray<string> = [
   "test/domain/names/StateFile.test.ts",
+  "test/layers/{cleanup/RoomEstimate,operations/RoomCheck}.test.ts",
   "test/layers/database-log/{SharedLogSql,Standby}.test.ts",
   "test/layers/expiry/{Clocks,DueKeys}.test.ts",
   "test/layers/http/{Page,UiEncryption,UiServer}.test.ts",
