@@ -120,7 +120,7 @@ export const make = Effect.gen(function* () {
       Effect.suspend((): Effect.Effect<void, ProposeFailure> => {
         const intake = engine.intake()
         if (intake._tag === "Shut") return Effect.fail(intake.reason)
-        const session = applied.session(sessionId)
+        const session = mark.unlessDamaged(() => applied.session(sessionId))
         return session === undefined
           ? Effect.void
           : Effect.asVoid(coordinator.expireSessions([session]))

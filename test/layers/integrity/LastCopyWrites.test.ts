@@ -79,8 +79,9 @@ it.live("refuses to open a session next to a damaged one, and does not halt", ()
   Effect.gen(function* () {
     const onNode = yield* damaged(false, flipAfter(`\x01${"Z".repeat(15)}`, 0))
     const open = KvStore.use((store) => store.openSession(session.sessionId))
+    const close = KvStore.use((store) => store.closeSession(session.sessionId))
     const [opening, retry] = yield* onNode(
-      Effect.all([Effect.flip(open), Effect.flip(putOnce), put("k/000", "1")])
+      Effect.all([Effect.flip(open), Effect.flip(putOnce), close, put("k/000", "1")])
     )
     expect([opening, retry]).toMatchObject([refusal, { _tag: "SessionUnknown" }])
   })
