@@ -11,9 +11,9 @@ import * as Compaction from "../../domain/log/Compaction.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
-import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import type { NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as Following from "./Following.ts"
 import * as Scrub from "./Scrub.ts"
@@ -29,15 +29,17 @@ const hasOwnLimits = ({ settings }: Options): boolean =>
   (settings?.compactionBytes ?? settings?.compactionEntries ?? settings?.compactionTailEntries) !==
   undefined
 
+const saveSnapshot = (groupId: GroupId) =>
+  SharedLead.use(({ keep }) => keep(Snapshot.take(groupId))).pipe(
+    Snapshot.failOnDamage,
+    Effect.scoped
+  )
+
 const make = Effect.fnUntraced(function* (options: Options) {
   const { groupId } = options
-  const { failed, keep, snapshotBytes } = yield* SharedLead
-  const context = yield* Effect.context<Snapshot.Needs>()
-  const before = keep(Snapshot.take(groupId)).pipe(
-    Snapshot.failOnDamage,
-    Effect.scoped,
-    Effect.provideContext(context)
-  )
+  const { failed, snapshotBytes } = yield* SharedLead
+  const context = yield* Effect.context<SharedLead | Snapshot.Needs>()
+  const before = Effect.provideContext(saveSnapshot(groupId), context)
   const polls = yield* Following.makePolls
   const followsData = () => !hasOwnLimits(options) && snapshotBytes() !== undefined
   const compaction = yield* LogCompactionLive.make({
@@ -68,7 +70,11 @@ export const catchUp = Effect.fnUntraced(function* (options: Options) {
   const { bytes } = yield* RaftLogStore
   const { snapshotBytes } = yield* SharedLead
   const isOverdue = bytes() > 2 * Compaction.databaseBytesMax(snapshotBytes() ?? 0)
-  const isUsable =
-    (yield* RaftEngine).halted() === undefined && (yield* DamageMark).current() === undefined
-  if (isOverdue && isUsable && !hasOwnLimits(options)) yield* Scrub.compactAll
+  if (!isOverdue || hasOwnLimits(options) || (yield* RaftEngine).halted() !== undefined) return
+  yield* (yield* StateStore).flush
+  // Save first: damage would halt the node in a requested compaction, but a damaged state must still open.
+  yield* saveSnapshot(options.groupId).pipe(
+    Effect.andThen(Scrub.compactAll),
+    Effect.catchTag("StateDamaged", () => Effect.void)
+  )
 })

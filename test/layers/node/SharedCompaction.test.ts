@@ -6,12 +6,15 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import * as Backoff from "../../../src/domain/Backoff.ts"
 import { kibibyte, mebibyte } from "../../../src/domain/Limits.ts"
 import { Kv } from "../../../src/index.ts"
 import * as Following from "../../../src/layers/database-log/Following.ts"
 import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import * as Node from "../../../src/layers/node/Node.ts"
 import { MemoryDatabase, SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import { flip } from "../../support/FlippedRows.ts"
 import { kek } from "../../support/MemoryNode.ts"
 
 const log = "documents"
@@ -34,9 +37,12 @@ class Database extends MemoryDatabase {
     return entries.slice(first, head.last.index).reduce((sum, { data }) => sum + data.length, 0)
   }
 
+  around<A, E, R>(node: Layer.Layer<A, E, R>) {
+    return Layer.provide(node, [this.shared, kek(), Logger.layer([])])
+  }
+
   open(settings?: SharedNode.Options["settings"]) {
-    const node = SharedNode.layerKv({ sealing: "required", settings })
-    return Effect.provide(Layer.provide(node, [this.shared, kek(), Logger.layer([])]))
+    return Effect.provide(this.around(SharedNode.layerKv({ sealing: "required", settings })))
   }
 }
 
@@ -77,6 +83,20 @@ it.effect("an explicit limit wins, and the next opening without it compacts", ()
     expect(database.savedBytes).toBe(0)
     yield* database.open()(Effect.void)
     expect(database.entryBytes).toBeLessThan(kibibyte)
+  })
+)
+
+it.live("a long log opens although its state is too damaged for a snapshot", () =>
+  Effect.gen(function* () {
+    const database = new Database()
+    const directory = yield* TemporaryDirectory.make("state")
+    const node = SharedNode.layerKv({ directory, settings: { compactionEntries: 1_000 } })
+    const fill = Effect.andThen(Kv.put("a", "1"), Effect.replicateEffect(Kv.put("b", document), 25))
+    yield* Effect.provide(fill, database.around(node))
+    yield* Effect.provide(flip("kv", "a", 0), Node.storesOffline({ directory }))
+    const reopened = database.around(SharedNode.layerKv({ directory }))
+    expect(yield* Effect.provide(Kv.getText("b"), reopened)).toBe(document)
+    expect(database.savedBytes).toBe(0)
   })
 )
 
