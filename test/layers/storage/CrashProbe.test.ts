@@ -1,5 +1,7 @@
 /** SPEC §26: a state file that would crash the process, or open with an empty table, is found. */
 
+import type { ChildProcess } from "node:child_process"
+import { channel } from "node:diagnostics_channel"
 import { readFileSync, statSync, writeFileSync } from "node:fs"
 import { basename, join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
@@ -45,6 +47,22 @@ describe("the crash probe", () => {
       const before = readFileSync(file)
       expect(yield* CrashProbe.walk(path)).toBeUndefined()
       expect(readFileSync(file).equals(before)).toBe(true)
+    })
+  )
+
+  it.live("runs three children at a time", () =>
+    Effect.gen(function* () {
+      const { path } = yield* setUp
+      let [count, peak] = [0, 0]
+      const onSpawn = (message: unknown) => {
+        peak = Math.max(peak, ++count)
+        ;(message as { process: ChildProcess }).process.once("exit", () => count--)
+      }
+      const spawns = channel("child_process")
+      spawns.subscribe(onSpawn)
+      yield* Effect.addFinalizer(() => Effect.sync(() => spawns.unsubscribe(onSpawn)))
+      yield* Effect.replicateEffect(CrashProbe.walk(path), 5, { concurrency: "unbounded" })
+      expect(peak).toBe(3)
     })
   )
 
