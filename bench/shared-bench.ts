@@ -4,6 +4,7 @@
  *
  * It measures one log in one process, and then one, two and three processes that each have a third of a
  * thousand logs. All logs are cut over. Every process has the same number of callers and connections.
+ * It also measures what it costs to open an old log, whose only key was saved many times.
  */
 import { join } from "node:path"
 import * as PgClient from "@effect/sql-pg/PgClient"
@@ -24,6 +25,7 @@ const flags = {
   seconds: Flag.Finite("seconds").pipe(Flag.withDefault(3), Flag.withDescription("Of a round")),
   callers: Flag.Int("callers").pipe(Flag.withDefault(64), Flag.withDescription("In a process")),
   logs: Flag.Int("logs").pipe(Flag.withDefault(1_000), Flag.withDescription("Of all processes")),
+  saves: Flag.Int("saves").pipe(Flag.withDefault(1_000), Flag.withDescription("Into the old log")),
   json: Flag.Boolean("json").pipe(
     Flag.withDefault(false),
     Flag.withDescription("One line, for programs")
@@ -32,13 +34,13 @@ const flags = {
 
 const writers = 3
 
-/** A writer's response. A load command returns the measurements, and `memory` returns `heapBytes`. */
+/** A load command returns the measurements, and `memory` and `old` return `heapBytes`. */
 type Answer = Stretch & { readonly cpuMillis: number; readonly heapBytes: number }
 
 const command = Command.make(
   "shared-bench",
   flags,
-  Effect.fnUntraced(function* ({ callers, json, logs, rounds, seconds }) {
+  Effect.fnUntraced(function* ({ callers, json, logs, rounds, saves, seconds }) {
     const url = yield* Postgres.start({ hasStandby: false })
     const table = Effect.flatMap(
       SqlClient.SqlClient,
@@ -66,6 +68,7 @@ const command = Command.make(
       Effect.forEach(processes, ({ ask }) => ask("memory")),
       (all) => all.reduce((sum, { heapBytes }) => sum + heapBytes, 0)
     )
+    const oldLog = yield* processes[0]!.ask("old", saves)
     yield* together(writers, "logs", 1, callers, seconds)
     const before = yield* memory
     // Open the logs, and warm up the JIT.
@@ -87,8 +90,12 @@ const command = Command.make(
       cpuMillis: summaryOf(rounds.map(({ cpuMillis }) => cpuMillis)).median,
       errors: rounds.reduce((sum, { errors }) => sum + errors, 0)
     }))
-    if (json) return console.log(JSON.stringify({ found: results, openLogKibibytes: kibibytes }))
+    if (json)
+      return console.log(JSON.stringify({ found: results, openLogKibibytes: kibibytes, oldLog }))
     console.log(`an open log: ${kibibytes.toFixed(0)} KiB of heap`)
+    console.log(
+      `an old log, after ${saves} saves of 100 KiB: ${(oldLog.heapBytes / 2 ** 20).toFixed(1)} MiB, CPU ${oldLog.cpuMillis.toFixed(0)} ms to open`
+    )
     for (const { cpuMillis, errors, name, p50Millis, perSecond } of results) {
       const cpu = `CPU ${cpuMillis.toFixed(2)} ms a call`
       const errorNote = errors === 0 ? "" : `, ${errors} errors`

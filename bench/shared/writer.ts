@@ -4,6 +4,7 @@
  * It reads one command per line from stdin, and prints one line of JSON for each:
  * - `logs COUNT CALLERS SECONDS` measures puts into COUNT logs that belong to this process.
  * - `plain CALLERS SECONDS` measures inserts of rows of the same size.
+ * - `old SAVES` saves one key of 100 KiB that often in a new log, and measures the next opening of that log.
  * - `memory` reports the number of open logs and the size of the live heap.
  */
 import { createInterface } from "node:readline"
@@ -18,7 +19,7 @@ import * as Redacted from "effect/Redacted"
 import * as References from "effect/References"
 import * as Stream from "effect/Stream"
 import * as SqlClient from "effect/sql/SqlClient"
-import { Cutover, EncryptionAdmin, KekProviderMemory, KvStore } from "../../src/index.ts"
+import { Cutover, EncryptionAdmin, KekProviderMemory, Kv, KvStore } from "../../src/index.ts"
 import { SharedLogSql, SharedNode } from "../../src/shared.ts"
 import { seededNumbers } from "../../test/support/SeededNumbers.ts"
 import * as Callers from "../cluster/Callers.ts"
@@ -54,6 +55,26 @@ const measure = Effect.fnUntraced(function* (...args: Parameters<typeof Callers.
   return { ...stretch, cpuMillis: (system + user) / 1_000 / Math.max(1, stretch.calls) }
 })
 
+const documentBytes = 100 * 1_024
+
+const measureOpening = Effect.fnUntraced(function* (saveCount: number) {
+  const shared = SharedLogSql.layer({ log: `${name}/old/${saveCount}` })
+  const node = Layer.provide(SharedNode.layerKv({ sealing: "required" }), [shared, kek])
+  const save = Kv.put("document", "x".repeat(documentBytes))
+  yield* Effect.provide(Effect.replicateEffect(save, saveCount, { discard: true }), node)
+  const liveBytes = () => {
+    // The second collection waits until the first has freed its buffers.
+    collect()
+    return liveHeapBytes() + process.memoryUsage().arrayBuffers
+  }
+  const [bytesBefore, cpuBefore] = [liveBytes(), process.cpuUsage()]
+  const measure = Effect.map(Kv.getText("document"), () => {
+    const { system, user } = process.cpuUsage(cpuBefore)
+    return { cpuMillis: (system + user) / 1_000, heapBytes: liveBytes() - bytesBefore }
+  })
+  return yield* Effect.provide(measure, node)
+})
+
 const program = Effect.gen(function* () {
   const sql = yield* SqlClient.SqlClient
   const numbers = seededNumbers(1)
@@ -66,6 +87,7 @@ const program = Effect.gen(function* () {
     const [command, ...args] = line.split(" ")
     const [first = 0, second = 0, third = 0] = args.map(Number)
     if (command === "memory") return { openCount: stores.length, heapBytes: liveHeapBytes() }
+    if (command === "old") return yield* measureOpening(first)
     if (command === "plain") return yield* measure(second, { callers: first, call: insert })
     const missing = Array.from({ length: Math.max(0, first - stores.length) }, (_, at) =>
       openLog(`${name}/${stores.length + at}`)
