@@ -1,5 +1,5 @@
 /**
- * Spreads ten thousand ledgers over three processes, encrypts them all, and kills one process:
+ * Spreads a thousand ledgers over three processes, encrypts them all, and kills one process:
  * `npm run ledgers DATABASE [COUNT [PORT PORT PORT]]`. DATABASE is a URL such as `postgres://user@host/name`.
  *
  * Each ledger is a key-value store with its own log in that PostgreSQL database. The ledgers begin in
@@ -13,7 +13,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { createInterface } from "node:readline"
 
-const [database = "", countArgument = "10000", ...ports] = process.argv.slice(2)
+const [database = "", countArgument = "1000", ...ports] = process.argv.slice(2)
 if (!database.startsWith("postgres")) {
   console.error("usage: npm run ledgers postgres://user@host/name [COUNT [PORT PORT PORT]]")
   process.exit(2)
