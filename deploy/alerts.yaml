@@ -51,7 +51,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node }} is blocking writes"
-          do: A cutover should take only milliseconds. Stop this node, so that another member becomes the leader.
+          do: A cutover should take less than a second. Stop this node, so that another member becomes the leader.
       - alert: SealogNodeDown
         expr: up{job="sealog"} == 0
         for: 1m

@@ -2,9 +2,6 @@
  * The entry point for replacing the internals of a node. It exports the services of the four parts
  * (`NodeParts`), and their default layers. Pass your own layers to a node with the option `parts`.
  *
- * **Stability**: unlike `sealog` and `sealog/client`, this entry point depends on the node's internals. Its
- * API can change in a minor version, but never in a patch version. Such a change shows up as a type error.
- *
  * Each service documents the rules that a replacement must follow. A replacement that breaks these rules
  * blocks writes or halts the node.
  * Proof: `test/examples/OwnParts.test.ts`, `test/package/Package.test.ts`.

@@ -3,7 +3,7 @@
  * are retried (SPEC §9, §13).
  *
  * This node serves reads itself. They are linearizable even on a follower, which first catches up to the
- * leader's commit index. {@link Patience} never retries a write if the retry could apply the write twice.
+ * leader's commit index. {@link RetryPolicies} never retries a write that could then be applied twice.
  * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/node/Sealog.test.ts`.
  */
 import * as Effect from "effect/Effect"

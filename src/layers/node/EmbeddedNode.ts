@@ -85,10 +85,7 @@ export interface Options {
    * new node that has a KEK logs a warning about that, unless you pass `false`.
    */
   readonly beginSealed?: boolean | undefined
-  /**
-   * Replaces the node's keystore, barrier, sidecar or wrap flag. The services are in `sealog/extend`, and can
-   * change in a minor version.
-   */
+  /** Replaces the node's keystore, barrier, sidecar or wrap flag. The services are in `sealog/extend`. */
   readonly parts?: Replacements | undefined
   /**
    * The log level of routine events, such as a start, an election or a stop. The default is `"Debug"`, which

@@ -39,7 +39,7 @@ const request = <E>(refusal: E) => {
   return { state, effect }
 }
 
-describe("Patience", () => {
+describe("RetryPolicies", () => {
   it.effect("waits for the barrier and tries once when it opens", () =>
     Effect.gen(function* () {
       const barrier = yield* QuiescenceBarrier
