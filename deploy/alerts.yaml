@@ -134,3 +134,21 @@ groups:
         annotations:
           summary: No snapshot was saved for two days
           do: Check the timer that saves the snapshots.
+
+# You can add alerts for these conditions. The limits are the defaults in docs/reference/settings.md.
+#   sealog_proposals_total: the count for stopped or superseded increases
+#   sealog_proposal_refusals_total: the count for SpaceLow increases, or the count for TooManyProposals keeps increasing for minutes
+#   sealog_proposal_timeouts_total: it increases
+#   sealog_inbox_inputs: it nears the limit of 16,384
+#   sealog_pending_requests, sealog_pending_bytes: they near the limits of 65,536 requests or 64 MiB
+#   sealog_client_connections: it nears the limit of 4,096
+#   sealog_client_answer_bytes: it stays near 64 MiB for minutes
+#   sealog_client_hangups_total: the count for limit increases
+#   sealog_barrier_in_flight: it is stuck above 0
+#   sealog_raft_term, sealog_leaderships_total: they keep increasing
+#   sealog_received_messages_total: the count for implausible or dropped increases
+#   sealog_peer_dropped_messages_total: it increases while the peer is connected
+#   sealog_flushed_index: it stays behind the applied index for minutes
+#   sealog_cutover_index: members disagree for minutes
+#   sealog_boot_count: it increases although you did not restart the node
+#   process_open_fds, process_max_fds: more than 90 % are in use
