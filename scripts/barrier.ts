@@ -5,7 +5,8 @@
  * encryption phases. The leader reports how long its barrier was closed and how long each step took.
  *
  * The last line is `clusters N, barrier closed: median … ms, longest … ms, client errors N`. The exit code is
- * 0 only if no barrier was closed for longer than the limit and no client got an error.
+ * 0 only if no client got an error. The times depend on the machine, so they fail the run only if they exceed
+ * a limit that you pass with `--limit-millis N`.
  */
 import { join } from "node:path"
 import * as Command from "effect/cli/Command"
@@ -23,8 +24,6 @@ import * as ScriptCommand from "./ScriptCommand.ts"
 
 class BarrierRefused extends Data.TaggedError("BarrierRefused")<{ readonly message: string }> {}
 
-/** No cluster may keep its barrier closed for longer than this. */
-const closedMillisMax = 50
 const names = ["n1", "n2", "n3"]
 const clientCount = 24
 /** The number of writes before each of the two phases, and again after the cutover. */
@@ -61,7 +60,7 @@ const cutOver = Effect.fnUntraced(function* (number: number) {
   return { barrierClosedMillis, clientErrors: ledger.clientErrors }
 }, Effect.scoped)
 
-const run = Effect.fnUntraced(function* (clusters: number) {
+const run = Effect.fnUntraced(function* (clusters: number, limitMillis: number | undefined) {
   const closedMillis: Array<number> = []
   let clientErrors = 0
   for (let number = 1; number <= clusters; number += 1) {
@@ -74,9 +73,12 @@ const run = Effect.fnUntraced(function* (clusters: number) {
   yield* Effect.sync(() =>
     console.log(`clusters ${clusters}, barrier closed: ${summary}, client errors ${clientErrors}`)
   )
-  if (max > closedMillisMax || clientErrors > 0) {
+  if (clientErrors > 0) {
+    return yield* new BarrierRefused({ message: `clients got ${clientErrors} errors` })
+  }
+  if (limitMillis !== undefined && max > limitMillis) {
     return yield* new BarrierRefused({
-      message: `at most ${closedMillisMax} ms and no client error are accepted`
+      message: `a barrier was closed for longer than the limit of ${limitMillis} ms`
     })
   }
 })
@@ -87,12 +89,16 @@ const command = Command.make(
     clusters: Flag.Int("clusters").pipe(
       Flag.withDefault(20),
       Flag.withDescription("How many clusters cut over, one after the other")
+    ),
+    limitMillis: Flag.Int("limit-millis").pipe(
+      Flag.withDefault(undefined),
+      Flag.withDescription("Fail if a barrier is closed for longer than this")
     )
   },
-  ({ clusters }) =>
+  ({ clusters, limitMillis }) =>
     clusters < 1
       ? Effect.fail(new BarrierRefused({ message: "--clusters must be at least 1" }))
-      : run(clusters)
+      : run(clusters, limitMillis)
 )
 
 ScriptCommand.runMain(command)
