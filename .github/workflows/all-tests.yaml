@@ -27,3 +27,33 @@ jobs:
           npm install --prefix "$RUNNER_TEMP/pkcs11" --no-save pkcs11js@2.1.7
       # Root lets tests mount disks and create network namespaces.
       - run: sudo env "PATH=$PATH" "NODE_PATH=$RUNNER_TEMP/pkcs11/node_modules" CI=true npm run test:all
+
+  etcd-scripts:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - name: Fetch etcd's Raft scripts
+        run: |
+          git clone https://github.com/etcd-io/raft /tmp/etcd-raft
+          git -C /tmp/etcd-raft checkout cdfbeed3149e6dd1c7881853d8ed5993ffcd6be2
+      - run: npm run -s interop -- --dir /tmp/etcd-raft/quorum/testdata
+      - run: npm run -s interop -- --dir /tmp/etcd-raft/confchange/testdata
+      - run: npm run -s interop -- --dir /tmp/etcd-raft/testdata
+
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: npm audit
