@@ -28,10 +28,43 @@ export const commandsAt = (path: ReadonlyArray<string>): ReadonlyArray<CommandSp
 const isCommon = ({ name, scope }: CommandSpec.Flag): boolean =>
   scope._tag === "Global" || name === "endpoint" || name === "access"
 
+const isKekSource = ({ name }: CommandSpec.Flag): boolean => name.startsWith("kek-")
+
+/** `docs/reference/commands.md` describes the sources of a KEK once. */
+const kekRow = {
+  flag: "`--kek-file FILE`",
+  meaning: "The KEK. You can pass [another source](commands.md#sources-of-a-kek) instead"
+}
+
 /** Sets the flags in a help text as code. */
 const prose = (text = ""): string =>
   text.replace(/`[^`]*`|(?<![\w-])--[a-z][a-z\d-]*/g, (word) =>
     word[0] === "`" ? word : `\`${word}\``
+  )
+
+function rowOf({ description, metavar, name, required, type }: CommandSpec.Flag) {
+  const value =
+    type._tag === "Choice"
+      ? type.values.join("|")
+      : (metavar ?? (type._tag === "Int" ? "N" : "TEXT"))
+  const usage = `\`--${name}${type._tag === "Boolean" ? "" : ` ${value}`}\``
+  return { flag: required ? `${usage}, required` : usage, meaning: prose(description) }
+}
+
+/** Returns a command's own flags. If it accepts a KEK, one row stands for all sources. */
+function rowsOf({ flags }: CommandSpec.Spec) {
+  const own = flags.filter((flag) => !flag.hidden && !isCommon(flag))
+  const acceptsKek = own.some(({ name }) => name === "kek-file")
+  const rows = own.map((flag) => (acceptsKek && isKekSource(flag) ? kekRow : rowOf(flag)))
+  return [...new Set(rows)]
+}
+
+const kekSources = (): string =>
+  table(
+    ["flag", "meaning"],
+    commandsAt(["serve"])
+      .flatMap(({ flags }) => flags.filter(isKekSource).map(rowOf))
+      .map(({ flag, meaning }) => [flag, meaning])
   )
 
 function commands(names: ReadonlyArray<string>): string {
@@ -45,20 +78,14 @@ function commands(names: ReadonlyArray<string>): string {
       const word = `${metavar ?? name.toUpperCase()}${variadic === undefined ? "" : "…"}`
       return required ? word : `[${word}]`
     })
-    const summary = spec.description?.split("\n")[0]
+    // The page describes the input format below the table.
+    const summary = spec.description?.split(/\n| Input format:/)[0]
     return [`\`${[nameOf(spec), ...words].join(" ")}\``, prose(summary)]
   })
   // Commands that have the same flag share a row.
   const users = new Map<string, { flag: string; meaning: string; names: Array<string> }>()
   for (const spec of specs) {
-    for (const flag of spec.flags.filter((flag) => !flag.hidden && !isCommon(flag))) {
-      const { description, metavar, name, required, type } = flag
-      const value =
-        type._tag === "Choice"
-          ? type.values.join("|")
-          : (metavar ?? (type._tag === "Int" ? "N" : "TEXT"))
-      const usage = `\`--${name}${type._tag === "Boolean" ? "" : ` ${value}`}\``
-      const row = { flag: required ? `${usage}, required` : usage, meaning: prose(description) }
+    for (const row of rowsOf(spec)) {
       const key = `${row.flag} ${row.meaning}`
       users.set(key, {
         ...row,
@@ -163,6 +190,7 @@ export const fill = (page: string, metrics: ReadonlyArray<Metric>): string =>
     const [kind, ...names] = words.split(" ")
     const parts: Record<string, () => string> = {
       commands: () => commands(names),
+      "kek-sources": kekSources,
       metrics: () => metricsTable(metrics),
       outcomes,
       settings
