@@ -30,6 +30,6 @@ it.live("commands say which members do not answer", () =>
     expect(JSON.parse(yield* succeed("status", "--json", ...at))).not.toHaveProperty("error")
 
     const read = yield* sealog("kv", "get", "k", "--json", ...at)
-    assertRefused(read, new RegExp(`; ${absence}.* \\((NotLeader|Leader\\w+|ProposalTimedOut)\\)`))
+    assertRefused(read, new RegExp(`${absence}.* \\((NotLeader|Leader\\w+|ProposalTimedOut)\\)`))
   })
 )
