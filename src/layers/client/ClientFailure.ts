@@ -25,6 +25,10 @@ const lostTags = ["ConnectionLost", "RequestDied", "WriteOutcomeUnknown"]
 const isLost = (failure: Failure): failure is Lost => lostTags.includes(failure._tag)
 const isUnsent = (failure: Failure): failure is Unsent => failure._tag === "EndpointUnreachable"
 
+/** Returns the message without its advice, which the error that quotes it gives again. */
+export const causeOf = ({ message }: { readonly message: string }): string =>
+  message.replace(/; (a|the) write may or may not be applied, so read before you retry it$/, "")
+
 const notLeader = (detail: string) => new NotLeader({ leader: undefined, detail })
 
 /** Translates the failure of a write. `LeaderLost.leader` is 0, because a client does not know the leader. */
@@ -32,7 +36,7 @@ export const ofWrite = <F extends Failure>(
   failure: F
 ): Exclude<F, TransportFailure> | NotLeader | LeaderLost => {
   if (isUnsent(failure)) return notLeader(failure.message)
-  if (isLost(failure)) return new LeaderLost({ leader: 0, cause: failure.message })
+  if (isLost(failure)) return new LeaderLost({ leader: 0, cause: causeOf(failure) })
   return failure as Exclude<F, TransportFailure>
 }
 

@@ -235,8 +235,10 @@ export const make = Effect.fnUntraced(function* (
     firstToAnswer,
     leave
   } = yield* makeConnections(endpoints, options)
+  // One more pause lets the last attempt begin only after the whole time has passed.
+  const retryMillis = startMillis === 0 ? 0 : startMillis + RetrySchedule.pauseMillis.max
   yield* firstToAnswer.pipe(
-    Effect.retry({ schedule: yield* RetrySchedule.until(startMillis), while: areAbsent }),
+    Effect.retry({ schedule: yield* RetrySchedule.until(retryMillis), while: areAbsent }),
     Effect.mapError((failures) => {
       const failure = combineFailures(failures)
       if (absenceAdvice === undefined || !areAbsent(failures)) return failure

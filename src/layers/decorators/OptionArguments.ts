@@ -289,15 +289,17 @@ const wholeRange: Unsupported = {
   names: ["limit", "continuation", ...continuation],
   advice: "the call covers the whole range, so narrow it with `from` and `until`"
 }
+/** A watch lets `key` narrow the bounds, so ignoring it beside a bound would select too many keys. */
+const onlyBounds: Unsupported = { ...notBounds("span", "key"), isMeant: () => true }
 export const count: Rules = {
   options: { prefix, from, until },
   others: ["stale"],
-  unsupported: [history, wholeRange, notBounds("span", "key")]
+  unsupported: [history, wholeRange, onlyBounds]
 }
 export const deleteRange: Rules = {
   options: { prefix, from, until },
   others: ["all"],
-  unsupported: [condition, rehearsal, wholeRange, notBounds("span", "key")]
+  unsupported: [condition, rehearsal, wholeRange, onlyBounds]
 }
 export const promiseWatch: Rules = {
   options: { key: [], prefix, from, until, revision: firstRevision },

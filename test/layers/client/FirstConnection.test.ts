@@ -86,7 +86,9 @@ it.effect.each([
     }
     const targets = causes.map((_, port) => ({ host: "n", port }))
     const start = yield* Effect.forkChild(Endpoints.make(targets, { open, startMillis: 5_000 }))
-    yield* TestClock.adjust(5_000)
+    yield* TestClock.adjust(4_999)
+    expect(start.pollUnsafe() === undefined).toBe(isRetried)
+    yield* TestClock.adjust(501)
     yield* Effect.flip(Fiber.join(start))
     expect(count > causes.length).toBe(isRetried)
   })

@@ -45,6 +45,7 @@ it.effect("deleteRange deletes nothing without a clear selection", () =>
       { prefix: "a/", dryRun: true },
       { from: "a", to: "a/5" },
       { all: true, key: "b" },
+      { prefix: "a/", key: "a/1" },
       { all: true, prefx: "b" }
     ]
     for (const options of invalid) {
