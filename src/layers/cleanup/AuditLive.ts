@@ -43,11 +43,6 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 
-/**
- * The pause between two time slices. It is as long as a slice, so the audit uses half of the thread's time.
- */
-const restMillis = 4
-
 /** A scan of the Raft log, the state or the key names. Each call of `next` checks one page of rows. */
 interface Paged {
   readonly isComplete: boolean
@@ -71,20 +66,12 @@ const make = Effect.gen(function* () {
   const turn = yield* Semaphore.make(1)
 
   const runAudit = <A extends Paged>(audit: A, seenBefore: number): Effect.Effect<A> =>
-    Effect.gen(function* () {
-      while (!audit.isComplete) {
-        yield* thread.run((isOver) =>
-          Effect.sync(() => {
-            do audit.next()
-            while (!audit.isComplete && !isOver())
-          })
-        )
-        const { rowCount = 0 } = passes.audit ?? {}
-        passes.audit = { seenCount: seenBefore + audit.seenCount, rowCount }
-        if (!audit.isComplete) yield* Effect.sleep(restMillis)
-      }
-      return audit
-    })
+    SharedTimeSlice.scan(thread, () => {
+      if (!audit.isComplete) audit.next()
+      const { rowCount = 0 } = passes.audit ?? {}
+      passes.audit = { seenCount: seenBefore + audit.seenCount, rowCount }
+      return !audit.isComplete
+    }).pipe(Effect.as(audit))
 
   const read = Effect.gen(function* () {
     // Treat a storage failure as a defect, because such a failure stops the node anyway.

@@ -20,7 +20,7 @@ import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import * as TimeSlice from "../runtime/TimeSlice.ts"
+import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 
 /** Extra space for the compacted log, and for the writes that arrive during the scrub. */
 export const spareBytes = 64 * Limits.mebibyte
@@ -98,7 +98,7 @@ const estimate = Effect.fnUntraced(function* (
   store: StateStore["Service"],
   work: RoomEstimate.Work
 ) {
-  const slice = yield* TimeSlice.make
+  const thread = yield* SharedTimeSlice.make
   // The engine reports a failed flush.
   yield* Effect.ignore(store.flush)
   const { stored } = yield* store.snapshot
@@ -115,7 +115,7 @@ const estimate = Effect.fnUntraced(function* (
       from = last && behind(last.key)
       return last !== undefined
     }
-    while (slice.portion(addPage)) yield* slice.pause
+    yield* SharedTimeSlice.scan(thread, addPage)
   }
   return { ...size, ...RoomEstimate.of(tables, size) }
 }, Effect.scoped)

@@ -46,3 +46,15 @@ export const make: Effect.Effect<SharedTimeSlice> = Effect.gen(function* () {
       )
   }
 })
+
+/** Calls `step` until it returns false. Rests after each turn, so it takes half of the thread's time. */
+export const scan = (thread: SharedTimeSlice, step: () => boolean): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    const takeSteps = (isOver: () => boolean): boolean => {
+      while (step()) if (isOver()) return true
+      return false
+    }
+    while (yield* thread.run((isOver) => Effect.sync(() => takeSteps(isOver)))) {
+      yield* Effect.sleep(turnMillisMax)
+    }
+  })
