@@ -169,7 +169,7 @@ describe("sealog encryption enable", () => {
       const whole = readFileSync(fileOf("own"))
       writeFileSync(fileOf("cut"), whole.subarray(0, -1))
       writeFileSync(fileOf("empty"), "")
-      assert.match((yield* enable("own")).stderr, /SnapshotNotWritten/)
+      assert.match((yield* enable("own")).stderr, /choose another path \(SnapshotNotWritten/)
       assert.strictEqual(yield* phase, 0)
 
       yield* Process.succeed("encryption", "enable-storage-envelope", ...at)

@@ -88,7 +88,9 @@ export const make: Effect.Effect<
     const { dataBytes, diskBytes, usedBytes } = measured
     const copiedBytes = sealsValues ? copiedBytesOf(usedBytes) : 0
     const quota = { bytesMax, dataBytesMin: dataBytes.min, dataBytesMax: dataBytes.max }
-    const neededBytes = spareBytes + copiedBytes + diskBytes
+    // A disk that is below its reserve must gain that much too.
+    const lackingBytes = Math.max(0, freeBytesMin - space.freeBytes())
+    const neededBytes = lackingBytes + spareBytes + copiedBytes + diskBytes
     return { room: { neededBytes, freeBytes: freeBytes(), ...(bytesMax > 0 && { quota }) } }
   })
   return { freeBytes, ofCopy, ofEncryption }

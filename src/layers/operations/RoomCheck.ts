@@ -78,7 +78,7 @@ export const warningsOf = ({ members, unmeasured }: Room): ReadonlyArray<string>
   ...members.flatMap(({ nodeName, quota }) =>
     quota === undefined || quota.dataBytesMax < quota.bytesMax
       ? []
-      : `the encrypted data on ${nodeName} will take ${quota.dataBytesMin} to ${quota.dataBytesMax} bytes, and puts fail from its quota of ${quota.bytesMax} on; delete keys, or raise --store-bytes-max`
+      : `once encrypted, the data on ${nodeName} take ${quota.dataBytesMin} to ${quota.dataBytesMax} bytes, and puts fail from its quota of ${quota.bytesMax} on; delete keys, or raise --store-bytes-max`
   )
 ]
 

@@ -73,7 +73,10 @@ it.effect("a follower's small disk stops the procedure while nothing has changed
       const refusal = yield* Effect.flip(encrypt)
       expect(refusal).toMatchObject({ _tag: "ScrubSpaceLow", nodeName: follower })
       expect(yield* status).toMatchObject({ level, phase: 0 })
-      disk.freeBytes = reserveBytes + (refusal as { neededBytes: number }).neededBytes
+      // Below the reserve, the figure covers that shortfall too.
+      disk.freeBytes = reserveBytes - 20 * mebibyte
+      const { neededBytes } = (yield* Effect.flip(encrypt)) as { neededBytes: number }
+      disk.freeBytes += neededBytes
       expect((yield* encrypt).isClean).toBe(true)
       // A clean cluster needs no room.
       disk.freeBytes = reserveBytes
@@ -139,7 +142,7 @@ it.effect("a member that cannot be measured causes a warning, and so does an uns
       expect.stringMatching(/n2 .* earlier release/),
       expect.stringMatching(/n3 .* earlier release/),
       "the room on n4 was not checked: it is scrubbing its files",
-      expect.stringMatching(/n6 will take 99 to 100 bytes/)
+      expect.stringMatching(/n6 take 99 to 100 bytes/)
     ])
   })
 )

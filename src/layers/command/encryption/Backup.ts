@@ -20,7 +20,14 @@ export const ensure = Effect.fnUntraced(function* (client: RpcClientSocket.Clien
   const file = Option.getOrUndefined(
     yield* Effect.option((yield* FileSystem.FileSystem).stat(path))
   )
-  if (phase === 0 || file === undefined) {
+  const refuse = (reason: string) =>
+    new SnapshotNotWritten({
+      to: path,
+      cause: new Error(`${reason}; remove it, or choose another path`)
+    })
+  if (file !== undefined && phase === 0)
+    return yield* refuse("it exists, and encryption has not begun")
+  if (file === undefined) {
     const { json, text } = yield* Snapshot.backup(client, path)
     return yield* Effect.as(Output.log(text), json)
   }
@@ -28,14 +35,13 @@ export const ensure = Effect.fnUntraced(function* (client: RpcClientSocket.Clien
   const read = Progress.metered(SnapshotReading.headOfComplete(resolve(path)))
   const head = file.type === "File" ? Option.getOrUndefined(yield* Effect.option(read)) : undefined
   if (head?.clusterId === clusterId) {
-    yield* Output.log(`kept the backup in ${path}: ${Snapshot.textOf(head)}`)
+    yield* Output.log(
+      `kept the backup in ${path}: ${Snapshot.textOf(head)}; only \`sealog snapshot verify\` checks its contents`
+    )
     return { out: path, bytes: Number(file.size), ...Snapshot.jsonOf(head), wasKept: true }
   }
   const reason = "it exists, and is not a complete backup of this cluster"
-  if (phase === 1) {
-    const cause = new Error(`${reason}; remove it, or choose another path`)
-    return yield* new SnapshotNotWritten({ to: path, cause })
-  }
+  if (phase === 1) return yield* refuse(reason)
   yield* Output.log(
     `warning: no backup was saved to ${path}: ${reason}. The command continues, because the cutover is done; for a new backup, run \`sealog snapshot save\``
   )

@@ -105,15 +105,21 @@ const lineOf = ({ freeBytes, neededBytes, nodeName, quota }: RoomCheck.MemberRoo
   const disk = `${nodeName} needs up to ${mebibytes(neededBytes)} of disk space, and has ${mebibytes(freeBytes, "down")} beyond its reserve`
   return quota === undefined
     ? disk
-    : `${disk}; its data will take up to ${mebibytes(quota.dataBytesMax)} of its quota of ${mebibytes(quota.bytesMax)}`
+    : `${disk}; its data will take up to ${Math.ceil((100 * quota.dataBytesMax) / quota.bytesMax)} % of its quota`
 }
 
-/** Shows each member's figures, and fails if the room is too small. */
-const checkRoom = Effect.fnUntraced(function* (client: Client) {
+const warn = (room: RoomCheck.Room, shown: ReadonlyArray<string> = []) =>
+  Effect.forEach(
+    RoomCheck.warningsOf(room).filter((text) => !shown.includes(text)),
+    (text) => Output.log(`warning: ${text}`)
+  )
+
+/** Shows each member's figures, and fails if the room is too small. A second check shows only what is new. */
+const checkRoom = Effect.fnUntraced(function* (client: Client, earlier?: RoomCheck.Room) {
   const room = yield* Progress.untilAnswered(RoomCheck.measure(client))
-  for (const member of room.members) yield* Output.log(lineOf(member))
+  if (earlier === undefined) for (const member of room.members) yield* Output.log(lineOf(member))
   yield* RoomCheck.requireEnough(room)
-  for (const text of RoomCheck.warningsOf(room)) yield* Output.log(`warning: ${text}`)
+  yield* warn(room, earlier && RoomCheck.warningsOf(earlier))
   return room
 })
 
@@ -148,8 +154,10 @@ export const command = Command.make(
     const path = backup ?? (isAsked ? yield* askForBackup : undefined)
     const backupJson = path === undefined ? undefined : yield* Backup.ensure(client, path)
     // The backup may lie on a member's disk, and a question can wait for any time.
-    const room = isAsked || path !== undefined ? yield* checkRoom(client) : firstRoom
+    const room = isAsked || path !== undefined ? yield* checkRoom(client, firstRoom) : firstRoom
     const result = yield* Progress.follow(EncryptEverything.make(client, room), rendererOf(client))
+    // A warning about the quota has scrolled away by now, and puts may fail from here on.
+    yield* warn({ ...room, unmeasured: [] })
     const audit = Audit.answerOf(result.audit)
     yield* Output.answer({
       json: {
