@@ -1,5 +1,5 @@
 /**
- * The process of `names-bench`: a sealed node on LMDB, which runs one workload for each line on its stdin.
+ * The process of `bench:names`: a sealed node on LMDB, which runs one workload for each line on its stdin.
  *
  * Arguments: the data directory, the cluster's level, the number of keys, the size of a value, and the MiB of
  * the cache of names.

@@ -1,5 +1,5 @@
 /**
- * `npm run -s apply-bench`: measures how long a node takes to apply the session writes in its log, and to
+ * `npm run -s bench:apply`: measures how long a node takes to apply the session writes in its log, and to
  * expire the sessions. It also reports the longest turn of the event loop, during which the node cannot
  * answer requests.
  */
@@ -20,7 +20,7 @@ const {
   entries: entryCount,
   sessions: sessionCount,
   writes: writeCount
-} = await ScriptCommand.parse("apply-bench", {
+} = await ScriptCommand.parse("bench:apply", {
   entries: Flag.Int("entries").pipe(Flag.withDefault(20_000)),
   sessions: Flag.Int("sessions").pipe(Flag.withDefault(Limits.sessionsMax)),
   writes: Flag.Int("writes").pipe(Flag.withDefault(16))

@@ -1,5 +1,5 @@
 /**
- * The work of `encryption enable` in a bare Node and LMDB program, for `encrypt-bench`: no Raft, no clients
+ * The work of `encryption enable` in a bare Node and LMDB program, for `bench:encrypt`: no Raft, no clients
  * and no sealed names. It seals each value in place, copies the file while it opens each value, and reads the
  * copy. Nonces and checksums cost what Sealog's cost. It is an `AskedProcess`, and takes a directory.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run -s encrypt-bench`: measures `sealog encryption enable` on three processes, while
+ * `npm run -s bench:encrypt`: measures `sealog encryption enable` on three processes, while
  * a client writes.
  *
  * Each run founds a plaintext cluster, and fills it with values of 1 KiB. The benchmark fails if a write
@@ -182,7 +182,7 @@ const usualRuns: ReadonlyArray<Pick<Run, "keyCount" | "writer">> = [
 ]
 
 const command = Command.make(
-  "encrypt-bench",
+  "bench:encrypt",
   {
     keys: Flag.Int("keys").pipe(
       Flag.atLeast(0),

@@ -1,5 +1,5 @@
 /**
- * `npm run -s members-bench -- --rounds 7`: measures the cost of TLS between members.
+ * `npm run -s bench:members -- --rounds 7`: measures the cost of TLS between members.
  *
  * It runs two sealed clusters of three real processes, one with pins and one without. 64 callers write 1 KiB
  * values through the leader, alternating between the clusters. Compare only the ratio within one run.
@@ -72,7 +72,7 @@ const run = Effect.fnUntraced(function* (rounds: number) {
 }, Effect.scoped)
 
 const command = Command.make(
-  "members-bench",
+  "bench:members",
   { rounds: Flag.Int("rounds").pipe(Flag.withDefault(7), Flag.withDescription("Of each cluster")) },
   ({ rounds }) => run(Math.max(1, rounds))
 )

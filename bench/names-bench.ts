@@ -1,5 +1,5 @@
 /**
- * `npm run -s names-bench -- --keys 1000000`: measures what sealed names cost.
+ * `npm run -s bench:names -- --keys 1000000`: measures what sealed names cost.
  *
  * Two sealed nodes run in separate processes. One is at the last level with plaintext names, and the other
  * seals its names. They take turns, with 256 callers each. Compare only the ratios within one run.
@@ -103,7 +103,7 @@ const count = (name: string, initial: number, description: string) =>
   Flag.Int(name).pipe(Flag.withDefault(initial), Flag.withDescription(description))
 
 const command = Command.make(
-  "names-bench",
+  "bench:names",
   {
     keys: count("keys", 10_000, "Number of keys in each node"),
     valueBytes: count("value-bytes", 1024, "Size of each value"),

@@ -1,5 +1,5 @@
 /**
- * `npm run -s rewrite-bench -- --values 1000000`: measures how long a rewrite of the state takes, and how
+ * `npm run -s bench:rewrite -- --values 1000000`: measures how long a rewrite of the state takes, and how
  * much it slows down writers.
  *
  * A node in a separate process, with a heap of at most 256 MiB, holds that many 1 KiB plaintext values.
@@ -111,7 +111,7 @@ const run = Effect.fnUntraced(function* (count: number) {
 }, Effect.scoped)
 
 const command = Command.make(
-  "rewrite-bench",
+  "bench:rewrite",
   {
     values: Flag.Int("values").pipe(
       Flag.withDefault(100_000),

@@ -1,5 +1,5 @@
 /**
- * `npm run snapshot-bench -- --mebibytes 1024`: measures how fast a snapshot travels between two processes
+ * `npm run bench:snapshot -- --mebibytes 1024`: measures how fast a snapshot travels between two processes
  * over a local socket, and how much memory both need. Exits with code 1 if a value is missing.
  */
 import * as Flag from "effect/cli/Flag"
@@ -7,7 +7,7 @@ import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import type { Report } from "../test/support/ProcessSnapshotRun.ts"
 import { run } from "../test/support/SnapshotRun.ts"
 
-const values = await ScriptCommand.parse("snapshot-bench", {
+const values = await ScriptCommand.parse("bench:snapshot", {
   mebibytes: Flag.Finite("mebibytes").pipe(Flag.withDefault(256))
 })
 

@@ -1,4 +1,7 @@
-/** The control for the search in `npm run workflow`: without encryption, Sealog's files show the token. */
+/**
+ * The control for the search in `npm run example:workflow`: without encryption, Sealog's files show the
+ * token.
+ */
 import { spawn } from "node:child_process"
 import { randomBytes } from "node:crypto"
 import { once } from "node:events"
