@@ -224,18 +224,18 @@ const judge = Effect.fnUntraced(function* (stage: Stage, victim: Member, other: 
 
 /** Gives the member a file without hidden damage, and lifts its limit of one automatic rebuild a day. */
 const renew = Effect.fnUntraced(function* (stage: Stage, member: Member) {
-  if (!logOf(member).includes("event=StateRebuilt")) {
-    yield* stop(member, "SIGTERM")
-    yield* start(stage, member, "--rebuild-state")
-    yield* member.lives.at(-1)!.said(/event=StateRebuilt/)
-    yield* readAllAt(stage, member)
-  }
+  const isRebuilt = logOf(member).includes("event=StateRebuilt")
+  // A running member also remembers its last rebuild.
+  yield* stop(member, "SIGTERM")
   const log = open({
     path: join(stage.cluster.directoryOf(member.name), "log"),
     overlappingSync: false
   })
   log.openDB({ name: "meta", keyEncoding: "binary" }).removeSync(Buffer.from("note/rebuilt"))
   yield* Effect.promise(() => log.close())
+  yield* start(stage, member, ...(isRebuilt ? [] : ["--rebuild-state"]))
+  if (!isRebuilt) yield* member.lives.at(-1)!.said(/event=StateRebuilt/)
+  yield* readAllAt(stage, member)
   member.lives.splice(0, member.lives.length - 1)
   member.logFrom = member.lives[0]!.stderr().length
 })
