@@ -27,6 +27,10 @@ export const allowsServing = (reason: Reason): boolean => !isGraver(reason, "sca
 export const recoverAdvice =
   "Stop the node, run `sealog recover --data-dir DIRECTORY --into NEW --skip-damaged`, and start the node on NEW"
 
+/** What a node that is not the last copy says when it halts at damage. */
+export const rebuildAdvice =
+  "the node rebuilds its state when it opens again. If it does not, see docs/operate/damage.md"
+
 const rebuilds =
   "`sealog check` names the keys. The member rebuilds its state if a healthy member can provide it, at most once a day; --rebuild-state lifts that limit"
 

@@ -17,13 +17,14 @@ import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Random from "effect/Random"
 import { ApplyFailed } from "../../domain/apply/Errors.ts"
+import { damageAdvice } from "../../domain/bytes/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import { TooManyProposals } from "../../domain/engine/Errors.ts"
 import type { Halt } from "../../domain/engine/Halt.ts"
 import type { RegistrationOutcome } from "../../domain/engine/Outcome.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
-import { recoverAdvice } from "../../domain/integrity/Mark.ts"
+import { rebuildAdvice, recoverAdvice } from "../../domain/integrity/Mark.ts"
 import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { preferFenced } from "../../domain/log/Errors.ts"
@@ -312,7 +313,8 @@ const haltOf = (cause: Cause.Cause<EngineFailure>, isLastCopy: boolean): Halt =>
   if (failure === undefined) return { error: "Bug", reason }
   const place = "index" in failure && failure.index !== 0 ? { index: failure.index } : {}
   const halt = { error: preferFenced(failure)._tag, reason, ...place }
-  if (!isLastCopy || !StateDamage.isDamage(failure)) return halt
+  if (!StateDamage.isDamage(failure)) return halt
+  if (!isLastCopy) return { ...halt, reason: reason.replace(damageAdvice, rebuildAdvice) }
   // Drop the advice after the semicolon, which needs a running cluster.
   const advised = `${reason.split(";")[0]}; this node has the last copy, and now serves only stale reads. ${recoverAdvice}`
   return { ...halt, reason: advised, servesStaleReads: true }

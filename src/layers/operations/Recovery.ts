@@ -107,7 +107,7 @@ export class SurvivorDamaged extends ReadableError.Tagged("SurvivorDamaged")<{
 }> {
   override get message(): string {
     const advice = this.canSkip
-      ? "Recover from another member, or pass --skip-damaged to save the other keys. On a running node, `sealog check` names the damaged keys"
+      ? "Recover from another member if there is one, or pass --skip-damaged to save the sound keys and list any that are lost"
       : "Even --skip-damaged cannot read it. Keep this directory, and recover from another member or restore a backup"
     return `the data in ${this.directory} is damaged (${this.detail}). ${advice}`
   }
