@@ -33,6 +33,8 @@ export class OwnNode extends Context.Service<
     readonly caughtUp: Replica["Service"]["caughtUp"]
     /** Returns once the node's state meets the condition. The caller must bound the wait. */
     readonly until?: (isMet: JobCondition) => Effect.Effect<void>
+    /** Fails when the node halts, for example because another process has opened its log. */
+    readonly halted?: Effect.Effect<never, NodeStopped>
   }
 >()("sealog/OwnNode") {}
 
@@ -49,7 +51,8 @@ export const layer: Layer.Layer<OwnNode, never, AppliedState | Handlers.Services
         ...telemetry,
         report: (event) => (event._tag === "Administered" ? undefined : telemetry.report(event))
       })
-      const { caughtUp } = yield* Replica
+      const { caughtUp, stopped } = yield* Replica
+      const halted = Effect.catch(stopped, ({ message }) => new NodeStopped({ reason: message }))
       const connect = Effect.gen(function* () {
         if (nodeScope.state._tag === "Closed")
           return yield* new NodeStopped({ reason: "it was closed" })
@@ -66,6 +69,6 @@ export const layer: Layer.Layer<OwnNode, never, AppliedState | Handlers.Services
       const until = Effect.fnUntraced(function* (isMet: JobCondition) {
         while (!isMet(applied)) yield* appliedBeyond(applied.position.index)
       })
-      return OwnNode.of({ caughtUp, connect, until })
+      return OwnNode.of({ caughtUp, connect, halted, until })
     })
   )

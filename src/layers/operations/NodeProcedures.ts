@@ -59,7 +59,10 @@ const onOwnNode = <A, E>(
   level: number = Level.first,
   options: RequiredLevel.Options = {}
 ): Stream.Stream<A, E | StartFailure, OwnNode> =>
-  Stream.unwrap(Effect.map(connect(level, options), procedure))
+  Stream.transformPull(Stream.unwrap(Effect.map(connect(level, options), procedure)), (pull) =>
+    // The steps retry `NodeStopped`, as a client of a cluster must. But this node never answers again.
+    OwnNode.useSync(({ halted = Effect.never }) => Effect.raceFirst(pull, halted))
+  )
 
 /**
  * Encrypts the log, the values and the names of keys while the node serves, and then audits every member,

@@ -7,6 +7,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
 import { Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import {
@@ -310,6 +311,21 @@ describe("the other procedures", () => {
       expect(database.read(log).head.last).toEqual(last)
     }).pipe(database.open(required))
   })
+})
+
+scenario("a procedure fails once another process has opened the log", function* (database) {
+  const takeOver = database.open(plain)(write)
+  yield* Effect.gen(function* () {
+    const events = NodeProcedures.encryptEverything({ raiseLevel: true })
+    const during = Stream.runForEach(events, (event) =>
+      event._tag === "Step" && event.step === "cutover" ? takeOver : Effect.void
+    )
+    const failure = { _tag: "NodeStopped", message: expect.stringContaining("opened elsewhere") }
+    expect(yield* Effect.flip(during)).toMatchObject(failure)
+    expect(yield* Effect.flip(runProcedure(NodeProcedures.compact()))).toMatchObject(failure)
+  }).pipe(database.open(plain))
+  expect((yield* database.open(plain)(encrypt)).isClean).toBe(true)
+  yield* database.expectClean
 })
 
 scenario("a node's warnings name its log", function* (database) {
