@@ -166,7 +166,7 @@ export const outOfReachOf = ({
   members.some(({ audit }) => audit?.database !== undefined) ? { outOfReach: databaseCopies } : {}
 
 const databaseCopies: ReadonlyArray<string> = [
-  "dead rows in the database's files",
+  "dead rows and statistics in the database's files",
   "the database's write-ahead log and its archives",
   "the database's standbys",
   "backups and dumps of the database",
