@@ -28,20 +28,20 @@ import { settled, start } from "./Fibers.ts"
 import { TestCluster, type TestClusterOptions } from "./TestCluster.ts"
 
 /** Advances the test clock until the condition holds. */
-export const until = (holds: () => boolean) =>
+export const until = (holds: () => boolean, millisMax = 40_000) =>
   Effect.gen(function* () {
     for (let at = 0; !holds(); at++) {
-      if (at > 800) throw new Error("it never comes to hold")
+      if (50 * at > millisMax) throw new Error("it never comes to hold")
       yield* TestClock.adjust(50)
       yield* settled
     }
   })
 
 /** Runs the effect and advances the test clock until it completes. */
-export const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+export const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>, millisMax?: number) =>
   Effect.gen(function* () {
     const fiber = yield* start(effect)
-    yield* until(() => fiber.pollUnsafe() !== undefined)
+    yield* until(() => fiber.pollUnsafe() !== undefined, millisMax)
     return yield* Fiber.join(fiber)
   })
 

@@ -181,7 +181,8 @@ describe("encryptEverything", () => {
         }
         cluster.heal()
         expect((yield* again).isClean).toBe(true)
-      }).pipe(Effect.provide([kek(), quiet]), inTime)
+        // The scrub waits a minute for the silent member.
+      }).pipe(Effect.provide([kek(), quiet]), (test) => inTime(test, 100_000))
   )
 
   it.effect("raises the level only if asked, and otherwise changes nothing", () =>
