@@ -23,7 +23,8 @@ export class NotLeader extends ReadableError.WithSchema<NotLeader>()("NotLeader"
     if (this.leader !== undefined)
       return `this node does not lead the cluster; ask member ${this.leader}, which is the leader`
     if (this.absent !== undefined) {
-      const [verb, them] = this.absent.length === 1 ? ["does", "that member"] : ["do", "those members"]
+      const [verb, them] =
+        this.absent.length === 1 ? ["does", "that member"] : ["do", "those members"]
       return `this node finds no majority, because ${this.absent.join(", ")} ${verb} not answer; start ${them}, or check the network`
     }
     return this.detail === undefined
