@@ -18,7 +18,10 @@ import * as Manual from "../support/Manual.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const reference = Manual.folder("reference")
-const types = Array.from(reference.matchAll(/^```ts\n(.*?)^```$/gms), ([, code]) => code).join("\n")
+/** A block with imports is a program, not the type of an output. */
+const types = Array.from(reference.matchAll(/^```ts\n(.*?)^```$/gms), ([, code]) => code!)
+  .filter((code) => !code.startsWith("import "))
+  .join("\n")
 
 const schemas = {
   NodeStatus: AdminApi.NodeStatus,
