@@ -16,10 +16,12 @@ import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
 import { enableStorage, ready, status } from "../../support/NodeCalls.ts"
+import { until } from "../../support/Sockets.ts"
 
 const grantOf = (name: string, fields: Partial<Grant> = {}): Grant => ({
   name,
@@ -128,8 +130,13 @@ it.live(
       const raise = Effect.flatMap(ClusterAdmin, ({ raiseLevel }) => raiseLevel)
       yield* Effect.gen(function* () {
         yield* ready
+        const applied = yield* AppliedState
+        const nodePin = () => [...applied.members.byId.values()][0]!.pin
+        const firstNodePin = nodePin()
         yield* enableStorage
         yield* raise
+        // The node now replaces its own key in the background. That entry must not be counted below.
+        yield* until(() => nodePin() !== firstNodePin)
         const admin = yield* AccessAdmin
         const retirement = yield* KeyRetirement
         const { pin } = grantOf("app")
