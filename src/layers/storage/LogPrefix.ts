@@ -46,7 +46,7 @@ export class Cursor {
 
   /** Lowers the size estimate when `count` entries are removed, assuming that they have the average size. */
   forget(count: number): void {
-    this.bytes -= this.count === 0 ? 0 : (this.bytes * count) / this.count
+    this.bytes -= this.count === 0 ? 0 : Math.round((this.bytes * count) / this.count)
   }
 
   get first(): LogIndex {

@@ -164,6 +164,16 @@ describe("LogCompactionLive", () => {
     }).pipe(Effect.provide(node(disk)))
   })
 
+  it.effect("leaves a whole number of bytes, because the status reports it as an integer", () =>
+    Effect.gen(function* () {
+      yield* append(1, 11, 20_000)
+      yield* append(11, 14, 20_001)
+      yield* flush
+      expect(yield* progress).toBeGreaterThan(1)
+      expect((yield* RaftLogStore).bytes() % 1).toBe(0)
+    }).pipe(Effect.provide(node(new MemoryDisk())))
+  )
+
   it.effect("a compaction that cannot be written is told to whoever drives it", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
