@@ -134,4 +134,7 @@ const makeDraw = Effect.map(
  * Provides the default keystore, which unwraps data keys with the KEK of your `KekProvider`. Fails with
  * `KekUnavailable` if a KEK source is configured but unusable.
  */
-export const layer = Layer.effect(Keystore, make)
+export const layer: Layer.Layer<Keystore, KekUnavailable, Csprng | KekProvider> = Layer.effect(
+  Keystore,
+  make
+)
