@@ -1,12 +1,13 @@
 /**
  * `sealog ui` in a real browser: a newcomer starts three nodes and opens the page; and somebody seals a
- * cluster that is written to, and sees it happen while a node is killed. With `PICTURE=FILE` the third test
- * leaves the picture of the README.
+ * cluster that is written to, and sees it happen while a node is killed. With `PICTURE=FILE`, the test of the
+ * README's commands leaves the picture of the README.
  */
-import { execFileSync, spawn } from "node:child_process"
+import { execFile, execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
 import { join } from "node:path"
 import { createInterface } from "node:readline"
+import { promisify } from "node:util"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
@@ -56,6 +57,7 @@ const started = Effect.fnUntraced(function* (environment: Readonly<Record<string
   )
   return {
     address,
+    endpoint: `127.0.0.1:${port}`,
     /** Once they serve. */
     connect: Effect.suspend(() => PlainClient.connect(endpoints)),
     kill: (name: string) =>
@@ -159,12 +161,31 @@ describe("sealog ui", () => {
         await page.getByText("All is well").waitFor()
         await page.getByText("Key names sealed ✓").waitFor()
         await page.getByRole("button", { name: "Encrypt everything…" }).waitFor({ state: "hidden" })
-        const picture = process.env.PICTURE
-        if (picture === undefined) return
-        await page.waitForTimeout(10_000)
-        await page.screenshot({ path: picture, fullPage: true })
       })
       assert.isTrue(EncryptionAudit.isClean(yield* client.clusterAudit))
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("shows the steps that the README's command completed, but claims no audit", (context) =>
+    Effect.gen(function* () {
+      context.skip(Browser.missing !== undefined, Browser.missing)
+      const { address, connect, endpoint } = yield* started({ SEALOG_BEGIN_IN_PLAINTEXT: "true" })
+      const page = yield* Browser.open({ width: 1_100, height: 880 })
+      const url = yield* address
+      yield* (yield* connect).put("greeting", "hello, world")
+      yield* Effect.promise(async () => {
+        await page.goto(url)
+        await page.getByText("Log in plaintext").waitFor()
+        assert.isFalse(await page.locator("#run").isVisible())
+        const line = ["encryption", "enable", "--yes", "--endpoint", endpoint]
+        await promisify(execFile)(process.execPath, [BuiltPrograms.pathOf("src/main.ts"), ...line])
+        await page.locator("#run-steps .done", { hasText: "Scrub old files" }).waitFor()
+        await page.getByText("All is well").waitFor()
+        assert.strictEqual(await page.locator("#run-steps .done").count(), 5)
+        assert.notMatch(await page.locator("#run").innerText(), /no plaintext|clean/)
+        const picture = process.env.PICTURE
+        if (picture !== undefined) await page.screenshot({ path: picture, fullPage: true })
+      })
     }).pipe(Effect.scoped)
   )
 

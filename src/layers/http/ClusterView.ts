@@ -12,6 +12,7 @@ import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as Lag from "../../domain/members/Lag.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
+import * as EncryptEverything from "../operations/EncryptEverything.ts"
 
 /** The data from one poll of the cluster. A member that did not answer is missing from `statuses`. */
 export interface Answers extends Health.Answers {
@@ -58,6 +59,8 @@ export interface ClusterView {
   readonly areNamesSealed: boolean | undefined
   /** True if every member has reported that "Encrypt everything" has nothing left to do. */
   readonly isEncrypted: boolean
+  /** The steps of "Encrypt everything" that the cluster has completed, whoever ran them. */
+  readonly completedSteps: ReadonlyArray<EncryptEverything.StepName>
   readonly nodes: ReadonlyArray<NodeView>
   readonly cutover: (EncryptionStatus["lastCutover"] & { readonly by: string }) | undefined
   readonly attention: ReadonlyArray<Attention>
@@ -195,6 +198,14 @@ const areNamesSealed = (answers: Answers): boolean | undefined => {
   return isScrubbed(answers) && statuses.every(canSeal) ? true : undefined
 }
 
+/** A completed step is a committed fact, so one member's answer is enough. The scrub needs every member. */
+const completedStepsOf = (answers: Answers): ClusterView["completedSteps"] => {
+  const byMember = answers.encryption.flatMap(({ status }) =>
+    status === undefined ? [] : [EncryptEverything.completedStepsOf(status, isScrubbed(answers))]
+  )
+  return EncryptEverything.steps.filter((step) => byMember.some((steps) => steps.has(step)))
+}
+
 export const of = (answers: Answers): ClusterView => {
   const { encryption, members, statuses } = answers
   const nodes = members.map((member) => nodeOf(member, answers))
@@ -209,6 +220,7 @@ export const of = (answers: Answers): ClusterView => {
     isRewriting: runningRewriteOf(answers) !== undefined,
     areNamesSealed: areNamesSealed(answers),
     isEncrypted: isScrubbed(answers) && ofRemains(answers).length === 0,
+    completedSteps: completedStepsOf(answers),
     nodes,
     cutover: cutovers.toSorted((one, other) => other.term - one.term)[0],
     attention: attentionTo(answers)

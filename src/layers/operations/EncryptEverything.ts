@@ -7,7 +7,7 @@
  * `test/layers/operations/EncryptEverything.test.ts`, `test/e2e/EncryptionEnable.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
+import type { EncryptionStatus, RewriteStatus } from "../../domain/api/AdminApi.ts"
 import type { ClusterAudit } from "../../domain/api/AuditApi.ts"
 import type { SuccessOf } from "../../domain/api/Operations.ts"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
@@ -162,20 +162,27 @@ const encrypt = Effect.fnUntraced(function* (
   return waitsFor === undefined ? result : ({ ...result, waitsFor } as Result)
 })
 
-/** Returns the steps that the cluster has completed, according to the connected node. */
-export const completedSteps = Effect.fnUntraced(function* (client: Client) {
-  const { cutoverIndex, rewrite, storageEnvelopeIndex } = yield* client.encryptionStatus
+/** Returns the completed steps. The audit is never among them, because it leaves no trace in the cluster. */
+export const completedStepsOf = (
+  { cutoverIndex, rewrite, storageEnvelopeIndex }: EncryptionStatus,
+  isScrubbed: boolean
+): ReadonlySet<StepName> => {
   const completed = new Set<StepName>()
   if (storageEnvelopeIndex !== 0) completed.add("storageEnvelope")
   if (cutoverIndex !== 0) completed.add("dryRun").add("cutover")
   if (hasEnded(rewrite)) completed.add("rewrite")
-  if (cutoverIndex === 0) return completed
+  if (cutoverIndex !== 0 && isScrubbed) completed.add("scrub")
+  return completed
+}
+
+/** Returns the steps that the cluster has completed, according to the connected node. */
+export const completedSteps = Effect.fnUntraced(function* (client: Client) {
+  const status = yield* client.encryptionStatus
+  if (status.cutoverIndex === 0) return completedStepsOf(status, false)
   // If the plan cannot be fetched, treat the scrub as not done. The scrub step will report the error.
   const plan = yield* Effect.option(client.scrubPlan(false))
-  if (plan._tag === "Some" && plan.value.members.every(({ isClean }) => isClean)) {
-    completed.add("scrub")
-  }
-  return completed
+  const isScrubbed = plan._tag === "Some" && plan.value.members.every(({ isClean }) => isClean)
+  return completedStepsOf(status, isScrubbed)
 })
 
 /** Returns the error that the cutover would fail with after this dry run, if any. */

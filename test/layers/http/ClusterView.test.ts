@@ -52,6 +52,26 @@ describe("ClusterView", () => {
     expect(seen({ statuses: at({ level: 11, phase: 0 }) }).areNamesSealed).toBe(false)
   })
 
+  it("lists the completed steps of the encryption, but never the audit", () => {
+    const stepsOf = (
+      storageEnvelopeIndex: number,
+      cutoverIndex: number,
+      endedIndex = 0,
+      more = {}
+    ) => {
+      const status = { storageEnvelopeIndex, cutoverIndex, rewrite: { endedIndex }, keys: [] }
+      return seen({ encryption: [{}, { status }] as never, ...more }).completedSteps.join(" ")
+    }
+    expect(stepsOf(0, 0)).toBe("")
+    expect(stepsOf(4, 0)).toBe("storageEnvelope")
+    const rewritten = "storageEnvelope dryRun cutover rewrite"
+    for (const unscrubbed of [["n2"], "unknown", "notAsked"]) {
+      expect(stepsOf(4, 6, 9, { unscrubbed })).toBe(rewritten)
+    }
+    expect(stepsOf(4, 6, 9, { statuses: [leader, status(2)] })).toBe(rewritten)
+    expect(stepsOf(4, 6, 9)).toBe(`${rewritten} scrub`)
+  })
+
   it("says of each that does not answer whether another one may go", () => {
     expect(whats({ statuses: [leader, status(2)] })).toEqual([
       "! n3 does not answer: if one more voter fails, the cluster loses its quorum"

@@ -28,6 +28,7 @@ const state = (more: Partial<State> = {}): State => ({
     attention: [],
     mayAdminister: true,
     hasOldInClear: false,
+    completedSteps: [],
     areNamesSealed: undefined,
     isEncrypted: false,
     isRewriting: false

@@ -6,6 +6,8 @@ import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as ClusterWatch from "../../../src/layers/http/ClusterWatch.ts"
 import * as UiServer from "../../../src/layers/http/UiServer.ts"
+import * as EncryptEverything from "../../../src/layers/operations/EncryptEverything.ts"
+import * as Procedure from "../../../src/layers/operations/Procedure.ts"
 import * as Browser from "../../support/Browser.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
@@ -27,7 +29,7 @@ const openPage = Effect.fnUntraced(function* (override: (client: Client) => Part
     await press("I have a backup: encrypt")
   }
   const states = () => page.locator("#run-steps span").allTextContents()
-  return { page, start, states, origin: new URL(urls[0]!).origin }
+  return { page, real, start, states, origin: new URL(urls[0]!).origin }
 })
 
 describe("the button that encrypts everything", () => {
@@ -98,6 +100,27 @@ describe("the button that encrypts everything", () => {
         ])
         await start()
         await page.locator("#run-result.good", { hasText: "found no plaintext" }).waitFor()
+      })
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("shows the steps that someone else completed, and no result without an audit", () =>
+    Effect.gen(function* () {
+      const { page, real, start, states } = yield* openPage(() => ({
+        rewrite: Effect.fail(new AccessDenied({ reason: "role" }))
+      }))
+      yield* Effect.promise(async () => {
+        await start()
+        await page.getByText("Encryption did not finish.").waitFor()
+      })
+      yield* Procedure.run(EncryptEverything.make(real), () => Effect.void)
+      yield* Effect.promise(async () => {
+        await page.locator("#run-steps .done", { hasText: "Scrub old files" }).waitFor()
+        assert.deepStrictEqual(await states(), [
+          ...Array(5).fill("done"),
+          "run `sealog encryption audit`"
+        ])
+        assert.strictEqual(await page.locator("#run-result").textContent(), "")
       })
     }).pipe(Effect.scoped)
   )

@@ -3,6 +3,8 @@ import { proposal } from "./dialog.js"
 import { at, made, shown } from "./elements.js"
 
 /** @typedef {import("../UiEncryption.ts").Run} Run */
+/** @typedef {import("../ClusterWatch.ts").State} State */
+/** @typedef {{ name: keyof typeof titles, state: string, text: string }} Row */
 
 const plan = {
   title: "Encrypt everything",
@@ -20,26 +22,68 @@ const titles = {
   scrub: "Scrub old files, one member at a time",
   audit: "Audit every member"
 }
+const names = /** @type {Array<keyof typeof titles>} */ (Object.keys(titles))
+const auditText = "run `sealog encryption audit`"
 
 /** @param {boolean} isMain */
 export const encryptButton = (isMain) => proposal("Encrypt everything…", plan, isMain ? "main" : "")
 
-/** @param {Run | undefined} run */
-export const showRun = (run) => {
-  at("run").hidden = run === undefined
-  const { result, steps = [] } = run ?? {}
-  shown("run-steps", steps, () =>
-    steps.map(({ detail, name, state }) => {
-      const text = detail === undefined ? state : `${state}: ${detail}`
-      return made("li", {
-        className: state,
+/**
+ * Whether someone else has since completed the step at which this run failed.
+ *
+ * @param {Run} run @param {State["completedSteps"]} completedSteps
+ */
+const isOvertaken = ({ result, steps }, completedSteps) => {
+  if (result === undefined || steps.every(({ state }) => state === "done")) return false
+  // A run that the check of the room refused has no failed step.
+  return completedSteps.includes(steps.find(({ state }) => state === "failed")?.name ?? "scrub")
+}
+
+/**
+ * Describes the cluster's own record of the steps. It has no result, because only an audit gives one.
+ *
+ * @param {State} state
+ * @returns {Array<Row>}
+ */
+const rowsOf = ({ completedSteps, mayAdminister }) =>
+  names.map((name) => {
+    if (completedSteps.includes(name)) return { name, state: "done", text: "done" }
+    // Only an administrator may ask whether the members are scrubbed.
+    const isUnknown = name === "scrub" && !mayAdminister
+    const text = name === "audit" ? auditText : isUnknown ? "unknown" : "not done"
+    return { name, state: "waiting", text }
+  })
+
+/** @param {Run["steps"][number]} step @returns {Row} */
+const rowOf = ({ detail, name, state }) => ({
+  name,
+  state,
+  text: detail === undefined ? state : `${state}: ${detail}`
+})
+
+/**
+ * Shows the run of this page, or else the steps that the cluster has completed.
+ *
+ * @param {Run | undefined} latestRun @param {State} state
+ */
+export const showSteps = (latestRun, state) => {
+  const { completedSteps } = state
+  const run = latestRun && isOvertaken(latestRun, completedSteps) ? undefined : latestRun
+  at("run").hidden = run === undefined && completedSteps.length === 0
+  const rows = run?.steps.map(rowOf) ?? rowsOf(state)
+  shown("run-steps", rows, () =>
+    rows.map(({ name, state: className, text }) =>
+      made("li", {
+        className,
         children: [made("b", { text: titles[name] }), made("span", { text })]
       })
-    })
+    )
   )
+  const result = run?.result
   const verdict = at("run-result")
   verdict.className = result?.isClean === true ? "good" : "bad"
-  verdict.textContent = result?.text ?? ""
+  // A screen reader announces each assignment, and this function runs after each poll.
+  if (verdict.textContent !== (result?.text ?? "")) verdict.textContent = result?.text ?? ""
   const notes = [...(run?.warnings ?? []), ...(result?.notes ?? [])]
   shown("run-notes", notes, () => notes.map((text) => made("li", { text })))
 }

@@ -5,7 +5,7 @@
 import { rounded, showRates } from "./charts.js"
 import { proposal } from "./dialog.js"
 import { at, made, shown } from "./elements.js"
-import { encryptButton, showRun } from "./encryption.js"
+import { encryptButton, showSteps } from "./encryption.js"
 import * as session from "./session.js"
 
 /** @typedef {import("../ClusterWatch.ts").State} State */
@@ -111,6 +111,7 @@ const showPhase = (state) => {
     }),
     made("li", { className: areNamesSealed ? "done" : "", text: namesText(areNamesSealed) })
   ])
+  showSteps(run, state)
   const isRunning = run !== undefined && run.result === undefined
   shown("steps", [hasOldInClear, isEncrypted, isRunning, mayAdminister, phase], () => {
     if (phase === undefined || isRunning || isEncrypted) return []
@@ -301,7 +302,6 @@ at("keys-more").addEventListener("click", () => {
 const receive = (message) => {
   if ("run" in message) {
     run = message.run
-    showRun(run)
     if (latest !== undefined) showPhase(latest)
   } else {
     latest = message
