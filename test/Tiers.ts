@@ -23,7 +23,7 @@ const usual: ReadonlyArray<string> = [
   "test/examples/Cutover.test.ts",
   // The main commands.
   "test/e2e/{Access,Kv,Leases,Log,Members}.test.ts",
-  "test/e2e/{LevelLimit,Recover,Report,RotateKek,Serve,Snapshot,Unfinished}.test.ts"
+  "test/e2e/{LevelLimit,Recover,Report,RotateKek,Serve,Snapshot}.test.ts"
 ]
 
 /** Exceptions to `usual`. Each takes more than 20 seconds. */
@@ -38,6 +38,7 @@ const tooSlow: ReadonlyArray<string> = [
 /** Exceptions to `usual` that `.ci/run` still runs, so that `npm test` stays within six minutes. */
 const deferred: ReadonlyArray<string> = [
   "test/domain/names/StateFile.test.ts",
+  "test/e2e/Unfinished.test.ts",
   "test/layers/{cleanup/RoomEstimate,operations/RoomCheck}.test.ts",
   "test/layers/database-log/{SharedLogSql,Standby}.test.ts",
   "test/layers/expiry/{Clocks,DueKeys}.test.ts",
