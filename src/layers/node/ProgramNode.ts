@@ -26,7 +26,7 @@ const warnOfPlaintext = Effect.fnUntraced(function* ({ beginSealed, nodeName }: 
   // A node that has just joined has applied nothing, so it does not know the encryption phase yet.
   if (status.appliedIndex === 0 || status.phase === 2) return
   yield* Effect.logWarning(
-    `node ${nodeName} writes plaintext although beginSealed is set. The option affects only new clusters, and this cluster is in phase ${status.phase} of encryption. Encrypt the cluster as docs/embed/encryption.md describes, or use a new directory`
+    `node ${nodeName} writes plaintext although beginSealed or sealing is set. These options encrypt only new clusters, and this cluster is in phase ${status.phase} of encryption. Encrypt the cluster as docs/embed/encryption.md describes, or use a new directory`
   )
 })
 
