@@ -91,8 +91,9 @@ class Database extends MemoryDatabase {
     return Effect.provide(this.around(SharedNode.layerKv(options), provider))
   }
 
-  openMovable(directory: string) {
-    return Effect.provide(this.around(MovableNode.layerKv({ ...plain, directory, nodeName })))
+  openMovable(directory: string, provider = kek()) {
+    const node = MovableNode.layerKv({ ...plain, directory, nodeName })
+    return Effect.provide(this.around(node, provider))
   }
 
   /** Writes the secrets, and then other keys until a snapshot has the secrets. */
@@ -310,6 +311,39 @@ describe("the other procedures", () => {
       expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "database" })
       expect(database.read(log).head.last).toEqual(last)
     }).pipe(database.open(required))
+  })
+})
+
+describe.each([false, true])("the other procedures on a MovableNode, moved: %s", (isMoved) => {
+  scenario("each works, except that a purge is refused", function* (database) {
+    const [directory, folder] = [yield* newDirectory, yield* newDirectory]
+    const [file, restored] = [join(folder, "backup"), join(folder, "restored")]
+    yield* Effect.gen(function* () {
+      yield* Effect.all([write, encrypt, isMoved ? move : Effect.void])
+      for (const purpose of ["raft", "storage"] as const) {
+        const { replacedKeyId } = yield* runProcedure(NodeProcedures.rotateDek({ purpose }))
+        yield* runProcedure(NodeProcedures.retireDek({ keyId: replacedKeyId }))
+      }
+      expect((yield* EncryptionAdmin).status().keys).toHaveLength(2)
+      yield* runProcedure(NodeProcedures.compact())
+      expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
+      const refusal = yield* Effect.flip(runProcedure(NodeProcedures.purge()))
+      expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "database" })
+      yield* runProcedure(NodeProcedures.saveSnapshot({ to: file }))
+    }).pipe(database.openMovable(directory))
+
+    const restore = restoreSnapshot({ from: file, directory: restored, nodeName })
+    yield* Effect.provide(runProcedure(restore), kek())
+    const node = Layer.provide(Sealog.layerKv({ directory: restored, nodeName }), kek())
+    expect(yield* Effect.provide(read, node)).toBe(value)
+
+    const newKek = new KeyEncryptionKey(Buffer.alloc(32, 8))
+    const change = runProcedure(NodeProcedures.changeKek({ name: "next", kek: newKek }))
+    const refusal = yield* database.openMovable(directory)(Effect.flip(change))
+    expect(refusal._tag, "the node cannot load the new KEK").toBe("SlotNeeded")
+    expect((yield* database.openMovable(directory, kek(8))(change)).removed).toEqual(["kek"])
+    expect((yield* Effect.flip(database.openMovable(directory)(read)))._tag).toBe("KekMismatch")
+    expect(yield* database.openMovable(directory, kek(8))(read)).toBe(value)
   })
 })
 
