@@ -141,15 +141,18 @@ const scrubState = Effect.fnUntraced(function* (
     Effect.sync(() => store.watch((changes) => copy.changed(changes))),
     (end) => Effect.sync(end)
   )
+  const verifyMetadata = (reader: StateReader) =>
+    verify && CopyCheck.requireSoundMetadata(reader, groupId)
+  // The metadata tells the new file to encrypt names. With damaged metadata, it would store them in clear.
+  const verifySource = read(() => verifyMetadata(store.reader))
+  const bulk = Effect.andThen(verifySource, copyBulk(copy, staging, onProgress))
   // While a snapshot is being installed, its rows may not match the applied state that `verify` uses.
   yield* Effect.catchIf(
-    copyBulk(copy, staging, onProgress),
+    bulk,
     ({ _tag }) => _tag === "StateDamaged" && log.snapshotPointer().generation !== sourceGeneration,
     () => Effect.fail<Replaced>({ _tag: "Replaced" })
   )
-  const verifyCopy = (reader: StateReader) =>
-    verify && CopyCheck.requireSoundMetadata(reader, groupId)
-  const rest = finishCopy(copy, staging, sourceGeneration, verifyCopy).pipe(
+  const rest = finishCopy(copy, staging, sourceGeneration, verifyMetadata).pipe(
     Effect.provideService(RaftLogStore, log),
     Effect.provideService(StateStore, store),
     // `betweenRounds` stops the node if its effect fails. Only a failed write should stop the node, so return

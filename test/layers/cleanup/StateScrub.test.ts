@@ -67,6 +67,22 @@ describe("StateRenewal", () => {
     }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
   })
 
+  it.live.each(["sidecar", "members"] as const)(
+    "copies no row if the table %s is damaged, because it decides whether names are encrypted",
+    (table) =>
+      Effect.gen(function* () {
+        yield* prepare
+        const { reader, transact } = yield* StateStore
+        const { key, value } = reader.range(table, { limit: 1 })[0]!
+        transact((transaction) => transaction.put(table, key, value.toReversed()))
+        let count = 0
+        const countRow = () => void count++
+        const renewal = StateScrub.renew(groupId, () => {}, countRow)
+        expect((yield* Effect.flip(Effect.provide(renewal, idleEngine)))._tag).toBe("StateDamaged")
+        expect(count).toBe(0)
+      }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
+  )
+
   for (const name of Object.keys(makes) as ReadonlyArray<keyof typeof makes>) {
     it.live(`copies every change that is committed meanwhile: ${name}`, () => {
       const disk = new MemoryDisk()
