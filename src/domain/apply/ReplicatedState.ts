@@ -178,13 +178,25 @@ export const initial = (options: {
 /** The failures of {@link load}. */
 export type LoadFailure = RecordCorrupted | SidecarInconsistent | SidecarOfAnotherCommit
 
+/** Turns damage into a failure. A reader throws at a wrong checksum, or a record that it cannot decrypt. */
+function reading<A, E>(read: () => Result.Result<A, E>): Result.Result<A, E | RecordCorrupted> {
+  try {
+    return read()
+  } catch (error) {
+    if (error instanceof RecordCorrupted) return Result.fail(error)
+    throw error
+  }
+}
+
 /** Reads only the record of the last applied entry. Returns `undefined` if the state is empty. */
 export function appliedOf(
   state: StateReader,
   groupId: GroupId
 ): Result.Result<AppliedRecord.AppliedRecord | undefined, RecordCorrupted> {
-  const bytes = state.get("applied", singleton)
-  return bytes === undefined ? Result.succeed(undefined) : AppliedRecord.decode(groupId, bytes)
+  return reading<AppliedRecord.AppliedRecord | undefined, RecordCorrupted>(() => {
+    const bytes = state.get("applied", singleton)
+    return bytes === undefined ? Result.succeed(undefined) : AppliedRecord.decode(groupId, bytes)
+  })
 }
 
 /** Reads only the cutover index of a state. Returns 0 before the cutover, or if the state is empty. */
@@ -192,10 +204,12 @@ export function cutoverOf(
   state: StateReader,
   groupId: GroupId
 ): Result.Result<LogIndex, RecordCorrupted | SidecarInconsistent> {
-  const bytes = state.get("sidecar", singleton)
-  if (bytes === undefined) return Result.succeed(0 as LogIndex)
-  const sidecar = SidecarRecord.decodeRecord(groupId, bytes)
-  return Result.map(sidecar, ({ raftEnvelopeCutoverIndex }) => raftEnvelopeCutoverIndex)
+  return reading(() => {
+    const bytes = state.get("sidecar", singleton)
+    if (bytes === undefined) return Result.succeed(0 as LogIndex)
+    const sidecar = SidecarRecord.decodeRecord(groupId, bytes)
+    return Result.map(sidecar, ({ raftEnvelopeCutoverIndex }) => raftEnvelopeCutoverIndex)
+  })
 }
 
 /** The parts of the state that are never encrypted, so they can be read without a data key. */
@@ -203,6 +217,13 @@ export type Head = Pick<ReplicatedState, "applied" | "registry" | "sidecar" | "s
 
 /** Loads only the {@link Head} of the state. Returns `undefined` if the state is empty. */
 export function loadHead(
+  state: StateReader,
+  groupId: GroupId
+): Result.Result<Head | undefined, LoadFailure> {
+  return reading(() => loadHeadOrThrow(state, groupId))
+}
+
+function loadHeadOrThrow(
   state: StateReader,
   groupId: GroupId
 ): Result.Result<Head | undefined, LoadFailure> {
@@ -231,13 +252,7 @@ export function load(
   state: StateReader,
   groupId: GroupId
 ): Result.Result<ReplicatedState | undefined, LoadFailure> {
-  try {
-    return loadOrThrow(state, groupId)
-  } catch (error) {
-    // A sealed state file has some encrypted records. The reader throws if it cannot decrypt them.
-    if (error instanceof RecordCorrupted) return Result.fail(error)
-    throw error
-  }
+  return reading(() => loadOrThrow(state, groupId))
 }
 
 function loadOrThrow(

@@ -1,0 +1,22 @@
+/** A reader throws at a row with a wrong checksum. Each way to load the state returns that as a failure. */
+import * as Result from "effect/Result"
+import { expect, it } from "vitest"
+import { appliedOf, cutoverOf, load, loadHead } from "../../../src/domain/apply/ReplicatedState.ts"
+import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
+import { groupId } from "../../support/SnapshotStates.ts"
+
+const throwing = (error: Error) => {
+  const read = () => {
+    throw error
+  }
+  return { get: read, range: read }
+}
+
+it.for(Object.entries({ appliedOf, cutoverOf, loadHead, load }))(
+  "%s returns damage as a failure, and hides no bug",
+  ([, read]) => {
+    const damage = new RecordCorrupted({ record: "sidecar", groupId, reason: "checksumMismatch" })
+    expect(read(throwing(damage), groupId)).toEqual(Result.fail(damage))
+    expect(() => read(throwing(new TypeError("bug")), groupId)).toThrow("bug")
+  }
+)
