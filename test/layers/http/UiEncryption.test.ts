@@ -104,6 +104,19 @@ describe("the button that encrypts everything", () => {
     }).pipe(Effect.scoped)
   )
 
+  it.live("shows a failure in a step that an earlier run had completed", () =>
+    Effect.gen(function* () {
+      const refusal = new AccessDenied({ reason: "role" })
+      const { page, real, start } = yield* openPage(() => ({ cutoverDryRun: Effect.fail(refusal) }))
+      yield* Effect.andThen(real.enableStorageEnvelope, real.enableRaftEnvelope)
+      yield* Effect.promise(async () => {
+        await page.locator("#run-steps .done", { hasText: "Seal the log" }).waitFor()
+        await start()
+        await page.locator("#run-notes").getByText(refusal.message).waitFor()
+      })
+    }).pipe(Effect.scoped)
+  )
+
   it.live("shows the steps that someone else completed, and no result without an audit", () =>
     Effect.gen(function* () {
       const { page, real, start, states } = yield* openPage(() => ({

@@ -29,15 +29,12 @@ const auditText = "run `sealog encryption audit`"
 export const encryptButton = (isMain) => proposal("Encrypt everything…", plan, isMain ? "main" : "")
 
 /**
- * Whether someone else has since completed the step at which this run failed.
+ * Whether this run failed before its audit, and someone else has since finished the encryption.
  *
- * @param {Run} run @param {State["completedSteps"]} completedSteps
+ * @param {Run} run @param {State} state
  */
-const isOvertaken = ({ result, steps }, completedSteps) => {
-  if (result === undefined || steps.every(({ state }) => state === "done")) return false
-  // A run that the check of the room refused has no failed step.
-  return completedSteps.includes(steps.find(({ state }) => state === "failed")?.name ?? "scrub")
-}
+const isOvertaken = ({ result, steps }, { isEncrypted }) =>
+  isEncrypted && result !== undefined && steps.at(-1)?.state === "waiting"
 
 /**
  * Describes the cluster's own record of the steps. It has no result, because only an audit gives one.
@@ -67,9 +64,8 @@ const rowOf = ({ detail, name, state }) => ({
  * @param {Run | undefined} latestRun @param {State} state
  */
 export const showSteps = (latestRun, state) => {
-  const { completedSteps } = state
-  const run = latestRun && isOvertaken(latestRun, completedSteps) ? undefined : latestRun
-  at("run").hidden = run === undefined && completedSteps.length === 0
+  const run = latestRun && isOvertaken(latestRun, state) ? undefined : latestRun
+  at("run").hidden = run === undefined && state.completedSteps.length === 0
   const rows = run?.steps.map(rowOf) ?? rowsOf(state)
   shown("run-steps", rows, () =>
     rows.map(({ name, state: className, text }) =>
