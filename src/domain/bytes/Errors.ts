@@ -1,5 +1,7 @@
 /** The errors that decoders return for invalid bytes. */
+
 import * as Schema from "effect/Schema"
+import * as ErrorCode from "../ErrorCode.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /**
@@ -79,7 +81,7 @@ const fileTooLarge = 27
 
 /** Returns the end of the message of a failed write. LMDB's own codes are negative. */
 export function adviceOnWrite(cause: unknown): string {
-  const code = cause instanceof Error && "code" in cause ? Number(cause.code) : 0
+  const code = Number(ErrorCode.of(cause))
   return code < 0 || code === fileTooLarge
     ? `; if it fails again, the file may be damaged: ${damageAdvice}`
     : ""

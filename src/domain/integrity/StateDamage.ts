@@ -4,9 +4,11 @@
  *
  * Proof: `test/layers/engine/StateRebuild.test.ts`.
  */
+
 import * as Predicate from "effect/Predicate"
 import { ApplyFailed } from "../apply/Errors.ts"
 import { RecordCorrupted } from "../bytes/Errors.ts"
+import * as ErrorCode from "../ErrorCode.ts"
 import { AppliedIndexOutsideLog, DataDirectoryFailure, StateWriteFailure } from "../state/Errors.ts"
 
 /** A database file is missing or empty, or LMDB cannot read it. */
@@ -48,4 +50,4 @@ export const isDamageIn = (error: unknown): boolean =>
 
 /** True if LMDB has reported a broken tree. */
 export const hasCorruptionCode = (error: unknown): boolean =>
-  Predicate.hasProperty(error, "code") && corruptionCodes.has(error.code)
+  corruptionCodes.has(ErrorCode.of(error))

@@ -129,7 +129,7 @@ const diagnoseFailure = Effect.fnUntraced(function* (
   millis: number
 ): Effect.fn.Return<never, AdmissionRefused | PeerConnectionFailure> {
   // A socket error means that nothing is listening there.
-  if (failure.cause instanceof Error) return yield* failure
+  if (typeof failure.cause !== "string") return yield* failure
   const client = Effect.flatMap(RpcClientSocket.connect(address), ({ status }) => status)
   const status = yield* Effect.scoped(client).pipe(RunningClock.timeout(millis), Effect.option)
   if (Option.isNone(status)) return yield* failure

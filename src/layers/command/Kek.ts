@@ -8,6 +8,7 @@
  * key's buffer is zeroed after the file is written.
  * Proof: `test/e2e/Kek.test.ts`.
  */
+
 import { randomFillSync } from "node:crypto"
 import { open, unlink } from "node:fs/promises"
 import { dirname } from "node:path"
@@ -16,6 +17,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 import { keyBytes } from "../../domain/encryption/DataKey.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
 import * as Pkcs11Token from "../encryption/Pkcs11Token.ts"
@@ -60,9 +62,6 @@ const create = async (path: string) => {
   }
 }
 
-const hasCode = (cause: unknown, code: string) =>
-  cause instanceof Error && "code" in cause && cause.code === code
-
 class KekPlaceMissing extends Data.TaggedError("KekPlaceMissing") {
   override get message() {
     return "specify where to create the KEK: pass either --out with a file or --kek-pkcs11 with a token"
@@ -97,7 +96,9 @@ const generateInFile = Effect.fnUntraced(function* (path: string) {
   yield* Effect.tryPromise({
     try: () => create(path),
     catch: (cause) =>
-      hasCode(cause, "EEXIST") ? new KekFileExists({ path }) : new KekFileFailure({ path, cause })
+      ErrorCode.of(cause) === "EEXIST"
+        ? new KekFileExists({ path })
+        : new KekFileFailure({ path, cause })
   })
   yield* Output.answer({
     json: { out: path, bytes: keyBytes },

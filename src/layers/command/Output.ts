@@ -10,6 +10,7 @@ import * as Flag from "effect/cli/Flag"
 import * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import { CommandProcess, type Output } from "./Process.ts"
@@ -44,14 +45,14 @@ const listen = (stream: Output) => {
 }
 
 /** Whether the reader has closed the pipe, as `| head` does. A closed pipe does not count as a failure. */
-const isClosed = (error: Error) => "code" in error && error.code === "EPIPE"
+const isClosed = (error: Error) => ErrorCode.of(error) === "EPIPE"
 
 /** Writes to the stream. Returns false if the reader has closed the pipe. */
 const write = (stream: Output, content: string | Uint8Array) =>
   Effect.callback<boolean, OutputFailure>((resume) => {
     listen(stream)
     stream.write(content, (error) => {
-      if (!(error instanceof Error)) return resume(Effect.succeed(true))
+      if (!error) return resume(Effect.succeed(true))
       resume(
         isClosed(error) ? Effect.succeed(false) : Effect.fail(new OutputFailure({ cause: error }))
       )
@@ -90,7 +91,7 @@ export const part = (content: string | Uint8Array): Effect.Effect<void, Error> =
       stdout.once("error", fail)
       stdout.write(content, (error) => {
         // Keep the listener after a failure, because the `error` event may still fire.
-        if (error instanceof Error) return fail(error)
+        if (error) return fail(error)
         stdout.off("error", fail)
         resume(Effect.void)
       })

@@ -5,10 +5,12 @@
  * accepted, because systemd and Kubernetes pass secrets in such files. The read buffer is always zeroed.
  * Proof: `test/layers/encryption/KekProvider.test.ts`.
  */
+
 import { constants } from "node:fs"
 import { open } from "node:fs/promises"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 
 export interface Unusable<Reason> {
   readonly reason: Reason | "missing" | "tooOpen" | "unreadable"
@@ -76,7 +78,7 @@ async function contentOf<A, Reason>(
       await file.close()
     }
   } catch (error) {
-    const isMissing = error instanceof Error && "code" in error && error.code === "ENOENT"
+    const isMissing = ErrorCode.of(error) === "ENOENT"
     return Result.fail({ reason: isMissing ? "missing" : "unreadable" })
   }
 }

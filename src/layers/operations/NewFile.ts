@@ -4,11 +4,12 @@
  * An existing file is never overwritten, and a write that fails leaves no file. Proof:
  * `test/layers/operations/NewFile.test.ts`, `test/e2e/DurableFiles.test.ts`.
  */
+
 import { dirname } from "node:path"
 import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
 import type { PlatformError } from "effect/PlatformError"
-import * as Predicate from "effect/Predicate"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 
 type Write = (bytes: Uint8Array) => Effect.Effect<void, PlatformError>
 
@@ -18,7 +19,7 @@ const ownerOnly = 0o600
 const unsupportedCodes: ReadonlyArray<unknown> = ["EINVAL", "ENOTSUP", "ENOSYS", "EPERM"]
 
 const isUnsupported = ({ reason: { cause } }: PlatformError): boolean =>
-  Predicate.hasProperty(cause, "code") && unsupportedCodes.includes(cause.code)
+  unsupportedCodes.includes(ErrorCode.of(cause))
 
 /**
  * Creates the file, and lets `body` write its content. On success, the file and its directory are synced to

@@ -11,11 +11,13 @@
  * of its descriptors for that file is closed.
  * Proof: `test/layers/storage/DataDirectoryLock.test.ts`, with real processes.
  */
+
 import { closeSync, fsyncSync, openSync, realpathSync, statSync } from "node:fs"
 import { dirname, join } from "node:path"
 import type { DatabaseSync } from "node:sqlite"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 import { DataDirectoryFailure, DataDirectoryLocked } from "../../domain/state/Errors.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import * as Ballast from "./Ballast.ts"
@@ -109,7 +111,7 @@ function makeDirectories(directory: string): string | undefined {
     return make(directory)
   } catch (cause) {
     const parent = dirname(directory)
-    const isParentMissing = cause instanceof Error && "code" in cause && cause.code === "ENOENT"
+    const isParentMissing = ErrorCode.of(cause) === "ENOENT"
     if (!isParentMissing || parent === directory) throw cause
     const first = makeDirectories(parent)
     const last = make(directory)
@@ -156,11 +158,7 @@ const lock = (
         : new DataDirectoryFailure({ directory, operation: "lock", cause })
   })
 
-const isBusy = (cause: unknown): boolean =>
-  cause instanceof Error &&
-  "errcode" in cause &&
-  typeof cause.errcode === "number" &&
-  (cause.errcode & 0xff) === busy
+const isBusy = (cause: unknown): boolean => (Number(ErrorCode.of(cause, "errcode")) & 0xff) === busy
 
 /**
  * Loads SQLite on first use. Suppresses the warning that the module is experimental, because an operator

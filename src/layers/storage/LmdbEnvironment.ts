@@ -6,6 +6,7 @@
  * enable `noMemInit`, because uninitialized pages could leak process memory to disk.
  * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and the contract suites of the stores.
  */
+
 import { existsSync } from "node:fs"
 import { constants } from "node:os"
 import { dirname, join } from "node:path"
@@ -13,6 +14,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Database, RootDatabase } from "lmdb"
 import * as lmdb from "lmdb"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 import type { StateGeneration } from "../../domain/Ids.ts"
 import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -65,9 +67,9 @@ export const acquire = <Name extends string>(
 
 /** LMDB reports a limit on the address space as if memory were short. */
 const explainMapping = (cause: unknown, mapSizeBytes: number): unknown =>
-  cause instanceof Error && "code" in cause && cause.code === constants.errno.ENOMEM
+  ErrorCode.of(cause) === constants.errno.ENOMEM
     ? new Error(
-        `${cause.message}: each database file needs ${mapSizeBytes / 2 ** 30} GiB of address space, though not of memory; remove any limit set by \`ulimit -v\` or LimitAS=`,
+        `${(cause as Error).message}: each database file needs ${mapSizeBytes / 2 ** 30} GiB of address space, though not of memory; remove any limit set by \`ulimit -v\` or LimitAS=`,
         { cause }
       )
     : cause
@@ -195,11 +197,8 @@ function openFile<Name extends string>(
   try {
     return openAt(path, options)
   } catch (cause) {
-    const isDamage =
-      cause instanceof Error &&
-      "code" in cause &&
-      (damageCodes.has(cause.code) || hasCorruptionCode(cause))
-    throw isDamage ? LmdbFile.damaged(file, cause.message) : cause
+    const isDamage = damageCodes.has(ErrorCode.of(cause)) || hasCorruptionCode(cause)
+    throw isDamage ? LmdbFile.damaged(file, (cause as Error).message) : cause
   }
 }
 

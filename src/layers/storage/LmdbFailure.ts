@@ -5,6 +5,7 @@
  * what failed. Proof: `test/layers/storage/LmdbFailure.test.ts` (a disk that refuses writes), and
  * `test/e2e/SyncFailure.test.ts` (a disk that fails a sync).
  */
+import * as Predicate from "effect/Predicate"
 import type { Database, RootDatabase } from "lmdb"
 
 /**
@@ -12,7 +13,7 @@ import type { Database, RootDatabase } from "lmdb"
  * generic error. That error's `commitError` promise rejects with LMDB's own error at about the same time.
  */
 export async function causeOf(error: unknown): Promise<unknown> {
-  if (!(error instanceof Error && "commitError" in error)) return error
+  if (!Predicate.hasProperty(error, "commitError")) return error
   const lmdbError = Promise.resolve(error.commitError).then(
     () => error,
     (cause: unknown) => cause

@@ -15,6 +15,8 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as OtlpSerialization from "effect/observability/OtlpSerialization"
 import * as OtlpTracer from "effect/observability/OtlpTracer"
+import * as Predicate from "effect/Predicate"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
 
@@ -125,6 +127,7 @@ function reasonOf(error: unknown): string {
   if (HttpClientError.isHttpClientError(error) && error.response !== undefined) {
     return `status ${error.response.status}`
   }
-  if (!(error instanceof Error)) return "the request failed"
-  return "code" in error ? String(error.code) : reasonOf(error.cause)
+  const code = ErrorCode.of(error)
+  if (code !== undefined) return String(code)
+  return Predicate.hasProperty(error, "cause") ? reasonOf(error.cause) : "the request failed"
 }

@@ -1,0 +1,48 @@
+/** Under Jest, the global `Error` belongs to another context, so Node's own errors are not instances of it. */
+import { existsSync, readFileSync } from "node:fs"
+import { join } from "node:path"
+import { runInNewContext } from "node:vm"
+import { afterEach, beforeEach, describe, expect, it, vi } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import { adviceOnWrite } from "../../../src/domain/bytes/Errors.ts"
+import * as SystemReason from "../../../src/layers/operations/SystemReason.ts"
+import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
+
+const temporaryDirectory = TemporaryDirectory.make("foreign-errors")
+const open = (directory: string) => Layer.build(DataDirectoryLock.layer({ directory }))
+const missingFile = () => Result.merge(Result.try(() => readFileSync("/no/such/file")))
+
+describe("Node's errors in another context", () => {
+  beforeEach(() => void vi.stubGlobal("Error", runInNewContext("Error")))
+  afterEach(() => void vi.unstubAllGlobals())
+
+  it("are not instances of Error", () => {
+    expect(missingFile()).toMatchObject({ code: "ENOENT" })
+    expect(missingFile() instanceof Error).toBe(false)
+  })
+
+  it.live("do not prevent a nested data directory", () =>
+    Effect.gen(function* () {
+      const directory = join(yield* temporaryDirectory, "a", "b", "c")
+      yield* open(directory)
+      expect(existsSync(join(directory, "LOCK"))).toBe(true)
+    })
+  )
+
+  it.live("still say that the directory is locked", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      yield* open(directory)
+      expect((yield* Effect.flip(open(directory)))._tag).toBe("DataDirectoryLocked")
+    })
+  )
+
+  it("still give their reason and their advice", () => {
+    expect(SystemReason.of(new Error("failed", { cause: missingFile() }))).toContain("ENOENT")
+    const ofLmdb = Object.assign(missingFile() as object, { code: -30796 })
+    expect(adviceOnWrite(ofLmdb)).toContain("may be damaged")
+  })
+})
