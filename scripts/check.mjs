@@ -1,13 +1,20 @@
 /**
  * `npm run check`: types, lint and format, and the house rules of `test/tidy.test.ts`.
  *
+ * The compiler checks the source, the scripts, the benchmarks and the examples, and then the tests that
+ * assert types. `npm run build` checks the declarations.
+ *
  * Every stage runs even if an earlier stage failed. The output ends with one line per stage, either
  * `check: <stage> passed` or `check: <stage> failed`. `.ci/run` counts these lines.
  */
 import { spawnSync } from "node:child_process"
 
+// Each further checker would compute Effect's types again, and keep its own copy of them.
+const oneChecker = ["--checkers", "1"]
+
 const stages = [
-  ["types", "tsc", ["--noEmit"]],
+  ["types", "tsc", ["-p", "tsconfig.check.json", ...oneChecker]],
+  ["type-tests", "tsc", ["-p", "tsconfig.type-tests.json", ...oneChecker]],
   ["page", "tsc", ["--noEmit", "-p", "src/layers/http/page"]],
   ["lint", "biome", ["check", "--error-on-warnings", "."]],
   ["tidy", "vitest", ["run", "test/tidy.test.ts"]]

@@ -11,7 +11,7 @@ import { existsSync, readFileSync } from "node:fs"
 import { join, relative } from "node:path"
 
 const slowestMax = 20
-const stages = ["types", "page", "lint", "tidy"]
+const stages = ["types", "type-tests", "page", "lint", "tidy"]
 const tiers = ["usual", "release"]
 
 const folder = process.argv[2]

@@ -34,6 +34,11 @@ const exceptions: ReadonlyArray<{
     path: "test/tidy.test.ts",
     rule: "proofs",
     reason: "its samples name tests that are not there"
+  },
+  {
+    path: "test/tidy.test.ts",
+    rule: "tests of types",
+    reason: "its samples assert types"
   }
 ]
 
@@ -182,6 +187,31 @@ const files: ReadonlyArray<{ readonly path: string; readonly text: string }> = r
 
 const proofs = proofsExist(files.map(({ path }) => path))
 
+// ---- Tests of types
+
+/** Vitest strips types, so these forms assert nothing unless the compiler reads the file. */
+const typeAssertions: ReadonlyArray<RegExp> = [
+  /\b(expectTypeOf|assertType)\b|@ts-expect-error/,
+  // A condition on types, such as "no tag is missing".
+  /\] extends \[/,
+  // A table that needs a row for each member of a union.
+  /\[\w+ in .+\]:|(?<!Partial<)\bRecord<(keyof |[A-Z])/
+]
+
+const typeTests: ReadonlyArray<string> = JSON.parse(
+  readFileSync(join(root, "tsconfig.type-tests.json"), "utf8")
+).files
+
+const typeTestsAreListed: Rule = {
+  name: "tests of types",
+  // The check includes the released programs by their folder.
+  appliesTo: /^test\/(?!releases\/programs-)/,
+  report: (path, text) =>
+    !typeTests.includes(path) && typeAssertions.some((pattern) => pattern.test(text))
+      ? ["relies on the compiler: add it to `files` in tsconfig.type-tests.json"]
+      : []
+}
+
 // ---- All of them
 
 const rules: ReadonlyArray<Rule> = [
@@ -197,7 +227,8 @@ const rules: ReadonlyArray<Rule> = [
   longFunctions,
   headerComment,
   noBarrels,
-  namedPlaces
+  namedPlaces,
+  typeTestsAreListed
 ]
 
 const findings = (rule: Rule, path: string, text: string): ReadonlyArray<string> =>
@@ -318,7 +349,12 @@ describe("the rules have teeth", () => {
     [noBarrels, core, 'export type * from "./Quorum.ts"\n'],
     [namedPlaces, "src/utils/Bytes.ts", header],
     [namedPlaces, "src/domain/raft/types.ts", header],
-    [namedPlaces, "test/helpers/Cluster.ts", header]
+    [namedPlaces, "test/helpers/Cluster.ts", header],
+    [typeTestsAreListed, suite, "expectTypeOf<Role>().toBeString()\n"],
+    [typeTestsAreListed, suite, "// @ts-expect-error\n"],
+    [typeTestsAreListed, suite, 'const missing: [Tag] extends [never] ? "none" : Tag = "none"\n'],
+    [typeTestsAreListed, suite, "const samples: { readonly [T in Tag]: Sample<T> } = {}\n"],
+    [typeTestsAreListed, suite, "const samples = {} satisfies Record<Tag, string>\n"]
   ]
 
   it.each(bad)("$0.name: $1 $2", (rule, path, text) => {
@@ -337,7 +373,9 @@ describe("the rules have teeth", () => {
     ],
     [example, 'import { Replica } from "../../src/index.ts"\nimport "./Ledger.ts"\n'],
     ["src/index.ts", 'export * from "./domain/Ids.ts"\n'],
-    [suite, 'context.skip(isMissing, "no test data")\nEffect.runPromise(program)\n']
+    [suite, 'context.skip(isMissing, "no test data")\nEffect.runPromise(program)\n'],
+    [suite, "const some: Partial<Record<Tag, Record<string, { [T in Tag]?: T }>>> = {}\n"],
+    ["test/security/WaysIn.test.ts", "expectTypeOf<Role>().toBeString()\n"]
   ]
 
   it.each(good)("nothing: %s %s", (path, text) => {
