@@ -52,12 +52,15 @@ it("the exports are those of the committed list", async ({ onTestFinished }) => 
   await expect(`${lines.toSorted().join("\n")}\n`).toMatchFileSnapshot(listPath)
 })
 
-it.for(["a5a18446", "ccd49257"])("the list has every export of release %s", (commit, { skip }) => {
-  const { status, stdout } = spawnSync("git", ["show", `${commit}:test/package/exports.txt`], {
-    cwd: root,
-    encoding: "utf8"
-  })
-  skip(status !== 0, `no history here, reason: ${commit} is not in it`)
-  const listed = new Set(readFileSync(listPath, "utf8").split("\n"))
-  expect(stdout.split("\n").filter((line) => !listed.has(line))).toEqual([])
-})
+it.for(["a5a18446", "ccd49257", "ee37e600"])(
+  "the list has every export of release %s",
+  (commit, { skip }) => {
+    const { status, stdout } = spawnSync("git", ["show", `${commit}:test/package/exports.txt`], {
+      cwd: root,
+      encoding: "utf8"
+    })
+    skip(status !== 0, `no history here, reason: ${commit} is not in it`)
+    const listed = new Set(readFileSync(listPath, "utf8").split("\n"))
+    expect(stdout.split("\n").filter((line) => !listed.has(line))).toEqual([])
+  }
+)

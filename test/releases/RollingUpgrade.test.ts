@@ -1,4 +1,4 @@
-/** SPEC §15: clusters of 1.1.0 and 1.2.0 upgrade, and go back. `test/e2e/Upgrade.test.ts` has older ones. */
+/** SPEC §15: clusters of 1.1.0 to 1.3.0 upgrade, and go back. `test/e2e/Upgrade.test.ts` has older ones. */
 import { describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
@@ -7,7 +7,7 @@ import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 
-describe.each(["a5a18446", "ccd49257"])("the release %s", async (released) => {
+describe.each(["a5a18446", "ccd49257", "ee37e600"])("the release %s", async (released) => {
   const program = await ReleasedPrograms.commandOf(released)
 
   it.live("every write is applied once during a rolling upgrade and the way back", (context) =>

@@ -1,4 +1,4 @@
-/** Exports, backups and directories of this release go back to versions 1.1.0 and 1.2.0. */
+/** Exports, backups and directories of this release go back to each version from 1.1.0 on. */
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -10,7 +10,8 @@ import { exported, unpacked } from "./StoredDirectories.ts"
 
 describe.each([
   ["a5a18446", "a5a1844"],
-  ["ccd49257", "ccd4925"]
+  ["ccd49257", "ccd4925"],
+  ["ee37e600", "ee37e60"]
 ] as const)("the release %s", async (commit, archive) => {
   const program = await ReleasedPrograms.commandOf(commit)
 

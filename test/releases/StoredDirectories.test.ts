@@ -297,7 +297,9 @@ it.live.each([
   ["directory", "a5a1844"],
   ["backup", "a5a1844"],
   ["directory", "ccd4925"],
-  ["backup", "ccd4925"]
+  ["backup", "ccd4925"],
+  ["directory", "ee37e60"],
+  ["backup", "ee37e60"]
 ] as const)("the deadlines in a %s of %s are kept", ([source, release]) =>
   Effect.gen(function* () {
     const stored = yield* unpacked(release)
@@ -320,7 +322,7 @@ it.live.each([
   })
 )
 
-it.live.each(["0986e36", "7b7109e", "a5a1844", "ccd4925"] as const)(
+it.live.each(["0986e36", "7b7109e", "a5a1844", "ccd4925", "ee37e60"] as const)(
   "the backup that %s has saved is authentic, and restores whole",
   (release) =>
     Effect.gen(function* () {
@@ -335,7 +337,7 @@ it.live.each(["0986e36", "7b7109e", "a5a1844", "ccd4925"] as const)(
     })
 )
 
-it.live.each(["e4d73ba", "cb64c79", "0986e36", "a5a1844", "ccd4925"] as const)(
+it.live.each(["e4d73ba", "cb64c79", "0986e36", "a5a1844", "ccd4925", "ee37e60"] as const)(
   "a program encrypts all that %s has stored in plaintext",
   (release) =>
     Effect.gen(function* () {

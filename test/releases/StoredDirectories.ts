@@ -30,6 +30,7 @@
  *     a5a1844             version 1.1.0, at level 12: like `0986e36`, but each store was purged, and has two
  *                         keys with deadlines in 2045
  *     ccd4925             version 1.2.0: the same level and contents as `a5a1844`
+ *     ee37e60             version 1.3.0: the same level and contents as `a5a1844`
  *
  * `e7b9fa7.snapshot` is a snapshot that release `e7b9fa7` saved of `lone/phase2` from `50f7301`.
  */
@@ -56,7 +57,8 @@ export const releases = [
   "0986e36",
   "7b7109e",
   "a5a1844",
-  "ccd4925"
+  "ccd4925",
+  "ee37e60"
 ] as const
 
 /** The releases whose directories are at a level that seals names. */
@@ -65,7 +67,8 @@ export const sealingNames: ReadonlyArray<(typeof releases)[number]> = [
   "0986e36",
   "7b7109e",
   "a5a1844",
-  "ccd4925"
+  "ccd4925",
+  "ee37e60"
 ]
 
 /** Removed when the scope closes. */
