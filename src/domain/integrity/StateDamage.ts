@@ -9,10 +9,22 @@ import * as Predicate from "effect/Predicate"
 import { ApplyFailed } from "../apply/Errors.ts"
 import { RecordCorrupted } from "../bytes/Errors.ts"
 import * as ErrorCode from "../ErrorCode.ts"
+import * as Explanation from "../Explanation.ts"
 import { AppliedIndexOutsideLog, DataDirectoryFailure, StateWriteFailure } from "../state/Errors.ts"
 
 /** A database file is missing or empty, or LMDB cannot read it. */
-export class FileDamaged extends Error {}
+export class FileDamaged extends Error {
+  readonly #explanation: Explanation.Explanation
+
+  constructor(finding: string, ...advice: ReadonlyArray<string>) {
+    super(Explanation.format({ finding, advice }))
+    this.#explanation = { finding, advice }
+  }
+
+  get explanation(): Explanation.Explanation {
+    return this.#explanation
+  }
+}
 
 /**
  * LMDB's codes for a broken tree: `PAGE_NOTFOUND`, `CORRUPTED`, `CURSOR_FULL`, `PAGE_FULL`, `INCOMPATIBLE`,
