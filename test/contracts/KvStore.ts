@@ -173,6 +173,14 @@ export function describeKvStore<E>(
           pages.map((page) => keysOf([page]).join("")),
           ["abc", "def", "gh"]
         )
+        const onlyKeys = yield* collect(store, { span: prefix(""), limit: 100, keysOnly: true })
+        assert.deepStrictEqual(
+          onlyKeys,
+          pages.map((page) => ({
+            ...page,
+            entries: page.entries.map((entry) => ({ ...entry, value: new Uint8Array() }))
+          }))
+        )
         const exact = yield* store.range({
           span: { _tag: "Between", from: bytes("e"), until: undefined },
           limit: 100

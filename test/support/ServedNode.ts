@@ -23,6 +23,14 @@ interface Options extends Omit<MemoryNodeOptions, "disk"> {
 export const servedNodeAt = Effect.fnUntraced(function* ({ socketPath, ...options }: Options) {
   const node = yield* Layer.build(memoryNode({ ...options, disk: new MemoryDisk() }))
   yield* Effect.provideContext(ready, node)
+  return { node, ...(yield* serving(node, socketPath)) }
+})
+
+/** Serves the services of a running node on a new port, until the scope closes. */
+export const serving = Effect.fnUntraced(function* (
+  node: Context.Context<Layer.Success<ReturnType<typeof memoryNode>>>,
+  socketPath?: string
+) {
   const served = yield* Effect.provideContext(
     Layer.build(Layer.fresh(server({ socketPath }))),
     node
@@ -30,7 +38,7 @@ export const servedNodeAt = Effect.fnUntraced(function* ({ socketPath, ...option
   const { address } = Context.get(served, SocketServer.SocketServer)
   assert(address._tag === "InetAddressV4")
   const endpoint: Endpoint = { host: "127.0.0.1", port: address.port }
-  return { node, endpoint, address: `127.0.0.1:${address.port}` }
+  return { endpoint, address: `127.0.0.1:${address.port}` }
 })
 
 export const servedNode = servedNodeAt({})

@@ -204,6 +204,9 @@ export interface ConnectedClient extends SubscribingClient {
   /**
    * Deletes the keys of a range. Rejects with `KeysNotNamed` if a bound is empty or if there is none, unless
    * you pass `all: true`. It is not atomic, and is safe to repeat.
+   *
+   * A bound that is `undefined` counts as absent, so an unset variable widens the range:
+   * `{ prefix: "log/", until: undefined }` deletes every key under `log/`.
    */
   readonly deleteRange: (options: CallOptions & Kv.DeleteRangeOptions) => Promise<RangeDeleted>
   /**

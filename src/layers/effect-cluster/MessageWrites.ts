@@ -114,7 +114,7 @@ const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
     const sparedKeys: Array<Uint8Array> = []
     let continuation: Uint8Array | undefined
     do {
-      const page = yield* store.range({ ...query, continuation })
+      const page = yield* store.range({ ...query, continuation, keysOnly: true })
       const pageKeys = page.entries.map(({ key }) => key)
       sparedKeys.push(...pageKeys.filter(isSpared))
       const operations = pageKeys.filter((key) => !isSpared(key)).map(remove)
@@ -233,7 +233,8 @@ export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Part
     clearAddress: (address: EntityAddress) =>
       failing(
         Effect.gen(function* () {
-          const index = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
+          const prefix = keys.allOfEntity(address)
+          const index = yield* entries({ _tag: "Prefix", prefix }, { keysOnly: true })
           yield* Effect.forEach(
             index.entries,
             ({ key }) => removeRequest(MessageRecords.idIn(key)),
@@ -258,7 +259,8 @@ export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Part
           const prefix = keys.allDone(entityType)
           const pageLimit = Math.min(Math.floor(limit), Limits.rangeEntriesMax)
           if (pageLimit < 1) return 0
-          const index = yield* store.range({ span: { _tag: "Prefix", prefix }, limit: pageLimit })
+          const span = { _tag: "Prefix", prefix } as const
+          const index = yield* store.range({ span, limit: pageLimit, keysOnly: true })
           const oldEntries = index.entries.filter(({ key }) => repliedAt(key) < completedBefore)
           const outcomes = yield* Effect.forEach(
             oldEntries,

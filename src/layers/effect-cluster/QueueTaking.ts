@@ -113,7 +113,10 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
    * yet, `millis` is the time until it is due.
    */
   return Effect.fnUntraced(function* (queue: string, timesMax: number, count: number) {
-    const marks = yield* entries({ _tag: "Prefix", prefix: keys.allTaken(queue) })
+    const marks = yield* entries(
+      { _tag: "Prefix", prefix: keys.allTaken(queue) },
+      { keysOnly: true }
+    )
     const takenKeys = new Set(marks.entries.map(({ key }) => keyText(key)))
     const { revision } = marks
     const now = clock.currentTimeMillisUnsafe()

@@ -42,8 +42,8 @@ export const remove = (key: Uint8Array): Operation => ({ _tag: "Delete", key })
 
 /** Reads all entries of a span, page by page. Also returns the revision of the first page. */
 export const makeEntries = Effect.map(KvStore, (store) =>
-  Effect.fnUntraced(function* (span: Span) {
-    const query = { span, limit: Limits.rangeEntriesMax }
+  Effect.fnUntraced(function* (span: Span, { keysOnly = false } = {}) {
+    const query = { span, limit: Limits.rangeEntriesMax, keysOnly }
     let page = yield* store.range(query)
     const { revision } = page
     const entries = [...page.entries]

@@ -202,7 +202,7 @@ const makeCleanup = Effect.fnUntraced(function* (keys: Keys) {
       until: keys.overUntil(isFailed, until)
     } as const
     for (;;) {
-      const { entries } = yield* store.range({ span, limit: removalsMax / 2 })
+      const { entries } = yield* store.range({ span, limit: removalsMax / 2, keysOnly: true })
       if (entries.length === 0) return
       yield* store.txn({
         // Do not remove an item that has been offered again in the meantime.

@@ -168,7 +168,7 @@ const makeIssueTicket = Effect.fnUntraced(function* ({ needsTicketScope }: Optio
       // The history must hold the changes that are made before the page connects.
       yield* asRead(watch.keep({ isRenewed: true }))
       // This read also checks the size of the key, and the gateway's right to read it.
-      const page = yield* asRead(store.range({ span, limit: 1 }))
+      const page = yield* asRead(store.range({ span, limit: 1, keysOnly: true }))
       const revision = from ?? ((page.revision + 1) as Revision)
       return { ...tickets.issue({ token, scope: { span, from: revision } }), revision }
     }

@@ -167,7 +167,7 @@ export interface Bounds {
 /** The options of {@link count}. Without a bound, every key counts. */
 export interface CountOptions extends Bounds, Pick<GetOptions, "stale"> {}
 
-/** The options of {@link deleteRange}. */
+/** The options of {@link deleteRange}. A bound that is `undefined` is absent, which widens the range. */
 export interface DeleteRangeOptions extends Bounds {
   /** Allows an empty bound, or no bound at all. Any other bound still applies. */
   readonly all?: boolean | undefined
@@ -194,6 +194,9 @@ export const count = (
 /**
  * Deletes a range, as in `Kv.deleteRange({ prefix: "orders/" })`. It fails with `KeysNotNamed` if a bound is
  * empty or if there is none, unless you pass `all: true`. It is not atomic, and is safe to repeat.
+ *
+ * A bound that is `undefined` counts as absent, so an unset variable widens the range:
+ * `{ prefix: "log/", until: undefined }` deletes every key under `log/`.
  */
 export const deleteRange = (
   input: DeleteRangeOptions

@@ -12,7 +12,9 @@ export interface Source<E> {
   readonly range: (options: RangeOptions) => Effect.Effect<RangePage, E>
 }
 
-export type Options = Partial<Pick<RangeOptions, "continuation" | "limit" | "stale" | "withExpiry">>
+export type Options = Partial<
+  Pick<RangeOptions, "continuation" | "keysOnly" | "limit" | "stale" | "withExpiry">
+>
 
 /** Streams the pages on demand. There is always at least one page. */
 export const of = <E>(

@@ -39,6 +39,8 @@ export function spanToDelete(
 /** Receives the number of keys that one more step has handled. */
 type OnProgress = (count: number) => void
 
+const keyPages = { limit: Limits.rangeEntriesMax, keysOnly: true }
+
 /** Reads every page, because the protocol cannot ask a node for the number of keys. */
 export const count = Effect.fnUntraced(function* <E>(
   store: KvPages.Source<E>,
@@ -46,7 +48,7 @@ export const count = Effect.fnUntraced(function* <E>(
   onProgress?: OnProgress
 ) {
   const total = { count: 0, firstRevision: Number.POSITIVE_INFINITY, lastRevision: 0 }
-  const pages = KvPages.of(store, span, { limit: Limits.rangeEntriesMax, ...options })
+  const pages = KvPages.of(store, span, { ...keyPages, ...options })
   yield* Stream.runForEach(pages, ({ entries, revision }) =>
     Effect.sync(() => {
       total.count += entries.length
@@ -89,7 +91,7 @@ export const remove = Effect.fnUntraced(function* (
         add(results.filter((each) => each._tag === "Deleted" && each.deleted).length, revision)
     )
   }
-  yield* Stream.runForEach(KvPages.of(store, span, { limit: Limits.rangeEntriesMax }), (page) => {
+  yield* Stream.runForEach(KvPages.of(store, span, keyPages), (page) => {
     add(0, page.revision)
     const batches = Arr.chunksOf(page.entries, Limits.transactionOperationsMax)
     return Effect.forEach(batches, deleteBatch, { concurrency, discard: true })

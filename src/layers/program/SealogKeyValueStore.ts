@@ -121,10 +121,12 @@ function makeStore(store: Store, prefix: string): KeyValueStore.KeyValueStore {
     clearPrefix: (keyPrefix) =>
       keyOf(keyPrefix).pipe(Effect.flatMap(removeAll), withStoreError("clearPrefix")),
     size: withStoreError("size")(Effect.map(listKeys(store, keys.prefix), ({ length }) => length)),
-    isEmpty: store.range({ span: { _tag: "Prefix", prefix: keys.prefix }, limit: 1 }).pipe(
-      Effect.map(({ entries }) => entries.length === 0),
-      withStoreError("isEmpty")
-    ),
+    isEmpty: store
+      .range({ span: { _tag: "Prefix", prefix: keys.prefix }, limit: 1, keysOnly: true })
+      .pipe(
+        Effect.map(({ entries }) => entries.length === 0),
+        withStoreError("isEmpty")
+      ),
     keys: listKeys(store, keys.prefix).pipe(
       Effect.flatMap((all) => Effect.fromResult(Result.all(all.map(keys.decode)))),
       withStoreError("keys")
@@ -158,7 +160,8 @@ const forEachPage = Effect.fnUntraced(function* <E>(
   let continuation: Bytes | undefined
   do {
     const span = { _tag: "Prefix", prefix } as const
-    const page = yield* store.range({ span, limit: Limits.rangeEntriesMax, continuation })
+    const limit = Limits.rangeEntriesMax
+    const page = yield* store.range({ span, limit, continuation, keysOnly: true })
     yield* visit(page.entries.map(({ key }) => key))
     continuation = page.continuation
   } while (continuation !== undefined)

@@ -195,7 +195,7 @@ const makeReadPage = Effect.fnUntraced(function* (
    */
   const page = Effect.fnUntraced(
     function* (
-      { continuation, limit, skipsDamaged, span, viewId, withExpiry }: RangeOptions,
+      { continuation, keysOnly, limit, skipsDamaged, span, viewId, withExpiry }: RangeOptions,
       cutoff?: number
     ) {
       const bytesMax = Limits.answerBytesMax
@@ -215,9 +215,10 @@ const makeReadPage = Effect.fnUntraced(function* (
         })
       )
       if (!("rows" in stored)) return stored
+      const source = keysOnly === true ? withoutValues(stored) : stored
       const entries: Array<KeyedValue> = []
       while (entries.length < stored.rows.length) {
-        yield* thread.run((isOver) => view(() => openSome(stored, entries, isOver)))
+        yield* thread.run((isOver) => view(() => openSome(source, entries, isOver)))
       }
       const isFlagged = withExpiry === true && !stored.isComplete && (yield* view(hasDeadlines))
       const result: RangePage = {
@@ -322,6 +323,14 @@ function readOne(applied: Applied, key: Uint8Array, withExpiry = false): KvFrame
     throw error
   }
 }
+
+const noValue = new Uint8Array()
+
+/** Drops each value after opening it. Opening a value is what detects its damage. */
+const withoutValues = (page: StoredPage): StoredPage => ({
+  ...page,
+  open: (row) => ({ ...page.open(row), value: noValue })
+})
 
 /** Decodes and decrypts the next row, and continues with further rows until `isOver` returns true. */
 function openSome(

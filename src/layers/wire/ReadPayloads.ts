@@ -21,12 +21,13 @@ export const ofGetAll = (
 })
 
 export function ofRange(options: RangeOptions): PayloadOf<"KvRange"> {
-  const { continuation, limit, skipsDamaged, span, stale, viewId, withExpiry } = options
+  const { continuation, keysOnly, limit, skipsDamaged, span, stale, viewId, withExpiry } = options
   return {
     span,
     limit,
     stale: stale === true,
     ...(continuation && { continuation }),
+    ...(keysOnly === true && { keysOnly }),
     ...(skipsDamaged === true && { skipsDamaged }),
     ...(viewId !== undefined && { viewId }),
     ...(withExpiry === true && { withExpiry })

@@ -62,6 +62,11 @@ export interface RangeOptions extends ReadOptions {
    * most 64 characters, for each page. The node may decline, so compare the revisions of the pages.
    */
   readonly viewId?: string | undefined
+  /**
+   * Asks the node to leave each `value` empty. The node still reads the values, so it detects damage, and the
+   * pages end at the same keys. A node of an earlier release returns the values. Default: false.
+   */
+  readonly keysOnly?: boolean | undefined
 }
 
 /** One page of a range. If it has a `continuation`, pass that to read the next page. */

@@ -86,6 +86,19 @@ describe.each([11, 12])("at level %i", (level) => {
     })
   )
 
+  it.effect("a range of keys only meets a damaged value too", () =>
+    Effect.gen(function* () {
+      const { at, cluster, followers, leader, marks } = yield* encrypted(level)
+      const read = KvStore.use(({ range }) => range({ span: Span.all, limit: 2, keysOnly: true }))
+      yield* cluster.on(leader, flip("kv", "b"))
+      const { entries } = yield* inTime(at(leader, read))
+      expect(entries.map(({ value }) => value.length)).toEqual([0, 0])
+      expect(marks.has(leader)).toBe(true)
+      for (const name of followers) yield* cluster.on(name, flip("kv", "b"))
+      expect(yield* inTime(Effect.flip(at(leader, read)))).toMatchObject({ _tag: "ValueCorrupted" })
+    })
+  )
+
   it.effect("the other member judges the original caller", () =>
     Effect.gen(function* () {
       const { at, cluster, leader } = yield* encrypted(level)

@@ -55,3 +55,13 @@ it.effect("deleteRange deletes nothing without a clear selection", () =>
     expect(yield* Kv.count()).toBe(101)
   }).pipe(Effect.provide(quietNode()))
 )
+
+it.effect("deleteRange treats an undefined bound as absent, and refuses an empty one", () =>
+  Effect.gen(function* () {
+    yield* fill
+    const refusal = yield* Effect.flip(Kv.deleteRange({ prefix: "a/", until: "" }))
+    expect(refusal._tag).toBe("KeysNotNamed")
+    const { deletedCount } = yield* Kv.deleteRange({ prefix: "a/", until: undefined })
+    expect(deletedCount).toBe(100)
+  }).pipe(Effect.provide(quietNode()))
+)

@@ -156,7 +156,7 @@ export const command = Command.make(
     }
     do {
       const page: RangePage = yield* Progress.untilAnswered(
-        client.range({ span, limit, continuation, stale, withExpiry: true })
+        client.range({ span, limit, continuation, stale, keysOnly: isKeysOnly, withExpiry: true })
       )
       if (!(yield* print(page, isKeysOnly))) return
       continuation = page.continuation
