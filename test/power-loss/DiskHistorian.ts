@@ -43,6 +43,7 @@ class FileRecord implements File {
   readonly _tag = "File"
   readonly writes: Array<Mutable<Write>> = []
   readonly growths: Array<Mutable<Growth>> = []
+  emptiedAt = Number.POSITIVE_INFINITY
   isMapped = false
   size = 0
 
@@ -261,6 +262,8 @@ class Historian {
     const open = this.openOf(call)
     if (open === undefined) return
     const file = fileOf(open)
+    if (file.emptiedAt < call.beganAt)
+      throw new Error("the model of the disk does not know how to write an emptied file")
     const isPositioned = call.name.startsWith("p")
     const offset = isPositioned ? Number(wordOf(call.arguments[3])) : open.position
     const bytes = call.result === undefined ? payload : payload.subarray(0, call.result)
@@ -279,6 +282,10 @@ class Historian {
     if (open === undefined) return
     const file = fileOf(open)
     const size = Number(wordOf(call.arguments[1]))
+    if (size === 0 && file.size > 0) {
+      file.emptiedAt = Math.min(file.emptiedAt, call.beganAt)
+      return
+    }
     if (size < file.size) throw new Error("the model of the disk does not know how to cut a file")
     file.size = size
     file.growths.push({ size, ...timesOf(call) })

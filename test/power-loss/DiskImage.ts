@@ -189,6 +189,7 @@ function namesAt(
 }
 
 function contentAt(file: File, moment: number, policy: Policy, numbers: SeededNumbers): Buffer {
+  if (file.emptiedAt < moment) return Buffer.alloc(0)
   const writes = file.writes.filter(hasBegun(moment))
   const survivals = survivalsOf(writes, moment, policy, numbers)
   const growths = file.growths.filter(hasBegun(moment))

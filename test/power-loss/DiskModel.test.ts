@@ -124,6 +124,20 @@ describe("the model of the disk", () => {
     expect(contents(durable, "d/f").every((content) => content === undefined)).toBe(true)
   })
 
+  it("shows an emptied file under its name until the removal is durable", () => {
+    const removed = [
+      ...durableFile,
+      write(4, 0, page(1)),
+      sync(4),
+      `1 unlink("${path("d/f")}") = 0`
+    ]
+    const emptied = `1 ftruncate(4<${path("d/f")}>, 0) = 0`
+    const lengthsIn = (...lines: ReadonlyArray<string>) =>
+      new Set(contents(historyOf(...lines), "d/f").map((content) => content?.length))
+    expect(lengthsIn(...removed, emptied)).toEqual(new Set([0, undefined]))
+    expect(lengthsIn(...removed, sync(6), emptied)).toEqual(new Set([undefined]))
+  })
+
   it("renames wholly or not at all, with what is in it", () => {
     const renamed = [
       ...[mkdir("d"), mkdir("d/e"), open(4, "d/e/f"), write(4, 0, page(1)), sync(4)],

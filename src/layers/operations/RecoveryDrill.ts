@@ -1,6 +1,6 @@
 /** Checks that a KEK decrypts a data directory or a snapshot, for `encryption recovery verify` (SPEC §18). */
 
-import { access, constants, cp, mkdtemp, rm } from "node:fs/promises"
+import { access, constants, cp, mkdtemp } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { basename, join } from "node:path"
 import * as Effect from "effect/Effect"
@@ -18,6 +18,7 @@ import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { groupId } from "../node/Node.ts"
 import * as StoppedNode from "../node/StoppedNode.ts"
+import * as LmdbRemoval from "../storage/LmdbRemoval.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"
 
@@ -78,7 +79,7 @@ const writable = (directory: string): Effect.Effect<string, DataDirectoryFailure
       })
     const copy = yield* Effect.acquireRelease(
       attempt(() => mkdtemp(join(tmpdir(), "sealog-drill-"))),
-      (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
+      (path) => Effect.orDie(LmdbRemoval.remove(path))
     )
     const options = {
       recursive: true,

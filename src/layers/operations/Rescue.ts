@@ -3,7 +3,8 @@
  *
  * Proof: `test/layers/operations/Rescue.test.ts`.
  */
-import { existsSync, readdirSync, renameSync, rmSync } from "node:fs"
+
+import { existsSync, readdirSync, renameSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -18,6 +19,7 @@ import * as Node from "../node/Node.ts"
 import * as LmdbEnvironment from "../storage/LmdbEnvironment.ts"
 import * as LmdbFile from "../storage/LmdbFile.ts"
 import * as LmdbHeader from "../storage/LmdbHeader.ts"
+import * as LmdbRemoval from "../storage/LmdbRemoval.ts"
 import * as RescuedRows from "../storage/RescuedRows.ts"
 import * as StateEnvironmentLmdb from "../storage/StateEnvironmentLmdb.ts"
 import * as Underway from "../storage/Underway.ts"
@@ -46,6 +48,8 @@ export function generationIn(directory: string): Effect.Effect<StateGeneration, 
   const folder = join(directory, "state")
   const generations = (existsSync(folder) ? readdirSync(folder) : [])
     .filter((name) => /^\d+$/.test(name) && !Underway.has(join(folder, name), "staging"))
+    // A crash during a removal can leave a directory without its file.
+    .filter((name) => existsSync(LmdbFile.dataFileOf(join(folder, name))))
     .map(Number)
   return generations.length === 0
     ? Effect.fail(new FileDamaged("there is no complete state"))
@@ -76,14 +80,13 @@ export const state: (
     if (headers.length === 0) return yield* Effect.fail(new FileDamaged("its file has no header"))
     renameSync(path, source)
     const tryHeader = (header: Buffer) =>
-      Effect.suspend(() => {
-        rmSync(path, { recursive: true, force: true })
+      Effect.flatMap(Effect.orDie(LmdbRemoval.remove(path)), () => {
         LmdbHeader.impose(LmdbFile.dataFileOf(source), header)
         return RescuedRows.copy(source, { ...place, groupId, mapSizeBytes, showRows })
       }).pipe(Effect.flatMap((losses) => Effect.exit(judge(place, losses))))
     let outcome = yield* tryHeader(headers[0]!)
     if (Exit.isFailure(outcome) && headers[1] !== undefined) outcome = yield* tryHeader(headers[1])
-    rmSync(source, { recursive: true })
+    yield* Effect.orDie(LmdbRemoval.remove(source))
     return yield* outcome
   })
 

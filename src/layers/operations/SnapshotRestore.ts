@@ -5,6 +5,7 @@
  * The directory appears only when it is complete. The new cluster has a new id, so members of the old
  * cluster never mistake it for their own. Proof: `test/e2e/Snapshot.test.ts`.
  */
+
 import { randomBytes } from "node:crypto"
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs"
 import { dirname, resolve } from "node:path"
@@ -49,6 +50,7 @@ import * as NodeConfigLive from "../node/NodeConfigLive.ts"
 import * as NodeOptions from "../node/NodeOptions.ts"
 import * as FirstNodeKey from "../storage/FirstNodeKey.ts"
 import * as LmdbFile from "../storage/LmdbFile.ts"
+import * as LmdbRemoval from "../storage/LmdbRemoval.ts"
 import * as InputFile from "./InputFile.ts"
 import * as Procedure from "./Procedure.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
@@ -218,7 +220,7 @@ export const restore = Effect.fnUntraced(function* (
     Effect.scoped,
     // Check the directory again, because a node or another restore may have filled it meanwhile.
     Effect.tap(() => Effect.andThen(requireUnused(directory), moveIntoPlace)),
-    Effect.onError(() => Effect.sync(() => rmSync(temporary, { recursive: true, force: true })))
+    Effect.onError(() => Effect.orDie(LmdbRemoval.remove(temporary)))
   )
 })
 

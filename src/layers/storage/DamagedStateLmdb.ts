@@ -5,7 +5,7 @@
  */
 
 import { existsSync } from "node:fs"
-import { copyFile, link, rm } from "node:fs/promises"
+import { copyFile, link } from "node:fs/promises"
 import { dirname, join } from "node:path"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -132,7 +132,6 @@ export const setAside = (
       const aside = join(directory, "state", asideName)
       const from = LmdbFile.dataFileOf(pathOf(directory, generation))
       const to = LmdbFile.dataFileOf(aside)
-      await rm(aside, { recursive: true, force: true })
       OwnerOnly.makeDirectory(aside)
       // Some file systems have no hard links.
       await link(from, to).catch(() => copyFile(from, to))
@@ -140,11 +139,7 @@ export const setAside = (
     },
     catch: (cause) =>
       new DataDirectoryFailure({ directory, operation: "set the state aside", cause })
-  }).pipe(Effect.uninterruptible)
+  }).pipe((keep) => Effect.andThen(removeAside(directory), keep), Effect.uninterruptible)
 
 export const removeAside = (directory: string): Effect.Effect<void, DataDirectoryFailure> =>
-  Effect.tryPromise({
-    try: () => rm(join(directory, "state", asideName), { recursive: true, force: true }),
-    catch: (cause) =>
-      new DataDirectoryFailure({ directory, operation: `remove state ${asideName}`, cause })
-  })
+  StateEnvironmentLmdb.removeNamed(directory, asideName)

@@ -7,7 +7,6 @@
  * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and the contract suites of the stores.
  */
 
-import { existsSync } from "node:fs"
 import { constants } from "node:os"
 import { dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
@@ -22,6 +21,7 @@ import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { sayOnce } from "./LmdbFailure.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 import * as LmdbHeader from "./LmdbHeader.ts"
+import * as LmdbRemoval from "./LmdbRemoval.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 
 /** Keys and values are bytes; keys are compared as unsigned bytes. */
@@ -53,15 +53,15 @@ export const acquire = <Name extends string>(
   options: Options<Name>
 ): Effect.Effect<LmdbEnvironment<Name>, DataDirectoryFailure, Scope.Scope> =>
   Effect.acquireRelease(
-    Effect.tryPromise({
-      try: () => openOrCreate(options),
-      catch: (cause) =>
+    Effect.mapError(
+      openOrCreate(options),
+      (cause) =>
         new DataDirectoryFailure({
           directory: options.directory,
           operation: `open ${options.environment}`,
           cause: explainMapping(cause, options.mapSizeBytes)
         })
-    }),
+    ),
     ({ root }) => flushAndClose(options.environment, root)
   )
 
@@ -95,31 +95,25 @@ async function close(root: RootDatabase<Uint8Array, Uint8Array>): Promise<void> 
   }
 }
 
-/** A new, open environment that is built to replace an existing one. */
-export interface Successor<Name extends string> extends LmdbEnvironment<Name> {
-  /** Renames this environment's file over the original file. Sync this environment before the call. */
-  readonly succeed: () => void
-}
-
 /**
- * Creates an empty environment whose file can later replace the file of the open environment. Closing the
- * scope flushes and closes the new environment.
+ * Creates an empty environment whose file can later replace the file of the open environment. Discards any
+ * earlier attempt. Closing the scope flushes and closes the new environment.
  */
 export const acquireSuccessor = <Name extends string>(
   options: Options<Name>
-): Effect.Effect<Successor<Name>, unknown, Scope.Scope> =>
-  Effect.acquireRelease(
-    Effect.try({
-      try: () => {
-        const path = pathOf(options)
-        const successor = LmdbFile.makeSuccessor(path)
-        const succeed = () => LmdbFile.succeed(successor, path)
-        return { ...openAt(successor, options), succeed }
-      },
-      catch: (cause) => cause
-    }),
-    ({ root }) => flushAndClose(options.environment, root)
+): Effect.Effect<LmdbEnvironment<Name>, unknown, Scope.Scope> => {
+  const successor = LmdbFile.successorOf(pathOf(options))
+  const create = Effect.try({
+    try: () => {
+      LmdbFile.makeEmpty(successor)
+      return openAt(successor, options)
+    },
+    catch: (cause) => cause
+  })
+  return Effect.acquireRelease(Effect.andThen(LmdbRemoval.remove(successor), create), ({ root }) =>
+    flushAndClose(options.environment, root)
   )
+}
 
 /**
  * Returns when every earlier commit is on disk. The `flushed` promise of lmdb-js is not enough: it waits for
@@ -167,20 +161,25 @@ export const pathOf = ({
     ? join(directory, environment)
     : join(directory, environment, String(generation))
 
-async function openOrCreate<Name extends string>(
-  options: Options<Name>
-): Promise<LmdbEnvironment<Name>> {
+const openOrCreate = Effect.fnUntraced(function* <Name extends string>(options: Options<Name>) {
   const { directory, isMade = () => true } = options
   const path = pathOf(options)
-  if (isMade()) {
-    await LmdbFile.ensure(path, (unfinished) => close(openAt(unfinished, options).root))
-  }
-  if (existsSync(path)) LmdbFile.removeUnfinished(path)
-  const environment = openFile(path, options)
-  // Sync the parent directories too, because LMDB syncs only the file itself.
-  for (const ancestor of new Set([path, dirname(path), directory])) LmdbFile.syncDirectory(ancestor)
-  return environment
-}
+  const attempt = <A>(work: () => Promise<A>) =>
+    Effect.tryPromise({ try: work, catch: (cause) => cause })
+  const unfinished = yield* attempt(async () => {
+    if (isMade()) await LmdbFile.ensure(path, (fresh) => close(openAt(fresh, options).root))
+    return LmdbFile.unfinishedIn(path)
+  })
+  for (const leftover of unfinished) yield* LmdbRemoval.remove(leftover)
+  return yield* attempt(async () => {
+    const environment = openFile(path, options)
+    // Sync the parent directories too, because LMDB syncs only the file itself.
+    for (const ancestor of new Set([path, dirname(path), directory])) {
+      LmdbFile.syncDirectory(ancestor)
+    }
+    return environment
+  })
+})
 
 /** LMDB's error codes for "not an LMDB file" and "wrong format version". */
 const damageCodes: ReadonlySet<unknown> = new Set([-30793, -30794])

@@ -17,9 +17,7 @@ import {
   rmSync,
   statSync
 } from "node:fs"
-import { open } from "node:fs/promises"
 import { dirname, join } from "node:path"
-import * as Effect from "effect/Effect"
 import { damageAdvice } from "../../domain/bytes/Errors.ts"
 import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import * as DataDisks from "./DataDisks.ts"
@@ -46,13 +44,15 @@ export async function ensure(path: string, make: (path: string) => Promise<void>
 const unfinishedSuffix = ".unfinished"
 
 async function makeFresh(path: string, make: (path: string) => Promise<void>): Promise<void> {
+  // An earlier attempt has stored no rows.
+  rmSync(path, { recursive: true, force: true })
   makeEmpty(path)
   await make(path)
   syncDirectory(path)
 }
 
-function makeEmpty(path: string): void {
-  rmSync(path, { recursive: true, force: true })
+/** Creates a directory with the empty files of an environment. */
+export function makeEmpty(path: string): void {
   OwnerOnly.makeDirectory(path)
   OwnerOnly.makeFile(dataFileOf(path))
   OwnerOnly.makeFile(lockFileOf(path))
@@ -71,51 +71,28 @@ async function makeOnDisk(path: string, make: (path: string) => Promise<void>): 
 }
 
 /**
- * Creates an empty directory in which to build a replacement for the environment's data file. Discards any
- * earlier attempt. The new directory is inside `path`, because `path` may be a mount point, and a file cannot
- * be renamed across disks.
+ * The directory in which a replacement for the environment's data file is built. It is inside `path`, because
+ * `path` may be a mount point, and a file cannot be renamed across disks.
  */
-export function makeSuccessor(path: string): string {
-  const unfinished = join(path, `successor${unfinishedSuffix}`)
-  makeEmpty(unfinished)
-  return unfinished
-}
+export const successorOf = (path: string): string => join(path, `successor${unfinishedSuffix}`)
 
 /**
- * Replaces the environment's file with the new file in the directory `successor`. The new file must already
- * be synced.
+ * Replaces the environment's file with the file of its successor, which must already be synced.
  *
  * Open handles to the new file stay valid. The function is synchronous, so the caller can switch to the new
  * handle before any other code runs.
  */
-export function succeed(successor: string, path: string): void {
-  renameSync(dataFileOf(successor), dataFileOf(path))
-  renameSync(lockFileOf(successor), lockFileOf(path))
+export function succeed(path: string): void {
+  renameSync(dataFileOf(successorOf(path)), dataFileOf(path))
+  renameSync(lockFileOf(successorOf(path)), lockFileOf(path))
   syncDirectory(path)
-  rmSync(successor, { recursive: true })
 }
 
-/**
- * Holds the environment's data file open while `replace` unlinks and closes it. The last descriptor to close
- * frees the file's blocks, which takes seconds for a gibibyte. LMDB would close it on the main thread.
- */
-export const freeingAfter = <A, E>(
-  path: string,
-  replace: Effect.Effect<A, E>
-): Effect.Effect<A, unknown> =>
-  Effect.acquireUseRelease(
-    Effect.tryPromise({ try: () => open(dataFileOf(path)), catch: (cause) => cause }),
-    () => replace,
-    (file) => Effect.promise(() => file.close())
-  )
-
-/** Removes the unfinished files that a crash left in an environment. */
-export function removeUnfinished(path: string): void {
-  for (const name of readdirSync(path)) {
-    if (Underway.keptNames.includes(name)) continue
-    if (name.endsWith(unfinishedSuffix)) rmSync(join(path, name), { recursive: true })
-  }
-}
+/** Lists the paths of the unfinished files that a crash left in an environment. */
+export const unfinishedIn = (path: string): ReadonlyArray<string> =>
+  (existsSync(path) ? readdirSync(path) : [])
+    .filter((name) => name.endsWith(unfinishedSuffix) && !Underway.keptNames.includes(name))
+    .map((name) => join(path, name))
 
 /**
  * Returns whether `path` is an empty mount point, where a new environment may be created. Any other empty
@@ -146,7 +123,7 @@ export function requireNotEmpty(path: string): void {
 
 /** Builds the error for a data file that cannot be used. */
 export const damaged = (file: string, reason: string): Error =>
-  new FileDamaged(`${file} is damaged (${reason}); ${damageAdvice}`)
+  new FileDamaged(`${file} is damaged (${reason})`, damageAdvice)
 
 /** Syncs a directory. LMDB flushes its own file, but not the directory entries that lead to the file. */
 export function syncDirectory(path: string): void {

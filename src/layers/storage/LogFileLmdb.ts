@@ -10,6 +10,7 @@
  * commits. Reads continue throughout.
  * Proof: `test/contracts/LogWrittenAnew.ts`, `test/layers/storage/LogFileLmdb.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
@@ -18,6 +19,7 @@ import { behind } from "../../domain/state/StateTransaction.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import { causeOf, observeLater } from "./LmdbFailure.ts"
 import * as LmdbFile from "./LmdbFile.ts"
+import * as LmdbRemoval from "./LmdbRemoval.ts"
 
 export const tableNames = ["entries", "pieces", "meta", "local"] as const
 type Name = (typeof tableNames)[number]
@@ -69,10 +71,11 @@ export class LogFile {
 
   /**
    * Replaces the log's file with a fresh copy, and stores `recordOf()` under `key` in the copy's `meta`
-   * table. Returns once the old file is closed. Calls must not overlap.
+   * table. Returns once the old file is closed and empty. Calls must not overlap.
    */
   writeAnew(key: Buffer, recordOf: () => Buffer): Effect.Effect<void, unknown> {
-    return Effect.gen({ self: this }, function* () {
+    const path = LmdbEnvironment.pathOf(this.options)
+    const replace = Effect.gen({ self: this }, function* () {
       yield* this.pauseCommits
       const scope = yield* Scope.make()
       const replaceFile = Effect.gen({ self: this }, function* () {
@@ -83,7 +86,7 @@ export class LogFile {
         yield* putAll(successor.tables.meta, [{ key, value: recordOf() }])
         yield* LmdbEnvironment.sync(successor.root)
         const old = this.file
-        yield* Effect.try({ try: successor.succeed, catch: (cause) => cause })
+        yield* Effect.try({ try: () => LmdbFile.succeed(path), catch: (cause) => cause })
         this.file = { environment: successor, scope }
         return old
       })
@@ -92,7 +95,12 @@ export class LogFile {
         Effect.ensuring(Effect.sync(() => this.resumeCommits()))
       )
       yield* Scope.close(old.scope, Exit.void)
-    }).pipe((replace) => LmdbFile.freeingAfter(LmdbEnvironment.pathOf(this.options), replace))
+    })
+    // The successor's directory goes last, so that no audit is clean while the old file has its bytes.
+    return Effect.andThen(
+      LmdbRemoval.emptyingAfter(path, replace),
+      LmdbRemoval.remove(LmdbFile.successorOf(path))
+    )
   }
 
   get close(): Effect.Effect<void> {

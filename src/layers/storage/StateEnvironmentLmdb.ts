@@ -12,7 +12,6 @@
 
 import { randomBytes } from "node:crypto"
 import { existsSync, readdirSync } from "node:fs"
-import { rm } from "node:fs/promises"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -38,6 +37,7 @@ import type { StateSize, StateSnapshot } from "../../services/storage/StateStore
 import type { TableDatabase } from "./LmdbEnvironment.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import * as LmdbFile from "./LmdbFile.ts"
+import * as LmdbRemoval from "./LmdbRemoval.ts"
 import { StateReads } from "./StateReadsLmdb.ts"
 import { type Databases, readerOfTables } from "./StateRowsLmdb.ts"
 
@@ -188,7 +188,7 @@ export class StateEnvironment {
       this.onLastReadEnd = () => resume(Effect.void)
     })
     // If the removal fails, the node tries again at its next start.
-    const removal = removeGeneration(this.options.directory, String(this.generation)).pipe(
+    const removal = removeNamed(this.options.directory, String(this.generation)).pipe(
       Effect.catch((cause) =>
         Effect.logWarning(
           "the files of an old copy of the state could not be removed; the node tries again at its next start",
@@ -318,18 +318,18 @@ const removeWhere = (
       catch: (cause) => new DataDirectoryFailure({ directory, operation: "list the states", cause })
     })
     const unused = names.filter((name) => generationName.test(name) && isUnused(name))
-    yield* Effect.forEach(unused, (name) => removeGeneration(directory, name), { discard: true })
+    yield* Effect.forEach(unused, (name) => removeNamed(directory, name), { discard: true })
   })
 
-const removeGeneration = (
+/** Removes a directory in `state`. Its environment must be closed. */
+export const removeNamed = (
   directory: string,
   name: string
 ): Effect.Effect<void, DataDirectoryFailure> =>
-  Effect.tryPromise({
-    try: () => rm(join(directory, "state", name), { recursive: true, force: true }),
-    catch: (cause) =>
-      new DataDirectoryFailure({ directory, operation: `remove state ${name}`, cause })
-  })
+  Effect.mapError(
+    LmdbRemoval.remove(join(directory, "state", name)),
+    (cause) => new DataDirectoryFailure({ directory, operation: `remove state ${name}`, cause })
+  )
 
 /** Discards anything that an earlier attempt left for this generation, and opens an empty environment. */
 export const openStaged = (
@@ -337,7 +337,7 @@ export const openStaged = (
   generation: StateGeneration
 ): Effect.Effect<StateEnvironment, DataDirectoryFailure | StateWriteFailure> =>
   Effect.andThen(
-    removeGeneration(options.directory, String(generation)),
+    removeNamed(options.directory, String(generation)),
     open(options, { generation, isMade: true })
   ).pipe(
     // This environment was just created, so a format error or a damaged record would be a bug.

@@ -10,7 +10,6 @@
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
@@ -121,11 +120,13 @@ const make = Effect.fnUntraced(function* (options: Options) {
   }
   /** The staged states that may still be installed. */
   const staged = new Map<Staging, { readonly environment: StateEnvironment; rows: StagedRows }>()
-  const old = makeOldStates(directory, storeScope, staged)
+  const old = makeOldStates(directory)
+  if (Result.isSuccess(opened)) old.keep(current().environment)
 
   const stage = Effect.gen(function* () {
     newest = (newest + 1) as StateGeneration
     const environment = yield* StateEnvironmentLmdb.openStaged(place, newest)
+    old.keep(environment)
     DamagedStateLmdb.noteStaging(directory, environment.generation, "begin")
     environment.file.unlock((keyId) => keys(keyId))
     const rows = new StagedRows({ environment, broken, space })
@@ -133,7 +134,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
     staged.set(staging, { environment, rows })
     yield* Effect.addFinalizer(() => {
       const isInstalled = !staged.delete(staging)
-      return isInstalled ? Effect.void : Effect.andThen(rows.end, environment.remove)
+      return isInstalled ? Effect.void : old.remove(environment, rows.end)
     })
     return staging
   }).pipe(Effect.uninterruptible)
@@ -146,13 +147,14 @@ const make = Effect.fnUntraced(function* (options: Options) {
       staged.delete(staging)
       DamagedStateLmdb.noteStaging(directory, staging.generation, "end")
       yield* Effect.onError(decide, () => Scope.addFinalizer(storeScope, next.environment.close))
-      const previous = opened
+      const previous = Result.getOrUndefined(opened)
       opened = Result.succeed(withWriteBehind(next.environment))
       if (isUnlocked) unlockCurrent()
       // If a removal fails, the node tries again at its next start.
-      yield* Result.isSuccess(previous)
-        ? old.remove(previous.success)
-        : Effect.ignore(old.removeBelow(staging.generation))
+      if (previous === undefined) return yield* Effect.ignore(old.removeBelow(staging.generation))
+      // The removal runs in the background, because a view may keep the state open for a long time.
+      const removal = old.remove(previous.environment, previous.behind.end)
+      yield* Effect.forkIn(removal, storeScope, { startImmediately: true })
     }).pipe(Effect.uninterruptible)
 
   const store = StateStore.of({
@@ -190,33 +192,32 @@ const make = Effect.fnUntraced(function* (options: Options) {
   })
 })
 
-/** Removes the states that were replaced. */
-function makeOldStates(
-  directory: string,
-  storeScope: Scope.Scope,
-  staged: ReadonlyMap<Staging, unknown>
-) {
-  const removals = new Set<Fiber.Fiber<void>>()
-  const track = (removal: Fiber.Fiber<void>) => {
-    removals.add(removal)
-    removal.addObserver(() => removals.delete(removal))
-  }
-  const isStaged = (generation: number) =>
-    [...staged.keys()].some((staging) => staging.generation === generation)
+/** Removes the states that were replaced or abandoned, and never one that is still open. */
+function makeOldStates(directory: string) {
+  const openGenerations = new Set<number>()
+  const removals = new Set<Deferred.Deferred<void>>()
   return {
-    /** Starts the removal in the background, because a view may keep the state open for a long time. */
-    remove: ({ behind, environment }: Current) =>
-      Effect.andThen(behind.end, environment.remove).pipe(
-        Effect.forkIn(storeScope, { startImmediately: true }),
-        Effect.map(track)
-      ),
+    /** Protects an open environment from `removeBelow`, until `remove` has closed it. */
+    keep: ({ generation }: StateEnvironment): void => void openGenerations.add(generation),
+    /** Waits for `endWrites` and for the views, then closes and removes the environment. */
+    remove: (environment: StateEnvironment, endWrites: Effect.Effect<void>): Effect.Effect<void> =>
+      Effect.suspend(() => {
+        const removal = Deferred.makeUnsafe<void>()
+        removals.add(removal)
+        const forget = Effect.sync(() => openGenerations.delete(environment.generation))
+        const end = Effect.sync(() => {
+          removals.delete(removal)
+          Deferred.doneUnsafe(removal, Effect.void)
+        })
+        return Effect.ensuring(Effect.all([endWrites, environment.remove, forget]), end)
+      }).pipe(Effect.asVoid),
     /** Waits for the removals that have started, and then removes whatever a failed removal has left. */
     removeBelow: (current: StateGeneration) =>
       Effect.andThen(
-        Fiber.awaitAll([...removals]),
+        Effect.suspend(() => Effect.forEach([...removals], Deferred.await, { discard: true })),
         StateEnvironmentLmdb.removeDurably(
           directory,
-          (generation) => generation < current && !isStaged(generation)
+          (generation) => generation < current && !openGenerations.has(generation)
         )
       )
   }

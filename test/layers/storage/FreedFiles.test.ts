@@ -6,11 +6,10 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
-import type { LogIndex } from "../../../src/domain/Ids.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateCondition } from "../../../src/services/storage/StateCondition.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
-import { storesIn } from "../../support/SnapshotStores.ts"
+import { replaceState, storesIn } from "../../support/SnapshotStores.ts"
 
 /** Returns a function that lists what keeps the blocks of the file that is at `path` now. */
 function holdersOf(path: string) {
@@ -45,15 +44,6 @@ const observe = Effect.fnUntraced(function* <E>(path: string, work: Effect.Effec
   return { last, after: holders() }
 })
 
-/** The step that a scrub, a snapshot and a rebuild share. */
-const replaceState = Effect.gen(function* () {
-  const [log, store] = [yield* RaftLogStore, yield* StateStore]
-  const staging = yield* store.stage
-  staging.begunAt(0 as LogIndex)
-  yield* staging.complete
-  yield* store.install(staging, log.replaceState(staging.generation))
-}).pipe(Effect.scoped)
-
 it.live(
   "the main thread frees neither an old log, nor an old state, nor one set aside",
   (context) =>
@@ -69,16 +59,15 @@ it.live(
           replaceState,
           yield* Effect.context<RaftLogStore | StateStore>()
         )
-        expect(yield* observe(fileIn("log"), writeAnew)).toEqual({
-          last: ["descriptor"],
-          after: []
-        })
-        const unlinked = { last: ["name"], after: [] }
+        const unlinked = { last: ["descriptor"], after: [] }
+        expect(yield* observe(fileIn("log"), writeAnew)).toEqual(unlinked)
         expect(yield* observe(fileIn("state/0"), Effect.andThen(replace, removeOld))).toEqual(
           unlinked
         )
         yield* Effect.andThen(setAside, replace)
-        yield* Effect.repeat(Effect.sleep(10), { while: () => existsSync(fileIn("state/1")) })
+        yield* Effect.repeat(Effect.sleep(10), {
+          while: () => existsSync(join(directory, "state/1"))
+        })
         expect(yield* observe(fileIn("state/damaged"), setAside)).toEqual(unlinked)
       }).pipe(Effect.provide(storesIn(directory)))
     })

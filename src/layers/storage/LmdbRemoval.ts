@@ -1,0 +1,91 @@
+/**
+ * Removes an LMDB file so that its bytes stay nowhere (SPEC §8).
+ *
+ * LMDB opens its file without close-on-exec, so every child process holds the file, and an unlink frees
+ * nothing. This module therefore empties the file, on a worker thread, once its last name is durably gone.
+ * The caller must have closed the environment by then, because reading the map of an empty file is a SIGBUS.
+ * Proof: `test/layers/storage/LmdbRemoval.test.ts`, `test/layers/storage/FreedFiles.test.ts`.
+ */
+import type { BigIntStats } from "node:fs"
+import { type FileHandle, lstat, open, readdir, rm } from "node:fs/promises"
+import { dirname, join } from "node:path"
+import * as Effect from "effect/Effect"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
+import * as LmdbFile from "./LmdbFile.ts"
+
+const attempt = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
+  Effect.tryPromise({ try: work, catch: (cause) => cause })
+
+/**
+ * Removes whatever is at `path`, with every environment below it. Follows no symbolic link. A directory
+ * keeps its name until its file is empty, so that an audit lists it for that long.
+ */
+export const remove = (path: string): Effect.Effect<void, unknown> =>
+  Effect.gen(function* () {
+    const stats = yield* attempt(() => statsOf(path))
+    if (stats?.isSymbolicLink()) yield* warnOfCopy(path, "it is a symbolic link")
+    if (stats?.isDirectory()) yield* emptyAllIn(path)
+    yield* attempt(() => rm(path, { recursive: true, force: true }))
+  }).pipe(Effect.uninterruptible)
+
+const emptyAllIn = Effect.fnUntraced(function* (path: string) {
+  const file = LmdbFile.dataFileOf(path)
+  const unlink = attempt(async () => {
+    await rm(file)
+    const directory = await open(path)
+    await directory.sync().finally(() => directory.close())
+  })
+  for (const entry of yield* attempt(() => readdir(path, { withFileTypes: true }))) {
+    const inner = join(path, entry.name)
+    if (entry.isDirectory()) yield* remove(inner)
+    else if (inner === file) yield* emptyingAfter(path, unlink)
+  }
+})
+
+/**
+ * Runs `unlink`, which must take the name from the environment's data file, sync the directory, and close
+ * the environment. Then empties that file. If `unlink` fails, the file stays whole.
+ */
+export const emptyingAfter = (
+  path: string,
+  unlink: Effect.Effect<void, unknown>
+): Effect.Effect<void, unknown> => {
+  const name = LmdbFile.dataFileOf(path)
+  const empty = Effect.fnUntraced(function* (file: FileHandle | undefined) {
+    if (file === undefined) return yield* warnOfCopy(name, "this process cannot write it")
+    // In this order, an own name that is being removed never looks like a foreign one.
+    const ownCount = yield* attempt(() => countOwnNames(path, file))
+    const { nlink } = yield* attempt(() => file.stat())
+    if (nlink === 0) return yield* attempt(() => file.truncate())
+    if (nlink > ownCount)
+      yield* warnOfCopy(name, "it has another name, through a hard or symbolic link")
+  })
+  return Effect.acquireUseRelease(
+    attempt(() => open(name, "r+").catch(unless("ENOENT", "EACCES", "EPERM", "EROFS"))),
+    (file) => Effect.andThen(unlink, empty(file)),
+    (file) => Effect.promise(async () => file?.close())
+  ).pipe(Effect.uninterruptible)
+}
+
+/** A state that is set aside has two names in `state`. The removal of the second name empties the file. */
+async function countOwnNames(path: string, file: FileHandle): Promise<number> {
+  const { dev, ino } = await file.stat({ bigint: true })
+  const parent = dirname(path)
+  const files = (await readdir(parent)).map((name) => LmdbFile.dataFileOf(join(parent, name)))
+  const others = await Promise.all(files.map(statsOf))
+  return others.filter((other) => other?.dev === dev && other.ino === ino).length
+}
+
+const statsOf = (path: string): Promise<BigIntStats | undefined> =>
+  lstat(path, { bigint: true }).catch(unless("ENOENT", "ENOTDIR", "EACCES"))
+
+const unless =
+  (...codes: ReadonlyArray<unknown>) =>
+  (error: unknown): undefined => {
+    if (!codes.includes(ErrorCode.of(error))) throw error
+  }
+
+const warnOfCopy = (path: string, reason: string): Effect.Effect<void> =>
+  Effect.logWarning(
+    `${path} is no longer used, but its content was not erased, because ${reason}; this copy remains and no audit sees it, so find it and delete it`
+  )

@@ -1,0 +1,223 @@
+/** SPEC §8: a file that a node replaces keeps no bytes, unless somebody else has a name for it. */
+import * as fs from "node:fs"
+import { dirname, join } from "node:path"
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Logger from "effect/Logger"
+import * as Option from "effect/Option"
+import * as Scope from "effect/Scope"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import type { LogIndex } from "../../../src/domain/Ids.ts"
+import * as LmdbRemoval from "../../../src/layers/storage/LmdbRemoval.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { StateCondition } from "../../../src/services/storage/StateCondition.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { LogLines } from "../../support/LogLines.ts"
+import { replaceState, storesIn } from "../../support/SnapshotStores.ts"
+
+const renewLog = RaftLogStore.use(({ writeAnew }) => writeAnew)
+const removeOld = StateStore.use(({ removeOld }) => removeOld)
+const renewState = Effect.andThen(replaceState, removeOld)
+const setAside = Effect.flatMap(
+  Effect.serviceOption(StateCondition),
+  (condition) => Option.getOrThrow(condition).setAside
+)
+
+const place = Effect.gen(function* () {
+  const root = yield* TemporaryDirectory.make("lmdb-removal")
+  const scope = yield* Effect.scope
+  const lines = new LogLines()
+  const fileIn = (folder: string) => join(root, "data", folder, "data.mdb")
+  return {
+    root,
+    fileIn,
+    warnings: () => lines.all.map(({ message }) => message),
+    /** Keeps a descriptor of the file, as a child process does. Returns a function that reads its size. */
+    inherit: (folder: string) =>
+      Effect.acquireRelease(
+        Effect.sync(() => fs.openSync(fileIn(folder), "r")),
+        (descriptor) => Effect.sync(() => fs.closeSync(descriptor))
+      ).pipe(
+        Scope.provide(scope),
+        Effect.map((descriptor) => () => fs.fstatSync(descriptor).size),
+        Effect.tap((size) => Effect.sync(() => expect(size()).toBeGreaterThan(0)))
+      ),
+    leave: (folder: string) => {
+      fs.mkdirSync(dirname(fileIn(folder)))
+      fs.writeFileSync(fileIn(folder), "plaintext")
+    },
+    withStores: <A, E>(body: Effect.Effect<A, E, RaftLogStore | StateStore>) =>
+      body.pipe(
+        Effect.provide(storesIn(join(root, "data"))),
+        Effect.provide(Logger.layer([lines.logger]))
+      )
+  }
+})
+
+const replaced = [
+  ["log", renewLog],
+  ["state/0", renewState]
+] as const
+
+describe("an inherited descriptor", () => {
+  for (const [folder, renew] of replaced) {
+    it.live(`reads nothing from ${folder} once it is replaced`, () =>
+      Effect.gen(function* () {
+        const { inherit, warnings, withStores } = yield* place
+        const size = yield* withStores(
+          Effect.flatMap(inherit(folder), (sizeNow) => Effect.map(renew, sizeNow))
+        )
+        expect([size, warnings()]).toEqual([0, []])
+      })
+    )
+  }
+
+  it.live("reads nothing from a copy of the state that was abandoned", () =>
+    Effect.gen(function* () {
+      const { inherit, withStores } = yield* place
+      const stage = StateStore.use((store) => Effect.andThen(store.stage, inherit("state/1")))
+      expect(yield* withStores(Effect.map(Effect.scoped(stage), (size) => size()))).toBe(0)
+    })
+  )
+
+  for (const folder of ["log/successor.unfinished", "state/7"]) {
+    it.live(`reads nothing from ${folder} after the next start`, () =>
+      Effect.gen(function* () {
+        const { inherit, leave, withStores } = yield* place
+        yield* withStores(Effect.void)
+        leave(folder)
+        const size = yield* inherit(folder)
+        expect(yield* withStores(Effect.sync(size))).toBe(0)
+      })
+    )
+  }
+
+  it.live("reads nothing from a failed copy of the log after the next attempt", () =>
+    Effect.gen(function* () {
+      const { inherit, leave, withStores } = yield* place
+      yield* withStores(
+        Effect.gen(function* () {
+          leave("log/successor.unfinished")
+          const size = yield* inherit("log/successor.unfinished")
+          yield* renewLog
+          expect(size()).toBe(0)
+        })
+      )
+    })
+  )
+
+  for (const [name, remove] of [
+    ["a scrub removes it", removeOld],
+    ["another takes its place", setAside]
+  ] as const) {
+    it.live(`reads a state that was set aside until ${name}`, () =>
+      Effect.gen(function* () {
+        const { fileIn, inherit, warnings, withStores } = yield* place
+        const size = yield* withStores(
+          Effect.tap(inherit("state/0"), Effect.andThen(setAside, replaceState))
+        )
+        expect(fs.existsSync(fileIn("state/0"))).toBe(false)
+        expect(size()).toBeGreaterThan(0)
+        yield* withStores(remove)
+        expect([size(), warnings()]).toEqual([0, []])
+      })
+    )
+  }
+})
+
+describe("a file stays whole", () => {
+  const links = {
+    "a hard link": (file: string, copy: string) => fs.linkSync(file, join(copy, "data.mdb")),
+    "a symbolic link": (file: string, copy: string) => {
+      fs.renameSync(file, join(copy, "data.mdb"))
+      fs.symlinkSync(join(copy, "data.mdb"), file)
+    }
+  }
+  const directoryLink = (file: string, copy: string) => {
+    fs.renameSync(dirname(file), copy)
+    fs.symlinkSync(copy, dirname(file))
+  }
+  const cases = [
+    ...replaced.flatMap((each) => Object.entries(links).map((link) => [...each, ...link] as const)),
+    ["state/0", renewState, "a link to its directory", directoryLink] as const
+  ]
+  for (const [folder, renew, kind, link] of cases) {
+    it.live(`if ${folder} has ${kind}, and the node says so`, () =>
+      Effect.gen(function* () {
+        const { fileIn, root, warnings, withStores } = yield* place
+        const copy = join(root, "copy")
+        yield* withStores(Effect.void)
+        fs.mkdirSync(copy)
+        link(fileIn(folder), copy)
+        const { size } = fs.statSync(join(copy, "data.mdb"))
+        yield* withStores(renew)
+        expect(fs.statSync(join(copy, "data.mdb")).size).toBeGreaterThanOrEqual(size)
+        expect(warnings()).toEqual([expect.stringMatching(`${folder}.* this copy remains`)])
+      })
+    )
+  }
+
+  it.live("if its replacement fails after the name is gone", () =>
+    Effect.gen(function* () {
+      const { fileIn, inherit, withStores } = yield* place
+      yield* withStores(Effect.void)
+      const size = yield* inherit("log")
+      const unlink = Effect.sync(() => fs.rmSync(fileIn("log")))
+      const unsynced = Effect.andThen(unlink, Effect.fail("EIO"))
+      const replacement = LmdbRemoval.emptyingAfter(dirname(fileIn("log")), unsynced)
+      expect(yield* Effect.flip(replacement)).toBe("EIO")
+      expect(size()).toBeGreaterThan(0)
+    })
+  )
+
+  it.live("if it is the current state, and only its name `damaged` is removed", () =>
+    Effect.gen(function* () {
+      const { inherit, warnings, withStores } = yield* place
+      const size = yield* withStores(
+        Effect.tap(inherit("state/0"), Effect.andThen(setAside, removeOld))
+      )
+      expect(size()).toBeGreaterThan(0)
+      expect(warnings()).toEqual([])
+    })
+  )
+
+  it.live("while a view reads it", () =>
+    Effect.gen(function* () {
+      const { inherit, withStores } = yield* place
+      yield* withStores(
+        Effect.gen(function* () {
+          const size = yield* inherit("state/0")
+          const scope = yield* Scope.make()
+          const view = yield* Scope.provide((yield* StateStore).snapshot, scope)
+          yield* replaceState
+          const removal = yield* Effect.forkChild(removeOld)
+          yield* renewLog
+          expect(view.stored.range("meta", { limit: 1 })).toHaveLength(1)
+          expect(size()).toBeGreaterThan(0)
+          yield* Scope.close(scope, Exit.void)
+          yield* Fiber.join(removal)
+          expect(size()).toBe(0)
+        })
+      )
+    })
+  )
+
+  it.live("while an older copy of the state is open, although it is no longer staged", () =>
+    Effect.gen(function* () {
+      const { fileIn, withStores } = yield* place
+      const overtake = Effect.gen(function* () {
+        const store = yield* StateStore
+        const older = yield* store.stage
+        older.begunAt(0 as LogIndex)
+        const reader = yield* older.complete
+        yield* Effect.flip(store.install(older, Effect.fail("undecided")))
+        yield* renewState
+        expect(fs.statSync(fileIn("state/1")).size).toBeGreaterThan(0)
+        expect(reader.range("kv", { limit: 1 })).toEqual([])
+      })
+      yield* withStores(Effect.scoped(overtake))
+    })
+  )
+})
