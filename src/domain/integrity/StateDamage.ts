@@ -14,15 +14,10 @@ import { AppliedIndexOutsideLog, DataDirectoryFailure, StateWriteFailure } from 
 
 /** A database file is missing or empty, or LMDB cannot read it. */
 export class FileDamaged extends Error {
-  readonly #explanation: Explanation.Explanation
-
   constructor(finding: string, ...advice: ReadonlyArray<string>) {
     super(Explanation.format({ finding, advice }))
-    this.#explanation = { finding, advice }
-  }
-
-  get explanation(): Explanation.Explanation {
-    return this.#explanation
+    // Not enumerable, because a printed error would then repeat its message.
+    Object.defineProperty(this, "explanation", { value: { finding, advice } })
   }
 }
 
