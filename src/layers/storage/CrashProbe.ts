@@ -5,7 +5,8 @@
  * A note counts the starts that did not end in an orderly stop. After two of them, a child process walks the
  * file. It walks a file that ends before its last page at once. Only a crash or a missing row counts as
  * damage. A kill, a time-out or any other failure does not.
- * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/e2e/Rebuild.test.ts`.
+ * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/layers/storage/CrashProbeDecision.test.ts`,
+ * `test/e2e/Rebuild.test.ts`.
  */
 
 import * as Effect from "effect/Effect"
@@ -124,6 +125,71 @@ export interface Verdict {
   readonly walkRisk?: "proven" | "suspected" | undefined
 }
 
+/** What a start knows about the earlier runs and about its files. */
+export interface Facts {
+  /** The number of starts since the last orderly stop, or since the last walk that found no damage. */
+  readonly uncleanCount: number
+  readonly isForced: boolean
+  /** The state file ends before its last page. */
+  readonly isShort: boolean
+  /** No peer could replace the state. */
+  readonly isSole: boolean
+  /** The last run ended during a scan. */
+  readonly wasScanning: boolean
+  /** What the walks found. A file that was not walked counts as sound. */
+  readonly state?: Finding | undefined
+  readonly log?: Finding | undefined
+}
+
+export interface Decision {
+  /** `try` opens a damaged file, because nothing better is at hand. */
+  readonly action: "open" | "try" | "refuse"
+  /** The file that is tried or refused. */
+  readonly culprit?: { readonly environment: "log" | "state"; readonly finding: Finding }
+  /** The count that the next start reads if this run crashes at once. */
+  readonly uncleanCount: number
+  /** A damaged state can crash the replay before any scan runs. With a mark, it opens as the last copy. */
+  readonly marksState: boolean
+  /** Whether the next start still learns that a run ended during a scan. */
+  readonly keepsScanNote: boolean
+  readonly walkRisk?: Verdict["walkRisk"]
+}
+
+/** Decides whether a node opens its files. */
+export function decide(facts: Facts): Decision {
+  const { isSole, log, state, uncleanCount, wasScanning } = facts
+  // With this count, every start walks the files until a walk succeeds.
+  const refusal = { action: "refuse", uncleanCount: uncleanCountMax } as const
+  if (state !== undefined && isStateUnfit(facts)) {
+    const culprit = { environment: "state", finding: state } as const
+    return { ...refusal, culprit, marksState: false, keepsScanNote: true }
+  }
+  const isSuspected = isSole && wasScanning && state !== undefined
+  const notes = { marksState: isDamage(state), keepsScanNote: isSuspected }
+  const walkRisk = isSignal(state) ? "proven" : isSuspected ? "suspected" : undefined
+  const [environment, finding] = isDamage(state)
+    ? (["state", state] as const)
+    : (["log", log] as const)
+  if (!isDamage(finding)) {
+    return { action: "open", uncleanCount: isDue(facts) ? 1 : uncleanCount + 1, ...notes, walkRisk }
+  }
+  const culprit = { environment, finding }
+  // One refusal ends a loop of crashes with advice. The next start tries again, so nothing is locked.
+  if (uncleanCount >= uncleanCountMax + trialsMax) return { ...refusal, culprit, ...notes }
+  const trialCount = Math.max(uncleanCount, uncleanCountMax) + 1
+  return { action: "try", culprit, uncleanCount: trialCount, ...notes, walkRisk }
+}
+
+const isDue = ({ isForced, uncleanCount, wasScanning }: Facts): boolean =>
+  isForced || wasScanning || uncleanCount >= uncleanCountMax
+
+/** A forced rebuild reads the old file only to refuse a wrong directory, so it takes no risk for that. */
+function isStateUnfit({ isForced, isShort, isSole, state, uncleanCount }: Facts): boolean {
+  if (state === undefined) return false
+  if (state === "unknown") return isForced && (isShort || uncleanCount > 0)
+  return isShort || isForced || (isSignal(state) && !isSole)
+}
+
 /** Counts this start until the scope closes, and walks both files if that is due. */
 export const guard = Effect.fnUntraced(function* ({
   isForced,
@@ -133,49 +199,40 @@ export const guard = Effect.fnUntraced(function* ({
   const local = yield* LocalStore
   const store = (count: number) => local.writeNote("note/starts", Buffer.of(count))
   const read = (name: Note.Name) => Result.getOrUndefined(Result.try(() => local.readNote(name)))
-  const count = read("note/starts")?.[0] ?? 0
   const peers = read(Note.peers)
-  const isSole =
-    ((peers && Result.getOrUndefined(PeersNote.decode(peers)))?.members.length ?? 1) < 2
-  const wasScanning = Underway.has(path, "scan")
-  const isDue = isForced || wasScanning || count >= uncleanCountMax
-  const isShort = LmdbHeader.isShort(LmdbFile.dataFileOf(path))
-  const finding = isDue || isShort ? yield* walk(path) : undefined
-  const refusalOf = (environment: "log" | "state", reason: Finding) => {
-    const file = LmdbFile.dataFileOf(environment === "log" ? logPath : path)
-    const cause = LmdbFile.damaged(file, describe(reason, isShort && environment === "state"))
-    return { environment, cause }
+  const facts: Facts = {
+    uncleanCount: read("note/starts")?.[0] ?? 0,
+    isForced,
+    isShort: LmdbHeader.isShort(LmdbFile.dataFileOf(path)),
+    isSole: ((peers && Result.getOrUndefined(PeersNote.decode(peers)))?.members.length ?? 1) < 2,
+    wasScanning: Underway.has(path, "scan")
   }
-  // After a crash of the child, every start walks the file until a walk succeeds.
-  const keepProbing = store(uncleanCountMax)
-  // A forced rebuild reads the old file only to refuse a wrong directory, so it takes no risk for that.
-  const isUnfit = isDamage(finding)
-    ? isShort || isForced || (isSignal(finding) && !isSole)
-    : isForced && (isShort || count > 0)
-  if (finding !== undefined && isUnfit)
-    return yield* Effect.as(keepProbing, { refusal: refusalOf("state", finding) })
-  // Such a file can crash the replay before any scan runs. With this mark it still opens as the last copy.
-  if (isDamage(finding) && String(read(Note.damage)) !== "outvoted") {
+  const state = isDue(facts) || facts.isShort ? yield* walk(path) : undefined
+  const isLogDue = facts.uncleanCount >= uncleanCountMax && !isStateUnfit({ ...facts, state })
+  const decision = decide({ ...facts, state, log: isLogDue ? yield* walk(logPath) : undefined })
+  const { action, culprit, uncleanCount, walkRisk } = decision
+
+  if (decision.marksState && String(read(Note.damage)) !== "outvoted") {
     yield* local.writeNote(Note.damage, Buffer.from("scan"))
   }
-  const isSuspected = isSole && wasScanning && finding !== undefined
-  if (!isSuspected) Underway.end(path, "scan")
-
-  const logFinding = count >= uncleanCountMax ? yield* walk(logPath) : undefined
-  const ofLog = isDamage(logFinding) ? refusalOf("log", logFinding) : undefined
-  const refusal = isDamage(finding) ? refusalOf("state", finding) : ofLog
-  // One refusal ends a loop of crashes with advice. The next start tries again, so nothing is locked.
-  if (refusal && count >= uncleanCountMax + trialsMax)
-    return yield* Effect.as(keepProbing, { refusal })
-  const next = refusal ? Math.max(count, uncleanCountMax) + 1 : isDue ? 1 : count + 1
-  yield* Effect.acquireRelease(store(next), () => Effect.ignore(refusal ? keepProbing : store(0)))
-  if (refusal !== undefined) {
-    yield* Effect.logWarning(refusal.cause.message)
-    yield* Effect.forkScoped(Effect.delay(Effect.ignore(keepProbing), trialMillis))
-  } else if (isSuspected) {
-    yield* Effect.logWarning(
-      "the process ended during a scan, so scans are paused until you run `sealog check`"
-    )
+  if (!decision.keepsScanNote) Underway.end(path, "scan")
+  if (culprit === undefined) {
+    yield* Effect.acquireRelease(store(uncleanCount), () => Effect.ignore(store(0)))
+    if (walkRisk === "suspected") {
+      yield* Effect.logWarning(
+        "the process ended during a scan, so scans are paused until you run `sealog check`"
+      )
+    }
+    return { walkRisk }
   }
-  return { walkRisk: isSignal(finding) ? "proven" : isSuspected ? "suspected" : undefined }
+  const { environment, finding } = culprit
+  const file = LmdbFile.dataFileOf(environment === "log" ? logPath : path)
+  const cause = LmdbFile.damaged(file, describe(finding, facts.isShort && environment === "state"))
+  if (action === "refuse")
+    return yield* Effect.as(store(uncleanCount), { refusal: { environment, cause } })
+  const endTrial = Effect.ignore(store(uncleanCountMax))
+  yield* Effect.acquireRelease(store(uncleanCount), () => endTrial)
+  yield* Effect.logWarning(cause.message)
+  yield* Effect.forkScoped(Effect.delay(endTrial, trialMillis))
+  return { walkRisk }
 })

@@ -122,7 +122,7 @@ export function requireNotEmpty(path: string): void {
 }
 
 /** Builds the error for a data file that cannot be used. */
-export const damaged = (file: string, reason: string): Error =>
+export const damaged = (file: string, reason: string): FileDamaged =>
   new FileDamaged(`${file} is damaged (${reason})`, damageAdvice)
 
 /** Syncs a directory. LMDB flushes its own file, but not the directory entries that lead to the file. */
