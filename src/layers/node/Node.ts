@@ -259,16 +259,27 @@ const environments = (space?: StateStoreLmdb.Space, logOptions: LogOptions = {})
   )
 }
 
-/** Both LMDB environments of one directory, with the free-space accounting and the directory's lock. */
-export const stores = (options: { readonly directory: string } & LogOptions) =>
+type StoresOptions = { readonly directory: string } & LogOptions
+
+const storesUnder = (lock: typeof DataDirectoryLock.layer, options: StoresOptions) =>
   LeftoverFilesDirectory.layer.pipe(
     Layer.provideMerge(
       Layer.unwrap(Effect.map(FreeSpace, (space) => environments(space, options)))
     ),
     Layer.provide(FileSystemGuard.layer),
     Layer.provideMerge(FreeSpaceStatfs.layer),
-    Layer.provideMerge(DataDirectoryLock.layer(options))
+    Layer.provideMerge(lock(options))
   )
+
+/** Both LMDB environments of one directory, with the free-space accounting and the directory's lock. */
+export const stores = (options: StoresOptions) =>
+  Layer.effectDiscard(DataDirectoryLock.recordNode).pipe(
+    Layer.provideMerge(storesUnder(DataDirectoryLock.layerOfNode, options))
+  )
+
+/** Like {@link stores}, for a restore or a recovery. It records no node in the directory. */
+export const storesOfTool = (options: StoresOptions) =>
+  storesUnder(DataDirectoryLock.layer, options)
 
 /**
  * Locks the directory and opens only its LMDB environments, for read-only callers. This works even on a full
@@ -378,7 +389,7 @@ export const layerPeer = <E>(options: MemberOptions<E>) => layerMember(MachineKi
 export const layerCutOff = (options: Named & { readonly directory: string }) =>
   replicaKv(options).pipe(
     Layer.provideMerge(Layer.mergeAll(TransportNone.cutOff, AdmissionAlone.layer())),
-    Layer.provideMerge(stores(options)),
+    Layer.provideMerge(storesOfTool(options)),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer())),
     isolatedAs(options)
   )

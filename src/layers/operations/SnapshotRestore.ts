@@ -226,7 +226,7 @@ export const restore = Effect.fnUntraced(function* (
 
 const partsIn = (directory: string) =>
   KeystoreLive.layer.pipe(
-    Layer.provideMerge(Node.stores({ directory })),
+    Layer.provideMerge(Node.storesOfTool({ directory })),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer()))
   )
 

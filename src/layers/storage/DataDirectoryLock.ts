@@ -8,7 +8,8 @@
  * alone would allow.
  *
  * Never open `LOCK` by other means in this process. POSIX drops all of a process's locks on a file when *any*
- * of its descriptors for that file is closed.
+ * of its descriptors for that file is closed. An application does that when it copies its data directory. So
+ * a node also records its process, and the directory counts as locked while that process has `LOCK` open.
  * Proof: `test/layers/storage/DataDirectoryLock.test.ts`, with real processes.
  */
 
@@ -21,9 +22,11 @@ import * as ErrorCode from "../../domain/ErrorCode.ts"
 import { DataDirectoryFailure, DataDirectoryLocked } from "../../domain/state/Errors.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import * as Ballast from "./Ballast.ts"
+import * as LinuxProcess from "./LinuxProcess.ts"
 import * as NodeIdentityFile from "./NodeIdentityFile.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 import * as PeerKeysFile from "./PeerKeysFile.ts"
+import * as Underway from "./Underway.ts"
 
 export interface Options {
   /** The data directory. If it is missing, it is created with mode 0700. */
@@ -45,10 +48,35 @@ export const layer = (
           database.close()
         })
       )
+      if (hasOtherNode(path)) return yield* new DataDirectoryLocked({ directory: path })
       yield* restrictPermissions(path)
       return DataDirectory.of({ path })
     })
   )
+
+/** The record lies in `log`, because every release removes an unfinished file there when it starts. */
+const recordsOf = (directory: string): string => join(directory, "log")
+
+/** Asks about `LOCK`, because a child process inherits the descriptors of LMDB's files. */
+const hasOtherNode = (directory: string): boolean =>
+  Underway.nodesIn(recordsOf(directory)).some((identity) =>
+    LinuxProcess.isOpenInOther(join(directory, lockName), identity)
+  )
+
+/** Records this process as the directory's node. A new directory needs this again once it has a log. */
+export const recordNode: Effect.Effect<void, never, DataDirectory> = DataDirectory.useSync(
+  ({ path }) => Underway.begin(recordsOf(path), "node")
+)
+
+/** Like {@link layer}, and records this process for as long as it holds the lock. */
+export const layerOfNode = (
+  options: Options
+): Layer.Layer<DataDirectory, DataDirectoryLocked | DataDirectoryFailure> => {
+  const removeRecord = DataDirectory.useSync(({ path }) => Underway.end(recordsOf(path), "node"))
+  return Layer.effectDiscard(Effect.acquireRelease(recordNode, () => removeRecord)).pipe(
+    Layer.provideMerge(layer(options))
+  )
+}
 
 /**
  * Refuses a directory on Windows, where a node can neither sync it nor protect a file by its mode. Run this

@@ -1,13 +1,31 @@
 /** SPEC §8: one opening of a data directory at a time, across layers and real processes. */
 import { spawn } from "node:child_process"
-import { chmodSync, existsSync, statSync, symlinkSync, writeFileSync } from "node:fs"
+import {
+  chmodSync,
+  closeSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync
+} from "node:fs"
 import { join } from "node:path"
 import { text } from "node:stream/consumers"
-import { describe, expect, it } from "@effect/vitest"
+import { beforeEach, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
+import * as Node from "../../../src/layers/node/Node.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
+import * as LinuxProcess from "../../../src/layers/storage/LinuxProcess.ts"
 import { DataDirectory } from "../../../src/services/storage/DataDirectory.ts"
+import { LeftoverFiles } from "../../../src/services/storage/LeftoverFiles.ts"
 import * as BuiltPrograms from "../../support/BuiltPrograms.ts"
 
 const temporaryDirectory = TemporaryDirectory.make("lock")
@@ -130,6 +148,100 @@ describe("DataDirectoryLock", () => {
         const { answer } = yield* holder(directory)
         expect(yield* answer).toMatch(/^failed: .*cannot be used \(create\): .*ENOENT/)
       }
+    })
+  )
+})
+
+const answerOfOther = (directory: string) =>
+  Effect.scoped(Effect.flatMap(holder(directory), ({ answer }) => answer))
+
+const onStores = (directory: string, stores = Node.stores) =>
+  Effect.provide(
+    Layer.provide(stores({ directory }), Layer.merge(CsprngNode.layer, NodeConfigLive.layer()))
+  )
+
+const recordsIn = (directory: string) =>
+  readdirSync(join(directory, "log")).filter((name) => name.startsWith("node-"))
+
+const record = (directory: string, identity: string) => {
+  mkdirSync(join(directory, "log"), { recursive: true })
+  writeFileSync(join(directory, "log", `node-${identity}.unfinished`), "")
+}
+
+describe("a node whose program has read LOCK, and so has lost the kernel's lock", () => {
+  beforeEach(({ skip }) => skip(process.platform !== "linux", "only Linux has /proc"))
+
+  it.live("keeps another process out of its directory, but not out of a copy", () =>
+    Effect.gen(function* () {
+      const [directory, copy] = [yield* temporaryDirectory, yield* temporaryDirectory]
+      for (const start of ["first start", "restart"]) {
+        yield* Effect.gen(function* () {
+          cpSync(directory, copy, { recursive: true })
+          expect(yield* answerOfOther(directory), start).toBe("refused")
+          expect(yield* (yield* LeftoverFiles).read).toEqual([])
+        }).pipe(onStores(directory))
+        expect(recordsIn(directory)).toEqual([])
+      }
+      expect(recordsIn(copy)).toHaveLength(1)
+      expect(yield* onStores(directory)(answerOfOther(copy))).toBe("locked")
+    })
+  )
+
+  it.live("is already protected while it opens its stores", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      mkdirSync(join(directory, "log"))
+      const answer = Effect.suspend(() => {
+        readFileSync(join(directory, "LOCK"))
+        return answerOfOther(directory)
+      }).pipe(Effect.provide(DataDirectoryLock.layerOfNode({ directory })))
+      expect(yield* answer).toBe("refused")
+    })
+  )
+
+  it.live("is not confused with a process that has reused its id, and reads LOCK", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      record(directory, LinuxProcess.own!.replace(/-.*/, "-1"))
+      yield* Effect.acquireRelease(
+        Effect.sync(() => openSync(join(directory, "LOCK"), "a")),
+        (descriptor) => Effect.sync(() => closeSync(descriptor))
+      )
+      expect(yield* answerOfOther(directory)).toBe("locked")
+    })
+  )
+
+  it.live("starts again after a crash, whatever the old records name, and removes them", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      yield* onStores(directory)(Effect.void)
+      const threads = readdirSync("/proc/self/task").map((id) => {
+        const stat = readFileSync(`/proc/self/task/${id}/stat`, "latin1")
+        return `${id}-${stat.split(") ").at(-1)!.split(" ")[19]}`
+      })
+      expect(threads).toContain(LinuxProcess.own)
+      for (const identity of [...threads, "99999999-1", "1-1", "self"]) record(directory, identity)
+      const records = yield* onStores(directory)(Effect.sync(() => recordsIn(directory)))
+      expect(records).toEqual([`node-${LinuxProcess.own}.unfinished`])
+    })
+  )
+
+  it.live("starts even if its record cannot be written", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      yield* onStores(directory)(Effect.void)
+      const path = join(directory, "log", `node-${LinuxProcess.own}.unfinished`)
+      symlinkSync(join(directory, "nowhere"), path)
+      expect(yield* onStores(directory)(Effect.sync(() => existsSync(path)))).toBe(false)
+    })
+  )
+
+  it.live("leaves no record while a tool has the directory open", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      const records = Effect.sync(() => recordsIn(directory))
+      expect(yield* onStores(directory, Node.storesOfTool)(records)).toEqual([])
+      expect(yield* opened(directory, records)).toEqual([])
     })
   )
 })
