@@ -1,33 +1,39 @@
-/** Runs `sealog http` behind nginx with its default settings, and watches keys from a real browser. */
+/** Runs the gateway behind nginx, with its defaults and as the manual says. A real browser watches keys. */
 import { spawn, spawnSync } from "node:child_process"
-import { existsSync, mkdirSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import * as Browser from "../support/Browser.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import { askAt, servedGateway } from "../support/ServedGateway.ts"
+import { servedNode } from "../support/ServedNode.ts"
 
 const nginx = "/usr/sbin/nginx"
 const missing = existsSync(nginx) ? Browser.missing : "there is no nginx here; install nginx"
 const hostName = "api.example"
+const urlOf = (port: number) => `http://127.0.0.1:${port}`
 
-/** Starts two nginx servers: one with the defaults, and one that forwards the client's `Host` header. */
-const proxied = Effect.fnUntraced(function* (url: string) {
+/** Starts nginx with one server for each text of directives, and returns their ports. */
+const proxied = Effect.fnUntraced(function* (servers: ReadonlyArray<string>) {
   const folder = yield* Process.temporaryDirectory
-  const [plain, named] = yield* keptPorts(2)
+  const ports = yield* keptPorts(servers.length)
   mkdirSync(join(folder, "tmp"))
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
     .map((name) => `${name}_temp_path ${folder}/tmp/${name};`)
     .join(" ")
-  const server = (port: number, more: string) =>
-    `server { listen 127.0.0.1:${port}; location / { ${more} proxy_pass ${url}; } }`
+  const blocks = servers.map(
+    (text, place) => `server { listen 127.0.0.1:${ports[place]}; ${text} }`
+  )
   const user = process.getuid?.() === 0 ? "user root;" : ""
   writeFileSync(
     join(folder, "conf"),
     `daemon off; pid ${folder}/pid; ${user} events {} http { access_log off; ${paths}
-    ${server(plain!, "")} ${server(named!, "proxy_set_header Host $host;")} }`
+    ${blocks.join(" ")} }`
   )
   const line = ["-p", folder, "-e", join(folder, "error"), "-c", join(folder, "conf")]
   yield* Effect.acquireRelease(
@@ -38,10 +44,42 @@ const proxied = Effect.fnUntraced(function* (url: string) {
         running.kill("SIGTERM")
       })
   )
-  const at = (port: number) => `http://127.0.0.1:${port}`
-  yield* answered(Effect.tryPromise(() => fetch(`${at(plain!)}/openapi.json`).then(({ ok }) => ok)))
-  return { plain: at(plain!), named: at(named!) }
+  yield* answered(
+    Effect.tryPromise(() => fetch(`${urlOf(ports[0]!)}/openapi.json`).then(({ ok }) => ok))
+  )
+  return ports
 })
+
+it.live("the manual's nginx block keeps keys and tags, which a path and gzip change", (context) =>
+  Effect.gen(function* () {
+    context.skip(!existsSync(nginx), "there is no nginx here; install nginx")
+    const { address } = yield* servedNode
+    const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
+    const { ask, url } = yield* Effect.provideContext(servedGateway(), client)
+    const manual = readFileSync(join(import.meta.dirname, "../../docs/operate/http.md"), "utf8")
+    const block = /```nginx\n([^`]+)```/.exec(manual)![1]!.replace("http://127.0.0.1:7080", url)
+    const gzip = "gzip on; gzip_types application/json;"
+    const ports = yield* proxied([`${gzip} ${block}`, `${gzip} location / { proxy_pass ${url}/; }`])
+    const value = { value: "long enough to be compressed" }
+    const writeBack = async (port: number, prefix: string) => {
+      const path = `/v1/keys/${prefix}%2F%2Fb`
+      await askAt(port)(`PUT ${path}`, value)
+      const { headers } = await askAt(port)(`HEAD ${path}`, undefined, {
+        "accept-encoding": "gzip"
+      })
+      const { body, status } = await askAt(port)(`PUT ${path}`, value, {
+        "if-match": headers.etag!
+      })
+      const [{ key }] = (await ask(`GET /v1/keys?prefix=${prefix}`)).body.entries
+      return [key, headers["cache-control"], status, body.message]
+    }
+    const outcomes = Promise.all([writeBack(ports[0]!, "a"), writeBack(ports[1]!, "c")])
+    expect(yield* Effect.promise(() => outcomes)).toEqual([
+      ["a//b", "no-store", 200, undefined],
+      ["c/b", "no-store", 412, expect.stringContaining("weak tag")]
+    ])
+  })
+)
 
 it.live("a browser watches through nginx, by a ticket, and no change waits there", (context) =>
   Effect.gen(function* () {
@@ -58,7 +96,11 @@ it.live("a browser watches through nginx, by a ticket, and no change waits there
     ]
     const gateway = yield* Process.start(["http", ...at, ...flags])
     const { token, url } = JSON.parse(yield* gateway.firstLine) as { token: string; url: string }
-    const { named, plain } = yield* proxied(url)
+    const ports = yield* proxied([
+      `location / { proxy_pass ${url}; }`,
+      `location / { proxy_set_header Host $host; proxy_pass ${url}; }`
+    ])
+    const [plain, named] = [urlOf(ports[0]!), urlOf(ports[1]!)]
     const authorization = `Bearer ${token}`
     const ask = (from: string, path: string, init: RequestInit = {}) =>
       Effect.promise(() => fetch(`${from}${path}`, { headers: { authorization }, ...init }))

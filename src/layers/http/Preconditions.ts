@@ -30,13 +30,22 @@ const entityTag = /(W\/)?"([^"]*)"/g
 export const isConditional = (headers: Headers): boolean =>
   headers["if-match"] !== undefined || headers["if-none-match"] !== undefined
 
-export const conditionFalse: Effect.Effect<never, KvHttpApi.ConditionFalse> = Effect.fail(
-  new KvHttpApi.ConditionFalse({
-    error: "PreconditionFailed",
-    message:
-      "the condition in If-Match or If-None-Match is false, so nothing was changed; read again to get the current ETag"
-  })
+const refuse = (message: string): Effect.Effect<never, KvHttpApi.ConditionFalse> =>
+  Effect.fail(new KvHttpApi.ConditionFalse({ error: "PreconditionFailed", message }))
+
+export const conditionFalse: Effect.Effect<never, KvHttpApi.ConditionFalse> = refuse(
+  "the condition in If-Match or If-None-Match is false, so nothing was changed; read again to get the current ETag"
 )
+
+/** The gateway sends no weak tags. If a proxy has weakened them, a new read returns a weak tag again. */
+function noMatch(headers: Headers): Effect.Effect<never, KvHttpApi.ConditionFalse> {
+  const tags = [...(headers["if-match"] ?? "").matchAll(entityTag)]
+  const [first] = tags
+  if (first === undefined || tags.some(([, weak]) => weak === undefined)) return conditionFalse
+  return refuse(
+    `the weak tag ${first[0]} can never satisfy If-Match, so nothing was changed. A proxy weakens the ETag when it compresses a response; turn off its compression, or send the tag without W/`
+  )
+}
 
 /** Adds the `ETag` header to the body of a response. */
 export const tagged = <A>(body: A, revision: Revision): Tagged<A> =>
@@ -51,7 +60,7 @@ export const answerRead = Effect.fnUntraced(function* <A>(
   const required = yield* tagsOf(headers, "if-match")
   const excluded = yield* tagsOf(headers, "if-none-match")
   const isListed = (tags: Tags) => tags === "*" || tags?.includes(revision)
-  if (isListed(required) === false) return yield* conditionFalse
+  if (isListed(required) === false) return yield* noMatch(headers)
   const answer = tagged(body, revision)
   return isListed(excluded)
     ? HttpServerResponse.empty({ status: 304, headers: answer.headers })
@@ -80,7 +89,7 @@ export const comparesOf = Effect.fnUntraced(function* <E>(
   compares.push({ _tag: "Exists", key, exists: true })
   if (required === "*") return compares
   const revision = required.length > 1 ? yield* readRevision : required[0]
-  if (revision === undefined || !required.includes(revision)) return yield* conditionFalse
+  if (revision === undefined || !required.includes(revision)) return yield* noMatch(headers)
   return [...compares, { _tag: "Revision", key, operator: "equal", revision }]
 })
 

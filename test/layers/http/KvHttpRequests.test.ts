@@ -88,6 +88,25 @@ describe("conditions over HTTP", () => {
     }
   })
 
+  test("a refusal names a weak tag in If-Match, because a new read would not help", async ({
+    ask
+  }) => {
+    await ask("PUT /v1/keys/a", value)
+    for (const line of ["PUT /v1/keys/a", "DELETE /v1/keys/a", "GET /v1/keys/a", "GET /v1/keys"]) {
+      const messageOf = async (headers: Record<string, string>) => {
+        const reply = await ask(line, line.startsWith("PUT") ? value : undefined, headers)
+        expect(refusalOf(reply)).toBe("412 PreconditionFailed")
+        return reply.body.message
+      }
+      for (const tags of ['W/"1"', 'W/"1", W/"9"'])
+        expect(await messageOf({ "if-match": tags })).toMatch(/weak tag W\/"1".*compression/)
+      for (const tags of ['"9"', '"W/", "9"'])
+        expect(await messageOf({ "if-match": tags, "if-none-match": 'W/"8"' })).toContain(
+          "read again"
+        )
+    }
+  })
+
   test("one of many concurrent writers wins", async ({ ask }) => {
     const etag = (await ask("PUT /v1/keys/a", value)).headers.etag!
     const writes = Array.from({ length: 8 }, () =>
