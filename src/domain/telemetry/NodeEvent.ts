@@ -338,7 +338,11 @@ const lines: Record<NodeEventTag, Line> = {
   },
   CutoverEnded: { severity: "Info", message: "cutover: ended, writes are no longer paused" },
   CutoverRefused: { severity: "Warn", message: "cutover refused" },
-  LogSyncSlow: { severity: "Warn", message: "a write to the log was slow; check the disk" },
+  LogSyncSlow: {
+    severity: "Warn",
+    message:
+      "a write to the log was slow; check the disk. In a program that embeds the node, also check whether other work fills Node's thread pool (UV_THREADPOOL_SIZE)"
+  },
   RequestSlow: {
     severity: "Warn",
     message: "a write request was slow; the fields show the time spent in each step of the write"

@@ -182,6 +182,8 @@ describe("the log of a node", () => {
         { millis: 1000, entryCount: 1, unreportedCount: 0 },
         { millis: 1000, entryCount: 1, unreportedCount: expect.any(Number) }
       ])
+      const line = lines.all.find(({ fields }) => fields.event === "LogSyncSlow")
+      expect(line?.message).toMatch(/disk.*thread pool/)
     })
   )
 
