@@ -5,6 +5,8 @@
  * no response arrived, so the write may have been applied.
  */
 import * as Schema from "effect/Schema"
+import * as Explanation from "../Explanation.ts"
+import { unknownOutcomeAdvice } from "../engine/Errors.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /**
@@ -41,8 +43,14 @@ export class ConnectionLost extends ReadableError.WithSchema<ConnectionLost>()("
   endpoint: Schema.String,
   cause: Schema.String
 }) {
-  override get message() {
-    return `the connection to ${this.endpoint} ended before the response arrived (${this.cause}); a write may or may not be applied, so read before you retry it`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const finding = `the connection to ${this.endpoint} ended before the response arrived (${this.cause})`
+    return { finding, advice: ["a write may or may not be applied, so read before you retry it"] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 
@@ -61,8 +69,14 @@ export class WriteOutcomeUnknown extends ReadableError.WithSchema<WriteOutcomeUn
   "WriteOutcomeUnknown",
   { afterMillis: Schema.Int, cause: Schema.String }
 ) {
-  override get message() {
-    return `no answer in ${this.afterMillis} ms (${this.cause}); the write may or may not be applied, so read before you retry it`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const finding = `no answer in ${this.afterMillis} ms (${this.cause})`
+    return { finding, advice: [unknownOutcomeAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 

@@ -70,9 +70,9 @@ export function asApplyFailure(error: unknown, entry: Entry, groupId: GroupId): 
     })
   }
   const reason = reasonOf(error)
-  return reason !== undefined && error instanceof Error
-    ? failed(entry, groupId, reason, error.message)
-    : error
+  if (reason === undefined || !(error instanceof Error)) return error
+  const { index, term } = entry
+  return new ApplyFailed({ groupId, index, term, reason, detail: error.message, cause: error })
 }
 
 /**

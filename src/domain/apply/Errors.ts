@@ -1,5 +1,6 @@
 /** The failures of applying an entry. Each of them halts the node at that entry (SPEC §11). */
 import * as Schema from "effect/Schema"
+import * as Explanation from "../Explanation.ts"
 import { EncryptionApplyFailed, RaftUnwrapFailed } from "../encryption/Errors.ts"
 import * as ReadableError from "../ReadableError.ts"
 
@@ -23,12 +24,21 @@ export class ApplyFailed extends ReadableError.WithSchema<ApplyFailed>()("ApplyF
   detail: Schema.String,
   cause: Schema.optionalKey(Schema.Defect())
 }) {
-  override get message() {
-    const remedy =
-      this.reason === "machineThrew"
-        ? "; fix the state machine and restart the node, which replays this entry"
-        : ""
-    return `log entry ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied (${this.reason}): ${this.detail}${remedy}`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const head = `log entry ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied (${this.reason})`
+    if (this.reason === "machineThrew") {
+      const advice = "fix the state machine and restart the node, which replays this entry"
+      return { finding: `${head}: ${this.detail}`, advice: [advice] }
+    }
+    const { advice, finding } = Explanation.isOfferedBy(this.cause)
+      ? this.cause.explanation
+      : { finding: this.detail, advice: [] }
+    return { finding: `${head}: ${finding}`, advice }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 

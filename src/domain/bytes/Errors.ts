@@ -2,6 +2,7 @@
 
 import * as Schema from "effect/Schema"
 import * as ErrorCode from "../ErrorCode.ts"
+import * as Explanation from "../Explanation.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /**
@@ -79,12 +80,15 @@ export const damageAdvice: string =
 /** `EFBIG`: a damaged list of free pages can send a write far beyond the file's end. */
 const fileTooLarge = 27
 
-/** Returns the end of the message of a failed write. LMDB's own codes are negative. */
-export function adviceOnWrite(cause: unknown): string {
+/** Returns the advice for a failed write that may be due to damage. */
+export const ifDamaged = (advice: string): string =>
+  `if it fails again, the file may be damaged: ${advice}`
+
+/** Returns the advice for a failed write. LMDB's own codes are negative. */
+export function adviceOnWrite(cause: unknown): ReadonlyArray<string> {
+  const restart = "the node is stopping, so check the disk and then restart the node"
   const code = Number(ErrorCode.of(cause))
-  return code < 0 || code === fileTooLarge
-    ? `; if it fails again, the file may be damaged: ${damageAdvice}`
-    : ""
+  return code < 0 || code === fileTooLarge ? [restart, ifDamaged(damageAdvice)] : [restart]
 }
 
 /**
@@ -107,8 +111,14 @@ export class RecordCorrupted extends ReadableError.WithSchema<RecordCorrupted>()
     ])
   }
 ) {
-  override get message() {
-    return `the internal record ${this.record} of group ${this.groupId} is damaged (${this.reason}); ${damageAdvice}`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const finding = `the internal record ${this.record} of group ${this.groupId} is damaged (${this.reason})`
+    return { finding, advice: [damageAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 

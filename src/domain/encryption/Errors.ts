@@ -6,6 +6,7 @@
  */
 import * as Schema from "effect/Schema"
 import { damageAdvice } from "../bytes/Errors.ts"
+import * as Explanation from "../Explanation.ts"
 import { NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"
 import * as KeySlot from "./KeySlot.ts"
@@ -110,8 +111,14 @@ export class SidecarInconsistent extends ReadableError.WithSchema<SidecarInconsi
     keyId: Schema.Int
   }
 ) {
-  override get message() {
-    return `the replicated encryption state of this node contradicts itself (${this.reason}, key ${this.keyId}); ${damageAdvice}`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const finding = `the replicated encryption state of this node contradicts itself (${this.reason}, key ${this.keyId})`
+    return { finding, advice: [damageAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 
@@ -120,8 +127,14 @@ export class SidecarOfAnotherCommit extends ReadableError.WithSchema<SidecarOfAn
   "SidecarOfAnotherCommit",
   { appliedIndex: Schema.Int }
 ) {
-  override get message() {
-    return `the replicated encryption state of this node does not match its applied index ${this.appliedIndex}, because the two were saved at different times; ${damageAdvice}`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const finding = `the replicated encryption state of this node does not match its applied index ${this.appliedIndex}, because the two were saved at different times`
+    return { finding, advice: [damageAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 
@@ -130,11 +143,17 @@ export class SealedStateNotEnabled extends ReadableError.WithSchema<SealedStateN
   "SealedStateNotEnabled",
   { found: Schema.Literals(["value", "writer"]), appliedIndex: Schema.Int }
 ) {
-  override get message() {
-    const finding = { value: "a sealed value", writer: "a registration for log encryption" }[
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const sign = { value: "a sealed value", writer: "a registration for log encryption" }[
       this.found
     ]
-    return `the state at index ${this.appliedIndex} holds ${finding}, but its encryption state says that encryption was never enabled. The stored data contradicts itself; ${damageAdvice}`
+    const finding = `the state at index ${this.appliedIndex} holds ${sign}, but its encryption state says that encryption was never enabled. The stored data contradicts itself`
+    return { finding, advice: [damageAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 

@@ -2,6 +2,7 @@
  * Why a proposal or a read failed. `domain/api/FailureMeaning` says what each error means for a write.
  */
 import * as Schema from "effect/Schema"
+import * as Explanation from "../Explanation.ts"
 import { NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"
 
@@ -12,8 +13,8 @@ import * as ReadableError from "../ReadableError.ts"
 export class NotLeader extends ReadableError.WithSchema<NotLeader>()("NotLeader", {
   leader: Schema.UndefinedOr(Schema.Int),
   /**
-   * Explains why there is no known leader, and what to do. The field is present only if a retry will not
-   * help.
+   * Explains why the request reached no leader, and what to do. A node sets the field only if a retry will
+   * not help. A client sets it for its own failures, for example if it reaches no node.
    */
   detail: Schema.optionalKey(Schema.String),
   /** The voters that do not answer. The field is present only if the others are not a majority. */
@@ -27,9 +28,7 @@ export class NotLeader extends ReadableError.WithSchema<NotLeader>()("NotLeader"
         this.absent.length === 1 ? ["does", "that member"] : ["do", "those members"]
       return `this node finds no majority, because ${this.absent.join(", ")} ${verb} not answer; start ${them}, or check the network`
     }
-    return this.detail === undefined
-      ? "this node does not lead the cluster, and no leader is known; try again"
-      : `this node knows no leader: ${this.detail}`
+    return this.detail ?? "this node does not lead the cluster, and no leader is known; try again"
   }
 }
 
@@ -57,7 +56,7 @@ export class LeaderNotReady extends ReadableError.WithSchema<LeaderNotReady>()("
       return "a key has expired, but the leader has not deleted it yet; try again in a moment, and run `sealog status` if this lasts"
     }
     if (this.expiry === "clocks") {
-      return "the key cannot get a deadline, because no majority of the voters agrees on the time; correct their clocks, then try again"
+      return "the key cannot get a deadline, because no majority of the voters has reported the time; run `sealog status` to see which members do not answer, then try again"
     }
     return `the leader is not ready: it must first apply an internal log entry (${this.awaits}); try again in a moment`
   }
@@ -127,6 +126,10 @@ export class ProposalSuperseded extends ReadableError.WithSchema<ProposalSuperse
   }
 }
 
+/** What to do about a write whose outcome is unknown. */
+export const unknownOutcomeAdvice: string =
+  "the write may or may not be applied, so read before you retry it"
+
 /** No answer came in time. The proposal may still be applied. */
 export class ProposalTimedOut extends ReadableError.WithSchema<ProposalTimedOut>()(
   "ProposalTimedOut",
@@ -134,8 +137,14 @@ export class ProposalTimedOut extends ReadableError.WithSchema<ProposalTimedOut>
     timeoutMillis: Schema.Int
   }
 ) {
-  override get message() {
-    return `no answer within ${this.timeoutMillis} ms; the write may or may not be applied, so read before you retry it`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const finding = `no answer within ${this.timeoutMillis} ms`
+    return { finding, advice: [unknownOutcomeAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 
@@ -148,9 +157,15 @@ export class LeaderLost extends ReadableError.WithSchema<LeaderLost>()("LeaderLo
   leader: Schema.Int,
   cause: Schema.String
 }) {
-  override get message() {
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
     const sent = this.leader === 0 ? "was sent" : `was handed to the leader (member ${this.leader})`
-    return `the request ${sent} and no answer came (${this.cause}); the write may or may not be applied, so read before you retry it`
+    const finding = `the request ${sent} and no answer came (${this.cause})`
+    return { finding, advice: [unknownOutcomeAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 

@@ -1,5 +1,6 @@
 /** The errors of the KV store. */
 import * as Schema from "effect/Schema"
+import * as Explanation from "../Explanation.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /** A key must have at least one byte. */
@@ -194,11 +195,18 @@ export class ValueCorrupted extends ReadableError.WithSchema<ValueCorrupted>()("
     "tagMismatch"
   ])
 }) {
-  override get message() {
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
     const finding =
       this.revision === 0 && this.reason === "tagMismatch"
         ? `a stored row in group ${this.groupId} is damaged (it fails its check, or cannot be read)`
         : `a value stored at revision ${this.revision} in group ${this.groupId} is damaged (${this.reason})`
-    return `${finding}; run \`sealog check\` to find the damaged keys. If no member has a good copy, restore a backup, or save the other keys with \`sealog kv export --skip-damaged\``
+    const advice =
+      "run `sealog check` to find the damaged keys. If no member has a good copy, restore a backup, or save the other keys with `sealog kv export --skip-damaged`"
+    return { finding, advice: [advice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }

@@ -2,6 +2,7 @@
 import * as Schema from "effect/Schema"
 import { adviceOnWrite, damageAdvice } from "../bytes/Errors.ts"
 import { SharedLogFenced } from "../database-log/Errors.ts"
+import * as Explanation from "../Explanation.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /** A log entry is missing, fails its checksum or cannot be decoded. */
@@ -10,8 +11,14 @@ export class LogCorrupted extends ReadableError.WithSchema<LogCorrupted>()("LogC
   index: Schema.Int,
   reason: Schema.Literals(["truncated", "checksumMismatch", "badKind", "outOfRange", "missing"])
 }) {
-  override get message() {
-    return `log entry ${this.index} of group ${this.groupId} is damaged (${this.reason}); ${damageAdvice}`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const finding = `log entry ${this.index} of group ${this.groupId} is damaged (${this.reason})`
+    return { finding, advice: [damageAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 
@@ -30,7 +37,8 @@ export class LogWriteFailure extends ReadableError.WithSchema<LogWriteFailure>()
     const cause = rootCauseOf(this)
     // If the log is in a database, the database's error already says what to do.
     if (isDatabaseError(cause)) return `the node is stopping: ${cause.message}`
-    return `the log could not be written (${this.operation}): ${String(cause)}; the node is stopping, so check the disk and then restart the node${adviceOnWrite(cause)}`
+    const finding = `the log could not be written (${this.operation}): ${String(cause)}`
+    return Explanation.format({ finding, advice: adviceOnWrite(cause) })
   }
 }
 

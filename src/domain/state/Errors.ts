@@ -1,6 +1,7 @@
 /** The failures of the state environment and the data directory. */
 import * as Schema from "effect/Schema"
 import { adviceOnWrite } from "../bytes/Errors.ts"
+import * as Explanation from "../Explanation.ts"
 import { NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"
 
@@ -9,8 +10,20 @@ export class StateWriteFailure extends ReadableError.WithSchema<StateWriteFailur
   "StateWriteFailure",
   { operation: Schema.String, cause: Schema.Defect() }
 ) {
-  override get message() {
-    return `the state could not be written (${this.operation}): ${String(this.cause)}; the node is stopping, so check the disk and then restart the node${adviceOnWrite(this.cause)}`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const { cause, operation } = this
+    const { advice, finding } = Explanation.isOfferedBy(cause)
+      ? { ...cause.explanation, finding: `${cause.name}: ${cause.explanation.finding}` }
+      : { finding: String(cause), advice: [] }
+    return {
+      finding: `the state could not be written (${operation}): ${finding}`,
+      advice: [...advice, ...adviceOnWrite(cause)]
+    }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 
@@ -94,8 +107,14 @@ export class AppliedIndexOutsideLog extends ReadableError.WithSchema<AppliedInde
   "AppliedIndexOutsideLog",
   { appliedIndex: Schema.Int, firstIndex: Schema.Int, lastIndex: Schema.Int }
 ) {
-  override get message() {
-    return `the folders \`state\` and \`log\` come from different copies of the data directory: the state is at entry ${this.appliedIndex}, but the log holds entries ${this.firstIndex} to ${this.lastIndex}; ${mixedCopiesAdvice}`
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const finding = `the folders \`state\` and \`log\` come from different copies of the data directory: the state is at entry ${this.appliedIndex}, but the log holds entries ${this.firstIndex} to ${this.lastIndex}`
+    return { finding, advice: [mixedCopiesAdvice] }
+  }
+
+  override get message(): string {
+    return Explanation.format(this.explanation)
   }
 }
 

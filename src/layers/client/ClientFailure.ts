@@ -11,6 +11,8 @@ import type {
   RequestDied,
   WriteOutcomeUnknown
 } from "../../domain/api/Errors.ts"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import * as Explanation from "../../domain/Explanation.ts"
 import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 
 type Unsent = EndpointUnreachable
@@ -25,9 +27,9 @@ const lostTags = ["ConnectionLost", "RequestDied", "WriteOutcomeUnknown"]
 const isLost = (failure: Failure): failure is Lost => lostTags.includes(failure._tag)
 const isUnsent = (failure: Failure): failure is Unsent => failure._tag === "EndpointUnreachable"
 
-/** Returns the message without its advice, which the error that quotes it gives again. */
-export const causeOf = ({ message }: { readonly message: string }): string =>
-  message.replace(/; (a|the) write may or may not be applied, so read before you retry it$/, "")
+/** Describes a failure for an error that quotes it, and that gives its own advice on an unknown outcome. */
+export const causeOf = (failure: Failure & { readonly message: string }): string =>
+  FailureMeaning.isOutcomeUnknown(failure) ? Explanation.of(failure).finding : failure.message
 
 const notLeader = (detail: string) => new NotLeader({ leader: undefined, detail })
 

@@ -17,14 +17,13 @@ import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Random from "effect/Random"
 import { ApplyFailed } from "../../domain/apply/Errors.ts"
-import { damageAdvice } from "../../domain/bytes/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import { TooManyProposals } from "../../domain/engine/Errors.ts"
 import type { Halt } from "../../domain/engine/Halt.ts"
 import type { RegistrationOutcome } from "../../domain/engine/Outcome.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
-import { rebuildAdvice, recoverAdvice } from "../../domain/integrity/Mark.ts"
+import * as DamageHalt from "../../domain/integrity/DamageHalt.ts"
 import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { preferFenced } from "../../domain/log/Errors.ts"
@@ -314,16 +313,15 @@ const haltOf = (cause: Cause.Cause<EngineFailure>, isLastCopy: boolean): Halt =>
   const place = "index" in failure && failure.index !== 0 ? { index: failure.index } : {}
   const halt = { error: preferFenced(failure)._tag, reason, ...place }
   if (!StateDamage.isDamage(failure)) return halt
-  if (!isLastCopy) return { ...halt, reason: reason.replace(damageAdvice, rebuildAdvice) }
-  // Drop the advice after the semicolon, which needs a running cluster.
-  const advised = `${reason.split(";")[0]}; this node has the last copy, and now serves only stale reads. ${recoverAdvice}`
-  return { ...halt, reason: advised, servesStaleReads: true }
+  const advised = { ...halt, reason: DamageHalt.reasonOf(failure, { isLastCopy }) }
+  return isLastCopy ? { ...advised, servesStaleReads: true } : advised
 }
 
 /** Returns the stack trace if the error is a bug in Sealog or in the state machine. */
 function stackOf(error: unknown): string | undefined {
   if (error instanceof ApplyFailed) {
-    return error.cause instanceof Error ? error.cause.stack : undefined
+    const { cause, reason } = error
+    return reason === "machineThrew" && cause instanceof Error ? cause.stack : undefined
   }
   return error instanceof Error && !("_tag" in error) ? error.stack : undefined
 }

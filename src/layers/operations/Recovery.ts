@@ -20,6 +20,7 @@ import * as Result from "effect/Result"
 import { ApplyFailed } from "../../domain/apply/Errors.ts"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import { damageAdvice, RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import * as Explanation from "../../domain/Explanation.ts"
 import { RaftUnwrapFailed, SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
 import { type LogIndex, NodeName, type Term } from "../../domain/Ids.ts"
 import * as StateDamage from "../../domain/integrity/StateDamage.ts"
@@ -92,7 +93,13 @@ export class RecoveryIncomplete extends ReadableError.Tagged("RecoveryIncomplete
 }> {
   override get message() {
     const { cause, directory, missingFrom, missingTo, nodeName } = this
-    return `the recovered data in ${directory} lacks entries ${missingFrom} to ${missingTo} of ${nodeName}'s log: ${cause.message.replace(`; ${damageAdvice}`, "")}. Try to recover from each of the other surviving members too, and use the result with the most entries`
+    const { advice, finding } = Explanation.of(cause)
+    // The operator is already following the advice on damage.
+    const problem = Explanation.format({
+      finding,
+      advice: advice.filter((clause) => clause !== damageAdvice)
+    })
+    return `the recovered data in ${directory} lacks entries ${missingFrom} to ${missingTo} of ${nodeName}'s log: ${problem}. Try to recover from each of the other surviving members too, and use the result with the most entries`
   }
 }
 
@@ -328,8 +335,8 @@ const explainDamage =
     })
 
 function survivorDamaged(directory: string, canSkip: boolean, damage: Error): SurvivorDamaged {
-  // Drop the advice after the semicolon, which is meant for a running cluster.
-  const detail = damage instanceof StateDamaged ? damage.detail : damage.message.split(";")[0]!
+  // The advice of the error is meant for a running cluster.
+  const detail = damage instanceof StateDamaged ? damage.detail : Explanation.of(damage).finding
   return new SurvivorDamaged({ directory, detail, canSkip })
 }
 

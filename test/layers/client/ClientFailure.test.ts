@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest"
 import * as Errors from "../../../src/domain/api/Errors.ts"
 import * as FailureMeaning from "../../../src/domain/api/FailureMeaning.ts"
-import { SpaceLow } from "../../../src/domain/engine/Errors.ts"
+import { LeaderLost, ProposalTimedOut, SpaceLow } from "../../../src/domain/engine/Errors.ts"
 import * as ClientFailure from "../../../src/layers/client/ClientFailure.ts"
 
 const at = { endpoint: "127.0.0.1:1", cause: "it was cut" }
@@ -24,6 +24,29 @@ describe("a failure of the way", () => {
 
   it("leaves nothing open of a question", () => {
     for (const failure of ofTheWay) expect(ClientFailure.ofQuestion(failure)._tag).toBe("NotLeader")
+  })
+
+  it("does not blame the leadership of a node that it never reached", () => {
+    const failure = new Errors.EndpointUnreachable(at)
+    expect(ClientFailure.ofWrite(failure).message).toBe(failure.message)
+    expect(ClientFailure.ofQuestion(failure).message).toBe(failure.message)
+  })
+
+  it("is quoted without the advice that the quoting error gives again", () => {
+    const failures = [
+      new Errors.ConnectionLost({ endpoint: "/a; b/SOCKET", cause: "cut" }),
+      new Errors.WriteOutcomeUnknown({ afterMillis: 5, cause: "cut" }),
+      new ProposalTimedOut({ timeoutMillis: 5 }),
+      new LeaderLost({ leader: 0, cause: "cut" }),
+      new Errors.RequestDied(at)
+    ]
+    expect(failures.map(ClientFailure.causeOf)).toEqual([
+      "the connection to /a; b/SOCKET ended before the response arrived (cut)",
+      "no answer in 5 ms (cut)",
+      "no answer within 5 ms",
+      "the request was sent and no answer came (cut)",
+      "the node at 127.0.0.1:1 could not process the request (it was cut); see the node's log"
+    ])
   })
 
   it("is told apart from what a node has refused", () => {

@@ -9,11 +9,13 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import * as FailureMeaning from "../../../src/domain/api/FailureMeaning.ts"
+import { NodeStopped, ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
 import { openMax } from "../../../src/layers/client/SessionWindow.ts"
 import { WriteCall } from "../../../src/layers/client/WriteCall.ts"
 import * as Writes from "../../../src/layers/client/Writes.ts"
 import { type Faults, LossyNode } from "../../support/LossyNode.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
+import { wayTo } from "../../support/WayToNode.ts"
 
 const options = { deadlineMillis: 2_000, isPatient: true }
 const writeCount = 150
@@ -89,6 +91,22 @@ describe("the writes of a client", () => {
       while (node.frameSizes.length === 0) yield* TestClock.adjust(0.25)
       yield* withTimePassing(Scope.close(scope, Exit.void), 0.25)
       expect(FailureMeaning.isOutcomeUnknown(yield* Fiber.join(failure))).toBe(true)
+    })
+  )
+
+  it.effect.each([
+    [new NodeStopped({ reason: "a row is damaged" }), "the node has stopped: a row is damaged"],
+    [new ProposalTimedOut({ timeoutMillis: 5 }), "no answer within 5 ms"]
+  ] as const)("say why no session was opened: %s", ([refusal, cause]) =>
+    Effect.gen(function* () {
+      const way = wayTo({ KvOpenSession: () => Effect.fail(refusal) })
+      const write = yield* Writes.make(way, options)
+      const put = write({ _tag: "Put", key: Buffer.from("k"), value: Buffer.alloc(1) })
+      const { _tag, message } = yield* withTimePassing(Effect.flip(put))
+      expect([_tag, message]).toEqual([
+        "NotLeader",
+        `no session was confirmed (${cause}), so this call was not applied; check the cluster with \`sealog status\``
+      ])
     })
   )
 

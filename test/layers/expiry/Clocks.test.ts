@@ -164,6 +164,20 @@ it.effect("an agreed time lapses once the clocks have stopped agreeing", () =>
   })
 )
 
+it.effect("a put with a ttl blames the missing voters in an outage, and not the clocks", () =>
+  Effect.gen(function* () {
+    const { cluster, crash, followers, leader } = yield* setUp()
+    for (const follower of followers) yield* crash(follower)
+    const { stampMillis } = Context.get(cluster.services(leader), KeyExpiry)
+    const beforePoll = stampMillis()
+    yield* pass(1_500)
+    const message = expect.stringMatching(
+      /^(?!.*clocks).*no majority .* has reported.*sealog status/
+    )
+    expect([beforePoll, stampMillis()]).toMatchObject(Array(2).fill({ expiry: "clocks", message }))
+  })
+)
+
 it.effect("a new leader keeps the deadline, with one member down", () =>
   Effect.gen(function* () {
     const { crash, holders, leader, on } = yield* setUp()

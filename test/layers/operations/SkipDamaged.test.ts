@@ -99,6 +99,26 @@ it.effect("an export loses nothing if each member has another damaged key", () =
   })
 )
 
+it.live("recover names a damaged file whole if its path has a semicolon", () =>
+  Effect.gen(function* () {
+    const root = join(yield* temporaryDirectory, "a;b")
+    const [directory, into] = [join(root, "old"), join(root, "new")]
+    yield* Effect.provide(fill, nodeIn(directory, 11))
+    truncateSync(join(directory, "state/0/data.mdb"), 0)
+    const recovering = Recovery.recover({
+      directory,
+      into,
+      keepsAccess: false,
+      skipsDamaged: false
+    })
+    const failure = yield* Effect.flip(Effect.provide(Effect.scoped(recovering), kek()))
+    expect(failure).toMatchObject({
+      _tag: "SurvivorDamaged",
+      detail: expect.stringMatching(/a;b\/.*data\.mdb is damaged \(empty\)$/)
+    })
+  })
+)
+
 describe.each([11, 12])("at level %i", (level) => {
   const on = <A, E, R>(directory: string, work: Effect.Effect<A, E, R>) =>
     Effect.provide(Effect.andThen(ready, work), nodeIn(directory, level), { local: true })

@@ -1,0 +1,90 @@
+/** An error that quotes a damage keeps the whole finding, and replaces only the advice. */
+import { describe, expect, it } from "vitest"
+import { asApplyFailure } from "../../src/domain/apply/ApplyErrorMapping.ts"
+import { damageAdvice, RecordCorrupted } from "../../src/domain/bytes/Errors.ts"
+import * as Explanation from "../../src/domain/Explanation.ts"
+import * as Encryption from "../../src/domain/encryption/Errors.ts"
+import { GroupId, LogIndex, NodeName } from "../../src/domain/Ids.ts"
+import * as DamageHalt from "../../src/domain/integrity/DamageHalt.ts"
+import { rebuildAdvice, recoverAdvice } from "../../src/domain/integrity/Mark.ts"
+import { FileDamaged } from "../../src/domain/integrity/StateDamage.ts"
+import { ValueCorrupted } from "../../src/domain/kv/Errors.ts"
+import { LogCorrupted } from "../../src/domain/log/Errors.ts"
+import type { Entry } from "../../src/domain/raft/Entry.ts"
+import { AppliedIndexOutsideLog, StateWriteFailure } from "../../src/domain/state/Errors.ts"
+import { RecoveryIncomplete } from "../../src/layers/operations/Recovery.ts"
+
+const groupId = GroupId.make(0)
+const record = new RecordCorrupted({ record: "names", groupId, reason: "missing" })
+const value = new ValueCorrupted({ groupId, revision: 3, reason: "badHeader" })
+const file = new FileDamaged("/a; b/data.mdb is damaged (empty)", damageAdvice)
+const applying = (error: Error) =>
+  asApplyFailure(error, { index: 7, term: 2 } as Entry, groupId) as Error
+const committing = (cause: Error) => new StateWriteFailure({ operation: "commit", cause })
+const ofLmdb = Object.assign(new Error("a bad page in /a; b"), { code: -30796 })
+
+const ofRecord = "the internal record names of group 0 is damaged (missing)"
+const ofValue = "a value stored at revision 3 in group 0 is damaged (badHeader)"
+const ofEntry = "log entry 7 of term 2 in group 0 cannot be applied"
+const ofCommit = "the state could not be written (commit)"
+const restart = "the node is stopping, so check the disk and then restart the node"
+
+/** Each error with its finding, and with the advice that it has for a given advice on damage. */
+const damages: ReadonlyArray<[string, Error, (onDamage: string) => string]> = [
+  [ofRecord, record, (advice) => advice],
+  ["/a; b/data.mdb is damaged (empty)", file, (advice) => advice],
+  [`${ofEntry} (recordCorrupted): ${ofRecord}`, applying(record), (advice) => advice],
+  [`${ofEntry} (valueCorrupted): ${ofValue}`, applying(value), () => value.explanation.advice[0]!],
+  [
+    `${ofCommit}: RecordCorrupted: ${ofRecord}`,
+    committing(record),
+    (advice) => `${advice}; ${restart}`
+  ],
+  [
+    `${ofCommit}: Error: a bad page in /a; b`,
+    committing(ofLmdb),
+    (advice) => `${restart}; if it fails again, the file may be damaged: ${advice}`
+  ]
+]
+
+describe.each(damages)("%s", (finding, damage, adviceWith) => {
+  it("is followed by its own advice", () => {
+    expect(damage.message).toBe(`${finding}; ${adviceWith(damageAdvice)}`)
+  })
+
+  it("halts a member with the advice on a rebuild", () => {
+    expect(DamageHalt.reasonOf(damage, { isLastCopy: false })).toBe(
+      `${finding}; ${adviceWith(rebuildAdvice)}`
+    )
+  })
+
+  it("halts the last copy with the advice to recover, and no other", () => {
+    expect(DamageHalt.reasonOf(damage, { isLastCopy: true })).toBe(
+      `${finding}; this node has the last copy, and now serves only stale reads. ${recoverAdvice}`
+    )
+  })
+})
+
+it.each([
+  new LogCorrupted({ groupId, index: 1, reason: "missing" }),
+  new AppliedIndexOutsideLog({ appliedIndex: 1, firstIndex: 5, lastIndex: 9 }),
+  new Encryption.SidecarInconsistent({ reason: "cutoverWithoutKey", keyId: 1 }),
+  new Encryption.SidecarOfAnotherCommit({ appliedIndex: 1 }),
+  new Encryption.SealedStateNotEnabled({ found: "value", appliedIndex: 1 })
+])("the finding of $_tag holds no advice", (damage) => {
+  expect(Explanation.of(damage).finding).not.toContain("replace this node")
+  expect(damage.message).toContain("replace this node")
+})
+
+it.each([
+  [file, "/a; b/data.mdb is damaged (empty)"],
+  [applying(record), `${ofEntry} (recordCorrupted): ${ofRecord}`],
+  [applying(value), applying(value).message],
+  [ofLmdb, ofLmdb.message]
+])("an incomplete recovery drops only the advice on damage: %#", (cause, problem) => {
+  const missing = { missingFrom: LogIndex.make(7), missingTo: LogIndex.make(9) }
+  const place = { directory: "new", nodeName: NodeName.make("n1") }
+  expect(new RecoveryIncomplete({ ...place, ...missing, cause }).message).toContain(
+    `n1's log: ${problem}. Try to recover`
+  )
+})
