@@ -23,6 +23,7 @@ import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { Admission } from "../../services/admission/Admission.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
+import * as PathText from "../runtime/PathText.ts"
 import * as AdmissionAlone from "./AdmissionAlone.ts"
 import * as AdmissionBootstrap from "./AdmissionBootstrap.ts"
 import * as AdmissionJoin from "./AdmissionJoin.ts"
@@ -262,6 +263,9 @@ const readSecret = (path: string): Effect.Effect<JoinSecret.JoinKey, AdmissionRe
     Effect.map(({ value }) => value),
     Effect.mapError(
       ({ reason }) =>
-        new AdmissionRefused({ by: `--bootstrap-secret ${path}`, reason: secretRemedies[reason] })
+        new AdmissionRefused({
+          by: `--bootstrap-secret ${PathText.of(path)}`,
+          reason: secretRemedies[reason]
+        })
     )
   )

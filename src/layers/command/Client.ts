@@ -28,6 +28,7 @@ import * as LeasesClient from "../client/LeasesClient.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as WatchClient from "../client/WatchClient.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
+import * as PathText from "../runtime/PathText.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 import * as QuorumDiagnosis from "./QuorumDiagnosis.ts"
@@ -95,7 +96,7 @@ const decode = (content: Buffer) => {
 export const read = (path: string): Effect.Effect<AccessFile.AccessFile, AccessFileUnusable> =>
   SecretFile.read(path, AccessFile.bytesMax, decode).pipe(
     Effect.mapBoth({
-      onFailure: ({ reason }) => new AccessFileUnusable({ path, reason }),
+      onFailure: ({ reason }) => new AccessFileUnusable({ path: PathText.of(path), reason }),
       onSuccess: ({ value }) => value
     })
   )

@@ -11,6 +11,7 @@ import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as InputFile from "../operations/InputFile.ts"
 import * as SnapshotReading from "../operations/SnapshotReading.ts"
 import * as SnapshotSave from "../operations/SnapshotSave.ts"
 import * as Connection from "../wire/Connection.ts"
@@ -18,6 +19,7 @@ import * as Client from "./Client.ts"
 import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
+import { CommandProcess } from "./Process.ts"
 import * as Progress from "./Progress.ts"
 import * as SkipDamaged from "./SkipDamaged.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
@@ -69,6 +71,8 @@ const save = Command.make(
     )
   },
   Effect.fnUntraced(function* ({ out, ...flags }) {
+    if (out === "-" && (yield* CommandProcess).stdout.isTTY === true)
+      return yield* SnapshotSave.notWritten("stdout")(InputFile.terminalRefusal())
     const client = yield* Client.connect(flags)
     if (out !== "-") return yield* Output.answer(yield* backup(client, out))
     yield* Output.complain(answerOf(out, yield* toStdout(client)).text)

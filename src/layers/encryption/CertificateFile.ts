@@ -14,6 +14,7 @@ import * as TextLines from "../../domain/bytes/TextLines.ts"
 import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { type Certificate, ServerCertificate } from "../../services/encryption/ServerCertificate.ts"
+import * as PathText from "../runtime/PathText.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import * as SecretFile from "./SecretFile.ts"
@@ -88,7 +89,7 @@ const read = Effect.fnUntraced(function* (paths: Paths) {
   const unusable =
     (path: string) =>
     ({ reason }: { readonly reason: keyof typeof problems }) =>
-      new CertificateUnusable({ path, reason })
+      new CertificateUnusable({ path: PathText.of(path), reason })
   const { value } = yield* SecretFile.read(paths.certificate, bytesMax, chainOf, {
     isPublic: true
   }).pipe(Effect.mapError(unusable(paths.certificate)))

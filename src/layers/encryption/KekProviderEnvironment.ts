@@ -13,6 +13,7 @@ import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
+import * as PathText from "../runtime/PathText.ts"
 
 type Unusable = Pick<KekUnavailable, "reason" | "detail">
 
@@ -43,7 +44,8 @@ function readVariable({
  * can be loaded only once, because the first load deletes the variable.
  */
 export const layer = (options: Options): Layer.Layer<KekProvider> => {
-  const source = `environment variable ${options.variable}`
+  const { environment = process.env, variable } = options
+  const source = `environment variable ${variable in environment ? variable : PathText.of(variable)}`
   return Layer.succeed(KekProvider, {
     source,
     isFixed: true,

@@ -14,6 +14,7 @@ import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
+import * as PathText from "../runtime/PathText.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import * as SecretFile from "./SecretFile.ts"
 
@@ -35,7 +36,7 @@ export const layer = ({
   /** The file that holds the KEK. Keep it outside the data directory. */
   readonly path: string
 }): Layer.Layer<KekProvider> => {
-  const source = `file ${path}`
+  const source = `file ${PathText.of(path)}`
   const load = Effect.gen(function* () {
     const { mode, value: key } = yield* Effect.mapError(
       SecretFile.read(path, KekContent.bytesMax, decode),

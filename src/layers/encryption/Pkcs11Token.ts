@@ -11,6 +11,7 @@ import * as Result from "effect/Result"
 import * as TextLines from "../../domain/bytes/TextLines.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
+import * as PathText from "../runtime/PathText.ts"
 import * as SecretFile from "./SecretFile.ts"
 
 type Unusable = Pick<KekUnavailable, "reason" | "detail" | "advice" | "isTemporary">
@@ -72,6 +73,10 @@ const loadPackage = (): Result.Result<Package, Unusable> =>
     }
   })
 
+/** A PIN can look like any file name, so only a path with a directory is quoted. */
+const nameOfPinFile = (path: string): string =>
+  path.includes("/") ? PathText.of(path) : "the file that `pin-source` names"
+
 const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
   path === undefined
     ? Effect.succeed("")
@@ -79,7 +84,7 @@ const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
         Effect.mapBoth({
           onFailure: ({ detail, reason }): Unusable => ({
             reason,
-            detail: `cannot use the PIN in ${path}${detail ? ` (${detail})` : ""}`,
+            detail: `cannot use the PIN in ${nameOfPinFile(path)}${detail ? ` (${detail})` : ""}`,
             advice:
               reason === "tooOpen"
                 ? `${SecretFile.cures.tooOpen}. If they might have read the PIN, change the PIN`

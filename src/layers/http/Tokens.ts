@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as TextLines from "../../domain/bytes/TextLines.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
+import * as PathText from "../runtime/PathText.ts"
 
 export interface Token {
   readonly name: string
@@ -64,7 +65,7 @@ export function parse(text: string): Result.Result<ReadonlyArray<Token>, string>
 }
 
 export const read = (path: string): Effect.Effect<ReadonlyArray<Token>, TokensUnusable> => {
-  const unusable = (detail: string) => new TokensUnusable({ path, detail })
+  const unusable = (detail: string) => new TokensUnusable({ path: PathText.of(path), detail })
   return SecretFile.read(path, fileBytesMax, (content) =>
     content.length > fileBytesMax
       ? Result.fail({ reason: "tooLarge" as const })

@@ -86,7 +86,7 @@ export const purge = (
 export interface ImportOptions {
   /**
    * The path of a file, or a stream of bytes. A file is checked in full before the first write. A stream is
-   * imported as it arrives.
+   * imported as it arrives. A string is always a path; to import text, pass `Stream.make(Buffer.from(text))`.
    */
   readonly from: InputFile.Source
   /**
@@ -108,6 +108,9 @@ export interface ImportOptions {
 /**
  * Imports keys and values in batches, like `sealog kv import`. It works on the `KvStore` of a client or of an
  * embedded node. A failed import is not rolled back, but it is safe to run again.
+ *
+ * An outage ends the import with `ImportStopped`, which no predicate of `Failure` matches. To tell an outage
+ * from bad input, pass its `cause` to `Failure.mayRepeatIdempotent`.
  */
 export const importKeys = (
   options: ImportOptions
@@ -128,9 +131,8 @@ export const importKeys = (
         throw OptionArguments.refusal(
           "`prefix` applies only to the formats vault and env; the other formats hold whole keys"
         )
-      const input = yield* Effect.mapError(
-        InputFile.openSource(from),
-        KvImport.readFailure(String(from))
+      const input = yield* Effect.mapError(InputFile.openSource(from), (cause) =>
+        KvImport.readFailure(String(from))(cause)
       )
       return KvImport.make(yield* KvStore, input, KvImport.formatOf(format, csv, prefix))
     })

@@ -6,9 +6,11 @@
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
-import type { PlatformError } from "effect/PlatformError"
+import { type PlatformError, systemError } from "effect/PlatformError"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as PathText from "../runtime/PathText.ts"
 import type { Report } from "./Procedure.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
 
@@ -20,6 +22,8 @@ export interface Input<E = Error> {
   readonly isRepeatable: boolean
   /** The size of the input. It is known only for a regular file. */
   readonly sizeBytes?: number | undefined
+  /** True if the input comes through a terminal, which changes binary data. */
+  readonly isTerminal?: boolean
 }
 
 /** The input that a program passes to a procedure: a file path, or a stream that is read once. */
@@ -52,21 +56,39 @@ export const open: (
   path: string | undefined
 ) => Effect.Effect<Input<PlatformError>, PlatformError, FileSystem.FileSystem | Stdio.Stdio> =
   Effect.fnUntraced(function* (path: string | undefined) {
-    const { stdin } = yield* Stdio.Stdio
-    return path === undefined || stdinPaths.includes(path)
-      ? { name: "stdin", bytes: withMeter(stdin), isRepeatable: false }
-      : yield* openFile(path)
+    if (path !== undefined && !stdinPaths.includes(path)) return yield* openFile(path)
+    const { stdin, stdinIsTerminal } = yield* Stdio.Stdio
+    const isTerminal = yield* stdinIsTerminal
+    return { name: "stdin", bytes: withMeter(stdin), isRepeatable: false, isTerminal }
   })
 
 /** Opens a path or a stream that was passed to the library API. Unlike in `open`, `-` does not mean stdin. */
-export const openSource = (source: Source): Effect.Effect<Input, PlatformError> =>
-  typeof source === "string"
-    ? Effect.provide(openFile(source), NodeFileSystem.layer)
-    : Effect.succeed({ name: "the stream", bytes: source, isRepeatable: false })
+export const openSource = (source: Source): Effect.Effect<Input, PlatformError> => {
+  if (typeof source === "string") return Effect.provide(openFile(source), NodeFileSystem.layer)
+  if (Stream.isStream(source))
+    return Effect.succeed({ name: "the stream", bytes: source, isRepeatable: false })
+  const type = OptionArguments.typeOf(source)
+  return Effect.die(OptionArguments.refusal(`\`from\` must be a path or a Stream, not ${type}`))
+}
+
+/** The cause of a refusal to pass binary data through a terminal. */
+export const terminalRefusal = (): Error =>
+  new Error(
+    "it is a terminal, which changes binary data; use a file or a pipe. With `docker exec`, `kubectl exec` or `ssh`, drop -t"
+  )
+
+const withoutContent = (path: string, error: PlatformError): PlatformError => {
+  if (PathText.of(path) === path) return error
+  const { _tag, cause, method, module } = error.reason
+  const kind = _tag === "BadArgument" ? "Unknown" : _tag
+  return systemError({ _tag: kind, module, method, cause: PathText.causeOf(cause) })
+}
 
 const openFile = Effect.fnUntraced(function* (path: string) {
   const fileSystem = yield* FileSystem.FileSystem
-  const { size, type } = yield* fileSystem.stat(path)
+  const { size, type } = yield* Effect.mapError(fileSystem.stat(path), (error) =>
+    withoutContent(path, error)
+  )
   const isRepeatable = type === "File"
   const sizeBytes = isRepeatable ? Number(size) : undefined
   return {

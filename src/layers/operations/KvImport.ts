@@ -24,6 +24,7 @@ import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
+import * as PathText from "../runtime/PathText.ts"
 import * as InputFile from "./InputFile.ts"
 import * as Procedure from "./Procedure.ts"
 import * as SystemReason from "./SystemReason.ts"
@@ -38,9 +39,16 @@ export class ImportReadFailure extends ReadableError.Tagged("ImportReadFailure")
   }
 }
 
-/** The import stopped early. Keys that were already written are not rolled back. */
+/**
+ * The import stopped early. Some keys may already be written, and are not rolled back.
+ *
+ * No predicate of `Failure` matches this error, not even in an outage. Test its `cause` instead:
+ * `Failure.mayRepeatIdempotent(error.cause)` is true in an outage, and false for bad input.
+ */
 export class ImportStopped extends ReadableError.Tagged("ImportStopped")<{
+  /** At least this many keys were written. */
   readonly count: number
+  /** The failure of the store, or the error in the input. */
   readonly cause: Error
 }> {
   override get message() {
@@ -166,7 +174,7 @@ export const formatOf = (
   })[name]
 
 export const readFailure = (from: string) => (cause: Error) =>
-  new ImportReadFailure({ from, cause })
+  new ImportReadFailure({ from: PathText.of(from), cause })
 
 /**
  * Imports the input. A file is validated in full before the first write. A pipe or a stream can be read only

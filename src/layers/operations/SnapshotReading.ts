@@ -24,6 +24,7 @@ import {
   type TableRow
 } from "../../domain/snapshot/SnapshotStream.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
+import * as PathText from "../runtime/PathText.ts"
 import * as InputFile from "./InputFile.ts"
 import * as SystemReason from "./SystemReason.ts"
 
@@ -118,9 +119,17 @@ export const headOfComplete = Effect.fnUntraced(function* (path: string) {
   return yield* new SnapshotCorrupted({ reason: "truncated" })
 })
 
-const unreadable = (path: string) => (cause: Error) => new SnapshotFileUnreadable({ path, cause })
+const unreadable = (path: string) => (cause: Error) =>
+  new SnapshotFileUnreadable({ path: PathText.of(path), cause })
 
-export const opened = (path: string) => Effect.mapError(InputFile.open(path), unreadable(path))
+export const opened = (path: string) =>
+  InputFile.open(path).pipe(
+    Effect.mapError(unreadable(path)),
+    Effect.filterOrFail(
+      ({ isTerminal }) => isTerminal !== true,
+      () => unreadable("on stdin")(InputFile.terminalRefusal())
+    )
+  )
 
 export const openSource = (source: InputFile.Source) =>
   Effect.mapError(InputFile.openSource(source), unreadable(String(source)))

@@ -99,6 +99,7 @@ describe("the KEK from a PKCS#11 token", () => {
         [{ pinFile: wrongPin }, /CKR_PIN_INCORRECT.*can lock the token; fix that problem/],
         [{ pinFile: open }, /PIN in .*change the PIN$/],
         [{ pinFile: join(directory, "none") }, /\(missing\).*`pin-source` must name/],
+        [{ pinFile: "canary" }, /^(?!.*canary).*PIN in the file that `pin-source` names/],
         [{ pinFile: empty }, /\(unreadable\).*PIN in .*the file is empty.*holds the PIN/],
         [{ token: "none" }, /no token none; check that the token/],
         [{ object: "none" }, /no key named none/],

@@ -20,6 +20,7 @@ import * as KvImport from "../../operations/KvImport.ts"
 import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
+import { CommandProcess } from "../Process.ts"
 import * as Progress from "../Progress.ts"
 import * as SkipDamaged from "../SkipDamaged.ts"
 import * as Key from "./Key.ts"
@@ -75,9 +76,13 @@ export const exportation = Command.make(
     }
     const out = Option.getOrUndefined(flags.out)
     if (out === undefined || out === "-") {
-      const summary = yield* Progress.metered(KvExport.toWriter(source, "stdout", Output.part))
+      // A terminal mixes stderr into the export, which is saved that way under `docker exec -t`.
+      const isTerminal = (yield* CommandProcess).stdout.isTTY === true
+      const writing = KvExport.toWriter(source, "stdout", Output.part)
+      const summary = yield* isTerminal ? writing : Progress.metered(writing)
       yield* SkipDamaged.report(summary)
       yield* reportLeases(summary)
+      if (isTerminal) return
       // The summary goes to stderr, because stdout carries the export.
       return yield* Output.complain(describe(summary))
     }

@@ -14,6 +14,7 @@ import * as Limits from "../../../domain/Limits.ts"
 import * as ExpiringWrites from "../../decorators/ExpiringWrites.ts"
 import * as InputFile from "../../operations/InputFile.ts"
 import * as SystemReason from "../../operations/SystemReason.ts"
+import * as PathText from "../../runtime/PathText.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
@@ -53,7 +54,7 @@ class ValueInputTooLarge extends Data.TaggedError("ValueInputTooLarge")<{
 }
 
 const readFrom = Effect.fnUntraced(function* (path: string) {
-  const from = path === "-" ? "stdin" : path
+  const from = path === "-" ? "stdin" : PathText.of(path)
   const toFailure = (cause: Error) => new ValueReadFailure({ from, cause })
   const input = yield* Effect.mapError(InputFile.open(path), toFailure)
   const bytesMax = Limits.valueBytesMax
@@ -61,9 +62,13 @@ const readFrom = Effect.fnUntraced(function* (path: string) {
     bytesMax,
     tooLarge: () => new ValueInputTooLarge({ from, bytesMax })
   })
-  return yield* Effect.mapError(Progress.metered(read), (error) =>
+  const value = yield* Effect.mapError(Progress.metered(read), (error) =>
     error._tag === "ValueInputTooLarge" ? error : toFailure(error)
   )
+  // A person can type text, but binary data has been changed on its way.
+  if (input.isTerminal === true && Output.utf8(value) === undefined)
+    return yield* toFailure(InputFile.terminalRefusal())
+  return value
 })
 
 /**

@@ -16,6 +16,7 @@ import * as Limits from "../../../domain/Limits.ts"
 import * as ExpiringWrites from "../../decorators/ExpiringWrites.ts"
 import * as InputFile from "../../operations/InputFile.ts"
 import * as SystemReason from "../../operations/SystemReason.ts"
+import * as PathText from "../../runtime/PathText.ts"
 import * as Client from "../Client.ts"
 import { AnswerIsNo } from "../Failure.ts"
 import * as Output from "../Output.ts"
@@ -43,7 +44,8 @@ const descriptionBytesMax = 2 * Limits.requestBytesMax
 
 const description = Effect.fnUntraced(function* (file: Option.Option<string>) {
   const path = Option.getOrUndefined(file)
-  const toFailure = (cause: Error) => new DescriptionReadFailure({ from: path ?? "stdin", cause })
+  const toFailure = (cause: Error) =>
+    new DescriptionReadFailure({ from: PathText.of(path ?? "stdin"), cause })
   const input = yield* Effect.mapError(InputFile.open(path), toFailure)
   const read = InputFile.readAll(input, {
     bytesMax: descriptionBytesMax,

@@ -12,6 +12,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as TextLines from "../../../domain/bytes/TextLines.ts"
 import * as Limits from "../../../domain/Limits.ts"
+import * as PathText from "../../runtime/PathText.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Flags from "../Flags.ts"
 import * as KekSource from "../KekSource.ts"
@@ -73,10 +74,12 @@ function readBytes(path: string): Buffer {
 
 const read = (path: string) =>
   Effect.gen(function* () {
-    const invalid = (reason: string) => new ConfigFileInvalid({ path, reason })
+    const name = PathText.of(path)
+    const invalid = (reason: string) => new ConfigFileInvalid({ path: name, reason })
     const bytes = yield* Effect.try({
       try: () => readBytes(path),
-      catch: (cause) => invalid((cause as Error).message)
+      catch: (cause) =>
+        invalid((name === path ? (cause as Error) : PathText.causeOf(cause)).message)
     })
     const text = yield* Effect.mapError(Effect.fromResult(TextLines.decode(bytes)), ({ message }) =>
       invalid(message)

@@ -1,0 +1,32 @@
+/** A program tells an outage from bad input by the `cause` of `ImportStopped`. */
+import { assert, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { Failure, importKeys, KvStore, runProcedure } from "../../../src/client.ts"
+import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import { quietNode } from "../../support/QuietNode.ts"
+
+const stopOf = Effect.fnUntraced(function* (text: string) {
+  const from = Stream.make(Buffer.from(text))
+  const error = yield* Effect.flip(runProcedure(importKeys({ from, format: "jsonl" })))
+  assert(error._tag === "ImportStopped")
+  return error
+})
+
+it.effect("no predicate matches ImportStopped, and its cause shows an outage", () =>
+  Effect.gen(function* () {
+    const bad = yield* stopOf("not JSON\n")
+    const outage = yield* Effect.updateService(
+      stopOf('{"key":"a","value":"1"}\n'),
+      KvStore,
+      (store) => ({
+        ...store,
+        txn: () => Effect.fail(new NotLeader({ leader: undefined }))
+      })
+    )
+    for (const matches of Object.values(Failure)) {
+      expect([matches(bad), matches(outage)]).toEqual([false, false])
+    }
+    expect([bad.cause, outage.cause].map(Failure.mayRepeatIdempotent)).toEqual([false, true])
+  }).pipe(Effect.provide(quietNode()))
+)
