@@ -15,7 +15,7 @@ import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import type { Credentials } from "../../domain/access/AccessFile.ts"
-import { EndpointUnreachable } from "../../domain/api/Errors.ts"
+import { EndpointUnreachable, otherFingerprint } from "../../domain/api/Errors.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as Operations from "../../domain/api/Operations.ts"
 import * as Target from "../../domain/api/Target.ts"
@@ -32,9 +32,9 @@ export interface Options {
   readonly credentials?: Credentials | undefined
   /** How long a request is retried across nodes. The default is 30 s. */
   readonly deadlineMillis?: number | undefined
-  /** How long the first connection is retried while no node is there. By default, it is tried once. */
+  /** How long the first connection is retried. By default, it is tried once. */
   readonly startMillis?: number | undefined
-  /** Advice for the error of a first connection that found no node there. */
+  /** Advice for the error of a first connection, unless a node had the wrong fingerprint. */
   readonly absenceAdvice?: string | undefined
   /** Opens a connection. The default uses a socket; the simulator uses its own network. */
   readonly open?: typeof Connection.open
@@ -96,6 +96,9 @@ export const wayTo = (
     : ClientTls.dialled(credentials, target)
 }
 
+const accessHint =
+  "; the node may require an access file (--access); on the node's own machine, you can use --endpoint DIRECTORY/SOCKET instead"
+
 /**
  * Returns advice to append to a connection error, or an empty string. If the node closed a plaintext
  * connection, the client probably needs an access file: a node on a public address accepts only TLS.
@@ -107,7 +110,7 @@ const hintFor = (
 ): string =>
   Target.isLocalSocket(target) || credentials !== undefined || !cause.includes(Connection.closed)
     ? ""
-    : "; the node may require an access file (--access); on the node's own machine, you can use --endpoint DIRECTORY/SOCKET instead"
+    : accessHint
 
 /** Keeps one connection per endpoint, and opens it on demand. A connection that has ended is replaced. */
 const makeConnections = Effect.fnUntraced(function* (
@@ -215,9 +218,26 @@ function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): Endpoint
   })
 }
 
-/** Whether a node that starts later could end these failures. Wrong credentials would stay wrong. */
-const areAbsent = (failures: ReadonlyArray<EndpointUnreachable>): boolean =>
-  failures.every(Connection.isAbsence)
+/**
+ * Whether a node that starts later could end these failures. A forwarded port accepts a connection and then
+ * closes it, so only a wrong fingerprint proves that waiting is useless. A node refuses the client's own key
+ * later, with `AccessDenied`.
+ */
+const mayPass = (failures: ReadonlyArray<EndpointUnreachable>): boolean =>
+  failures.every(({ cause }) => cause !== otherFingerprint)
+
+/** Returns a function that warns once of a missing access file, which fails only at the deadline. */
+const makeWarnOfAccess = () => {
+  let hasWarned = false
+  return (failures: ReadonlyArray<EndpointUnreachable>): Effect.Effect<void> => {
+    const closed = failures.find(({ cause }) => cause.endsWith(accessHint))
+    if (hasWarned || closed === undefined) return Effect.void
+    hasWarned = true
+    return Effect.logWarning(
+      `${closed.endpoint} closed the connection; retrying until the deadline. If a node is running there, it may require an access file: pass the option \`access\``
+    )
+  }
+}
 
 /** Connects to the cluster, and fails if no node can be reached. The connections close with the scope. */
 export const make = Effect.fnUntraced(function* (
@@ -237,11 +257,13 @@ export const make = Effect.fnUntraced(function* (
   } = yield* makeConnections(endpoints, options)
   // One more pause lets the last attempt begin only after the whole time has passed.
   const retryMillis = startMillis === 0 ? 0 : startMillis + RetrySchedule.pauseMillis.max
+  const warnOfAccess = startMillis === 0 ? () => Effect.void : makeWarnOfAccess()
   yield* firstToAnswer.pipe(
-    Effect.retry({ schedule: yield* RetrySchedule.until(retryMillis), while: areAbsent }),
+    Effect.tapError(warnOfAccess),
+    Effect.retry({ schedule: yield* RetrySchedule.until(retryMillis), while: mayPass }),
     Effect.mapError((failures) => {
       const failure = combineFailures(failures)
-      if (absenceAdvice === undefined || !areAbsent(failures)) return failure
+      if (absenceAdvice === undefined || !mayPass(failures)) return failure
       const { cause, endpoint } = failure
       return new EndpointUnreachable({ endpoint, cause: `${cause}; ${absenceAdvice}` })
     })

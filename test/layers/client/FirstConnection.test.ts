@@ -1,18 +1,25 @@
 /** A client that starts before its node waits for it, if it was given a deadline. */
-import { once } from "node:events"
-import { createServer } from "node:net"
+import { createConnection, type Socket } from "node:net"
+import { TLSSocket } from "node:tls"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as TestClock from "effect/testing/TestClock"
 import { keptPorts } from "../../../scripts/processes/KeptPort.ts"
 import { connect, Kv, SealogClient } from "../../../src/client.ts"
 import { EndpointUnreachable, otherFingerprint } from "../../../src/domain/api/Errors.ts"
+import type { Endpoint } from "../../../src/domain/Endpoint.ts"
 import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
+import * as NodeTls from "../../../src/layers/socket/NodeTls.ts"
+import { until } from "../../contracts/Transport.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import * as Manual from "../../support/Manual.ts"
+import { identityOf } from "../../support/NodeIdentities.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNodeAt } from "../../support/ServedNode.ts"
+import { rogue } from "../../support/SocketMembers.ts"
 
 const failureOf = (options: SealogClient.Options) =>
   Effect.flip(Effect.scoped(Layer.build(SealogClient.layer(options))))
@@ -25,6 +32,7 @@ it.live("the manual's recipe for servers and `connect` wait for a node that star
     const lines: Array<string> = []
     const names = {
       ManagedRuntime: yield* Effect.promise(() => import("effect/ManagedRuntime")),
+      Effect,
       Kv,
       SealogClient,
       process: { env: { SEALOG_ENDPOINT: socketPath } },
@@ -54,26 +62,77 @@ it.live.each(["127.0.0.1", "localhost"])("a refused connection to %s names `dead
   })
 )
 
-it.live(
-  "a node that closes the connection fails the client at once, and gets no advice to wait",
-  () =>
+/** Forwards connections as a published port does: it accepts first, and hangs up while it has no target. */
+const forwarder = Effect.fnUntraced(function* (hangUp: (socket: Socket) => void) {
+  let target: Endpoint | undefined
+  const { port, sockets } = yield* rogue((near) => {
+    if (target === undefined) return hangUp(near)
+    const far = createConnection(target).on("error", () => near.destroy())
+    near.on("close", () => far.destroy())
+    near.pipe(far).pipe(near)
+  })
+  const forwardTo = (endpoint: Endpoint) => {
+    target = endpoint
+  }
+  return { endpoints: [`127.0.0.1:${port}`], forwardTo, port, sockets }
+})
+
+const close = (socket: Socket) => void socket.resume().end()
+const hangUps = {
+  closes: close,
+  resets: (socket: Socket) => void socket.once("data", () => socket.resetAndDestroy())
+}
+const credentials = { key: identityOf(1).privateKey, fingerprint: identityOf(2).pin }
+
+it.live.each(["closes", "resets"] as const)(
+  "a client with a deadline waits behind a forwarder that %s its connections",
+  (how) =>
     Effect.gen(function* () {
-      const [port] = yield* keptPorts(1)
-      let count = 0
-      const server = createServer((socket) => {
-        count += 1
-        socket.resume().end()
-      })
-      yield* Effect.addFinalizer(() => Effect.sync(() => server.close()))
-      yield* Effect.promise(() => once(server.listen(port, "127.0.0.1"), "listening"))
-      const failure = yield* failureOf({ endpoints: [`127.0.0.1:${port}`], deadline: "1 hour" })
-      expect([count, failure.message.includes("deadline")]).toEqual([1, false])
+      const { endpoints, forwardTo, sockets } = yield* forwarder(hangUps[how])
+      const log = new LogLines()
+      const client = yield* Kv.put("a", "1").pipe(
+        Effect.provide(SealogClient.layer({ endpoints, deadline: "1 hour" })),
+        Effect.provide(Logger.layer([log.logger])),
+        Effect.forkChild
+      )
+      yield* until(() => sockets.length > 3 || client.pollUnsafe() !== undefined)
+      forwardTo((yield* servedNodeAt({})).endpoint)
+      expect(yield* Fiber.join(client)).toMatchObject({ revision: 1 })
+      const advice = { level: "Warn", message: expect.stringContaining("access file") }
+      expect(log.all).toMatchObject(how === "closes" ? [advice] : [])
     })
+)
+
+it.live("without a deadline, a closed connection fails the client after one attempt", () =>
+  Effect.gen(function* () {
+    const { endpoints, sockets } = yield* forwarder(close)
+    const log = new LogLines()
+    const { message } = yield* Effect.provide(failureOf({ endpoints }), Logger.layer([log.logger]))
+    expect(message).toContain("may require an access file")
+    expect([sockets.length, log.all]).toEqual([1, []])
+  })
+)
+
+it.live("a client with an access file waits behind a forwarder, until a wrong fingerprint", () =>
+  Effect.gen(function* () {
+    const { forwardTo, port, sockets } = yield* forwarder(close)
+    const other = yield* rogue((socket) => {
+      const keys = NodeTls.keysOf(identityOf(3).privateKey, ["sealog/1"])
+      new TLSSocket(socket, { ...keys, isServer: true }).on("error", () => {}).resume()
+    })
+    const options = { credentials, startMillis: 3_600_000, absenceAdvice: "wait longer" }
+    const client = yield* Effect.forkChild(Endpoints.make([{ host: "127.0.0.1", port }], options))
+    yield* until(() => sockets.length > 3 || client.pollUnsafe() !== undefined)
+    forwardTo({ host: "127.0.0.1", port: other.port })
+    const { cause } = yield* Effect.flip(Fiber.join(client))
+    expect([cause, other.sockets.length]).toEqual([otherFingerprint, 1])
+  })
 )
 
 it.effect.each([
   { causes: ["connect ECONNREFUSED", "no answer: the connection went silent"], isRetried: true },
   { causes: ["no connection within 3000 ms"], isRetried: true },
+  { causes: ["no answer: it was closed", "an error of a new kind"], isRetried: true },
   { causes: ["connect ECONNREFUSED", otherFingerprint], isRetried: false }
 ])("$causes is retried until the deadline: $isRetried", ({ causes, isRetried }) =>
   Effect.gen(function* () {
