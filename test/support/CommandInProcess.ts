@@ -12,6 +12,7 @@ import { Readable, Writable } from "node:stream"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as NodeStream from "@effect/platform-node/NodeStream"
 import * as EffectConsole from "effect/Console"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -29,6 +30,8 @@ import { CommandProcess } from "../../src/layers/command/Process.ts"
 export type Given = Pick<Launch, "environment" | "input"> & {
   /** Replaces 127.0.0.1:7070, where a developer's own node may listen. */
   readonly defaultTarget?: Target.Target
+  /** Replaces services that have a default, such as the clock. */
+  readonly services?: Context.Context<never>
 }
 
 const noNode: Target.Target = { path: join(import.meta.dirname, "no-node/SOCKET") }
@@ -81,7 +84,7 @@ const trackFibers = () => {
 
 const begin = (
   line: ReadonlyArray<string>,
-  { defaultTarget = noNode, environment, input }: Given
+  { defaultTarget = noNode, environment, input, services = Context.empty() }: Given
 ) => {
   const [stdout, stderr] = [captureOutput(), captureOutput()]
   const stdin = Readable.from(input === undefined ? [] : [Buffer.from(input)])
@@ -108,6 +111,7 @@ const begin = (
       EffectConsole.Console,
       new Console({ stdout: stdout.stream, stderr: stderr.stream })
     ),
+    Effect.provideContext(services),
     Effect.withSupervisor(supervisor),
     Effect.runFork
   )

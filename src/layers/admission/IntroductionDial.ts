@@ -31,11 +31,12 @@ import * as RunningClock from "../runtime/RunningClock.ts"
  * Without a secret, the introduction is sent in plaintext, so the other node must be on the same machine.
  */
 export const introduce = Effect.fnUntraced(function* (
-  address: Endpoint.Endpoint,
+  at: Endpoint.Endpoint,
   introduction: Introduction.Introduction,
   secret?: Secret
 ) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
+  const address = yield* Dial.resolved(at)
   if (secret !== undefined) {
     return yield* introduceWithProof(address, introduction, secret).pipe(
       Effect.scoped,

@@ -25,7 +25,7 @@ import * as Calls from "./Calls.ts"
 import * as Endpoints from "./Endpoints.ts"
 
 /**
- * Connects to the first node that responds, or fails. Each node gets three seconds. The connections close
+ * Connects to the first node that responds, or fails. Each node gets one attempt. The connections close
  * with the scope. With several endpoints, the client keeps working while any of the nodes is up.
  */
 export const connect = Effect.fnUntraced(function* (

@@ -29,9 +29,6 @@ export class PemFileFailure extends Data.TaggedError("PemFileFailure")<{
   }
 }
 
-/** Time limit for the TLS handshake with each node. */
-const handshakeMillisMax = 3_000
-
 /**
  * Fetches the cluster's certificate from the first node that answers. An impostor cannot supply a
  * certificate, because the handshake checks the fingerprint in the access file.
@@ -43,7 +40,6 @@ const clusterCertificate = ({ endpoints, ...credentials }: AccessFile) => {
         socket.destroy()
         return certificate.toString()
       }),
-      Effect.timeout(handshakeMillisMax),
       Effect.mapError(
         ({ message: cause }) =>
           new EndpointUnreachable({ endpoint: Endpoint.format(endpoint), cause })

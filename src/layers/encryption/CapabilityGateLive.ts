@@ -218,11 +218,21 @@ const makeAsk = Effect.gen(function* () {
   const { capabilityTimeoutMillis } = yield* NodeConfig
   const { memberId: self } = yield* Boot
   const csprng = yield* Csprng
+  /**
+   * Without a pin, a challenge cannot use an earlier answer for the host name. The lookup can be slower than
+   * the time-out, so it comes first.
+   */
+  const resolved = (node: Candidate): Effect.Effect<Candidate, UnreachableDetail> =>
+    node.pin !== undefined || node.address === undefined || challenges.resolve === undefined
+      ? Effect.succeed(node)
+      : Effect.map(challenges.resolve(node.address), (address) => ({ ...node, address }))
   const askWithin = (duration: number, node: Candidate, challenge: Challenge) =>
-    RunningClock.timeoutOrElse(challenges.ask(node, challenge), {
-      duration,
-      orElse: () => Effect.fail("silent" as const)
-    })
+    Effect.flatMap(resolved(node), (at) =>
+      RunningClock.timeoutOrElse(challenges.ask(at, challenge), {
+        duration,
+        orElse: () => Effect.fail("silent" as const)
+      })
+    )
   return (
     node: Candidate,
     challenge: Challenge

@@ -17,6 +17,7 @@ import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { Signature } from "../../domain/peer/Signature.ts"
 import type { Peer } from "../../services/peer/Transport.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as HostLookup from "../socket/HostLookup.ts"
 import { PeerSocket } from "./Socket.ts"
 import * as Tls from "./Tls.ts"
 
@@ -53,15 +54,28 @@ export const failure = (
 ): PeerConnectionFailure =>
   new PeerConnectionFailure({ address: Endpoint.format(address), operation, cause })
 
+/**
+ * Looks up the host of an address, so that the lookup does not count against the time limit of the dial.
+ * Pass `pin` only if the connection checks it, and a failed attempt is repeated.
+ */
+export const resolved = (
+  address: Endpoint.Endpoint,
+  pin?: Pin
+): Effect.Effect<HostLookup.Resolved, PeerConnectionFailure> =>
+  Effect.mapError(
+    HostLookup.resolve(address, { isLogged: true, isPinned: pin !== undefined }),
+    (cause) => failure(address, "connect", cause)
+  )
+
 /** Opens a connection that closes with the scope. Uses TLS if `keys` are passed. */
-export const dialled = (
+export const dialled = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   keys?: Tls.Keys
-): Effect.Effect<PeerSocket, PeerConnectionFailure, Scope.Scope> => {
+): Effect.fn.Return<PeerSocket, PeerConnectionFailure, Scope.Scope> {
+  const { host, lookup, port } = yield* resolved(address)
   const dial = Effect.sync(() => {
-    const { host, port } = address
-    const tlsSocket = keys === undefined ? undefined : tls.connect({ ...keys, host, port })
-    const socket = tlsSocket ?? connect({ host, port })
+    const tlsSocket = keys === undefined ? undefined : tls.connect({ ...keys, host, port, lookup })
+    const socket = tlsSocket ?? connect({ host, port, lookup })
     const connection = Deferred.makeUnsafe<PeerSocket, PeerConnectionFailure>()
     // Attach the listener in the same tick as the dial: an unhandled socket error ends the process.
     socket.once("error", (cause) => {
@@ -74,8 +88,8 @@ export const dialled = (
     return { socket, opened: connection }
   })
   const acquire = Effect.acquireRelease(dial, ({ socket }) => Effect.sync(() => socket.destroy()))
-  return Effect.flatMap(acquire, ({ opened: connection }) => Deferred.await(connection))
-}
+  return yield* Deferred.await((yield* acquire).opened)
+})
 
 /** Sends the first frame and returns the other node's answer. */
 export const asked = Effect.fnUntraced(function* (
@@ -93,7 +107,7 @@ export const asked = Effect.fnUntraced(function* (
 
 /** Fails with `PeerConnectionFailure` if the effect takes longer than `millis`. */
 export const inTime =
-  (address: Endpoint.Endpoint, millis: number) =>
+  (address: HostLookup.Resolved, millis: number) =>
   <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E | PeerConnectionFailure, R> =>
     RunningClock.timeoutOrElse(effect, {
       duration: millis,
@@ -102,18 +116,20 @@ export const inTime =
 
 /**
  * Connects to the peer and verifies its identity. The connection is for messages (`hello`), a snapshot
- * (`transfer`, `pull`) or `requests`.
+ * (`transfer`, `pull`) or `requests`. Once the peer's host has been looked up, this may take `millis`.
  *
  * During a key change, this node has two TLS keys. If the peer refuses the first key, this node tries the
  * second. If the peer refuses both, this node tries the first key once more, because the peer may have
  * applied the key change between the two attempts.
  */
-export const greeted = (
+export const greeted = Effect.fnUntraced(function* (
   type: "hello" | "pull" | "requests" | "transfer",
   peer: Peer,
-  manners: Manners
-): ReturnType<ReturnType<typeof makeGreet>> => {
-  const greet = makeGreet(type, peer, manners)
+  manners: Manners,
+  millis: number
+) {
+  const address = yield* resolved(peer.address, peer.pin)
+  const greet = makeGreet(type, { ...peer, address }, manners)
   const greetWith = (keys: Tls.Keys | undefined, changesLeft: number): ReturnType<typeof greet> =>
     Effect.catchTag(greet(keys), "PeerRefused", (refusal) => {
       const isKeyRefusal = refusal.reason === "otherKey" || refusal.reason === "notVouched"
@@ -121,8 +137,8 @@ export const greeted = (
       const other = mayChange ? manners.otherKeysFor(peer, keys) : undefined
       return other === undefined ? Effect.fail(refusal) : greetWith(other, changesLeft - 1)
     })
-  return Effect.suspend(() => greetWith(manners.keysFor(peer), 2))
-}
+  return yield* inTime(address, millis)(greetWith(manners.keysFor(peer), 2))
+})
 
 const makeGreet = (
   type: "hello" | "pull" | "requests" | "transfer",

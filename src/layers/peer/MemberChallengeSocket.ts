@@ -26,6 +26,8 @@ import * as Tls from "./Tls.ts"
  */
 const attemptsMax = 4
 
+const noConnection = (): UnreachableDetail => "noConnection"
+
 const sendChallenge = (
   { address, pin }: { readonly address: Endpoint.Endpoint; readonly pin?: Pin | undefined },
   challenge: Challenge.Challenge,
@@ -34,7 +36,7 @@ const sendChallenge = (
   Effect.gen(function* () {
     const socket = yield* Effect.mapError(
       Dial.dialled(address, pin && keys && Tls.diallingFor(keys, pin)),
-      () => "noConnection" as const
+      noConnection
     )
     if (!Handshake.isKeyOf({ pin }, socket.pin)) return yield* Effect.fail("otherKey" as const)
     socket.trust(CapabilityAnswer.bytesMax + 1)
@@ -58,9 +60,10 @@ const sendChallenge = (
 export const layer: Layer.Layer<MemberChallenge> = Layer.effect(
   MemberChallenge,
   Effect.map(Tls.ownKeys, (keys) => ({
-    ask: ({ address, pin }, challenge) => {
-      if (address === undefined) return Effect.fail("noAddress")
-      return Effect.suspend(() => {
+    resolve: (address) => Effect.mapError(Dial.resolved(address), noConnection),
+    ask: ({ address: at, pin }, challenge) => {
+      if (at === undefined) return Effect.fail("noAddress")
+      return Effect.flatMap(Effect.mapError(Dial.resolved(at, pin), noConnection), (address) => {
         // Read both keys before the first attempt. If each attempt read them again, a key change could swap
         // the two keys between attempts, and every attempt could use the same key.
         const [current, other = current] = [keys?.current(), keys?.other()]

@@ -131,8 +131,11 @@ export class PeerSender {
   private get session(): Effect.Effect<void, Dial.DialFailure, Scope.Scope> {
     const { peerConnectTimeoutMillis } = this.parts.settings
     return Effect.gen({ self: this }, function* () {
-      const { node, socket } = yield* Dial.greeted("hello", this.peer, this.parts).pipe(
-        Dial.inTime(this.peer.address, peerConnectTimeoutMillis)
+      const { node, socket } = yield* Dial.greeted(
+        "hello",
+        this.peer,
+        this.parts,
+        peerConnectTimeoutMillis
       )
       this.endpoint = node.endpoint === "" ? undefined : node.endpoint
       const welcomes = yield* Queue.sliding<Handshake.Greeting>(1)

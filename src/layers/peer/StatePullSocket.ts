@@ -40,9 +40,7 @@ const pullAs = (givenAddress: Endpoint | undefined) =>
     table.setPeers([peer], { isPinned: true, nextMemberId: Number.MAX_SAFE_INTEGER as MemberId })
     const address = givenAddress ?? own?.address
     if (address !== undefined) identity.reachedAt(address)
-    const { socket } = yield* Dial.greeted("pull", peer, identity).pipe(
-      Dial.inTime(peer.address, settings.peerStallMillis)
-    )
+    const { socket } = yield* Dial.greeted("pull", peer, identity, settings.peerStallMillis)
     socket.trust()
     const ends = { from: peer.id, to: identity.memberId }
     yield* Effect.mapError(

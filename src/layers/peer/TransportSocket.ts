@@ -138,8 +138,7 @@ const makeSendSnapshot = Effect.fnUntraced(function* (
   const { peerConnectTimeoutMillis, peerStallMillis, snapshotTransfersMax } = yield* NodeConfig
   const slots = new Transfer.TransferSlots(snapshotTransfersMax)
   const connect = (peer: Peer) =>
-    Dial.greeted("transfer", peer, identity).pipe(
-      Dial.inTime(peer.address, peerConnectTimeoutMillis),
+    Dial.greeted("transfer", peer, identity, peerConnectTimeoutMillis).pipe(
       Effect.catch((failure) => {
         if (failure._tag === "PeerRefused") identity.refused(failure)
         return Effect.fail(new SnapshotTransferFailure({ peer: peer.id, reason: "unreachable" }))
@@ -169,9 +168,7 @@ const registerRequestDialler = Effect.fnUntraced(function* (
   requests?.dialledBy((id) => {
     const peer = table.peerOf(id)
     if (peer?.pin === undefined) return undefined
-    const greet = Dial.greeted("requests", peer, identity).pipe(
-      Dial.inTime(peer.address, peerConnectTimeoutMillis)
-    )
+    const greet = Dial.greeted("requests", peer, identity, peerConnectTimeoutMillis)
     return {
       at: peer.address,
       connect: Effect.map(greet, ({ socket }) => socket.release()),

@@ -4,24 +4,30 @@
  * No call keeps waiting after the connection has ended. A peer that stops reading cannot keep this process
  * from exiting. Proof: `test/layers/socket/Writer.test.ts`, `test/layers/rpc/RpcSocket.test.ts`.
  */
-import { createConnection, type NetConnectOpts, type Socket as NetSocket } from "node:net"
+import { createConnection, type Socket as NetSocket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Socket from "effect/socket/Socket"
+import type { Endpoint } from "../../domain/Endpoint.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as DuplexSocket from "./DuplexSocket.ts"
+import * as HostLookup from "./HostLookup.ts"
 import * as IdleTimeout from "./IdleTimeout.ts"
 import * as Writer from "./Writer.ts"
 
-/** An effect that connects a socket, which the caller then owns. A failed attempt leaves nothing open. */
+/** How long a connection may take to open, once its address is known. */
+const openMillisMax = 3_000
+
+/**
+ * An effect that connects a socket, which the caller then owns. It has its own time limit. A failed attempt
+ * leaves nothing open.
+ */
 export type Connect = Effect.Effect<NetSocket, unknown, Scope.Scope>
 
 export interface Options {
   readonly connect: Connect
-  /** The time-out for connecting. */
-  readonly openMillisMax: number
   /**
    * The connection is closed if nothing arrives for this long. Send pings to keep an idle connection open.
    */
@@ -30,12 +36,7 @@ export interface Options {
   readonly onOpen?: (writer: Writer.SocketWriter) => void
 }
 
-export const layer = ({
-  connect,
-  onOpen,
-  openMillisMax,
-  silenceMillisMax
-}: Options): Layer.Layer<Socket.Socket> =>
+export const layer = ({ connect, onOpen, silenceMillisMax }: Options): Layer.Layer<Socket.Socket> =>
   Layer.effect(
     Socket.Socket,
     Effect.gen(function* () {
@@ -46,12 +47,10 @@ export const layer = ({
           Effect.sync(() => new Writer.SocketWriter(socket, now)),
           (newWriter) => Effect.sync(() => newWriter.endSoon())
         )
-      const connectInTime = connect.pipe(
-        RunningClock.timeout(openMillisMax),
-        Effect.mapError(openError)
-      )
+      // A defect must fail the attempt too, or the caller would wait for ever.
+      const attempt = connect.pipe(Effect.catchDefect(Effect.fail), Effect.mapError(openError))
       const connection = Effect.uninterruptibleMask((restore) =>
-        Effect.flatMap(restore(connectInTime), acquireWriter)
+        Effect.flatMap(restore(attempt), acquireWriter)
       ).pipe(
         Effect.flatMap((newWriter) => {
           writer = newWriter
@@ -73,18 +72,30 @@ const openError = (cause: unknown): Socket.SocketError =>
   new Socket.SocketError({ reason: new Socket.SocketOpenError({ kind: "Unknown", cause }) })
 
 /** Connects without TLS, over TCP or a Unix socket. */
-export const withoutTls = (at: NetConnectOpts): Connect =>
-  opening(() => createConnection({ ...at, noDelay: true }), "connect")
+export const withoutTls = (at: Endpoint | { readonly path: string }): Connect =>
+  "path" in at
+    ? opening(() => createConnection({ path: at.path, noDelay: true }), "connect")
+    : Effect.flatMap(HostLookup.resolve(at), ({ host, lookup, port }) =>
+        opening(() => createConnection({ host, port, lookup, noDelay: true }), "connect")
+      )
 
-/** Opens a socket and waits for `event`, which signals that the connection is ready. */
-export const opening = <A extends NetSocket>(open: () => A, event: string) =>
-  Effect.callback<A, Error>((resume) => {
+/** Opens a socket and waits up to three seconds for `event`, which signals that the connection is ready. */
+export const opening = <A extends NetSocket>(
+  open: () => A,
+  event: string
+): Effect.Effect<A, Error> => {
+  const opened = Effect.callback<A, Error>((resume) => {
     const socket = open()
     socket.once(event, () => resume(Effect.succeed(socket)))
     socket.once("close", () => resume(Effect.fail(new Error("the peer closed the connection"))))
     socket.on("error", (cause) => resume(Effect.fail(cause)))
     return Effect.sync(() => socket.destroy())
   })
+  return RunningClock.timeoutOrElse(opened, {
+    duration: openMillisMax,
+    orElse: () => Effect.fail(new Error(`no connection within ${openMillisMax} ms`))
+  })
+}
 
 /**
  * Destroys the socket when no bytes arrive for too long. A large response may take longer than the time-out,

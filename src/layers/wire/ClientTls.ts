@@ -13,6 +13,7 @@ import { otherFingerprint } from "../../domain/api/Errors.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as Dial from "../socket/Dial.ts"
+import * as HostLookup from "../socket/HostLookup.ts"
 import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import type { ServerKeys } from "../socket/ServerKeys.ts"
@@ -32,13 +33,26 @@ interface VerifiedConnection {
 }
 
 /** Connects to a node, and fails unless the node has the expected cluster fingerprint. */
-export const met = (
+export const met = Effect.fnUntraced(function* (
+  credentials: Credentials,
+  at: Endpoint.Endpoint
+): Effect.fn.Return<VerifiedConnection, Error> {
+  const resolved = yield* HostLookup.resolve(at, { isPinned: true })
+  const attempt = metAt(credentials, resolved)
+  if (!resolved.isOld) return yield* attempt
+  // A failure at an old address says nothing about the node, and this may be the client's only attempt.
+  return yield* Effect.catch(attempt, () =>
+    Effect.flatMap(HostLookup.resolve(at), (current) => metAt(credentials, current))
+  )
+})
+
+const metAt = (
   { fingerprint, key }: Credentials,
-  { host, port }: Endpoint.Endpoint
+  { host, lookup, port }: HostLookup.Resolved
 ): Effect.Effect<VerifiedConnection, Error> =>
   Effect.suspend(() => {
     const servername = NodeKey.hostNameOf(fingerprint)
-    const options = { ...NodeTls.keysOf(key, protocols), host, port, servername }
+    const options = { ...NodeTls.keysOf(key, protocols), host, port, lookup, servername }
     return Dial.opening(() => tls.connect(options).setNoDelay(true), "secureConnect")
   }).pipe(
     Effect.flatMap((socket) => {

@@ -25,15 +25,11 @@ import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as TraceParent from "../decorators/TraceParent.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Dial from "../socket/Dial.ts"
 import * as IdleTimeout from "../socket/IdleTimeout.ts"
 import type { SocketWriter } from "../socket/Writer.ts"
 import { DirectClient } from "./DirectClient.ts"
 import { RpcPulse } from "./Liveness.ts"
-
-/** How long a connection may take to open. */
-const connectMillisMax = 3_000
 
 /** How often the client pings the node by default. Pings let the node know that an idle client is alive. */
 const pingMillisDefault = 5_000
@@ -80,7 +76,7 @@ export interface RpcConnection {
   readonly ended: Effect.Effect<void>
 }
 
-/** Connects within three seconds, or fails. The connection closes with the scope. */
+/** Makes one attempt to connect. The connection closes with the scope. */
 export const open = Effect.fnUntraced(function* (
   endpoint: string,
   connect: Dial.Connect,
@@ -119,10 +115,7 @@ export const open = Effect.fnUntraced(function* (
   }).pipe(
     Layer.provide([
       hooks,
-      Layer.provide(
-        socket,
-        Dial.layer({ connect, onOpen, openMillisMax: connectMillisMax, silenceMillisMax })
-      ),
+      Layer.provide(socket, Dial.layer({ connect, onOpen, silenceMillisMax })),
       RpcSerialization.layerSchemaBinary({ maxFrameSize: frameBytesMax })
     ])
   )
@@ -135,14 +128,9 @@ export const open = Effect.fnUntraced(function* (
     Effect.map((client) => direct.over(client)),
     Effect.provideContext(Context.add(context, RpcClient.Protocol, propagating))
   )
-  yield* Deferred.await(connected).pipe((answer) =>
-    RunningClock.timeoutOrElse(answer, {
-      duration: connectMillisMax,
-      orElse: () => Effect.fail(unreachable(`no connection within ${connectMillisMax} ms`))
-    })
-  )
+  yield* Deferred.await(connected)
   const ask: RpcConnection["ask"] = (call) => answered(endpoint, call(rpc))
-  const lost = new ConnectionLost({ endpoint, cause: silent })
+  const lost = new ConnectionLost({ endpoint, cause: "the connection went silent" })
   const connection: RpcConnection = {
     endpoint,
     ask,
@@ -227,17 +215,8 @@ export const saysUnknownRequest = (text: string): boolean => text.includes("Unkn
 
 const messageOf = (defect: unknown) => (defect instanceof Error ? defect.message : String(defect))
 
-const silent = "the connection went silent"
 /** The cause reported when the other end has closed the connection. */
 export const closed = "it was closed"
-
-/** A name in a container network resolves only while its container runs. */
-const absence = new RegExp(
-  `ECONNREFUSED|ENOENT|E(HOST|NET)UNREACH|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|no (connection|answer) within|${silent}`
-)
-
-/** Whether the connection was refused or stayed silent, so that no node has seen the client's credentials. */
-export const isAbsence = ({ cause }: EndpointUnreachable): boolean => absence.test(cause)
 
 /** Describes a socket failure, with the operating system's message if there is one. */
 const reasonOf = ({ reason }: RpcClientError): string => {

@@ -102,7 +102,9 @@ export interface NodeSettings {
    * becoming a voter. Default: 30,000.
    */
   readonly learnerCatchUpTimeoutMillis: number
-  /** How long connecting to a peer may take, including the handshake. Default: 1,000. */
+  /**
+   * How long connecting to a peer may take, with the handshake but without the name lookup. Default: 1,000.
+   */
   readonly peerConnectTimeoutMillis: number
   /**
    * The pause before a peer is dialled again. It doubles from `min` to `max`, with jitter.

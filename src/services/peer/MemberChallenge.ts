@@ -11,11 +11,17 @@ import type * as Effect from "effect/Effect"
 import type { CapabilityAnswer } from "../../domain/capability/CapabilityAnswer.ts"
 import type { Challenge } from "../../domain/capability/Challenge.ts"
 import type { UnreachableDetail } from "../../domain/capability/Reason.ts"
+import type { Endpoint } from "../../domain/Endpoint.ts"
 import type { Candidate } from "../encryption/CapabilityGate.ts"
 
 export class MemberChallenge extends Context.Service<
   MemberChallenge,
   {
+    /**
+     * Looks up the host of an address, with a time limit of its own. A challenge to the returned address
+     * needs no lookup. A network without host names omits this method.
+     */
+    readonly resolve?: (address: Endpoint) => Effect.Effect<Endpoint, UnreachableDetail>
     /**
      * Sends the challenge, and fails if no answer arrives. The caller must verify the answer and its sender.
      */

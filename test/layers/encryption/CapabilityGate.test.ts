@@ -1,7 +1,9 @@
 /** SPEC §14: which members the leader asks, and how it checks their proofs and claims. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import type { CapabilityAnswer } from "../../../src/domain/capability/CapabilityAnswer.ts"
 import * as Formats from "../../../src/domain/capability/Formats.ts"
 import type { CapabilityReason } from "../../../src/domain/capability/Reason.ts"
@@ -30,7 +32,9 @@ import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 import { csprng, kek } from "../../support/MemoryNode.ts"
+import { nameServer } from "../../support/NameServer.ts"
 import { cutOver, enableStorage, status } from "../../support/NodeCalls.ts"
+import { rogue } from "../../support/SocketMembers.ts"
 import { swap } from "../../support/SwappedLayers.ts"
 
 const clusterId = "c".repeat(32) as ClusterId
@@ -121,6 +125,22 @@ describe("the capability gate of a leader (SPEC §14)", () => {
         _tag: "CapabilityCheckFailed",
         nodes: [{ nodeName: "n2", reason: { _tag: "Unreachable" } }]
       })
+    })
+  )
+
+  it.effect("does not count a slow lookup against the time-out of a node without a pin", () =>
+    Effect.gen(function* () {
+      const names = yield* nameServer
+      const { port, sockets } = yield* rogue((socket) => socket.resume().end())
+      const named = member(2, { host: "n2.test", port })
+      const check = yield* checked([joined("addVoter", self), joined("addLearner", named)]).pipe(
+        names.provide,
+        Effect.provide(Logger.layer([])),
+        Effect.forkChild
+      )
+      yield* names.answerAfter(5_000, "127.0.0.1")
+      yield* Fiber.join(check)
+      expect([sockets.length > 0, names.hosts]).toEqual([true, ["n2.test"]])
     })
   )
 

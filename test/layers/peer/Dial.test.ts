@@ -1,6 +1,7 @@
 /** SPEC §9: a node with two keys connects to a peer that learns of the new key between attempts. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { hangMillis } from "../../../scripts/processes/HangGuard.ts"
 import type { Greeting } from "../../../src/domain/peer/Handshake.ts"
 import * as PeerDial from "../../../src/layers/peer/Dial.ts"
 import * as PeerTls from "../../../src/layers/peer/Tls.ts"
@@ -40,7 +41,8 @@ const dialledWith = (knownPins: ReadonlyArray<string>) =>
         proveKey: () => {},
         vouchers: () => [],
         welcomed: () => Effect.void
-      }
+      },
+      hangMillis
     )
     const exit = yield* Effect.exit(Effect.scoped(greeted))
     return { exit: exit._tag, attempts: presentedKeys.length }

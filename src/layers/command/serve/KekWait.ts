@@ -10,7 +10,7 @@ import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Backoff from "../../../domain/Backoff.ts"
 import { KekProvider } from "../../../services/encryption/KekProvider.ts"
-import * as LogOutput from "./LogOutput.ts"
+import * as UrgentWarning from "../../runtime/UrgentWarning.ts"
 
 const pauses = { min: 1_000, max: 8_000 }
 /** No pause begins after this time. The node then exits with a code that makes systemd restart it. */
@@ -29,7 +29,7 @@ const withRetries = (load: Load): Load =>
         return yield* result.failure
       }
       const pauseMillis = Backoff.millis(retries, pauses)
-      yield* LogOutput.warnAtOnce(
+      yield* UrgentWarning.log(
         `cannot load the key-encryption key from ${source} yet (${detail ?? reason}); retrying in ${pauseMillis / 1_000} s`
       )
       yield* Effect.sleep(pauseMillis)

@@ -4,17 +4,17 @@
  * Lines are buffered until the node has passed its startup checks and is serving. If the start fails, the
  * buffer is dropped, so the error is the only output (`command/Failure`). There is one exception: if the node
  * has to wait for other nodes, it says so at once, because the operator may have to act.
- * `warnAtOnce` does the same for other problems.
+ * `UrgentWarning` does the same for other problems.
  * Proof: `test/e2e/Log.test.ts`, `test/e2e/Serve.test.ts`.
  */
 
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type { LogLevel } from "effect/LogLevel"
 import * as References from "effect/References"
 import type { NodeEventTag } from "../../../domain/telemetry/NodeEvent.ts"
+import { IsUrgent } from "../../runtime/UrgentWarning.ts"
 
 export type LogFormat = "text" | "json"
 
@@ -32,14 +32,6 @@ const waitingEvents: ReadonlySet<unknown> = new Set<NodeEventTag>([
   "RebuildStarted",
   "RebuildWaiting"
 ])
-
-const IsUrgent: Context.Reference<boolean> = Context.Reference("sealog/LogOutput/IsUrgent", {
-  defaultValue: () => false
-})
-
-/** Logs a warning that bypasses the buffer, because it can explain why a start is slow or fails. */
-export const warnAtOnce = (message: string): Effect.Effect<void> =>
-  Effect.provideService(Effect.logWarning(message), IsUrgent, true)
 
 const isWaitingEvent = ({ fiber }: Logger.Options<unknown>): boolean =>
   waitingEvents.has(fiber.getRef(References.CurrentLogAnnotations).event)

@@ -36,6 +36,7 @@ import * as NodeFront from "../../front/NodeFront.ts"
 import * as Node from "../../node/Node.ts"
 import { NodeHalted } from "../../node/NodeHalted.ts"
 import * as Serving from "../../node/Serving.ts"
+import * as UrgentWarning from "../../runtime/UrgentWarning.ts"
 import * as Ballast from "../../storage/Ballast.ts"
 import * as DataDirectoryLock from "../../storage/DataDirectoryLock.ts"
 import * as Descriptors from "../../telemetry/Descriptors.ts"
@@ -137,7 +138,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effe
   yield* StopDeadline.ofProcess(stopMillisMax)
   yield* GcTuning.ofProcess
   for (const finding of yield* ConfigFile.findingsFor(options)) {
-    yield* LogOutput.warnAtOnce(ConfigFile.warningOf(finding))
+    yield* UrgentWarning.log(ConfigFile.warningOf(finding))
   }
   const state: Process = { releaseLog, announced: undefined }
   const withSameKeks = Effect.provideService(HeldKeks.Carried, {})
