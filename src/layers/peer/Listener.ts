@@ -67,6 +67,7 @@ export const listen = Effect.fnUntraced(function* (
   )
   const address = server.address()
   invariant(typeof address === "object" && address !== null, "a TCP server has a port")
+  yield* NameLookup.warnOfLoopback("peer", endpoint, { host: address.address, port: address.port })
   // Return the host as the caller wrote it, instead of the resolved IP address. Replace port 0 with the bound
   // port.
   return { host: endpoint.host, port: endpoint.port === 0 ? address.port : endpoint.port }

@@ -194,7 +194,15 @@ const openLocalServer = Effect.fnUntraced(function* (path: string) {
 
 const openTcpServer = (listen: Endpoint.Endpoint) => {
   const { host, port } = Endpoint.toBind(listen)
-  return NameLookup.awaited(openServer({ host, port, noDelay: true }, Endpoint.format(listen)))
+  return NameLookup.awaited(
+    openServer({ host, port, noDelay: true }, Endpoint.format(listen))
+  ).pipe(
+    Effect.tap(({ address }) => {
+      invariant(address._tag !== "UnixPathAddress", "a TCP server has a port")
+      const bound = { host: NetAddress.formatIp(address.address), port: address.port }
+      return NameLookup.warnOfLoopback("client", listen, bound)
+    })
+  )
 }
 
 const openServer = (options: Parameters<typeof NodeSocketServer.make>[0], name: string) =>

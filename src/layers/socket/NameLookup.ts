@@ -1,13 +1,16 @@
 /**
- * Retries listening on a host name while name resolution is unavailable. After a power cut, a machine may be
- * up before its resolver.
+ * Handles the problems of listening on a host name: the name does not resolve yet, or it means loopback.
  *
- * A short resolver outage must not keep the node from starting. The retries stop after a minute.
+ * After a power cut, a machine may be up before its resolver. A short resolver outage must not keep the node
+ * from starting. The retries stop after a minute.
  * Proof: `test/layers/socket/NameLookup.test.ts`.
  */
+import { isIP } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type { ListenFailure } from "../../domain/api/Errors.ts"
+import * as Endpoint from "../../domain/Endpoint.ts"
+import * as UrgentWarning from "../runtime/UrgentWarning.ts"
 
 const pauseMillis = 1_000
 /**
@@ -32,5 +35,27 @@ export const awaited = <A, R>(
       schedule: Schedule.spaced(pauseMillis),
       times: waitMillisMax / pauseMillis
     })
+  )
+}
+
+/** The flags that set a port's local address, and the address that others use. */
+const flags = {
+  peer: { listen: "--peer-listen", advertise: "--peer-advertise" },
+  client: { listen: "--listen", advertise: "--advertise" }
+} as const
+
+/**
+ * Warns if a host name other than `localhost` was bound to a loopback address. Debian and Ubuntu map a
+ * machine's own name to 127.0.1.1.
+ */
+export const warnOfLoopback = (
+  kind: keyof typeof flags,
+  { host }: Endpoint.Endpoint,
+  bound: Endpoint.Endpoint
+): Effect.Effect<void> => {
+  if (host === "localhost" || isIP(host) !== 0 || !Endpoint.isLoopback(bound)) return Effect.void
+  const { advertise, listen } = flags[kind]
+  return UrgentWarning.log(
+    `the host name ${host} resolves to the loopback address ${bound.host}, so other machines cannot reach this node's ${kind} port. Map the name to this machine's network address in /etc/hosts, or pass ${listen} 0.0.0.0:${bound.port} ${advertise} ${host}:${bound.port}`
   )
 }
