@@ -14,7 +14,8 @@ import { askAt, servedGateway } from "../support/ServedGateway.ts"
 import { servedNode } from "../support/ServedNode.ts"
 
 const nginx = "/usr/sbin/nginx"
-const missing = existsSync(nginx) ? Browser.missing : "there is no nginx here; install nginx"
+const hasNginx = existsSync(nginx)
+const missing = hasNginx ? Browser.missing : "there is no nginx here; install nginx"
 const hostName = "api.example"
 const urlOf = (port: number) => `http://127.0.0.1:${port}`
 
@@ -52,7 +53,7 @@ const proxied = Effect.fnUntraced(function* (servers: ReadonlyArray<string>) {
 
 it.live("the manual's nginx block keeps keys and tags, which a path and gzip change", (context) =>
   Effect.gen(function* () {
-    context.skip(!existsSync(nginx), "there is no nginx here; install nginx")
+    context.skip(!hasNginx, "there is no nginx here; install nginx")
     const { address } = yield* servedNode
     const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
     const { ask, url } = yield* Effect.provideContext(servedGateway(), client)
