@@ -1,4 +1,4 @@
-/** Under Jest, the global `Error` belongs to another context, so Node's own errors are not instances of it. */
+/** Under Jest, `Error` belongs to another context, so Node's own errors are not instances of it. */
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { runInNewContext } from "node:vm"
