@@ -1,16 +1,9 @@
 import { availableParallelism } from "node:os"
+import { Writable } from "node:stream"
 import { defineConfig } from "vitest/config"
 import { BaseSequencer, parseCLI, type Reporter, type TestSpecification } from "vitest/node"
 import { hangMillis } from "./scripts/processes/HangGuard.ts"
 import * as Tiers from "./test/Tiers.ts"
-
-/** The default reporter does not print why a test was skipped. */
-const skipReasons: Reporter = {
-  onTestCaseResult: (test) => {
-    const result = test.result()
-    if (result.state === "skipped") console.log(` ↓ ${test.fullName}: ${result.note ?? "skipped"}`)
-  }
-}
 
 /** `.ci/run` sets this to the path of a JSON report. */
 const report = process.env.TEST_REPORT
@@ -21,6 +14,39 @@ const isNamed = filter.length > 0 || options.testNamePattern !== undefined
 const tier = isNamed ? "all" : Tiers.tierOf(process.env.TEST_TIER)
 
 const files = Tiers.filesOf(tier)
+
+/** The default reporter does not print why a test was skipped. This one prints each reason once a file. */
+const skipReasons: Reporter = {
+  onTestModuleEnd: (file) => {
+    const skipped = file.children.allTests("skipped")
+    const byReason = Map.groupBy(skipped, (test) => {
+      const result = test.result()
+      return result.state === "skipped" ? result.note : undefined
+    })
+    // The tests that `-t` leaves out count as skipped, without a reason.
+    if (options.testNamePattern !== undefined) byReason.delete(undefined)
+    for (const [reason, [first, ...others]] of byReason) {
+      const more = others.length > 0 ? ` (and ${others.length} more)` : ""
+      console.log(`   ↓ ${first!.fullName}${more}: ${reason ?? "skipped"}`)
+    }
+  }
+}
+
+/** LMDB prints these lines itself when a test has damaged a page, and also returns an error. */
+const damagedPage = /^(internal error, index points to a \w+ page!\?|page \d+ not found error)\n/gm
+
+/** Native code writes directly to a worker's stderr, which `silent` does not cover. */
+const withoutDamagedPages: Reporter = {
+  onInit: ({ logger }) => {
+    const stderr = logger.errorStream
+    logger.errorStream = new Writable({
+      write: (chunk: Buffer, _encoding, done) => {
+        stderr.write(Buffer.from(chunk.toString("latin1").replace(damagedPage, ""), "latin1"))
+        done()
+      }
+    })
+  }
+}
 
 /** Starts slow files first. If a slow file started last, the other cores would sit idle while it ran. */
 class SlowestFirst extends BaseSequencer {
@@ -39,6 +65,9 @@ export default defineConfig({
     testTimeout: 3 * hangMillis,
     hookTimeout: 3 * hangMillis,
     sequence: { sequencer: SlowestFirst },
+    // A passing file prints one line, however slow its tests are. A failing test also prints its log.
+    silent: "passed-only",
+    slowTestThreshold: 3 * hangMillis,
     projects: [
       {
         extends: true,
@@ -57,6 +86,7 @@ export default defineConfig({
     reporters: [
       "default",
       skipReasons,
+      withoutDamagedPages,
       ...(report === undefined
         ? []
         : [["json", { outputFile: report }] as [string, Record<string, unknown>]])
