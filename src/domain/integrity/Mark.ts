@@ -20,9 +20,6 @@ export const isGraver = (reason: Reason, other: Reason | undefined): boolean =>
 export const isConvicted = (reason: Reason | undefined): boolean =>
   reason !== undefined && reason !== "differs"
 
-/** True if the member may keep voting, and serving the rows that it can verify. */
-export const allowsServing = (reason: Reason): boolean => !isGraver(reason, "scan")
-
 /** What to do with a last copy that cannot be repaired in place. */
 export const recoverAdvice =
   "Stop the node, run `sealog recover --data-dir DIRECTORY --into NEW --skip-damaged`, and start the node on NEW"
