@@ -7,12 +7,13 @@
  * Proof: `test/linearizability/HistoryFiles.test.ts`, `HistoriesCommand.test.ts`.
  */
 import { performance } from "node:perf_hooks"
+import * as Config from "effect/Config"
 import * as Flag from "effect/cli/Flag"
 import * as HistoryFiles from "../test/linearizability/HistoryFiles.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("histories", {
-  dir: Flag.String("dir").pipe(Flag.withDefault(undefined)),
+  dir: Flag.String("dir").pipe(Flag.withFallbackConfig(Config.String("HISTORIES"))),
   explain: Flag.Boolean("explain").pipe(Flag.withDefault(false))
 })
 
@@ -38,7 +39,7 @@ function judge(folder: string, name: string, isExplained: boolean): void {
 }
 
 function main(): void {
-  const folder = values.dir ?? HistoryFiles.defaultFolder()
+  const folder = values.dir
   const names = HistoryFiles.filesOf(folder)
   for (const name of names) judge(folder, name, values.explain)
   if (names.length === 0) console.log(`there is no history in ${folder}`)

@@ -5,14 +5,15 @@
  * `files N passed, stanzas N passed, N failed, N skipped`. The exit code is 0 only if there were stanzas and
  * none failed. Proof: `test/domain/raft/interop/Script.test.ts`, `etcd.test.ts`.
  */
+import * as Config from "effect/Config"
 import * as Flag from "effect/cli/Flag"
 import * as Folder from "../test/domain/raft/interop/Folder.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("interop", {
-  dir: Flag.String("dir").pipe(Flag.withDefault(undefined))
+  dir: Flag.String("dir").pipe(Flag.withFallbackConfig(Config.String("RAFT_TESTDATA")))
 })
-const folder = values.dir ?? Folder.defaultFolder()
+const folder = values.dir
 
 const counts = { passed: 0, failed: 0, skipped: 0 }
 let filesPassed = 0

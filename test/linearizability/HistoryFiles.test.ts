@@ -173,13 +173,15 @@ describe("a folder", () => {
 })
 
 describe("the recorded histories", () => {
-  const folder = HistoryFiles.defaultFolder()
-  const files = HistoryFiles.filesOf(folder)
-  if (files.length === 0) {
-    it("are not there", (context) => context.skip(`no histories in ${folder}`))
-  }
+  const folder = process.env.HISTORIES
+  const files = folder === undefined ? [] : HistoryFiles.filesOf(folder)
+
+  it("are in the folder", (context) => {
+    context.skip(folder === undefined, "HISTORIES is not set; see docs/internals/testing.md")
+    expect(files, `the histories in ${folder}`).not.toEqual([])
+  })
 
   it.for(files)("%s", (name) => {
-    expect(HistoryFiles.judge(folder, name)).toMatchObject({ _tag: "Right" })
+    expect(HistoryFiles.judge(folder!, name)).toMatchObject({ _tag: "Right" })
   })
 })

@@ -14,10 +14,6 @@ import * as Explanation from "./Explanation.ts"
 import * as JepsenLog from "./JepsenLog.ts"
 import * as RegisterModel from "./RegisterModel.ts"
 
-/** Returns `$HISTORIES`, or else `shared/histories` next to the checkout. */
-export const defaultFolder = (): string =>
-  process.env.HISTORIES ?? join(import.meta.dirname, "../../../shared/histories")
-
 export interface Verdict {
   readonly _tag: "Linearizable" | "Violation" | "Undecided"
   readonly operations: number

@@ -9,10 +9,6 @@ export interface ScriptFile {
   readonly path: string
 }
 
-/** Returns the folder that `RAFT_TESTDATA` names. The default is beside the checkout. */
-export const defaultFolder = (): string =>
-  process.env.RAFT_TESTDATA ?? join(import.meta.dirname, "../../../../../shared/raft-testdata")
-
 const isDescription = (name: string): boolean => /^(README|LICENSE|NOTICE|\.)/i.test(name)
 
 /** Returns the scripts in alphabetical order, or an empty list if the folder does not exist. */

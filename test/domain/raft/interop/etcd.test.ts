@@ -8,13 +8,14 @@
 import { describe, expect, it } from "vitest"
 import * as Folder from "./Folder.ts"
 
-const folder = Folder.defaultFolder()
-const files = Folder.filesOf(folder)
+const folder = process.env.RAFT_TESTDATA
+const files = folder === undefined ? [] : Folder.filesOf(folder)
 
 describe("etcd's scripts", () => {
-  if (files.length === 0) {
-    it("are not there", (context) => context.skip(`no scripts in ${folder}`))
-  }
+  it("are in the folder", (context) => {
+    context.skip(folder === undefined, "RAFT_TESTDATA is not set; see docs/internals/testing.md")
+    expect(files, `the scripts in ${folder}`).not.toEqual([])
+  })
 
   it.for(files)("$name", (file) => {
     const stanzas = Folder.run(file)
