@@ -18,6 +18,17 @@ export const DatabaseAudit = Schema.Struct({
 })
 export type DatabaseAudit = typeof DatabaseAudit.Type
 
+/**
+ * What became of a move that began while the log is still in its directory. The database holds the rows of an
+ * `unfinished` move, and no rows of an `abandoned` move. With `unanswered`, the database did not answer.
+ */
+export const BegunMove = Schema.Literals(["unfinished", "unanswered", "abandoned"])
+export type BegunMove = typeof BegunMove.Type
+
+/** Whether the database may hold rows of the move. They count as plaintext, because no audit reads them. */
+export const mayHaveRows = (move: BegunMove | undefined): move is "unfinished" | "unanswered" =>
+  move === "unfinished" || move === "unanswered"
+
 /** What the database holds of a log. */
 export interface Contents {
   readonly firstIndex: LogIndex

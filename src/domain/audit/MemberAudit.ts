@@ -69,6 +69,8 @@ export const MemberAudit = Schema.Struct({
   stateMayKeep: MayKeep,
   /** The snapshot rows of a log in a database. `entries` counts the entry rows. */
   database: Schema.optionalKey(DatabaseAudit.DatabaseAudit),
+  /** Present if a move to a database has begun, but the log is still in its directory. */
+  begunMove: Schema.optionalKey(DatabaseAudit.BegunMove),
   /** How far back the member's files reach. Present once the member has applied the start of a purge. */
   oldest: Schema.optionalKey(
     Schema.Struct({
@@ -91,11 +93,15 @@ export type Left =
   | { readonly what: "nodeKey" | "unreadable"; readonly count: number }
   | { readonly what: "logFile" | "stateFile"; readonly reason: FileHistory.Reason }
   | { readonly what: Remain["kind"]; readonly path: string }
+  | { readonly what: "move"; readonly kind: "unfinished" | "unanswered" }
   | DatabaseAudit.Left
 
 /** Lists the findings. The member is clean only if the list is empty. */
 export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
-  const { entries, logMayKeep, nodeKey, remains, results, stateMayKeep, values } = audit
+  const { begunMove, entries, nodeKey, remains, results, stateMayKeep, values } = audit
+  const hasMove = DatabaseAudit.mayHaveRows(begunMove)
+  // `holdsClear` only repeats the finding of a move, for clients that do not know `begunMove`.
+  const logMayKeep = hasMove && audit.logMayKeep === "holdsClear" ? undefined : audit.logMayKeep
   const names = audit.sealsNames === true ? audit.names : undefined
   const counts: ReadonlyArray<Left & { readonly count: number }> = [
     { what: "entries", count: entries.clearCount },
@@ -115,6 +121,7 @@ export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
   return [
     ...counts.filter(({ count }) => count > 0),
     ...(audit.database === undefined ? [] : DatabaseAudit.leftOf(audit.database)),
+    ...(hasMove ? [{ what: "move", kind: begunMove } as const] : []),
     ...(logMayKeep === undefined ? [] : [{ what: "logFile", reason: logMayKeep } as const]),
     ...(stateMayKeep === undefined ? [] : [{ what: "stateFile", reason: stateMayKeep } as const]),
     ...remains.map(({ kind, path }) => ({ what: kind, path }))

@@ -120,9 +120,9 @@ const make = Effect.gen(function* () {
       lastIndex: last,
       ...counts,
       sealsNames: state.members.level >= Level.sealedNames,
-      ...(contents === undefined
-        ? filesMayKeep(state, counts, files)
-        : withDatabase(state, counts, files, contents)),
+      ...(typeof contents === "object"
+        ? withDatabase(state, counts, files, contents)
+        : { ...(contents && ofBegunMove(contents)), ...filesMayKeep(state, counts, files) }),
       ...(isPlaintext && { nodeKey: yield* auditNodeKey(isPlaintext, state) }),
       ...(oldest && { oldest }),
       remains: yield* remains.read
@@ -197,6 +197,14 @@ function withDatabase(
     ...filesMayKeep(state, counts, { ...files, logWrittenAnew })
   }
 }
+
+/** Clients of earlier releases ignore `begunMove`, so the rows of a move also count as the log file. */
+const ofBegunMove = (
+  begunMove: DatabaseAudit.BegunMove
+): Pick<MemberAudit, "begunMove" | "logMayKeep"> => ({
+  begunMove,
+  ...(DatabaseAudit.mayHaveRows(begunMove) && { logMayKeep: "holdsClear" })
+})
 
 function oldestOf(
   reader: StateReader,

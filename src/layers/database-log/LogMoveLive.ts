@@ -28,16 +28,18 @@ import { SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import type { LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
+import * as BegunMove from "./BegunMove.ts"
 import * as LeaderLog from "./LeaderLog.ts"
 import type { MovableLog } from "./MovableLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as Snapshot from "./Snapshot.ts"
 
-type Needs = LeaderLog.Needs | LogCompaction | SharedLog | Snapshot.Needs | Sidecar
+type Needs = LeaderLog.Needs | LocalStore | LogCompaction | SharedLog | Snapshot.Needs | Sidecar
 
 interface Options {
   readonly groupId: GroupId
@@ -164,6 +166,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
   const move = Effect.gen(function* () {
     if (movable.leftAfter !== undefined) return movable.leftAfter
     yield* Effect.andThen(checkReady, dropPlaintext)
+    yield* BegunMove.note
     const { index, term } = store.snapshotPointer()
     const options = { groupId, generation: movable.generation, isOfDirectory: () => false }
     const log = yield* LeaderLog.beginAfter(options, { index, term })

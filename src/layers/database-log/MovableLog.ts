@@ -7,14 +7,18 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
+import type * as DatabaseAudit from "../../domain/audit/DatabaseAudit.ts"
 import type { GroupId, LogIndex, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { SharedLead } from "../../services/database-log/SharedLead.ts"
+import type { SharedLog } from "../../services/database-log/SharedLog.ts"
+import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import type { LogChanges, LogTables } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
 import * as LogReading from "../storage/LogReading.ts"
+import * as BegunMove from "./BegunMove.ts"
 
 interface Destination {
   readonly tables: LogTables
@@ -80,19 +84,37 @@ export class MovableLog {
   }
 
   /**
-   * The `SharedLead` service, which confirms that this process may still write the log. Before the move, the
-   * service does nothing, because this node is the only voter. After the move, the service asks the database.
+   * Builds the `SharedLead` service, which confirms that this process may still write the log. Before the
+   * move, no confirmation is needed, because this node is the only voter. After the move, the service asks
+   * the database.
    */
-  readonly lead: SharedLead["Service"] = {
-    confirmed: Effect.suspend(() => this.destination?.lead.confirmed ?? Effect.void),
-    keep: (snapshot) => Effect.suspend(() => this.destination?.lead.keep(snapshot) ?? Effect.void),
-    snapshotBytes: () => this.destination?.lead.snapshotBytes(),
-    contents: Effect.suspend(() => this.destination?.lead.contents ?? Effect.undefined),
-    failed: Effect.flatMap(
-      Deferred.await(this.whenMoved),
-      ({ lead }): Effect.Effect<never, LogWriteFailure> => lead.failed
-    ),
-    giveUp: Effect.suspend(() => this.destination?.lead.giveUp ?? Effect.void)
+  readonly makeLead: Effect.Effect<SharedLead["Service"], never, LocalStore | SharedLog> =
+    Effect.map(Effect.context<LocalStore | SharedLog>(), (context) => ({
+      confirmed: Effect.suspend(() => this.destination?.lead.confirmed ?? Effect.void),
+      keep: (snapshot) =>
+        Effect.suspend(() => this.destination?.lead.keep(snapshot) ?? Effect.void),
+      snapshotBytes: () => this.destination?.lead.snapshotBytes(),
+      contents: Effect.provideContext(this.contents(), context),
+      failed: Effect.flatMap(
+        Deferred.await(this.whenMoved),
+        ({ lead }): Effect.Effect<never, LogWriteFailure> => lead.failed
+      ),
+      giveUp: Effect.suspend(() => this.destination?.lead.giveUp ?? Effect.void)
+    }))
+
+  private contents(): Effect.Effect<
+    DatabaseAudit.Contents | DatabaseAudit.BegunMove | undefined,
+    never,
+    LocalStore | SharedLog
+  > {
+    return Effect.gen({ self: this }, function* () {
+      if (this.destination !== undefined) return yield* this.destination.lead.contents
+      const begunMove = yield* Effect.orDie(BegunMove.read)
+      // A move that has just emptied the record `moving` looks abandoned. It holds back commits until it
+      // has switched to the database.
+      const destination = yield* this.betweenCommits(Effect.sync(() => this.destination))
+      return destination === undefined ? begunMove : yield* destination.lead.contents
+    })
   }
 
   /** After the move, the directory's file still has the old entries, so this scrubs that file too. */

@@ -8,29 +8,23 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type { GroupId } from "../../domain/Ids.ts"
 import * as LocalRecord from "../../domain/log/LocalRecord.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
-import { moving, SharedLog } from "../../services/database-log/SharedLog.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
-
-const answerMillisMax = 5_000
+import * as BegunMove from "./BegunMove.ts"
 
 const check = Effect.fnUntraced(function* (groupId: GroupId) {
-  const shared = yield* SharedLog
-  const records = yield* shared.records.pipe(RunningClock.timeout(answerMillisMax), Effect.option)
-  if (Option.isNone(records)) {
+  const records = yield* BegunMove.readRecords
+  if (records === undefined) {
     return yield* Effect.logWarning(
       "the database does not answer, so this node cannot check whether its log has moved there. The node falls back to the log in its directory"
     )
   }
-  const storedRecord = records.value.get("local")
-  const isUnfinished = (records.value.get(moving)?.length ?? 0) > 0
-  if (storedRecord === undefined || isUnfinished) return
+  const storedRecord = records.get("local")
+  if (storedRecord === undefined || BegunMove.isUnfinished(records)) return
   const directoryRecord = yield* attempt((yield* LocalStore).read)
   const databaseRecord = Result.getOrUndefined(LocalRecord.decode(groupId, storedRecord))
   if (

@@ -48,7 +48,7 @@ const inDirectory = ({ sealing, ...options }: Options) =>
     const movable = new MovableLog(groupId)
     const { over } = movable
     const foundation = NodeWithParts.alone.pipe(
-      Layer.provideMerge(Layer.succeed(SharedLead, movable.lead)),
+      Layer.provideMerge(Layer.effect(SharedLead, movable.makeLead)),
       Layer.provideMerge(Node.stores({ ...options, over })),
       Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
     )

@@ -116,6 +116,10 @@ const whyOf = (finding: MemberAudit.Left, audit: MemberAudit.MemberAudit): strin
         : "the snapshot in the database is older than the encryption of values and names; run `NodeProcedures.encryptEverything`"
     case "pieces":
       return `the database has ${finding.count} leftover pieces of snapshots; run \`NodeProcedures.encryptEverything\``
+    case "move":
+      return finding.kind === "unfinished"
+        ? "the database has the rows of an unfinished move, which may be plaintext; finish the move with `LogMove.move`, then run `NodeProcedures.encryptEverything` again"
+        : "a move of the log has begun and may have copied plaintext, but the database does not answer; run the audit again once it answers"
     case "logFile":
       return `the log file might hold old plaintext: ${whyFile[finding.reason]}`
     case "stateFile":
@@ -159,15 +163,18 @@ export const exceptionOf = (audit: ClusterAudit): string => {
   return `, apart from the names of keys${hasUnsealableKey(audit) ? " and the private key in NODE-KEY" : ""}`
 }
 
-/** For a log in a database, lists the copies that no audit can see. */
+/** For a log that is in a database or has begun to move there, lists the copies that no audit can see. */
 export const outOfReachOf = ({
   members
 }: ClusterAudit): { readonly outOfReach?: ReadonlyArray<string> } =>
-  members.some(({ audit }) => audit?.database !== undefined) ? { outOfReach: databaseCopies } : {}
+  members.some(({ audit }) => audit?.database !== undefined || audit?.begunMove !== undefined)
+    ? { outOfReach: databaseCopies }
+    : {}
 
 const databaseCopies: ReadonlyArray<string> = [
   "dead rows and statistics in the database's files",
   "the database's write-ahead log and its archives",
+  "the database server's own log",
   "the database's standbys",
   "backups and dumps of the database",
   "the directories of processes that held the log earlier"

@@ -7,7 +7,7 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { Contents } from "../../domain/audit/DatabaseAudit.ts"
+import type { BegunMove, Contents } from "../../domain/audit/DatabaseAudit.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import type { Snapshot } from "./SharedLog.ts"
@@ -30,8 +30,11 @@ export class SharedLead extends Context.Service<
      * log has not moved to the database.
      */
     readonly snapshotBytes: () => number | undefined
-    /** Reads what the database holds of the log. Returns `undefined` while the log has not moved there. */
-    readonly contents: Effect.Effect<Contents | undefined>
+    /**
+     * Reads what the database holds of the log. While the log has not moved there, returns what became of a
+     * begun move, or `undefined` if there is none.
+     */
+    readonly contents: Effect.Effect<Contents | BegunMove | undefined>
     /** Fails when another process takes over or the database loses part of the log. The node then stops. */
     readonly failed: Effect.Effect<never, LogWriteFailure>
     /** Stops waiting for an unresponsive database. Run this at shutdown, so that no write delays the exit. */

@@ -136,7 +136,9 @@ describe("encryptEverything", () => {
       return yield* Fiber.join(encrypting)
     }).pipe(database.open({ directory }))
     expect(result.isClean).toBe(true)
-    expect(result.outOfReach?.join()).toMatch(/dead rows.*write-ahead.*standbys.*backups.*earlier/)
+    expect(result.outOfReach?.join()).toMatch(
+      /dead rows.*write-ahead.*server's own log.*standbys.*backups.*earlier/
+    )
     expect(secretsIn(directory)).toEqual([])
     yield* database.expectClean
     yield* database.fill({})
