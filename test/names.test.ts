@@ -3,6 +3,7 @@ import { globSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "vitest"
 import * as Flags from "../src/layers/command/Flags.ts"
+import * as Statements from "../src/layers/database-log/Statements.ts"
 import { commandsAt } from "./support/GeneratedReference.ts"
 
 const root = join(import.meta.dirname, "..")
@@ -57,13 +58,16 @@ const kinds: ReadonlyArray<readonly [RegExp, ReadonlyArray<string>]> = [
     matches(codeOf("src/**/*.ts"), /\b[a-z]+[A-Z]\w*/g)
   ],
   [/\bSEALOG(_[A-Z\d]+)+\b/g, [...Flags.variables, "SEALOG_CONFIG", "SEALOG_FENCING"]],
-  // `Documented.test.ts` generates these rows from a running node.
+  // `Documented.test.ts` generates these rows from a running node. Tables are named like metrics.
   [
     /\b(sealog|process|nodejs)_\w+/g,
-    matches(
-      read("docs/reference/metrics.md"),
-      /(?<=^\| `)\w+(?=\S* \| (counter|gauge|histogram) )/gm
-    )
+    [
+      ...matches(
+        read("docs/reference/metrics.md"),
+        /(?<=^\| `)\w+(?=\S* \| (counter|gauge|histogram) )/gm
+      ),
+      ...matches(Statements.make("sealog").create.join(), /\bsealog_\w+/g)
+    ]
   ],
   [/\bSealog[A-Z]\w+/g, matches(codeOf("deploy/alerts.yaml", "src/*.ts"), /\bSealog\w+/g)],
   // The image is built in a checkout. Every other file must be in the package.

@@ -98,6 +98,9 @@ export const encryptEverything = (
  * Replaces the KEK that the nodes start with, like `sealog encryption rotate-kek`. When you receive the step
  * `removeSlots`, make every member's `KekProvider` return the new KEK. The procedure waits for your handler.
  * If a member cannot load the new KEK, the procedure fails with `SlotNeeded`, and the old KEK keeps working.
+ *
+ * Keep a copy of the old KEK, which older backups need. If several logs share the provider, add the new slot
+ * to all of them before you switch it.
  */
 export const changeKek = (
   options: ChangeKek.Options & RequiredLevel.Options
