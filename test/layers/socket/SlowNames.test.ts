@@ -54,15 +54,21 @@ describe("a member", () => {
     two.post.transport.setPeers([{ ...peerOf(1, one.address.port), ...pinOf(1) }], allKnown)
     one.post.transport.setPeers([{ ...peerOf(2, 0), ...pinOf(2), address }], allKnown)
     const connected = until(() => one.post.transport.connections()[0]!.isConnected)
-    return { connected, log, names, requests: Context.get(requests, PeerRequests.PeerRequests) }
+    return {
+      connected,
+      log,
+      names,
+      one,
+      requests: Context.get(requests, PeerRequests.PeerRequests)
+    }
   })
 
   it.effect.each([true, false])("reaches its peer, and logs the name. With keys: %s", (hasKeys) =>
     Effect.gen(function* () {
-      const { connected, log, names } = yield* open(hasKeys)
+      const { connected, log, names, one } = yield* open(hasKeys)
       yield* names.answerAfter(lookupMillis, here)
       yield* connected
-      expect(names.hosts).toEqual([host])
+      expect([names.hosts, one.post.unreachable]).toEqual([[host], []])
       expect(log.all).toMatchObject([{ level: "Warn", message: expect.stringContaining(host) }])
     })
   )
