@@ -44,11 +44,31 @@ const rowHeadBytes = 11
 const inlineBytesMax = 4_080
 /** The size of a pointer to such pages. */
 const pointerBytes = 24
-/** The mean size of a node of the name tree that was filled in order. */
+/** The mean size of a name node that was filled in order: `NameTree` splits at 7/8 of 1,980 bytes. */
 const nameNodeBytes = 1_730
 
-/** The most space that a copy of a state needs if its names stay as they are: its pages may be less full. */
-export const copyBytesOf = (usedBytes: number): number => Math.ceil(1.25 * usedBytes)
+// The factors below are fitted to real files, not derived. The quotes name the shapes of data in
+// `RoomEstimate.test.ts` that exercise a factor.
+
+/** An allowance for a copy whose values do not fill its pages as they filled the old ones. */
+const copyFactor = 1.25
+/** The share of its pages that a rewritten value may fail to reuse ("values that keep their page"). */
+const unreusedShare = 0.25
+/** Rows that grow more than this split both halves of their page again ("empty values with short names"). */
+const doublingFactor = 1.8
+/** The pages that such a repeated split adds, where a single split adds one (the same shape). */
+const doublingPageCount = 1.6
+/** If no more rows fit in a page, a split can leave each alone ("values that no longer share a page"). */
+const largeRowsInPageMax = 2
+/** How many medium rows fit in a page ("values of 1 KiB", and name nodes). More are small ("tokens"). */
+const mediumRowsInPage = { min: 4, max: 10 }
+/** The least space for a byte under random ids: pages are 2/3 full of small rows, and 87 % full of others. */
+const scatterFactorMin = { small: 1.5, other: 1.15 }
+/** The most space for such a byte: pages are 59 % full of medium rows, else half full, as after a split. */
+const scatterFactorMax = { medium: 1.7, other: 2 }
+
+/** The most space that a copy of a state needs if its names stay as they are. */
+export const copyBytesOf = (usedBytes: number): number => Math.ceil(copyFactor * usedBytes)
 
 /** Adds up the rows of one table, which must arrive in their stored order. Mutable. */
 export class TableEstimate {
@@ -103,7 +123,7 @@ export class TableEstimate {
     if (after.ownBytes > before.ownBytes) {
       this.grownBytes += after.ownBytes - before.ownBytes
       this.scatteredBytes += before.ownBytes
-    } else if (isSealed) this.scatteredBytes += after.ownBytes / 4
+    } else if (isSealed) this.scatteredBytes += unreusedShare * after.ownBytes
     this.neighbours.push([before.leafBytes, after.leafBytes])
     this.bytesBefore += before.leafBytes
     this.bytesAfter += after.leafBytes
@@ -113,8 +133,8 @@ export class TableEstimate {
       this.bytesAfter -= firstAfter
     }
     if (this.bytesAfter <= pageBytes || this.bytesAfter <= this.bytesBefore) return
-    // Rows that double in size split both halves of their page again.
-    this.grownBytes += (this.bytesAfter > 1.8 * this.bytesBefore ? 1.6 : 1) * Limits.lmdbPageBytes
+    const hasDoubled = this.bytesAfter > doublingFactor * this.bytesBefore
+    this.grownBytes += (hasDoubled ? doublingPageCount : 1) * Limits.lmdbPageBytes
     this.neighbours = []
     this.bytesBefore = 0
     this.bytesAfter = 0
@@ -151,10 +171,12 @@ function placeOf(keyBytes: number, valueBytes: number): Place {
 /** Adds the space of `share` rows that are stored under random ids, which leaves pages partly empty. */
 function addScattered(sum: { min: number; max: number }, rowBytes: number, share: number): void {
   const rowsInPage = Math.floor(pageBytes / rowBytes)
-  const isMedium = rowsInPage >= 4 && rowsInPage <= 10
-  const maxBytes = rowsInPage <= 2 ? Limits.lmdbPageBytes : (isMedium ? 1.7 : 2) * rowBytes
-  sum.min += share * (rowsInPage <= 10 ? 1.15 : 1.5) * rowBytes
-  sum.max += share * maxBytes
+  const isLarge = rowsInPage <= largeRowsInPageMax
+  const isSmall = rowsInPage > mediumRowsInPage.max
+  const isMedium = !isSmall && rowsInPage >= mediumRowsInPage.min
+  const factorMax = isMedium ? scatterFactorMax.medium : scatterFactorMax.other
+  sum.min += share * (isSmall ? scatterFactorMin.small : scatterFactorMin.other) * rowBytes
+  sum.max += share * (isLarge ? Limits.lmdbPageBytes : factorMax * rowBytes)
 }
 
 /** The tables that the quota leaves out. Their names count, because all names share one tree. */
