@@ -192,6 +192,25 @@ describe("sealog encryption enable", () => {
     })
   )
 
+  it.live("says in its last line that the store has ended over its quota", () =>
+    Effect.gen(function* () {
+      const { all, kek } = yield* ProcessCluster.setUp(1)
+      const at = ProcessCluster.socketOf(all[0]!)
+      const flags = [...kek, "--begin-in-plaintext", "--store-bytes-max", "1"]
+      yield* ProcessCluster.serveAt(all[0]!, flags)
+      // Only after the cutover does the command go on in spite of the quota.
+      yield* Process.succeed("encryption", "enable-storage-envelope", ...at)
+      yield* Process.succeed("encryption", "enable-raft-envelope", ...at)
+      const lastLine = /warning: the store is over its quota.*raise --store-bytes-max\n$/
+      const done = yield* Process.sealog("encryption", "enable", "--yes", ...at)
+      assert.strictEqual(done.code, 0)
+      assert.match(done.stdout, lastLine)
+      const again = yield* Process.sealog("encryption", "enable", "--json", ...at)
+      assert.containSubset(Process.json(again), { isClean: true, overQuota: [{ bytesMax: 1 }] })
+      assert.match(again.stderr, lastLine)
+    })
+  )
+
   it.live("writes files anew once more that were written while values were in clear", () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek()

@@ -20,7 +20,14 @@ const Room = Schema.Struct({
   freeBytes: Schema.Int,
   /** The member's quota, if it has one, and the bounds of the encrypted data's size. */
   quota: Schema.optionalKey(
-    Schema.Struct({ bytesMax: Schema.Int, dataBytesMin: Schema.Int, dataBytesMax: Schema.Int })
+    Schema.Struct({
+      bytesMax: Schema.Int,
+      dataBytesMin: Schema.Int,
+      /** This bound also covers the time between the rewrite and the scrub. */
+      dataBytesMax: Schema.Int,
+      /** The likely size after the scrub. Releases before 1.4.0 neither report nor relay it. */
+      dataBytesLikely: Schema.optionalKey(Schema.Int)
+    })
   )
 })
 
@@ -53,6 +60,8 @@ export class ScrubApi extends RpcGroup.make(
     success: Schema.Struct({
       /** Absent if the member is clean, or cannot be measured. */
       room: Schema.optionalKey(Room),
+      /** The quota of a clean member, if it has one. Releases before 1.4.0 neither report nor relay it. */
+      quotaBytes: Schema.optionalKey(Schema.Int),
       /** Why the member cannot be measured. */
       reason: Schema.optionalKey(Schema.Literals(["damaged", "scrubbing"]))
     }),

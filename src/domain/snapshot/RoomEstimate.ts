@@ -34,6 +34,8 @@ export interface Estimate {
   readonly diskBytes: number
   /** The size that the store's quota limits. `max` also covers the time between rewrite and scrub. */
   readonly dataBytes: Bounds
+  /** The likely value of that size after the scrub: the middle of the bounds of the new file alone. */
+  readonly dataBytesLikely: number
 }
 
 /** The space for rows in a page. */
@@ -78,6 +80,8 @@ export class TableEstimate {
   scatteredBytes = 0
   /** The table in the new file. */
   readonly copyBytes = { min: 0, max: 0 }
+  /** Stands in for `copyBytes.max` in the likely size, if the copy leaves the names as they are. */
+  orderedCopyBytesMax = 0
   /** The table's names in the new file. */
   readonly nameBytes = { min: 0, max: 0 }
   private readonly table: StoredRows.StoredTable
@@ -103,7 +107,10 @@ export class TableEstimate {
     const after = placeOf(key.length, valueBytes + storedBytes)
     if (sealsValues) this.rewrite(placeOf(key.length, value.length + storedBytes), after, isSealed)
     if (!sealsNames) {
+      // The rows arrive in order, so a split moves only the last row out of a full page.
+      const rowsInPage = Math.max(1, Math.floor(pageBytes / after.leafBytes) - 1)
       this.copyBytes.min += after.leafBytes + after.ownBytes
+      this.orderedCopyBytesMax += Limits.lmdbPageBytes / rowsInPage + after.ownBytes
       return
     }
     const copy = placeOf(isNamed ? NameNode.idBytes : key.length, valueBytes + checksumBytes)
@@ -193,6 +200,8 @@ export function of(
     )
   const dataCopy = (bound: keyof Bounds) =>
     sum((table, isData) => table.nameBytes[bound] + (isData ? table.copyBytes[bound] : 0))
+  const finalBytesMax =
+    dataCopy("max") + sum((table, isData) => (isData ? table.orderedCopyBytesMax : 0))
   const grownBytes = sum((table) => table.grownBytes)
   const rewrittenData = size.dataBytes + sum((table, isData) => (isData ? table.grownBytes : 0))
   // The plan of every scrub asks for `copyBytesOf`, so less would end in a refusal after the cutover.
@@ -202,6 +211,7 @@ export function of(
   )
   return {
     diskBytes: grownBytes + sum((table) => table.scatteredBytes) + copyBytes,
-    dataBytes: { min: dataCopy("min"), max: Math.max(dataCopy("max"), copyBytesOf(rewrittenData)) }
+    dataBytes: { min: dataCopy("min"), max: Math.max(dataCopy("max"), copyBytesOf(rewrittenData)) },
+    dataBytesLikely: Math.ceil((dataCopy("min") + finalBytesMax) / 2)
   }
 }

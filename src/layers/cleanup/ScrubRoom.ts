@@ -82,12 +82,19 @@ export const make: Effect.Effect<
     const { members, resealing } = applied
     const level = Math.max(members.level, nextLevel)
     const sealsValues = !members.isSealedFromStart && !resealing?.clearUntil
-    if (isScrubbed && !sealsValues && !NameSealing.mayKeepNames(level, store.names())) return {}
+    if (isScrubbed && !sealsValues && !NameSealing.mayKeepNames(level, store.names())) {
+      return bytesMax > 0 ? { quotaBytes: bytesMax } : {}
+    }
     const measured = yield* measure(level, sealsValues)
     if (measured === undefined) return { reason: "damaged" as const }
-    const { dataBytes, diskBytes, usedBytes } = measured
+    const { dataBytes, dataBytesLikely, diskBytes, usedBytes } = measured
     const copiedBytes = sealsValues ? copiedBytesOf(usedBytes) : 0
-    const quota = { bytesMax, dataBytesMin: dataBytes.min, dataBytesMax: dataBytes.max }
+    const quota = {
+      bytesMax,
+      dataBytesMin: dataBytes.min,
+      dataBytesMax: dataBytes.max,
+      dataBytesLikely
+    }
     // A disk that is below its reserve must gain that much too.
     const lackingBytes = Math.max(0, freeBytesMin - space.freeBytes())
     const neededBytes = lackingBytes + spareBytes + copiedBytes + diskBytes

@@ -52,6 +52,8 @@ export type Result = Outcomes & {
   readonly outOfReach?: ReadonlyArray<string>
   /** The members that have not completed the change of node keys. Absent if there are none. */
   readonly waitsFor?: ReadonlyArray<NodeName>
+  /** The members whose data have reached their quota. Puts fail while one of them leads. Absent if none. */
+  readonly overQuota?: ReadonlyArray<RoomCheck.OverQuota>
 }
 
 /** Reports that a step has finished, with its outcome. */
@@ -85,9 +87,9 @@ export const make = (
   room?: RoomCheck.Room
 ): Procedure.Procedure<Result, Event, Failure> =>
   Procedure.make((report: Procedure.Report<Event>) =>
-    Effect.andThen(
-      room === undefined ? RoomCheck.run(client) : RoomCheck.requireEnough(room),
-      encrypt(client, report, true)
+    Effect.flatMap(
+      room === undefined ? RoomCheck.run(client) : Effect.as(RoomCheck.requireEnough(room), room),
+      (checked) => Effect.flatMap(encrypt(client, report, true), addOverQuota(client, checked))
     )
   )
 
@@ -103,11 +105,23 @@ export const makeForProgram = <E = never>(
 ): Procedure.Procedure<Result, Event, Failure | E> =>
   Procedure.make(
     Effect.fnUntraced(function* (report: Procedure.Report<Event>) {
-      yield* RoomCheck.run(client, needed?.level)
+      const room = yield* RoomCheck.run(client, needed?.level)
       if (needed !== undefined) yield* needed.reach
       const { cutoverIndex, rewrite } = yield* untilKnown(client, client.encryptionStatus)
-      return yield* encrypt(client, report, cutoverIndex === 0 || !hasEnded(rewrite))
+      const result = yield* Effect.flatMap(
+        encrypt(client, report, cutoverIndex === 0 || !hasEnded(rewrite)),
+        addOverQuota(client, room)
+      )
+      const warning = RoomCheck.overQuotaTextOf(result.overQuota)
+      if (warning !== undefined) yield* Effect.logWarning(warning)
+      return result
     })
+  )
+
+const addOverQuota = (client: Client, room: RoomCheck.Room) => (result: Result) =>
+  Effect.map(
+    RoomCheck.overQuotaOf(client, room),
+    (overQuota): Result => (overQuota.length === 0 ? result : { ...result, overQuota })
   )
 
 const encrypt = Effect.fnUntraced(function* (

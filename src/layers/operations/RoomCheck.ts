@@ -1,5 +1,6 @@
 /**
- * Checks that every member has room for what is left of the encryption (SPEC §18).
+ * Checks that every member has room for what is left of the encryption, and that the result fits in the
+ * member's quota (SPEC §18).
  *
  * The check changes nothing. A member that cannot be measured causes only a warning, because the steps
  * themselves decide whether they can run without it.
@@ -35,7 +36,19 @@ export interface Room {
   /** Clean members need no room, and are in neither list. */
   readonly members: ReadonlyArray<MemberRoom>
   readonly unmeasured: ReadonlyArray<Unmeasured>
+  /** The quota of each member that has reported one, also if the member is clean. */
+  readonly quotas: ReadonlyMap<NodeName, number>
   readonly isCutOver: boolean
+}
+
+/** A member whose data have reached its quota. Puts fail while this member leads. */
+export type OverQuota = {
+  /** The member's name. */
+  readonly nodeName: NodeName
+  /** The size of the member's data. */
+  readonly bytes: number
+  /** The member's quota. */
+  readonly bytesMax: number
 }
 
 /** Measures all members at once. `level` is the level to which the caller is about to raise the cluster. */
@@ -47,12 +60,15 @@ export const measure = Effect.fnUntraced(function* (client: Client, level?: numb
   const room: Room = {
     members: answers.flatMap(({ nodeName, room }) => (room ? [{ nodeName, ...room }] : [])),
     unmeasured: answers.flatMap(({ nodeName, reason }) => (reason ? [{ nodeName, reason }] : [])),
+    quotas: new Map(
+      answers.flatMap(({ nodeName, quotaBytes }) => (quotaBytes ? [[nodeName, quotaBytes]] : []))
+    ),
     isCutOver: nodes.some(({ status }) => status?.phase === 2)
   }
   return room
 })
 
-/** Fails if a disk is too small, or if the quota will clearly be exceeded and the cutover is still ahead. */
+/** Fails if a disk is too small, or if the quota will likely be exceeded and the cutover is still ahead. */
 export function requireEnough({
   isCutOver,
   members
@@ -62,7 +78,10 @@ export function requireEnough({
     const { freeBytes, neededBytes, nodeName } = full
     return Effect.fail(new ScrubSpaceLow({ nodeName, neededBytes, freeBytes }))
   }
-  const over = members.find(({ quota }) => quota && quota.dataBytesMin >= quota.bytesMax)
+  // An earlier release reports no likely size. The middle of its bounds would refuse stores that fit.
+  const over = members.find(
+    ({ quota }) => quota && (quota.dataBytesLikely ?? quota.dataBytesMin) >= quota.bytesMax
+  )
   if (isCutOver || over?.quota === undefined) return Effect.void
   const { bytesMax, dataBytesMax: bytes } = over.quota
   const quota = { bytes, bytesMax, isEstimate: true }
@@ -88,12 +107,39 @@ export const warningsOf = ({ members, unmeasured }: Room): ReadonlyArray<string>
  */
 export const run = Effect.fnUntraced(function* (client: Client, level?: number) {
   const room = yield* Effect.tap(measure(client, level), requireEnough)
-  if (room.isCutOver && room.members.length === 0) return
+  if (room.isCutOver && room.members.length === 0) return room
   const unmeasured = room.unmeasured.filter(({ reason }) => reason !== "scrubbing")
   for (const text of warningsOf({ ...room, unmeasured })) yield* Effect.logWarning(text)
+  return room
 })
 
-type Answer = SuccessOf<"EncryptionRoom"> | { readonly reason: Unmeasured["reason"] }
+/** Compares the members' present sizes with their quotas. A member that does not answer is left out. */
+export const overQuotaOf = Effect.fnUntraced(function* (client: Client, { quotas }: Room) {
+  if (quotas.size === 0) return []
+  const statuses = yield* Effect.all(
+    [
+      Effect.map(untilKnown(client, client.status), (own) => [own]),
+      untilKnown(client, client.statusSurvey)
+    ].map(Effect.orElseSucceed(() => []))
+  )
+  return [...quotas].flatMap(([nodeName, bytesMax]): ReadonlyArray<OverQuota> => {
+    const bytes = statuses.flat().find((status) => status.nodeName === nodeName)?.dataBytes ?? 0
+    return bytes >= bytesMax ? [{ nodeName, bytes, bytesMax }] : []
+  })
+})
+
+/** Returns one sentence with the remedy, or `undefined` if no member has reached its quota. */
+export function overQuotaTextOf(members: ReadonlyArray<OverQuota> = []): string | undefined {
+  if (members.length === 0) return undefined
+  const sizes = members.map(
+    ({ bytes, bytesMax, nodeName }) => `${nodeName} holds ${bytes} of ${bytesMax} bytes`
+  )
+  return `the store is over its quota, so puts can fail: ${sizes.join(", ")}; delete keys, or raise --store-bytes-max`
+}
+
+type Answer = Omit<SuccessOf<"EncryptionRoom">, "reason"> & {
+  readonly reason?: Unmeasured["reason"]
+}
 
 function ask(client: Client, { id, nodeName, status }: SurveyedNode, level: number | undefined) {
   const unmeasured = (reason: Unmeasured["reason"]) => Effect.succeed<Answer>({ reason })
@@ -106,8 +152,9 @@ function ask(client: Client, { id, nodeName, status }: SurveyedNode, level: numb
       Connection.isUnknownRequest(failure) ? unmeasured("outdated") : Effect.fail(failure)
     )
   )
-  return Effect.map(status === undefined ? unmeasured("silent") : answer, (fields) => ({
-    room: "room" in fields ? fields.room : undefined,
+  return Effect.map(status === undefined ? unmeasured("silent") : answer, (fields: Answer) => ({
+    room: fields.room,
+    quotaBytes: fields.quotaBytes ?? fields.room?.quota?.bytesMax,
     reason: fields.reason,
     nodeName
   }))

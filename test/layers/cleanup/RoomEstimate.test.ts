@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Level from "../../../src/domain/level/Level.ts"
+import * as RoomEstimate from "../../../src/domain/snapshot/RoomEstimate.ts"
 import {
   KekProviderNone,
   KvStore,
@@ -122,7 +123,72 @@ it.live.each(Object.keys(shapes))(
         expect(grownBytes + copy.file).toBeLessThanOrEqual(neededBytes - spareBytes)
         expect(status.read().dataBytes).toBeGreaterThanOrEqual(quota!.dataBytesMin)
         expect(status.read().dataBytes).toBeLessThanOrEqual(quota!.dataBytesMax)
-        expect(yield* rpc.EncryptionRoom({ memberId })).toEqual({})
+        // A likely size that is too high would refuse a store that fits.
+        expect(quota!.dataBytesLikely).toBeLessThanOrEqual(1.05 * status.read().dataBytes!)
+        expect(quota!.dataBytesLikely).toBeGreaterThanOrEqual((2 / 3) * status.read().dataBytes!)
+        expect(yield* rpc.EncryptionRoom({ memberId })).toEqual({ quotaBytes: 2 ** 40 })
       }).pipe(Effect.provide(Layer.provide(node, kek())))
     }).pipe(Effect.provide(Logger.layer([])))
 )
+
+/** Fills a plaintext store, then runs `use` on it with a KEK and the quota that `quotaOf` derives. */
+const withQuota = Effect.fnUntraced(
+  function* <A, E>(
+    shape: Shape,
+    quotaOf: (sizes: { dataBytes: number; dataBytesMin: number }) => number,
+    use: Effect.Effect<A, E, KvStore | NodeStatus | OwnNode>
+  ) {
+    const directory = yield* temporaryDirectory
+    const node = (storeBytesMax: number) =>
+      Sealog.layerKv({ directory, nodeName: NodeName.make("n1"), settings: { storeBytesMax } })
+    const sizes = yield* Effect.gen(function* () {
+      yield* fill(shape)
+      const status = yield* NodeStatus
+      const rpc = yield* (yield* OwnNode).connect
+      const { memberId } = status.read()
+      const { room } = yield* rpc.EncryptionRoom({ memberId, level: Level.sealedNames })
+      return { dataBytes: status.read().dataBytes!, dataBytesMin: room!.quota!.dataBytesMin }
+    }).pipe(Effect.scoped, Effect.provide(Layer.provide(node(2 ** 40), KekProviderNone.layer)))
+    return yield* Effect.provide(use, Layer.provide(node(Math.ceil(quotaOf(sizes))), kek()))
+  },
+  Effect.provide(Logger.layer([]))
+)
+
+const encryptEverything = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+
+it.live("a quota just above the lower bound refuses small values before anything changes", () =>
+  withQuota(
+    shapes.tokens!,
+    ({ dataBytesMin }) => 1.06 * dataBytesMin,
+    Effect.gen(function* () {
+      const refusal = yield* Effect.flip(encryptEverything)
+      expect(refusal).toMatchObject({ _tag: "SpaceLow", quota: { isEstimate: true } })
+      expect((yield* NodeStatus).read().phase).toBe(0)
+    })
+  )
+)
+
+it.live("large values at 92 % of the quota pass, and puts still work", () =>
+  withQuota(
+    shapes["large values"]!,
+    ({ dataBytes }) => dataBytes / 0.92,
+    Effect.gen(function* () {
+      const result = yield* encryptEverything
+      expect(result.isClean).toBe(true)
+      expect(result).not.toHaveProperty("overQuota")
+      yield* (yield* KvStore).put(Buffer.from("k"), Buffer.from("v"))
+    })
+  )
+)
+
+it("a copy that leaves the names as they are has a likely size too", () => {
+  const work = { sealsValues: true, sealsNames: false, hasChecksums: false }
+  const table = new RoomEstimate.TableEstimate("kv", work)
+  for (let at = 0; at < 3_000; at++)
+    table.add({ key: Buffer.alloc(14), value: Buffer.alloc(1_040) })
+  const size = { usedBytes: 5_349_376, dataBytes: 5_349_376 }
+  const { dataBytes, dataBytesLikely } = RoomEstimate.of(new Map([["kv", table]]), size)
+  // The real copy of "values of 1 KiB" takes 4.15 MB below `Level.sealedNames`.
+  expect(dataBytesLikely).toBeGreaterThan(1.1 * dataBytes.min)
+  expect(dataBytesLikely).toBeLessThan(4_150_000)
+})

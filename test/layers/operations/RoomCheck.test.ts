@@ -106,8 +106,15 @@ it.effect("a small quota refuses before the cutover, and only warns after it", (
       expect((yield* Effect.flip(encrypt))._tag).toBe("SpaceLow")
       expect(warnings).toEqual([])
       yield* (yield* Cutover).enableRaftEnvelope
-      expect((yield* encrypt).isClean).toBe(true)
-      expect(warnings).toEqual([expect.stringContaining(`its quota of ${bytesMax}`)])
+      const result = yield* encrypt
+      const bytes = (yield* status).dataBytes
+      const overQuota = [{ nodeName: "n1", bytes, bytesMax }]
+      expect(result).toMatchObject({ isClean: true, overQuota })
+      const last = `the store is over its quota, so puts can fail: n1 holds ${bytes} of ${bytesMax} bytes; delete keys, or raise --store-bytes-max`
+      expect(warnings).toEqual([expect.stringContaining(`its quota of ${bytesMax}`), last])
+      // A run that finds the member clean says so too.
+      expect(yield* encrypt).toMatchObject({ overQuota })
+      expect(warnings.slice(2)).toEqual([last])
     }).pipe(Effect.provide(Layer.provide(node(bytesMax), kek())))
   }).pipe(Effect.provide(logInto(warnings)), inTime)
 })
@@ -143,6 +150,43 @@ it.effect("a member that cannot be measured causes a warning, and so does an uns
       expect.stringMatching(/n3 .* earlier release/),
       "the room on n4 was not checked: it is scrubbing its files",
       expect.stringMatching(/n6 take 99 to 100 bytes/)
+    ])
+  })
+)
+
+it.effect("the likely size decides, or the lower bound of a member that reports none", () =>
+  Effect.gen(function* () {
+    const isRefused = (sizes: object) =>
+      Effect.isFailure(
+        RoomCheck.requireEnough({
+          members: [{ nodeName: "n1", quota: { bytesMax: 100, dataBytesMax: 200, ...sizes } }]
+        } as never)
+      )
+    expect(yield* isRefused({ dataBytesMin: 90, dataBytesLikely: 100 })).toBe(true)
+    expect(yield* isRefused({ dataBytesMin: 90, dataBytesLikely: 99 })).toBe(false)
+    expect(yield* isRefused({ dataBytesMin: 100 })).toBe(true)
+    expect(yield* isRefused({ dataBytesMin: 99 })).toBe(false)
+  })
+)
+
+it.effect("the last check names each member that answers and has reached its own quota", () =>
+  Effect.gen(function* () {
+    const sized = (nodeName: string) => ({ nodeName, dataBytes: 100 })
+    const room = { quotas: new Map(Object.entries({ n1: 100, n2: 101, n3: 99, silent: 1 })) }
+    const namesOf = (statusSurvey: Effect.Effect<unknown, unknown>) =>
+      Effect.map(
+        RoomCheck.overQuotaOf(
+          { status: Effect.succeed(sized("n1")), statusSurvey } as never,
+          room as never
+        ),
+        (members) => members.map(({ nodeName }) => nodeName)
+      )
+    expect(yield* namesOf(Effect.succeed(["n2", "n3", "unlimited"].map(sized)))).toEqual([
+      "n1",
+      "n3"
+    ])
+    expect(yield* namesOf(Effect.fail(new RequestDied({ endpoint: "n", cause: "" })))).toEqual([
+      "n1"
     ])
   })
 )

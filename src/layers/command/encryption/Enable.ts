@@ -156,8 +156,6 @@ export const command = Command.make(
     // The backup may lie on a member's disk, and a question can wait for any time.
     const room = isAsked || path !== undefined ? yield* checkRoom(client, firstRoom) : firstRoom
     const result = yield* Progress.follow(EncryptEverything.make(client, room), rendererOf(client))
-    // A warning about the quota has scrolled away by now, and puts may fail from here on.
-    yield* warn({ ...room, unmeasured: [] })
     const audit = Audit.answerOf(result.audit)
     yield* Output.answer({
       json: {
@@ -168,6 +166,11 @@ export const command = Command.make(
       },
       text: `${audit.text}${KeyChangeNote.textOf(result.waitsFor)}`
     })
+    const overQuota = RoomCheck.overQuotaTextOf(result.overQuota)
+    if (overQuota !== undefined) {
+      // This is the last line. With `--json`, stdout holds nothing but the JSON.
+      yield* ((yield* Output.Json) ? Output.log : Output.line)(`warning: ${overQuota}`)
+    }
     if (!result.isClean) return yield* new AnswerIsNo()
   }, Effect.scoped)
 ).pipe(
