@@ -125,7 +125,7 @@ describe("sealog ui", () => {
       yield* Effect.promise(async () => {
         await press("Close")
         await page.getByText(/n3 does not answer/).waitFor()
-        await page.getByText(/completed the cutover; writes waited/).waitFor()
+        await page.getByText(/completed the cutover in .* ms; writes waited/).waitFor()
         await page.getByText(/^marker: replicated to a majority/).waitFor()
         await page.getByText("Values sealed (new writes only)").waitFor()
         await page.getByText("older values may still be in plaintext").waitFor()
@@ -181,6 +181,8 @@ describe("sealog ui", () => {
         await promisify(execFile)(process.execPath, [BuiltPrograms.pathOf("src/main.ts"), ...line])
         await page.locator("#run-steps .done", { hasText: "Scrub old files" }).waitFor()
         await page.getByText("All is well").waitFor()
+        await page.getByText("nothing left to do").waitFor()
+        assert.strictEqual(await page.getByText("values, log, names").count(), 3)
         assert.strictEqual(await page.locator("#run-steps .done").count(), 5)
         assert.notMatch(await page.locator("#run").innerText(), /no plaintext|clean/)
         const picture = process.env.PICTURE

@@ -33,6 +33,8 @@ export interface Finding {
   readonly remedy: string
   /** An operator should act now. This is true of every finding that fails `status --check`. */
   readonly isUrgent: boolean
+  /** The missing step, for the kind `unfinished`. */
+  readonly step?: string
 }
 
 /** A member that did not answer is missing from `statuses`. */
@@ -185,7 +187,7 @@ function ofLearners(
 
 /** Never advises the promotion of a silent learner, which a leader of an earlier release would accept. */
 function ofUnfinished(
-  { command, detail }: Unfinished.Unfinished,
+  { command, detail, step }: Unfinished.Unfinished,
   members: ReadonlyArray<Presence>
 ): Finding {
   const silent = members.find(
@@ -195,5 +197,5 @@ function ofUnfinished(
     silent === undefined
       ? `run: ${command}`
       : `start ${silent.nodeName}, or run: ${memberCommand("remove", silent.nodeName)}`
-  return finding("unfinished", detail, remedy)
+  return { ...finding("unfinished", detail, remedy), step }
 }

@@ -71,6 +71,10 @@ export function among(
   return [...newest, ...others.flat().filter(({ step }) => step === "scrub" || step === "compact")]
 }
 
+/** Whether `sealog encryption enable` performs this step. */
+export const isOfEncryption = (step: string | undefined): boolean =>
+  step === "cutover" || step === "rewrite" || step === "scrub"
+
 function encryptionOf(facts: Facts): ReadonlyArray<Unfinished> {
   const { clearUntil, members, nodeName, sidecar } = facts
   const { raftEnvelopeCutoverIndex: cutoverIndex, storageEnvelopeIndex } = sidecar

@@ -13,6 +13,7 @@ import * as Level from "../../domain/level/Level.ts"
 import * as Lag from "../../domain/members/Lag.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as EncryptEverything from "../operations/EncryptEverything.ts"
+import { countTextOf } from "./EncryptionProgress.ts"
 
 /** The data from one poll of the cluster. A member that did not answer is missing from `statuses`. */
 export interface Answers extends Health.Answers {
@@ -33,6 +34,8 @@ export interface NodeView {
   readonly lag?: number
   readonly appliedIndex?: number
   readonly phase?: number
+  /** True only if the node is known to have sealed the names of its keys. */
+  readonly areNamesSealed?: boolean
   readonly freeBytes?: number
   /** The number of keys in the store. Nodes on earlier releases do not report this number. */
   readonly keyCount?: number
@@ -45,6 +48,8 @@ export interface Attention {
   readonly isUrgent: boolean
   readonly what: string
   readonly do: string
+  /** The encryption solves this problem, so the page leaves it out while the encryption runs. */
+  readonly isOfEncryption?: true
 }
 
 export interface ClusterView {
@@ -59,12 +64,17 @@ export interface ClusterView {
   readonly areNamesSealed: boolean | undefined
   /** True if every member has reported that "Encrypt everything" has nothing left to do. */
   readonly isEncrypted: boolean
+  /** True if the encryption has begun, and a member has reported that a step before the audit is left. */
+  readonly isUnfinished: boolean
   /** The steps of "Encrypt everything" that the cluster has completed, whoever ran them. */
   readonly completedSteps: ReadonlyArray<EncryptEverything.StepName>
   readonly nodes: ReadonlyArray<NodeView>
   readonly cutover: (EncryptionStatus["lastCutover"] & { readonly by: string }) | undefined
   readonly attention: ReadonlyArray<Attention>
 }
+
+const canSealNames = ({ level = Level.first, phase }: NodeStatus): boolean =>
+  phase > 0 && level >= Level.sealedNames
 
 const nodeOf = (member: MemberStatus, answers: Answers): NodeView => {
   const status = answers.statuses.find(({ incarnation }) => incarnation === member.incarnation)
@@ -81,6 +91,10 @@ const nodeOf = (member: MemberStatus, answers: Answers): NodeView => {
     lag: Lag.among(answers.statuses, status),
     appliedIndex: status.appliedIndex,
     phase: status.phase,
+    areNamesSealed:
+      canSealNames(status) &&
+      typeof answers.unscrubbed !== "string" &&
+      !answers.unscrubbed.includes(name),
     keys: keys.map(({ ageEntries, id, isActive, purpose }) => ({
       ageEntries,
       id,
@@ -135,9 +149,14 @@ const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
     const what = "Values written before encryption was enabled are still in plaintext"
     return [{ isUrgent, what, do: "sealog encryption rewrite" }]
   }
+  const full = answers.encryption.find(({ status }) => status?.rewrite?.spaceLow !== undefined)
+  if (full !== undefined) {
+    const what = `The rewrite waits for disk space on ${full.nodeName}`
+    return [{ isUrgent, what, do: "free some disk space" }]
+  }
   const rewrite = runningRewriteOf(answers)
   if (rewrite !== undefined) {
-    const what = `Values are being rewritten: ${rewrite.seenCount} of about ${rewrite.rowCount}`
+    const what = `Values are being rewritten: ${countTextOf(rewrite)}`
     return [{ isUrgent, what, do: "wait; the rewrite continues in the background" }]
   }
   if (answers.unscrubbed === "unknown") {
@@ -152,12 +171,15 @@ const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
   return [{ isUrgent, what, do: "sealog encryption scrub" }]
 }
 
+const ofEncryption = (problem: Attention): Attention => ({ ...problem, isOfEncryption: true })
+
 /** Adds to the findings of `Health` what the statuses do not show. */
 const attentionTo = (answers: Answers): ReadonlyArray<Attention> => {
   const { encryption, space, statuses } = answers
-  const problems = Health.of(answers).map(
-    ({ isUrgent, remedy, text }): Attention => ({ isUrgent, what: text, do: remedy })
-  )
+  const problems = Health.of(answers).map(({ isUrgent, remedy, step, text }): Attention => {
+    const problem = { isUrgent, what: text, do: remedy }
+    return Unfinished.isOfEncryption(step) ? ofEncryption(problem) : problem
+  })
   for (const [name, { freeBytes, refuseBytes }] of space) {
     if (freeBytes >= 2 * refuseBytes) continue
     const isUrgent = freeBytes < refuseBytes
@@ -175,9 +197,9 @@ const attentionTo = (answers: Answers): ReadonlyArray<Attention> => {
     })
   }
   const steps = new Set(Unfinished.among(statuses).map(({ step }) => step))
-  if (!steps.has("cutover")) problems.push(...ofPhases(statuses))
+  if (!steps.has("cutover")) problems.push(...ofPhases(statuses).map(ofEncryption))
   const areRemainsListed = steps.has("scrub") || (steps.has("rewrite") && hasOldInClear(answers))
-  if (!areRemainsListed) problems.push(...ofRemains(answers))
+  if (!areRemainsListed) problems.push(...ofRemains(answers).map(ofEncryption))
   return problems
     .map((each) => ({ ...each, what: PrintableText.inLine(each.what) }))
     .toSorted((one, other) => Number(other.isUrgent) - Number(one.isUrgent))
@@ -190,12 +212,14 @@ const isScrubbed = ({ members, statuses, unscrubbed }: Answers): boolean =>
   statuses.length === members.length &&
   statuses.every(({ phase }) => phase === 2)
 
+const isUnfinished = ({ statuses, unscrubbed }: Answers): boolean =>
+  Unfinished.among(statuses).some(({ step }) => Unfinished.isOfEncryption(step)) ||
+  (typeof unscrubbed !== "string" && unscrubbed.length > 0)
+
 const areNamesSealed = (answers: Answers): boolean | undefined => {
-  const canSeal = ({ level = Level.first, phase }: NodeStatus) =>
-    phase > 0 && level >= Level.sealedNames
   const { statuses } = answers
-  if (statuses.length > 0 && !statuses.some(canSeal)) return false
-  return isScrubbed(answers) && statuses.every(canSeal) ? true : undefined
+  if (statuses.length > 0 && !statuses.some(canSealNames)) return false
+  return isScrubbed(answers) && statuses.every(canSealNames) ? true : undefined
 }
 
 /** A completed step is a committed fact, so one member's answer is enough. The scrub needs every member. */
@@ -220,6 +244,7 @@ export const of = (answers: Answers): ClusterView => {
     isRewriting: runningRewriteOf(answers) !== undefined,
     areNamesSealed: areNamesSealed(answers),
     isEncrypted: isScrubbed(answers) && ofRemains(answers).length === 0,
+    isUnfinished: isUnfinished(answers),
     completedSteps: completedStepsOf(answers),
     nodes,
     cutover: cutovers.toSorted((one, other) => other.term - one.term)[0],

@@ -1,7 +1,8 @@
 /**
  * Polls a cluster for `sealog ui`, and keeps an hour of samples of its write rate and read latency.
  *
- * Only one poll runs at a time, no matter how many browser tabs are open. Proof: `test/e2e/Ui.test.ts`.
+ * Only one poll runs at a time, no matter how many browser tabs are open.
+ * Proof: `test/layers/http/ClusterWatch.test.ts`, `test/e2e/Ui.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -16,6 +17,7 @@ import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Survey from "../runtime/Survey.ts"
 import * as ClusterView from "./ClusterView.ts"
+import * as EncryptionProgress from "./EncryptionProgress.ts"
 
 /** The pause between two polls. */
 const pauseMillis = 1_000
@@ -47,6 +49,8 @@ export interface Sample {
 
 export interface State extends ClusterView.ClusterView {
   readonly mayAdminister: boolean
+  /** The step of the encryption that is running, whoever runs it. */
+  readonly progress?: EncryptionProgress.Progress | undefined
   /** Why the last poll failed, if it did. The other fields then come from an earlier poll. */
   readonly unanswered?: string
   readonly samples: ReadonlyArray<Sample>
@@ -122,6 +126,12 @@ const readMillisOf = ({ get }: Options["client"], nowMillis: () => number) =>
     return nowMillis() - startMillis
   }).pipe(Effect.timeout(readMillisMax), Effect.option)
 
+/** Whether a scrub may end before the next reports. While a member is silent, no plan would come. */
+const awaitsScrub = ({ members, statuses, unscrubbed }: ClusterView.Answers): boolean =>
+  statuses.length === members.length &&
+  statuses.some(({ phase }) => phase === 2) &&
+  (typeof unscrubbed === "string" || unscrubbed.length > 0)
+
 const initialState: State = {
   ...ClusterView.of({
     members: [],
@@ -143,6 +153,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   const firstPollDone = yield* Deferred.make<void>()
   const reading = readMillisOf(client, nowMillis)
   const samples: Array<Sample> = []
+  const tracker = new EncryptionProgress.Tracker()
   let state = initialState
   let reports: Reports = { space: new Map(), unscrubbed: "notAsked" }
   let [revision, revisionAt] = [0, 0]
@@ -157,6 +168,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
         { concurrency: "unbounded" }
       )
     )
+    const statuses = [status, ...others]
     if (pollCount++ % pollsPerReport === 0) {
       const endpoints = members.flatMap(({ endpoint, nodeName }) =>
         endpoint === undefined ? [] : [[nodeName, endpoint] as const]
@@ -169,15 +181,18 @@ export const make = Effect.fnUntraced(function* (options: Options) {
       // temporary. Reset `pollCount`, so that the next poll calls `nodeReport` again.
       if (!mayAdminister) pollCount = 0
       if (mayAdminister) reports = yield* reportsOf(options, new Map(endpoints))
+    } else if (awaitsScrub({ members, statuses, encryption, ...reports })) {
+      reports = { ...reports, unscrubbed: yield* unscrubbedOf(client) }
     }
-    const statuses = [status, ...others]
     const newest = Math.max(...statuses.map((each) => each.revision))
     const at = nowMillis()
     const writes = revisionAt === 0 ? undefined : (1_000 * (newest - revision)) / (at - revisionAt)
     revision = newest
     revisionAt = at
+    const answers = { members, statuses, encryption, ...reports }
+    const view = ClusterView.of(answers)
     return {
-      view: ClusterView.of({ members, statuses, encryption, ...reports }),
+      view: { ...view, progress: tracker.observe({ ...answers, ...view }, at) },
       sample: {
         ...(writes === undefined ? {} : { writes: Math.max(0, writes) }),
         ...(Option.isNone(read) ? {} : { readMillis: read.value })

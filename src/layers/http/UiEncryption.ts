@@ -16,6 +16,7 @@ import * as Procedure from "../operations/Procedure.ts"
 import type { Client } from "../operations/ProcedureClient.ts"
 import * as RoomCheck from "../operations/RoomCheck.ts"
 import * as ScrubWait from "../operations/ScrubWait.ts"
+import { countTextOf } from "./EncryptionProgress.ts"
 
 export interface Step {
   readonly name: EncryptEverything.StepName
@@ -26,12 +27,14 @@ export interface Step {
 
 export interface Run {
   readonly steps: ReadonlyArray<Step>
-  /** What the check of the room could not rule out. */
+  /** What the check of the room could not rule out. A run that has reached its audit has none. */
   readonly warnings?: ReadonlyArray<string>
   /** The outcome of the encryption. The field is absent while the encryption is still running. */
   readonly result?: {
     readonly isClean: boolean
     readonly text: string
+    /** Present if the store has ended over its quota. */
+    readonly warning?: string
     readonly notes: ReadonlyArray<string>
   }
 }
@@ -66,7 +69,7 @@ export const make = Effect.fnUntraced(function* (client: Client) {
     )
   }).pipe(
     Effect.matchCauseEffect({
-      onSuccess: (result) => update((run) => ({ ...run, result: verdictOf(result) })),
+      onSuccess: (result) => update(({ steps }) => ({ steps, result: verdictOf(result) })),
       onFailure: (cause) => update((run) => afterFailure(run, Cause.squash(cause)))
     })
   )
@@ -103,7 +106,7 @@ const afterEvent = (run: Run, event: EncryptEverything.Event): Run => {
     case "StepDone":
       return withStep(run, { name: event.step, state: "done" })
     case "RewriteProgress": {
-      const detail = `${event.status.seenCount} of about ${event.status.rowCount}`
+      const detail = countTextOf(event.status)
       return withStep(run, { name: "rewrite", state: "running", detail })
     }
     case "ScrubWaiting":
@@ -129,11 +132,16 @@ const afterFailure = (run: Run, error: unknown): Run => ({
   }
 })
 
-const verdictOf = ({ audit, isClean }: EncryptEverything.Result): NonNullable<Run["result"]> => ({
+const verdictOf = ({
+  audit,
+  isClean,
+  overQuota
+}: EncryptEverything.Result): NonNullable<Run["result"]> => ({
   isClean,
   text: isClean
     ? `The audit found no plaintext on ${audit.members.map(({ nodeName }) => nodeName).join(", ")}${EncryptionAudit.exceptionOf(audit)}.`
     : "The audit could not prove that everything is encrypted.",
+  ...(overQuota && { warning: `Warning: ${RoomCheck.overQuotaTextOf(overQuota)}.` }),
   notes: [
     ...EncryptionAudit.reasonsOf(audit),
     `Never encrypted: ${EncryptionAudit.notesOf(audit).clearByDesign}.`,

@@ -12,6 +12,7 @@ const status = (id: number, more: object = {}) =>
     ...more
   }) as NodeStatus
 const leader = status(1, { role: "Leader", lastIndex: 100, commitIndex: 100 })
+const counts = { seenCount: 3, rowCount: 3 }
 const seen = (given: Partial<ClusterView.Answers>) =>
   ClusterView.of({
     members: [1, 2, 3].map((id) => member(id)),
@@ -52,6 +53,28 @@ describe("ClusterView", () => {
     expect(seen({ statuses: at({ level: 11, phase: 0 }) }).areNamesSealed).toBe(false)
   })
 
+  it("says that a member has sealed its names only if its files are known to be clean", () => {
+    const namesOf = (level: number, unscrubbed: ClusterView.Answers["unscrubbed"]) =>
+      seen({ statuses: [1, 2, 3].map((id) => status(id, { level })), unscrubbed }).nodes.map(
+        ({ areNamesSealed }) => areNamesSealed
+      )
+    expect(namesOf(11, ["n2"])).toEqual([true, false, true])
+    expect(namesOf(11, "unknown")).toEqual([false, false, false])
+    expect(namesOf(10, [])).toEqual([false, false, false])
+  })
+
+  it("marks the problems that the encryption solves, and no others", () => {
+    const marksOf = (step: string) => {
+      const unfinished = [{ step, detail: step, command: "c" }]
+      const { attention, isUnfinished } = seen({
+        statuses: [{ ...leader, unfinished }, status(2), status(3)]
+      })
+      return [isUnfinished, ...attention.map(({ isOfEncryption = false }) => isOfEncryption)]
+    }
+    for (const step of ["cutover", "rewrite", "scrub"]) expect(marksOf(step)).toEqual([true, true])
+    for (const step of ["compact", "purge"]) expect(marksOf(step)).toEqual([false, false])
+  })
+
   it("lists the completed steps of the encryption, but never the audit", () => {
     const stepsOf = (
       storageEnvelopeIndex: number,
@@ -59,7 +82,12 @@ describe("ClusterView", () => {
       endedIndex = 0,
       more = {}
     ) => {
-      const status = { storageEnvelopeIndex, cutoverIndex, rewrite: { endedIndex }, keys: [] }
+      const status = {
+        storageEnvelopeIndex,
+        cutoverIndex,
+        rewrite: { endedIndex, ...counts },
+        keys: []
+      }
       return seen({ encryption: [{}, { status }] as never, ...more }).completedSteps.join(" ")
     }
     expect(stepsOf(0, 0)).toBe("")
@@ -140,6 +168,10 @@ describe("ClusterView", () => {
         "sealog encryption rewrite"
       ]
     ])
+    expect(told({ ...over, endedIndex: 0, spaceLow: {} })).toEqual([
+      false,
+      ["The rewrite waits for disk space on n1", "free some disk space"]
+    ])
     expect(told({ ...over, endedIndex: 0 })).toEqual([
       false,
       ["Values are being rewritten: 3 of about 3", "wait; the rewrite continues in the background"]
@@ -153,7 +185,7 @@ describe("ClusterView", () => {
 
   it("does not call the values sealed during a rewrite, nor files clean that it could not check", () => {
     const during = (endedIndex: number) => {
-      const status = { storageEnvelopeIndex: 4, keys: [], rewrite: { endedIndex } }
+      const status = { storageEnvelopeIndex: 4, keys: [], rewrite: { endedIndex, ...counts } }
       return seen({ encryption: [{ id: 1, nodeName: "n1", status }] as never }).isRewriting
     }
     expect([during(0), during(9)]).toEqual([true, false])

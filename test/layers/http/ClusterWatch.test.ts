@@ -4,6 +4,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
 import * as ClusterWatch from "../../../src/layers/http/ClusterWatch.ts"
 
 type Client = ClusterWatch.Options["client"]
@@ -70,4 +71,26 @@ it.live("members are shown though nobody leads, who could answer a read", () =>
     expect(state).toMatchObject({ nodes: [{ name: "n1", isReachable: true }], samples: [{}] })
     expect(state).not.toHaveProperty("unanswered")
   }).pipe(Effect.scoped)
+)
+
+it.effect("the first poll after a scrub shows its end, and later polls ask for no plan", () =>
+  Effect.gen(function* () {
+    let isClean = false
+    let planCount = 0
+    const { states } = yield* watched({
+      status: Effect.succeed({ nodeName: "n1", incarnation: "1", role: "Leader", phase: 2 }),
+      scrubPlan: () =>
+        Effect.sync(() => {
+          planCount++
+          return { members: [{ isClean, nodeName: "n1" }] }
+        })
+    })
+    const latest = Stream.runCollect(Stream.take(states, 1))
+    expect(yield* latest).toMatchObject([{ attention: [{ do: "sealog encryption scrub" }] }])
+    isClean = true
+    yield* TestClock.adjust("1 second")
+    expect(yield* latest).toMatchObject([{ attention: [], isEncrypted: true }])
+    yield* TestClock.adjust("5 seconds")
+    expect(planCount).toBe(2)
+  })
 )

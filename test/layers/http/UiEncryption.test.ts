@@ -57,6 +57,10 @@ describe("the button that encrypts everything", () => {
           "waiting"
         ])
         assert.strictEqual(await page.locator("#steps button").count(), 0)
+        assert.strictEqual(
+          await page.locator("#health").textContent(),
+          "Encrypting, step 3 of 6: Seal the log"
+        )
         const secret = await page.evaluate<string>("localStorage.getItem('sealog')")
         const post = (headers: Record<string, string>) =>
           fetch(`${origin}/do`, {
@@ -82,11 +86,13 @@ describe("the button that encrypts everything", () => {
     Effect.gen(function* () {
       const refusal = new AccessDenied({ reason: "role" })
       let attemptCount = 0
-      const { page, start, states } = yield* openPage((client) => ({
+      const { page, real, start, states } = yield* openPage((client) => ({
         rewrite: Effect.suspend(() =>
           attemptCount++ === 0 ? Effect.fail(refusal) : client.rewrite
         )
       }))
+      // At a low level, a node reports no unfinished encryption.
+      yield* real.finishUpgrade
       yield* Effect.promise(async () => {
         await start()
         await page.locator("#run-notes").getByText(refusal.message).waitFor()
@@ -98,8 +104,25 @@ describe("the button that encrypts everything", () => {
           "waiting",
           "waiting"
         ])
+        await page.getByText("Action needed").waitFor()
         await start()
         await page.locator("#run-result.good", { hasText: "found no plaintext" }).waitFor()
+      })
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("warns if the store has ended over its quota", () =>
+    Effect.gen(function* () {
+      const { page, start } = yield* openPage((client) => ({
+        call: ((tag: string, payload: never) =>
+          tag === "EncryptionRoom"
+            ? Effect.succeed({ quotaBytes: 1 })
+            : client.call(tag as "EncryptionRoom", payload)) as unknown as Client["call"]
+      }))
+      yield* Effect.promise(async () => {
+        await start()
+        await page.locator("#run-result.good").waitFor()
+        assert.match(await page.locator("#run-warning").innerText(), /over its quota.*delete keys/)
       })
     }).pipe(Effect.scoped)
   )
@@ -131,7 +154,7 @@ describe("the button that encrypts everything", () => {
         await page.locator("#run-steps .done", { hasText: "Scrub old files" }).waitFor()
         assert.deepStrictEqual(await states(), [
           ...Array(5).fill("done"),
-          "run `sealog encryption audit`"
+          "nothing left to do; to verify, run sealog encryption audit"
         ])
         assert.strictEqual(await page.locator("#run-result").textContent(), "")
       })

@@ -1,5 +1,5 @@
 /** The dialog that asks an administrator to confirm an action, and then shows the action's result. */
-import { at, focusAgain, made } from "./elements.js"
+import { at, focusAgain, made, withCode } from "./elements.js"
 import * as session from "./session.js"
 
 /** @typedef {import("../UiActions.ts").ActionResult} ActionResult */
@@ -39,7 +39,7 @@ const go = async (plan) => {
   if (current !== plan) return
   if (plan.closesOnSuccess === true && reply.error === undefined) return dialog.close()
   if (!dialog.open) dialog.showModal()
-  result.textContent = reply.message ?? reply.text
+  result.replaceChildren(...withCode(reply.message ?? reply.text))
   start.hidden = reply.error === undefined
   start.disabled = false
   if (start.hidden) at("dialog-close").focus()
@@ -50,10 +50,10 @@ const rehearse = async (plan) => {
   result.textContent = "Asking every node…"
   const reply = await ask({ _tag: "Rehearse" })
   if (current !== plan) return
-  result.textContent = reply.message ?? reply.text
+  result.replaceChildren(...withCode(reply.message ?? reply.text))
   const nodes = reply.nodes ?? []
   at("dialog-nodes").replaceChildren(
-    ...nodes.map(({ answer, name }) => made("li", { text: `${name}: ${answer}` }))
+    ...nodes.map(({ answer, name }) => made("li", { children: withCode(`${name}: ${answer}`) }))
   )
   start.disabled = reply.isPossible !== true
 }
@@ -62,7 +62,7 @@ const rehearse = async (plan) => {
 const propose = (plan) => {
   current = plan
   at("dialog-title").textContent = plan.title
-  at("dialog-text").textContent = plan.text
+  at("dialog-text").replaceChildren(...withCode(plan.text))
   at("dialog-nodes").replaceChildren()
   result.textContent = ""
   start.textContent = plan.go

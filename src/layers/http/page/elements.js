@@ -15,6 +15,19 @@ export const made = (name, { children = [], className = "", text } = {}) => {
   return element
 }
 
+/**
+ * Returns the nodes of a text in which backticks enclose commands.
+ *
+ * @param {string} text
+ * @returns {Array<Node>}
+ */
+export const withCode = (text) =>
+  text
+    .split(/`([^`]+)`/)
+    .map((part, index) =>
+      index % 2 === 0 ? document.createTextNode(part) : made("code", { text: part })
+    )
+
 /** @param {string} id */
 const buttonOf = (id) =>
   /** @type {HTMLElement | null} */ (document.querySelector(`[data-id="${CSS.escape(id)}"]`))

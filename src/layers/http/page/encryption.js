@@ -1,6 +1,6 @@
 /** The "Encrypt everything" button, and the display of the encryption's steps and result. */
 import { proposal } from "./dialog.js"
-import { at, made, shown } from "./elements.js"
+import { at, made, shown, withCode } from "./elements.js"
 
 /** @typedef {import("../UiEncryption.ts").Run} Run */
 /** @typedef {import("../ClusterWatch.ts").State} State */
@@ -23,7 +23,6 @@ const titles = {
   audit: "Audit every member"
 }
 const names = /** @type {Array<keyof typeof titles>} */ (Object.keys(titles))
-const auditText = "run `sealog encryption audit`"
 
 /** @param {boolean} isMain */
 export const encryptButton = (isMain) => proposal("Encrypt everything…", plan, isMain ? "main" : "")
@@ -37,18 +36,48 @@ const isOvertaken = ({ result, steps }, { isEncrypted }) =>
   isEncrypted && result !== undefined && steps.at(-1)?.state === "waiting"
 
 /**
+ * Returns the step at which the cluster is being encrypted, in the run of this page or in another.
+ *
+ * @param {Run | undefined} run @param {State} state
+ * @returns {State["progress"]}
+ */
+export const progressOf = (run, { completedSteps, progress }) => {
+  const open = run?.steps.find(({ state }) => state !== "done")?.name
+  if (run !== undefined && run.result === undefined)
+    return { step: open ?? "audit", isWorking: true }
+  // Any client can run an audit at any time, so an audit does not show that the cluster is being encrypted.
+  if (progress?.step === "audit") return undefined
+  // The server only presumes that an idle run goes on. Here the page knows that the run has failed.
+  const hasFailed = open !== undefined && !completedSteps.includes(open)
+  return hasFailed && progress?.isWorking === false ? undefined : progress
+}
+
+/** @param {NonNullable<State["progress"]>} progress */
+export const headlineOf = ({ step }) =>
+  `Encrypting, step ${names.indexOf(step) + 1} of ${names.length}: ${titles[step]}`
+
+/**
  * Describes the cluster's own record of the steps. It has no result, because only an audit gives one.
  *
  * @param {State} state
  * @returns {Array<Row>}
  */
-const rowsOf = ({ completedSteps, mayAdminister }) =>
+const rowsOf = ({ completedSteps, isEncrypted, isUnfinished, mayAdminister, progress }) =>
   names.map((name) => {
     if (completedSteps.includes(name)) return { name, state: "done", text: "done" }
+    if (progress?.step === name) {
+      const running = rowOf({ ...progress, name, state: "running" })
+      return progress.isWorking ? running : { ...running, text: "next" }
+    }
+    if (name === "audit" && isEncrypted) {
+      const text = "nothing left to do; to verify, run `sealog encryption audit`"
+      return { name, state: "waiting", text }
+    }
+    if (isUnfinished) return { name, state: "waiting", text: progress ? "waiting" : "not done" }
+    if (name === "audit") return { name, state: "waiting", text: "run `sealog encryption audit`" }
     // Only an administrator may ask whether the members are scrubbed.
     const isUnknown = name === "scrub" && !mayAdminister
-    const text = name === "audit" ? auditText : isUnknown ? "unknown" : "not done"
-    return { name, state: "waiting", text }
+    return { name, state: "waiting", text: isUnknown ? "unknown" : "not done" }
   })
 
 /** @param {Run["steps"][number]} step @returns {Row} */
@@ -71,7 +100,7 @@ export const showSteps = (latestRun, state) => {
     rows.map(({ name, state: className, text }) =>
       made("li", {
         className,
-        children: [made("b", { text: titles[name] }), made("span", { text })]
+        children: [made("b", { text: titles[name] }), made("span", { children: withCode(text) })]
       })
     )
   )
@@ -80,6 +109,8 @@ export const showSteps = (latestRun, state) => {
   verdict.className = result?.isClean === true ? "good" : "bad"
   // A screen reader announces each assignment, and this function runs after each poll.
   if (verdict.textContent !== (result?.text ?? "")) verdict.textContent = result?.text ?? ""
+  const warning = at("run-warning")
+  if (warning.textContent !== (result?.warning ?? "")) warning.textContent = result?.warning ?? ""
   const notes = [...(run?.warnings ?? []), ...(result?.notes ?? [])]
-  shown("run-notes", notes, () => notes.map((text) => made("li", { text })))
+  shown("run-notes", notes, () => notes.map((text) => made("li", { children: withCode(text) })))
 }

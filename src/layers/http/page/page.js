@@ -4,8 +4,8 @@
  */
 import { rounded, showRates } from "./charts.js"
 import { proposal } from "./dialog.js"
-import { at, made, shown } from "./elements.js"
-import { encryptButton, showSteps } from "./encryption.js"
+import { at, made, shown, withCode } from "./elements.js"
+import { encryptButton, headlineOf, progressOf, showSteps } from "./encryption.js"
 import * as session from "./session.js"
 
 /** @typedef {import("../ClusterWatch.ts").State} State */
@@ -52,10 +52,15 @@ const setHealth = (text, isBad) => {
 }
 
 /** @param {State} state */
-const showHealth = ({ attention, clusterId, unanswered }) => {
+const showHealth = (state) => {
+  const { clusterId, unanswered } = state
+  const progress = progressOf(run, state)
+  const isEncrypting = progress !== undefined
+  const attention = state.attention.filter((each) => !(isEncrypting && each.isOfEncryption))
   const isUrgent = attention.some((each) => each.isUrgent)
   if (unanswered !== undefined) setHealth(`No answer: ${unanswered}`, true)
   else if (isUrgent) setHealth("Action needed", true)
+  else if (isEncrypting) setHealth(headlineOf(progress), false)
   else setHealth(attention.length > 0 ? "Running" : "All is well", false)
   at("cluster").textContent = clusterId?.slice(0, 8) ?? ""
   at("main").classList.toggle("old", unanswered !== undefined)
@@ -64,7 +69,7 @@ const showHealth = ({ attention, clusterId, unanswered }) => {
     attention.map((each) =>
       made("li", {
         className: each.isUrgent ? "urgent" : "",
-        children: [document.createTextNode(each.what), made("span", { text: each.do })]
+        children: [...withCode(each.what), made("span", { children: withCode(each.do) })]
       })
     )
   )
@@ -112,7 +117,9 @@ const showPhase = (state) => {
     made("li", { className: areNamesSealed ? "done" : "", text: namesText(areNamesSealed) })
   ])
   showSteps(run, state)
-  const isRunning = run !== undefined && run.result === undefined
+  // Before the scrub, an idle run may be an administrator who presses one button after the other.
+  const progress = progressOf(run, state)
+  const isRunning = progress !== undefined && (progress.isWorking || progress.step === "scrub")
   shown("steps", [hasOldInClear, isEncrypted, isRunning, mayAdminister, phase], () => {
     if (phase === undefined || isRunning || isEncrypted) return []
     if (!mayAdminister) {
@@ -135,11 +142,12 @@ const showCutover = ({ cutover }) => {
     const millis = stepMillis[step]
     return millis === undefined ? [] : [{ step, millis }]
   })
+  const totalMillis = durations.reduce((sum, { millis }) => sum + millis, 0)
   at("cutover-text").textContent =
     ended === undefined
       ? `${by} is running the cutover…`
       : ended.end === "CutOver"
-        ? `${by} completed the cutover; writes waited ${rounded(ended.barrierClosedMillis)} ms`
+        ? `${by} completed the cutover in ${rounded(totalMillis)} ms; writes waited ${rounded(ended.barrierClosedMillis)} ms of that, during drain, marker and apply`
         : `The last cutover attempt by ${by} changed nothing (${ended.end})`
   shown("timeline", durations, () =>
     durations.map(({ millis, step }) => {
@@ -162,13 +170,13 @@ const showCutover = ({ cutover }) => {
  * @param {NodeView} node
  * @returns {Array<[string, string]>}
  */
-const rowsOf = ({ freeBytes, isReachable, keyCount, lag = 0, phase = 0, term }) => {
+const rowsOf = ({ areNamesSealed, freeBytes, isReachable, keyCount, lag = 0, phase = 0, term }) => {
   if (!isReachable) return []
   /** @type {Array<[string, string | undefined]>} */
   const rows = [
     ["keys", keyCount?.toLocaleString("en")],
     ["entries behind", lag.toLocaleString("en")],
-    ["sealed", sealed[phase]],
+    ["sealed", areNamesSealed ? `${sealed[phase]}, names` : sealed[phase]],
     ["term", String(term)],
     ["free disk space", freeBytes === undefined ? undefined : gibibytes(freeBytes)]
   ]
@@ -302,7 +310,9 @@ at("keys-more").addEventListener("click", () => {
 const receive = (message) => {
   if ("run" in message) {
     run = message.run
-    if (latest !== undefined) showPhase(latest)
+    if (latest === undefined) return
+    if (!at("main").classList.contains("old")) showHealth(latest)
+    showPhase(latest)
   } else {
     latest = message
     show(message)
@@ -333,7 +343,7 @@ const follow = async () => {
 const followAlways = async () => {
   const refusal = await follow().catch(() => undefined)
   at("main").classList.add("old")
-  setHealth(refusal ?? "`sealog ui` does not answer", true)
+  setHealth(refusal ?? "The command sealog ui does not answer", true)
   if (refusal === undefined) setTimeout(followAlways, retryMillis)
 }
 followAlways()

@@ -1,0 +1,76 @@
+/** Whether the page takes an encryption for running or for stopped. */
+import { expect, it } from "vitest"
+import { idleMillisMax, type Poll, Tracker } from "../../../src/layers/http/EncryptionProgress.ts"
+import { steps } from "../../../src/layers/operations/EncryptEverything.ts"
+
+/** Two members that have completed `stepCount` steps. `status` and `rewrite` are those of n2. */
+const poll = (stepCount: number, { rewrite, ...status }: Record<string, unknown> = {}) => {
+  const phase = stepCount >= 3 ? 2 : Math.min(stepCount, 1)
+  return {
+    members: [{}, {}],
+    statuses: [
+      { nodeName: "n1", phase },
+      { nodeName: "n2", phase, ...status }
+    ],
+    encryption: [{}, { status: { rewrite } }],
+    completedSteps: steps.slice(0, stepCount),
+    isUnfinished: stepCount > 0 && stepCount < 5
+  } as unknown as Poll
+}
+const pass = { seenCount: 2_000, rowCount: 50_000 }
+const first = (seen: Poll) => new Tracker().observe(seen, 0)
+
+it("follows a healthy run through every step, also between the steps", () => {
+  const tracker = new Tracker()
+  const polls = [
+    ...[poll(0), poll(1), poll(3), poll(3, { rewrite: pass }), poll(4)],
+    ...[poll(4, { scrub: pass }), poll(4), poll(4, { scrubWaitsFor: "readers" })],
+    ...[poll(5, { audit: pass }), poll(5)]
+  ]
+  expect(polls.map((each, at) => tracker.observe(each, at * (idleMillisMax - 1)))).toEqual([
+    undefined,
+    { step: "dryRun", isWorking: false },
+    { step: "rewrite", isWorking: false },
+    { step: "rewrite", isWorking: true, detail: "2,000 of about 50,000" },
+    { step: "scrub", isWorking: false },
+    { step: "scrub", isWorking: true, detail: "n2, 2,000 of about 50,000" },
+    { step: "scrub", isWorking: false },
+    { step: "scrub", isWorking: true, detail: "n2" },
+    { step: "audit", isWorking: true },
+    undefined
+  ])
+})
+
+it("takes a run for stopped after a time without work, also if an answer is missing meanwhile", () => {
+  const tracker = new Tracker()
+  tracker.observe(poll(4, { scrub: pass }), 0)
+  tracker.observe({ ...poll(4), completedSteps: [] }, 1)
+  expect(tracker.observe(poll(4), idleMillisMax - 1)).toMatchObject({ step: "scrub" })
+  expect(tracker.observe(poll(4), idleMillisMax)).toBeUndefined()
+})
+
+it("takes a run for stopped at once if it was never seen to work, or cannot go on", () => {
+  expect(first(poll(4))).toBeUndefined()
+  const tracker = new Tracker()
+  tracker.observe(poll(3, { rewrite: pass }), 0)
+  expect(tracker.observe(poll(3, { rewrite: { ...pass, spaceLow: {} } }), 1)).toBeUndefined()
+  expect(tracker.observe({ ...poll(4), statuses: poll(4).statuses.slice(1) }, 2)).toBeUndefined()
+})
+
+it("sees a run begin if only the statuses show it yet", () => {
+  const tracker = new Tracker()
+  tracker.observe(poll(0), 0)
+  expect(tracker.observe({ ...poll(1), completedSteps: [] }, 1)).toBeDefined()
+})
+
+it("stays at the scrub while the statuses do not show its end yet", () => {
+  const tracker = new Tracker()
+  tracker.observe(poll(4), 0)
+  expect(tracker.observe({ ...poll(5), isUnfinished: true }, 1)).toMatchObject({ step: "scrub" })
+})
+
+it("takes no other work for the encryption", () => {
+  expect(first({ ...poll(3, { rewrite: pass }), isUnfinished: false })).toBeUndefined()
+  expect(first(poll(3, { scrub: pass }))).toBeUndefined()
+  expect(first(poll(4, { audit: pass }))).toBeUndefined()
+})
