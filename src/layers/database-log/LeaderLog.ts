@@ -225,6 +225,7 @@ export class LeaderLog {
 
   readonly tables: LogTables = {
     entry: (index) => copyOf(this.entries.get(index)),
+    entryBytes: (index) => this.entries.get(index)?.length ?? 0,
     extent: () => {
       const count = this.entries.size
       if (count === 0) return undefined

@@ -66,6 +66,7 @@ export class MovableLog {
     const current = () => this.destination?.tables ?? tables
     return {
       entry: (index) => current().entry(index),
+      entryBytes: (index) => current().entryBytes(index),
       extent: () => current().extent(),
       record: (name) => (isNote(name) ? tables : current()).record(name),
       commit: (changes) => this.betweenCommits(Effect.suspend(() => this.commit(changes))),
@@ -132,9 +133,8 @@ export class MovableLog {
       extent === undefined
         ? Effect.void
         : LogPrefix.removeBelow(
-            commit,
-            { from: extent.first, until: Position.after(Position.smaller(index, extent.last)) },
-            LogPrefix.removedAtOnce(extent)
+            { ...own, commit },
+            { from: extent.first, until: Position.after(Position.smaller(index, extent.last)) }
           )
     return remove.pipe(
       Effect.andThen(() => own.writeAnew(recordOf)),

@@ -172,7 +172,16 @@ function makeRaftLogStore(
   const hardState = () => LogReading.readHardState(groupId, tables)
   const { commit } = writer
   const hasMark = () => tables.record(Note.damage) !== undefined
-  const beginning = LogPrefix.make({ groupId, cursor, commit, term, hardState, hasMark })
+  const { entryBytes } = tables
+  const beginning = LogPrefix.make({
+    groupId,
+    cursor,
+    commit,
+    entryBytes,
+    term,
+    hardState,
+    hasMark
+  })
 
   const store: RaftLogStore["Service"] = {
     reader: {
@@ -287,8 +296,7 @@ const removeReplaced = (groupId: GroupId, tables: LogTables, { commit }: Writer)
     ({ extent, pointer }) => {
       if (extent === undefined || extent.first > pointer.index) return Effect.void
       const until = Position.after(Position.smaller(pointer.index, extent.last))
-      const batchSize = LogPrefix.removedAtOnce(extent)
-      return LogPrefix.removeBelow(commit, { from: extent.first, until }, batchSize)
+      return LogPrefix.removeBelow({ ...tables, commit }, { from: extent.first, until })
     }
   )
 

@@ -12,6 +12,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -136,6 +137,12 @@ function logTables(
 
   return {
     entry: (index) => reading(() => LogRowsLmdb.read(file.tables, index)),
+    // The commit that removes a damaged entry reports the damage.
+    entryBytes: (index) =>
+      Result.getOrElse(
+        Result.try(() => LogRowsLmdb.bytesOf(file.tables, index)),
+        () => 0
+      ),
     extent: () => reading(() => LogRowsLmdb.extentOf(file.tables)),
     record: (name) => reading(() => recordOf(name)),
     commit: (changes) =>

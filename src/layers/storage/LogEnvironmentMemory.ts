@@ -60,6 +60,7 @@ const logTables = (disk: MemoryDisk, opening: number): LogEnvironment.LogTables 
   }
   return {
     entry: (index) => copyOf(disk.entries.get(index)),
+    entryBytes: (index) => disk.entries.get(index)?.length ?? 0,
     extent: () => {
       if (disk.entries.size === 0) return undefined
       let first = Number.POSITIVE_INFINITY

@@ -22,7 +22,7 @@ import type { HardState } from "../../domain/raft/HardState.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import * as FileCreationRecord from "../../domain/state/FileCreationRecord.ts"
 import type { Compaction, Installation } from "../../services/storage/RaftLogStore.ts"
-import type { LogChanges } from "./LogTables.ts"
+import type { LogChanges, LogTables } from "./LogTables.ts"
 
 /**
  * Tracks, in memory, where the log begins and ends. These fields normally change after the write to disk has
@@ -59,6 +59,7 @@ export interface Parts {
   readonly groupId: GroupId
   readonly cursor: Cursor
   readonly commit: (changes: LogChanges) => Effect.Effect<void, LogWriteFailure>
+  readonly entryBytes: LogTables["entryBytes"]
   /** Behaves like `LogReader.term`. */
   readonly term: (index: LogIndex) => Term | undefined
   readonly hardState: () => HardState
@@ -118,13 +119,16 @@ type Exclusively = <A, E>(effect: Effect.Effect<A, E>) => Effect.Effect<A, E>
  * Builds `compact`. The cursor moves before the entries are removed, so a concurrent reader sees the entries
  * as compacted instead of missing.
  */
-const makeCompact = ({ commit, cursor, groupId, term }: Parts, exclusively: Exclusively) => {
+const makeCompact = (
+  { commit, cursor, entryBytes, groupId, term }: Parts,
+  exclusively: Exclusively
+) => {
   let isCompacting = false
   const forget = ({ cutover, through: end }: Compaction) =>
     Effect.suspend(() => {
       const from = cursor.first
       if (from > end) return Effect.void
-      const through = Position.smaller(Position.plus(from, removedAtOnce(cursor) - 1), end)
+      const through = Position.plus(from, removedAtOnce(entryBytes, { first: from, last: end }) - 1)
       const lastTerm = term(through)
       invariant(lastTerm !== undefined, "compacted entries are in the log")
       const { generation } = cursor.pointer
@@ -156,9 +160,22 @@ const makeCompact = ({ commit, cursor, groupId, term }: Parts, exclusively: Excl
   })
 }
 
-/** Returns how many entries one commit may remove from a log of this size. */
-export const removedAtOnce = ({ bytes, count }: Pick<Cursor, "bytes" | "count">): number =>
-  Math.max(1, Math.min(removedCountMax, Math.floor((removedBytesMax * count) / Math.max(1, bytes))))
+/**
+ * Returns how many entries one commit may remove, going from `first` up or down to `last`. It measures each
+ * entry, because an average would hide a bulk load behind the small writes that follow it.
+ */
+function removedAtOnce(
+  entryBytes: Parts["entryBytes"],
+  { first, last }: { readonly first: LogIndex; readonly last: LogIndex }
+): number {
+  const countMax = Math.min(removedCountMax, Math.abs(last - first) + 1)
+  let bytes = 0
+  for (let count = 0; count < countMax; count++) {
+    bytes += entryBytes(Position.plus(first, last < first ? -count : count))
+    if (bytes > removedBytesMax) return Math.max(1, count)
+  }
+  return countMax
+}
 
 /**
  * Builds `replaceState`, which makes the snapshot pointer refer to a new copy (generation) of the state. The
@@ -184,7 +201,7 @@ const makeReplaceState =
  * 3. Removes the obsolete entries up to the pointer.
  */
 const makeInstall = (
-  { commit, cursor, groupId, hardState, hasMark, term }: Parts,
+  { commit, cursor, entryBytes, groupId, hardState, hasMark, term }: Parts,
   exclusively: Exclusively
 ) => {
   const truncate = (first: LogIndex) =>
@@ -192,7 +209,8 @@ const makeInstall = (
       while: () => cursor.last >= first,
       body: () => {
         const until = Position.after(cursor.last)
-        const from = Position.larger(first, Position.plus(until, -removedAtOnce(cursor)))
+        const count = removedAtOnce(entryBytes, { first: cursor.last, last: first })
+        const from = Position.plus(until, -count)
         return Effect.map(commit(changesOf("truncate", { from, until }, [])), () => {
           cursor.forget(until - from)
           cursor.last = Position.before(from)
@@ -235,7 +253,6 @@ const makeInstall = (
       invariant(before.cutover === 0 || before.cutover === cutover, "the cutover index is fixed")
       const first = cursor.first
       const end = cursor.last
-      const batchSize = removedAtOnce(cursor)
       const hasConflict = index <= end && term(index) !== installation.term
       invariant(
         !hasConflict || hardState().commit < index,
@@ -244,7 +261,7 @@ const makeInstall = (
       const until = Position.after(Position.smaller(index, end))
       return (hasConflict ? truncate(Position.after(index)) : Effect.void).pipe(
         Effect.andThen(writePointer(installation)),
-        Effect.andThen(removeBelow(commit, { from: first, until }, batchSize))
+        Effect.andThen(removeBelow({ commit, entryBytes }, { from: first, until }))
       )
     }).pipe(exclusively, Effect.uninterruptible)
 }
@@ -253,12 +270,16 @@ const makeInstall = (
  * Removes obsolete entries in batches. This function also runs at startup, if a crash interrupted the
  * installation of a snapshot.
  */
-export const removeBelow = (commit: Parts["commit"], { from, until }: Range, batchSize: number) => {
+export const removeBelow = (
+  { commit, entryBytes }: Pick<Parts, "commit" | "entryBytes">,
+  { from, until }: Range
+): Effect.Effect<void, LogWriteFailure> => {
   let next = from
   return Effect.whileLoop({
     while: () => next < until,
     body: () => {
-      const end = Position.smaller(Position.plus(next, batchSize), until)
+      const count = removedAtOnce(entryBytes, { first: next, last: Position.before(until) })
+      const end = Position.plus(next, count)
       return Effect.map(commit(changesOf("remove", { from: next, until: end }, [])), () => {
         next = end
       })

@@ -75,6 +75,14 @@ export function read({ entries, pieces }: Tables, index: LogIndex): Uint8Array |
   return parts.length === 1 ? first : Buffer.concat(parts)
 }
 
+/** Returns the size of an entry, rounded up to whole pieces. Counts the pieces without reading them. */
+export function bytesOf({ entries, pieces }: Tables, index: LogIndex): number {
+  const firstBytes = entries.getBinaryFast(entryKey(index))?.length ?? 0
+  if (firstBytes !== pieceBytes) return firstBytes
+  const count = pieces.getKeysCount({ start: piecesFrom(index), end: piecesFrom(index + 1) })
+  return (1 + count) * pieceBytes
+}
+
 /** Removes entries and their pieces, and returns the promises of these writes. */
 export function remove(
   { entries, pieces }: Tables,

@@ -44,6 +44,8 @@ export interface LogChanges {
 export interface LogTables {
   /** Reads the record of an entry. The caller owns the returned bytes. */
   readonly entry: (index: LogIndex) => Uint8Array | undefined
+  /** Returns about how many bytes an entry takes, or 0 if it is missing. Never throws. */
+  readonly entryBytes: (index: LogIndex) => number
   /** Returns the first index, the last index and the entry count, or `undefined` if no entry is stored. */
   readonly extent: () =>
     | {
