@@ -224,7 +224,12 @@ const rewrap = Command.make(
   "rewrap",
   {
     file,
-    out: Flags.newFile,
+    // `snapshot save` takes `-` for stdout. Here, the redirected output would only look like a backup.
+    out: Flag.filter(
+      Flags.newFile,
+      (path) => path !== "-",
+      () => "Expected the name of a file, because this command cannot write to stdout"
+    ),
     ...authenticationFlags,
     ...KekSource.flags,
     ...Client.flags

@@ -56,6 +56,13 @@ it.live("no snapshot is written to a terminal, or read from one", () =>
   })
 )
 
+it.live("`snapshot rewrap` does not take `-` for the name of a file", () =>
+  Effect.gen(function* () {
+    const { isDone, shown } = yield* atTerminal("snapshot rewrap old --kek-file kek --out -")
+    expect([isDone, shown]).toEqual([false, expect.stringContaining("cannot write to stdout")])
+  })
+)
+
 it.live("a value from a terminal must be text, and `kv get` prints to a terminal", () =>
   Effect.gen(function* () {
     const at = `--endpoint ${(yield* servedNode).address}`
