@@ -9,7 +9,8 @@
  * stops early, the result says which entries are missing.
  * Proof: `test/e2e/Recover.test.ts`, `test/security/RecoverHalted.test.ts`.
  */
-import { constants, existsSync, rmSync } from "node:fs"
+
+import { constants, existsSync } from "node:fs"
 import { cp } from "node:fs/promises"
 import { basename, dirname, resolve } from "node:path"
 import * as Cause from "effect/Cause"
@@ -49,6 +50,7 @@ import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as Ballast from "../storage/Ballast.ts"
 import * as CrashProbe from "../storage/CrashProbe.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
+import * as LmdbRemoval from "../storage/LmdbRemoval.ts"
 import * as LogEnvironmentLmdb from "../storage/LogEnvironmentLmdb.ts"
 import * as StateEnvironmentLmdb from "../storage/StateEnvironmentLmdb.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
@@ -271,7 +273,7 @@ const replayFromStart = Effect.fnUntraced(
 )
 
 const removeAtEnd = (path: string) =>
-  Effect.addFinalizer(() => Effect.sync(() => rmSync(path, { recursive: true, force: true })))
+  Effect.addFinalizer(() => Effect.orDie(LmdbRemoval.remove(path)))
 
 const replayIn = Effect.fnUntraced(function* (directory: string, doubts?: RetryDoubts) {
   const { nodeName } = yield* Effect.provide(takenForCommitted, Node.storesOffline({ directory }))
