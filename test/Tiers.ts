@@ -45,7 +45,7 @@ const deferred: ReadonlyArray<string> = [
   "test/layers/http/{Page,UiEncryption,UiServer}.test.ts",
   "test/layers/integrity/{Check,DamagedReplay,LastCopy}.test.ts",
   "test/layers/{client/Rotation,operations/NodeProcedures,program/LimitStores}.test.ts",
-  "test/layers/node/{SharedCompaction,SharedProcedures}.test.ts",
+  "test/layers/node/{SharedCompaction,SharedProcedures,SharedRecipes}.test.ts",
   "test/layers/{node/SharedNodeSql,operations/OneRevision,operations/StoppedClock}.test.ts",
   "test/layers/{requests/SlowRequests,requests/WatchGroups,storage/Checksums,ways-in/Contract}.test.ts"
 ]
