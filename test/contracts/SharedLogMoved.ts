@@ -1,13 +1,18 @@
 /** Tests moving a log to the database, and which process becomes its leader. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { moving } from "../../src/services/database-log/SharedLog.ts"
+import type { StateGeneration } from "../../src/domain/Ids.ts"
+import * as LeaderLog from "../../src/layers/database-log/LeaderLog.ts"
+import * as CsprngNode from "../../src/layers/node/CsprngNode.ts"
+import { groupId } from "../../src/layers/node/Node.ts"
+import { moving, SharedLog } from "../../src/services/database-log/SharedLog.ts"
 import {
   answered,
   at,
   begin,
   type Cases,
   everything,
+  type Log,
   lead,
   plainRecords,
   start
@@ -37,6 +42,26 @@ export const moved: Cases = {
         [moving]: "",
         of: "all of it"
       })
+    }),
+
+  "refuses a late copy of the call that began a move": (database) =>
+    Effect.gen(function* () {
+      const log = yield* database.open("log")
+      const calls: Array<ReturnType<Log["begin"]>> = []
+      const recording: Log = {
+        ...log,
+        begin: (...given) => {
+          calls.push(log.begin(...given))
+          return log.begin(...given)
+        }
+      }
+      const generation = () => 1 as StateGeneration
+      const options = { groupId, generation, isOfDirectory: () => false }
+      yield* LeaderLog.beginAfter(options, at(1, 40)).pipe(
+        Effect.provideService(SharedLog, recording),
+        Effect.provide(CsprngNode.layer)
+      )
+      assert.strictEqual((yield* Effect.flip(calls[0]!))._tag, "SharedLogFenced")
     }),
 
   "does not begin for one that was replaced": (database) =>

@@ -398,8 +398,11 @@ const copyOf = (bytes: Buffer | undefined): Buffer | undefined => bytes && Buffe
  */
 export const beginAfter = Effect.fnUntraced(function* (options: Options, after: Position.Position) {
   const shared = yield* SharedLog
-  const { own } = yield* begin()
-  yield* retryWhileUnavailable(shared, shared.begin(own, after))
+  const { own: firstLead } = yield* begin()
+  yield* retryWhileUnavailable(shared, shared.begin(firstLead, after))
+  // Copy in a new term, so that a late copy of `begin` cannot empty the log again.
+  const own: Lead = { ...firstLead, term: (firstLead.term + 1) as Term }
+  yield* retryWhileUnavailable(shared, shared.lead(own))
   return new LeaderLog(options, {
     shared,
     own,

@@ -128,10 +128,19 @@ const makeLead =
   (lead: Lead) =>
     Effect.gen(function* () {
       Rules.checkLead(lead)
-      const rows = yield* ask("take over the log", statements.lead, [log, lead.term, lead.leader])
-      if (rows.length > 0) return Rows.storedOf(rows[0]).head
-      const [row] = yield* ask("take over the log", statements.head, [log])
-      return yield* Rules.fenced(log, Rows.storedOf(row).head)
+      // The statement replaces only the lead that was just read. If this process gives up, a late copy then
+      // cannot lock out the next leader. The loop goes on only while the stored term rises towards
+      // `lead.term`.
+      for (let replaced = -1; ; ) {
+        const [row] = yield* ask("take over the log", statements.head, [log])
+        const { head } = Rows.storedOf(row)
+        const term = Math.min(head.lead.term, lead.term - 1)
+        if (term <= replaced) return yield* Rules.fenced(log, head)
+        replaced = term
+        const parameters = [log, lead.term, lead.leader, replaced]
+        const rows = yield* ask("take over the log", statements.lead, parameters)
+        if (rows.length > 0) return Rows.storedOf(rows[0]).head
+      }
     })
 
 const makeAppend = (

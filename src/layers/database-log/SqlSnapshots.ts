@@ -3,6 +3,7 @@
  *
  * A snapshot is written in pieces under its own id. When all pieces are stored, one statement makes the new
  * snapshot current. If a save is interrupted, the next save removes the leftover pieces.
+ * Proof: `test/contracts/SharedLogSnapshots.ts`, `test/layers/database-log/LateStatements.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -28,6 +29,19 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Pick<Log, "leftoverPieces" | "saveSnapshot" | "snapshot" | "trim">> {
   const oneAtATime = yield* Semaphore.make(1)
   let saveCount = 0
+  /** The parameters of a `countSnapshot` that has no answer yet, and so may still take effect. */
+  let unanswered: ReadonlyArray<unknown> | undefined
+
+  /**
+   * Sends that statement, if there is one, and returns its rows. Until the database has answered, the pieces
+   * of its snapshot must stay, and no other save may begin.
+   */
+  const finishSave = Effect.gen(function* () {
+    if (unanswered === undefined) return []
+    const rows = yield* ask("finish a snapshot", statements.countSnapshot, unanswered)
+    unanswered = undefined
+    return rows
+  })
 
   /**
    * Checks that the caller is still the leader. If the position `seen` is passed, also checks that the
@@ -42,15 +56,15 @@ export const make = Effect.fnUntraced(function* (
     return refusal === undefined ? storedLog : yield* refusal
   })
 
-  const removePieces = (lead: Lead) =>
-    Effect.repeat(
-      ask("remove old pieces of a snapshot", statements.removePieces, [
-        log,
-        lead.term,
-        lead.leader
-      ]),
-      { while: (rows) => rows.length > 0 }
-    )
+  const leftovers = ask("find old pieces", statements.leftovers, [log])
+
+  const removePieces = Effect.fnUntraced(function* (lead: Lead) {
+    const ids = (yield* leftovers).map(({ snapshot }) => String(snapshot))
+    if (ids.length === 0) return
+    const parameters = [log, lead.term, lead.leader, ids]
+    const remove = ask("remove old pieces of a snapshot", statements.removePieces, parameters)
+    yield* Effect.repeat(remove, { while: (rows) => rows.length > 0 })
+  })
 
   const savePieces = Effect.fnUntraced(function* <E>(
     lead: Lead,
@@ -60,7 +74,7 @@ export const make = Effect.fnUntraced(function* (
     let count = 0
     yield* Stream.runForEach(inPieces(bytes), (piece) =>
       Effect.gen(function* () {
-        const parameters = [log, lead.term, lead.leader, id, count, piece]
+        const parameters = [log, lead.term, lead.leader, id, count, piece, at.index]
         const rows = yield* ask("save a piece of a snapshot", statements.savePiece, parameters)
         if (rows.length === 0) yield* confirmLead(lead, at)
         count += 1
@@ -72,15 +86,17 @@ export const make = Effect.fnUntraced(function* (
   const saveSnapshot: Log["saveSnapshot"] = (lead, snapshot) =>
     Effect.gen(function* () {
       const { at } = snapshot
+      yield* finishSave
       const storedLog = yield* confirmLead(lead, at)
-      if (storedLog.snapshot !== undefined && storedLog.snapshot.at.index >= at.index) return
+      // Remove old pieces even if the snapshot is stored, because an earlier attempt may have left them.
       yield* removePieces(lead)
+      if (storedLog.snapshot !== undefined && storedLog.snapshot.at.index >= at.index) return
       // Use a new id for each save. A delayed piece from a failed save could otherwise end up in this
       // snapshot.
       const id = `${lead.leader}/${at.index}/${saveCount++}`
       const count = yield* savePieces(lead, id, snapshot)
-      const parameters = [log, lead.term, lead.leader, id, at.term, at.index, count]
-      const rows = yield* ask("finish a snapshot", statements.countSnapshot, parameters)
+      unanswered = [log, lead.term, lead.leader, id, at.term, at.index, count]
+      const rows = yield* finishSave
       if (rows.length === 0) {
         const { head, snapshot: newest } = yield* confirmLead(lead, at)
         // The statement changed nothing, although this process is still the leader. Unless the new snapshot
@@ -104,11 +120,11 @@ export const make = Effect.fnUntraced(function* (
 
   // The pieces of a save in progress are not leftovers.
   const leftoverPieces: Log["leftoverPieces"] = {
-    count: ask("count old pieces", statements.countLeftovers, [log]).pipe(
-      Effect.map(([row]) => Number(row?.count)),
+    count: leftovers.pipe(
+      Effect.map((rows) => rows.reduce((sum, { count }) => sum + Number(count), 0)),
       oneAtATime.withPermits(1)
     ),
-    remove: (lead) => oneAtATime.withPermit(Effect.asVoid(removePieces(lead)))
+    remove: (lead) => oneAtATime.withPermit(Effect.andThen(finishSave, removePieces(lead)))
   }
 
   return { leftoverPieces, saveSnapshot, snapshot: makeSnapshot(log, ask, statements), trim }

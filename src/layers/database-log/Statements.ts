@@ -5,7 +5,10 @@
  * statements. Each log has one table row (the head), which stores the log's leader and last entry. A write
  * changes that row with a conditional update, so the database runs the writes one at a time. If a write had
  * to wait for the row, PostgreSQL checks the write's conditions again.
- * Proof: `test/layers/database-log/SharedLogSql.test.ts`, which removes each condition in turn.
+ *
+ * A copy of any write can arrive late. Every write must follow the rule for late statements in SPEC §25.
+ * Proof: `test/layers/database-log/SharedLogSql.test.ts` and
+ * `test/layers/database-log/LateStatements.test.ts`, which remove each condition in turn.
  */
 
 import { moving } from "../../services/database-log/SharedLog.ts"
@@ -87,14 +90,14 @@ export function make(prefix: string) {
     names: `SELECT name FROM ${log} WHERE name > $1 ORDER BY name LIMIT ${namesAtOnce}`,
 
     /**
-     * Makes the caller the leader. $2 is the new term, and $3 is the leader's name. Returns no row if another
-     * process is the leader in that term or a later term.
+     * Makes the caller the leader. $2 is the new term, and $3 is the leader's name. $4 is the highest term
+     * that the caller replaces, and is below $2. Returns no row if another lead has a term above $4.
      */
     lead: `INSERT INTO ${log} AS head VALUES ($1, $2, $3, 0, 0, 0, 0, 0, '', 0, 0, 0)
       ON CONFLICT (name) DO UPDATE SET
         commits = CASE WHEN head.term = excluded.term THEN head.commits ELSE 0 END,
         term = excluded.term, leader = excluded.leader
-      WHERE head.term < excluded.term
+      WHERE head.term <= $4::int8
         OR (head.term = excluded.term AND head.leader = excluded.leader)
       RETURNING ${headColumns}, ${showWarnings}`,
 
@@ -180,37 +183,41 @@ export function make(prefix: string) {
       SELECT name, ${showWarnings} FROM emptied`,
 
     /**
-     * Stores one piece of a snapshot. $4 is the snapshot's id, and $5 is the piece's number. Returns no row
-     * if another process is the leader.
+     * Stores one piece of a snapshot. $4 is the snapshot's id, $5 is the piece's number, and $7 is the
+     * snapshot's index. Returns no row if another process is the leader, or if the current snapshot is at
+     * least as new. The lock conflicts only with that of `countSnapshot`, so appends do not wait for a piece.
      */
     savePiece: `INSERT INTO ${piece} AS piece (log, snapshot, number, body)
-      SELECT head.name, $4, $5::int8, $6::bytea FROM ${log} AS head WHERE ${isLed}
+      SELECT head.name, $4, $5::int8, $6::bytea FROM ${log} AS head
+      WHERE ${isLed} AND head.snapshot_index < $7::int8 FOR KEY SHARE
       ON CONFLICT (log, snapshot, number) DO UPDATE SET body = excluded.body
       RETURNING piece.number`,
 
     /**
      * Makes $4 the current snapshot. It has $7 pieces, and ends at the entry with term $5 and index $6.
-     * Returns no row if the change is refused.
+     * Returns no row if the change is refused. The lock waits for every `savePiece` that has not committed.
      */
     countSnapshot: `UPDATE ${log} AS head SET
         snapshot = $4, snapshot_term = $5, snapshot_index = $6, snapshot_pieces = $7
       WHERE ${isLed} AND head.snapshot_index < $6 AND head.last_index >= $6
         AND $7 = (SELECT count(*) FROM ${piece} WHERE log = $1 AND snapshot = $4)
+        AND EXISTS (SELECT 1 FROM ${log} WHERE name = $1 FOR UPDATE)
       RETURNING head.name, ${showWarnings}`,
 
     /**
-     * Deletes a batch of pieces from old or unfinished snapshots. Returns no row if there was nothing to
-     * delete, or if another process is the leader.
+     * Deletes a batch of pieces of the snapshots whose ids are in $4, but never of the current snapshot.
+     * Returns no row if there was nothing to delete, or if another process is the leader.
      */
     removePieces: `DELETE FROM ${piece} WHERE log = $1 AND (snapshot, number) IN (
         SELECT old.snapshot, old.number FROM ${piece} AS old
         JOIN ${log} AS head ON head.name = old.log AND head.snapshot <> old.snapshot
-        WHERE ${isLed} LIMIT ${piecesAtOnce})
+        WHERE ${isLed} AND old.snapshot = ANY($4::text[]) LIMIT ${piecesAtOnce})
       RETURNING number`,
 
-    countLeftovers: `SELECT count(*) AS count FROM ${piece} AS piece
+    /** Returns the id and the number of pieces of each old or unfinished snapshot. */
+    leftovers: `SELECT piece.snapshot, count(*) AS count FROM ${piece} AS piece
       JOIN ${log} AS head ON head.name = piece.log
-      WHERE piece.log = $1 AND piece.snapshot <> head.snapshot`,
+      WHERE piece.log = $1 AND piece.snapshot <> head.snapshot GROUP BY piece.snapshot`,
 
     readPiece: `SELECT body FROM ${piece} WHERE log = $1 AND snapshot = $2 AND number = $3`,
 

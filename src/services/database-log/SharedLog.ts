@@ -139,7 +139,8 @@ export class SharedLog extends Context.Service<
      * follow position `after`. Also writes the record named `moving`.
      *
      * Entries left by an unfinished move are discarded. If the database holds any other entries for this log,
-     * the call fails with `SharedLogInUse`.
+     * the call fails with `SharedLogInUse`. The caller takes a new term before it copies anything, because a
+     * late copy of this call would empty the log again.
      */
     readonly begin: (
       lead: Lead,

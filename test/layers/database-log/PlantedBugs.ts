@@ -1,5 +1,6 @@
 /** Bugs to plant in `SharedLog`, each with the contract case that must detect it. */
 import * as Effect from "effect/Effect"
+import type { Statements } from "../../../src/layers/database-log/Statements.ts"
 import type { Log } from "../../contracts/SharedLogWriter.ts"
 
 /** Replaces `text` in a statement. Statements that do not contain `text` are unchanged. */
@@ -17,8 +18,8 @@ const leader = "head.name = $1 AND head.term = $2 AND head.leader = $3"
 export const statementBugs: ReadonlyArray<StatementBug> = [
   {
     rule: "a lead is in a later term",
-    text: "WHERE head.term < excluded.term",
-    instead: "WHERE head.term <= excluded.term",
+    text: "WHERE head.term <= $4::int8",
+    instead: "WHERE head.term <= excluded.term AND $4::int8 >= 0",
     noticedBy: "lets one lead of twenty that want to at once"
   },
   {
@@ -68,12 +69,6 @@ export const statementBugs: ReadonlyArray<StatementBug> = [
     text: "AND head.last_index >= $6",
     instead: "",
     noticedBy: "takes no snapshot of entries that the database has lost"
-  },
-  {
-    rule: "the pieces of the newest snapshot stay",
-    text: "AND head.snapshot <> old.snapshot",
-    instead: "",
-    noticedBy: "keeps a snapshot of any size and shape"
   }
 ]
 
@@ -81,6 +76,85 @@ export const statementBugs: ReadonlyArray<StatementBug> = [
 export const standbyBugs: ReadonlyArray<Omit<StatementBug, "noticedBy">> = [
   { rule: "a confirmation locks the row", text: "FOR NO KEY UPDATE", instead: "" },
   { rule: "the warning of a cancelled wait arrives", text: "'warning'", instead: "'error'" }
+]
+
+/** Removes one guard against late statements. `LateStatements.test.ts` detects these bugs. */
+export interface LateBug {
+  readonly rule: string
+  readonly kind: keyof Statements
+  /** Returns the statement to send, or `undefined` to send nothing. */
+  readonly change: (statement: string, isRepeat: boolean) => string | undefined
+  /** The case that detects the bug, if the seeded story does not. */
+  readonly noticedBy?: string
+  /** How the test must fail. */
+  readonly harm: RegExp
+}
+
+const replace = (text: string, instead: string) => (statement: string) =>
+  statement.replace(text, () => instead)
+const neverRepeat: LateBug["change"] = (statement, isRepeat) => (isRepeat ? undefined : statement)
+const lostData = /has lost committed data/
+const plaintext = /plaintext has returned/
+
+export const lateBugs: ReadonlyArray<LateBug> = [
+  {
+    rule: "a takeover replaces only the lead that it has read",
+    kind: "lead",
+    change: replace("head.term <= $4::int8", "head.term < excluded.term AND $4::int8 >= 0"),
+    harm: /was opened elsewhere/
+  },
+  {
+    rule: "a move copies in a later term than it empties the log",
+    kind: "begin",
+    change: replace("head.term = $2", "$2::int8 > 0"),
+    harm: lostData
+  },
+  {
+    rule: "a piece is newer than the current snapshot",
+    kind: "savePiece",
+    change: replace("head.snapshot_index < $7::int8", "$7::int8 > 0"),
+    harm: /a piece of another snapshot is left/
+  },
+  {
+    rule: "a removal names its snapshots",
+    kind: "removePieces",
+    change: replace("old.snapshot = ANY($4::text[])", "$4::text[] IS NOT NULL"),
+    harm: lostData
+  },
+  {
+    rule: "the pieces of the newest snapshot stay",
+    kind: "removePieces",
+    change: replace("AND head.snapshot <> old.snapshot", ""),
+    noticedBy: "a removal arrives after the database has gone back",
+    harm: /lacks a piece/
+  },
+  {
+    rule: "the end of a save is repeated before the next save",
+    kind: "countSnapshot",
+    change: neverRepeat,
+    harm: lostData
+  },
+  {
+    rule: "the end of a save is repeated before its pieces are removed",
+    kind: "countSnapshot",
+    change: neverRepeat,
+    noticedBy: "an abandoned save commits during a scrub",
+    harm: /lacks a piece/
+  },
+  {
+    rule: "the end of a save waits for open pieces",
+    kind: "countSnapshot",
+    change: replace(" FOR UPDATE", ""),
+    noticedBy: "a piece commits after a newer snapshot is saved",
+    harm: plaintext
+  },
+  {
+    rule: "a piece locks the head",
+    kind: "savePiece",
+    change: replace(" FOR KEY SHARE", ""),
+    noticedBy: "a piece stalls until a newer snapshot is saved",
+    harm: plaintext
+  }
 ]
 
 export interface LogBug {
