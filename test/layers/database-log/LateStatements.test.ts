@@ -180,8 +180,17 @@ const beforeCommit = Effect.fnUntraced(function* <A, E>(write: Write, work: Effe
 
 type Case = (database: Database) => Effect.Effect<void, unknown, Scope.Scope>
 
-/** Moments that the story cannot reach. A statement ends late if its server process or last packet stalls. */
+/** Moments that the story rarely or never reaches. A statement can also stall after it has started. */
 const cases: Readonly<Record<string, Case>> = {
+  "an abandoned save ends during the next save": Effect.fnUntraced(function* (database) {
+    const { save } = yield* withEntries(database)
+    const finish = yield* database.abandon("countSnapshot", save(1, "abandoned"))
+    database.network.copies.push(finish)
+    database.network.before = () => deliver(finish)
+    yield* save(1, "again")
+    yield* Effect.all([database.assertWholeSnapshot, database.assertNoLeftovers])
+  }),
+
   "an abandoned save commits during a scrub": Effect.fnUntraced(function* (database) {
     const { save, writer } = yield* withEntries(database)
     yield* save(1, "replaced")

@@ -132,6 +132,7 @@ export const lateBugs: ReadonlyArray<LateBug> = [
     rule: "the end of a save is repeated before the next save",
     kind: "countSnapshot",
     change: neverRepeat,
+    noticedBy: "an abandoned save ends during the next save",
     harm: lostData
   },
   {
