@@ -43,6 +43,6 @@ describe("Node's errors in another context", () => {
   it("still give their reason and their advice", () => {
     expect(SystemReason.of(new Error("failed", { cause: missingFile() }))).toContain("ENOENT")
     const ofLmdb = Object.assign(missingFile() as object, { code: -30796 })
-    expect(adviceOnWrite(ofLmdb)).toContain("may be damaged")
+    expect(adviceOnWrite(ofLmdb).join()).toContain("may be damaged")
   })
 })
