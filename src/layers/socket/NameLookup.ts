@@ -53,7 +53,8 @@ export const warnOfLoopback = (
   { host }: Endpoint.Endpoint,
   bound: Endpoint.Endpoint
 ): Effect.Effect<void> => {
-  if (host === "localhost" || isIP(host) !== 0 || !Endpoint.isLoopback(bound)) return Effect.void
+  const isLocalhost = host.toLowerCase() === "localhost"
+  if (isLocalhost || isIP(host) !== 0 || !Endpoint.isLoopback(bound)) return Effect.void
   const { advertise, listen } = flags[kind]
   return UrgentWarning.log(
     `the host name ${host} resolves to the loopback address ${bound.host}, so other machines cannot reach this node's ${kind} port. Map the name to this machine's network address in /etc/hosts, or pass ${listen} 0.0.0.0:${bound.port} ${advertise} ${host}:${bound.port}`

@@ -105,6 +105,7 @@ it.live.each(["--peer-listen", "--listen"] as const)(
       ])
       expect(yield* linesOf("n1.test", "0.0.0.0")).toEqual([])
       expect(yield* linesOf("localhost", "127.0.0.1")).toEqual([])
+      expect(yield* linesOf("LOCALHOST", "127.0.0.1")).toEqual([])
       expect(yield* linesOf("127.0.0.1", "127.0.0.1")).toEqual([])
     })
 )
