@@ -36,6 +36,10 @@ export async function commandOf(commit: string): Promise<string | undefined> {
     writeFileSync(join(staging, "package.json"), JSON.stringify({ type: "module" }))
     renameSync(staging, directory)
     return program
+  } catch (error) {
+    // Another process has built the same release meanwhile.
+    if (existsSync(program)) return program
+    throw error
   } finally {
     rmSync(staging, { recursive: true, force: true })
   }
