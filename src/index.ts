@@ -460,6 +460,7 @@ export type {
   MemberResult as InferredScrubMemberResult,
   Result as InferredScrubResult
 } from "./layers/operations/RollingScrub.ts"
+export type { OverQuota as InferredOverQuota } from "./layers/operations/RoomCheck.ts"
 export type {
   CapabilityRefusal as InferredCapabilityRefusal,
   ChangeFailure as InferredChangeFailure,
