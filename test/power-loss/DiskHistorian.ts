@@ -282,11 +282,10 @@ class Historian {
     if (open === undefined) return
     const file = fileOf(open)
     const size = Number(wordOf(call.arguments[1]))
-    if (size === 0 && file.size > 0) {
+    if (size < file.size) {
       file.emptiedAt = Math.min(file.emptiedAt, call.beganAt)
       return
     }
-    if (size < file.size) throw new Error("the model of the disk does not know how to cut a file")
     file.size = size
     file.growths.push({ size, ...timesOf(call) })
   }

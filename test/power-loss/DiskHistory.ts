@@ -8,7 +8,7 @@
  *   it sets. Until then, any part of the write may be on disk.
  * - The creation or removal of a name is durable once an fsync of its directory returns that began after the
  *   change. Syncing a file does not make its name durable.
- * - A file that is cut to nothing is empty on disk as soon as that call begins.
+ * - A file that is cut to any shorter length is empty on disk as soon as that call begins.
  * - Everything that exists when the trace begins is durable.
  * - A rename within a directory is atomic. A rename between directories is two changes, one in each.
  *
@@ -38,7 +38,7 @@ export interface File {
   /** Ordered by `beganAt`. */
   readonly writes: ReadonlyArray<Write>
   readonly growths: ReadonlyArray<Growth>
-  /** When a call began to cut the file to nothing, or `Infinity`. */
+  /** When a call first began to cut the file, or `Infinity`. */
   readonly emptiedAt: number
   /** The file is written through a shared mapping (LMDB's lock file), so the trace lacks its content. */
   readonly isMapped: boolean

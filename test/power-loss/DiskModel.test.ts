@@ -178,7 +178,7 @@ describe("the model of the disk", () => {
 
   it.each([
     ["renaming out of it", `1 rename("${path("d/f")}", "${path("e/f")}") = 0`],
-    ["cutting", `1 ftruncate(4<${path("d/f")}>, 1) = 0`],
+    ["writing after a cut", `1 ftruncate(4<${path("d/f")}>, 1) = 0\n${write(4, 0, page(2))}`],
     ["a failed sync", `1 fsync(4<${path("d/f")}>) = -1 EIO (Input/output error)`],
     [
       "a shared map",

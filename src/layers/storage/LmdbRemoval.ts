@@ -11,6 +11,7 @@ import { type FileHandle, lstat, open, readdir, rm } from "node:fs/promises"
 import { dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as ErrorCode from "../../domain/ErrorCode.ts"
+import * as Limits from "../../domain/Limits.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 
 const attempt = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
@@ -56,7 +57,7 @@ export const emptyingAfter = (
     // In this order, an own name that is being removed never looks like a foreign one.
     const ownCount = yield* attempt(() => countOwnNames(path, file))
     const { nlink } = yield* attempt(() => file.stat())
-    if (nlink === 0) return yield* attempt(() => file.truncate())
+    if (nlink === 0) return yield* attempt(() => cutInSteps(file))
     if (nlink > ownCount)
       yield* warnOfCopy(name, "it has another name, through a hard or symbolic link")
   })
@@ -65,6 +66,17 @@ export const emptyingAfter = (
     (file) => Effect.andThen(unlink, empty(file)),
     (file) => Effect.promise(async () => file?.close())
   ).pipe(Effect.uninterruptible)
+}
+
+/** A file system frees blocks in its next commit, for which the syncs of the log must wait. */
+const cutBytesMax = 32 * Limits.mebibyte
+
+async function cutInSteps(file: FileHandle): Promise<void> {
+  for (let size = (await file.stat()).size - cutBytesMax; size > 0; size -= cutBytesMax) {
+    await file.truncate(size)
+    await file.sync()
+  }
+  await file.truncate()
 }
 
 /** A state that is set aside has two names in `state`. The removal of the second name empties the file. */

@@ -94,6 +94,17 @@ describe("an inherited descriptor", () => {
     )
   }
 
+  it.live("reads nothing from a file that takes several steps to empty", () =>
+    Effect.gen(function* () {
+      const { fileIn, inherit, withStores } = yield* place
+      yield* withStores(Effect.void)
+      fs.truncateSync(fileIn("log"), 100_000_001)
+      const size = yield* inherit("log")
+      yield* withStores(renewLog)
+      expect(size()).toBe(0)
+    })
+  )
+
   it.live("reads nothing from a failed copy of the log after the next attempt", () =>
     Effect.gen(function* () {
       const { inherit, leave, withStores } = yield* place
