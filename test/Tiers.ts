@@ -35,7 +35,7 @@ const tooSlow: ReadonlyArray<string> = [
   "test/scripts/ScriptCommand.test.ts"
 ]
 
-/** Exceptions to `usual` that `.ci/run` still runs, so that `npm test` stays within six minutes. */
+/** Exceptions to `usual` that `.ci/run` still runs, so that `npm test` stays short. */
 const deferred: ReadonlyArray<string> = [
   "test/domain/names/StateFile.test.ts",
   "test/e2e/Unfinished.test.ts",
