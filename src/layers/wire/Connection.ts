@@ -14,6 +14,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
 import * as RpcClient from "effect/rpc/RpcClient"
 import { RpcClientError } from "effect/rpc/RpcClientError"
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
@@ -223,6 +224,7 @@ const reasonOf = ({ reason }: RpcClientError): string => {
   if (reason._tag === "SocketCloseError") return closed
   const found = "cause" in reason ? reason.cause : undefined
   // A name with several addresses, such as `localhost`, fails with one error for each address.
-  const cause: unknown = found instanceof AggregateError ? found.errors.at(-1) : found
-  return cause instanceof Error && cause.message !== "" ? cause.message : reason.message
+  const errors = Predicate.hasProperty(found, "errors") ? found.errors : undefined
+  const cause: unknown = Array.isArray(errors) ? errors.at(-1) : found
+  return (Predicate.hasProperty(cause, "message") && String(cause.message)) || reason.message
 }

@@ -8,6 +8,7 @@ import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import { adviceOnWrite } from "../../../src/domain/bytes/Errors.ts"
+import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as SystemReason from "../../../src/layers/operations/SystemReason.ts"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 
@@ -37,6 +38,14 @@ describe("Node's errors in another context", () => {
       const directory = yield* temporaryDirectory
       yield* open(directory)
       expect((yield* Effect.flip(open(directory)))._tag).toBe("DataDirectoryLocked")
+    })
+  )
+
+  it.live("still say why a connection failed", () =>
+    Effect.gen(function* () {
+      const path = join(yield* temporaryDirectory, "SOCKET")
+      const failure = yield* Effect.flip(RpcClientSocket.connect({ path }))
+      expect(failure.message).toContain("ENOENT")
     })
   )
 
