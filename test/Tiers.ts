@@ -17,7 +17,6 @@ const usual: ReadonlyArray<string> = [
   "test/*.test.ts",
   "test/{domain,known-bugs,layers,scripts}/**/*.test.ts",
   "test/simulation/{Deadlines,damage/Damage,invariants/*,operators/OperationClaims}.test.ts",
-  "test/simulation/expiry/Expiry.test.ts",
   "test/nemesis/{OneEpisode,export/Export}.test.ts",
   "test/security/StolenDirectory.test.ts",
   "test/examples/Cutover.test.ts",
@@ -55,7 +54,7 @@ const release: ReadonlyArray<string> = [
   ...deferred,
   "test/{package,releases,security}/*.test.ts",
   "test/e2e/Purge.test.ts",
-  "test/simulation/{SomeSeeds,outage/Outages,story/Story}.test.ts"
+  "test/simulation/{SomeSeeds,expiry/Expiry,outage/Outages,story/Story}.test.ts"
 ]
 
 /** These measure time or memory, or fill a disk, so no other test runs at the same time. */
