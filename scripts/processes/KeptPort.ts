@@ -32,7 +32,7 @@ const ownBlocks: Array<Block> = []
 /** Listens on the loopback interface. Returns `undefined` if the port is in use. */
 const listen = (port: number): Effect.Effect<Server | undefined> =>
   Effect.callback((resume) => {
-    const server = createServer()
+    const server = createServer((stray) => stray.destroy())
     server.once("error", () => resume(Effect.undefined))
     server.listen(port, "127.0.0.1", () => resume(Effect.succeed(server)))
   })

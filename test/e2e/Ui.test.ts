@@ -21,7 +21,10 @@ import * as Process from "../support/ProcessSealog.ts"
 /** `npm start`, and the addresses of the page that it prints, one for each browser. */
 const started = Effect.fnUntraced(function* (environment: Readonly<Record<string, string>> = {}) {
   const directory = yield* Process.temporaryDirectory
-  const [port] = yield* keptPorts(30)
+  // `npm start` derives its ports from the first, so they must not span two blocks.
+  const [port] = yield* Effect.repeat(keptPorts(30), {
+    until: (ports) => ports.every((each, at) => each === ports[0]! + at)
+  })
   const program = BuiltPrograms.pathOf("scripts/start.ts")
   const given = [program, "--port", String(port), "--data-dir", directory]
   const running = yield* Effect.acquireRelease(
