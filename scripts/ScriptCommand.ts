@@ -1,5 +1,6 @@
 /**
- * Runs a script that takes flags. An error is printed as one line on stderr, with exit code 1.
+ * Runs a script that takes flags. An error is printed as one line on stderr, with exit code 1. The script
+ * ignores the user's settings for Sealog, unless it asks for them.
  *
  * Proof: `test/scripts/ScriptCommand.test.ts`.
  */
@@ -11,6 +12,7 @@ import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { version } from "../src/domain/Version.ts"
+import * as UserSettings from "./processes/UserSettings.ts"
 
 /** Prints a progress line to stderr. Stdout is reserved for the script's result. */
 export const say = (line: string) => Effect.sync(() => console.error(line))
@@ -42,13 +44,18 @@ export const runMain = <
   E extends { readonly message: string }
 >(
   command: Command.Command<Name, Input, Context, E, NodeServices.NodeServices>
-): void => NodeRuntime.runMain(run(command), { disableErrorReporting: true })
+): void => {
+  UserSettings.ignore()
+  NodeRuntime.runMain(run(command), { disableErrorReporting: true })
+}
 
 /** Returns the values of the flags. After an error, or after `--help`, it ends the process instead. */
 export async function parse<const Flags extends Command.Command.Config>(
   name: string,
-  flags: Flags
+  flags: Flags,
+  { obeysUserSettings = false }: { readonly obeysUserSettings?: boolean } = {}
 ): Promise<Command.Command.Config.Infer<Flags>> {
+  if (!obeysUserSettings) UserSettings.ignore()
   let values: Command.Command.Config.Infer<Flags> | undefined
   const command = Command.make(name, flags, (parsed) =>
     Effect.sync(() => {

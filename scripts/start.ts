@@ -17,7 +17,7 @@ import * as Plan from "./start/Plan.ts"
 const switchOf = (name: string, description: string) =>
   Flag.Boolean(name).pipe(Flag.withDescription(description), Flag.withDefault(false))
 
-const options = await ScriptCommand.parse("start", {
+const flags = {
   beginsInPlaintext: switchOf(
     "begin-in-plaintext",
     "Do not encrypt a new cluster, so that you can try `sealog encryption enable`"
@@ -38,7 +38,8 @@ const options = await ScriptCommand.parse("start", {
     Flag.withDescription("Where the nodes store, ./data if not given"),
     Flag.withDefault("data")
   )
-})
+}
+const options = await ScriptCommand.parse("start", flags, { obeysUserSettings: true })
 
 LocalCluster.run(options).pipe(
   Effect.tapCause((cause) =>
