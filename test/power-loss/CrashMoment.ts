@@ -54,7 +54,7 @@ function momentsOf(kind: Kind, history: DiskHistory): ReadonlyArray<number> {
       return filesIn(history.parent).flatMap(({ writes }) => {
         const from = writes[0]?.beganAt ?? Number.POSITIVE_INFINITY
         const until = Math.min(...writes.map(({ durableAt }) => durableAt))
-        // SQLite's journal is never synced, and nothing depends on it.
+        // Nothing depends on a file that is never synced.
         if (until === Number.POSITIVE_INFINITY) return []
         return moments.filter((moment) => moment > from && moment < until)
       })

@@ -19,7 +19,7 @@ import * as Underway from "./Underway.ts"
 
 const remainsMax = 256
 
-/** The lock file, and the journal that SQLite may create next to it. */
+/** The lock file, and the journal that an earlier release may have left next to it. */
 const lockNames = ["LOCK", "LOCK-journal"]
 const ownNames = [
   ...lockNames,
