@@ -24,7 +24,7 @@ import {
   status
 } from "../../support/NodeCalls.ts"
 
-describe("the phases (SPEC §2, §12)", () => {
+describe("the phases of encryption (SPEC §2, §12)", () => {
   it.effect("go from plaintext to sealed values to a sealed log, each once", () =>
     Effect.gen(function* () {
       yield* ready
@@ -60,7 +60,7 @@ describe("the phases (SPEC §2, §12)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("no write is lost by a cutover under load, and each refusal may be tried again", () =>
+  it.effect("a cutover under load loses no write, and refused writes succeed on a retry", () =>
     Effect.gen(function* () {
       yield* ready
       yield* enableStorage
@@ -94,33 +94,30 @@ describe("the phases (SPEC §2, §12)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect(
-    "after a restart the flag is set from the state, and sealing goes on with a new epoch",
-    () => {
-      const disk = new MemoryDisk()
-      return Effect.gen(function* () {
-        const first = yield* Effect.gen(function* () {
-          yield* ready
-          yield* enableStorage
-          yield* cutOver
-          yield* put("a", "1")
-          return yield* status
-        }).pipe(Effect.provide(memoryNode({ disk })))
-        const second = yield* Effect.gen(function* () {
-          yield* ready
-          yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
-          expect(yield* get("a")).toBe("1")
-          yield* put("b", "2")
-          expect(yield* get("b")).toBe("2")
-          return yield* status
-        }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
-        expect(first.localEpoch).toBe(1)
-        expect(second).toMatchObject({ phase: 2, isWrapFlagSet: true, localEpoch: 2, writerId: 1 })
-      })
-    }
-  )
+  it.effect("a restart restores the wrap flag from the state, and seals with a new epoch", () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      const first = yield* Effect.gen(function* () {
+        yield* ready
+        yield* enableStorage
+        yield* cutOver
+        yield* put("a", "1")
+        return yield* status
+      }).pipe(Effect.provide(memoryNode({ disk })))
+      const second = yield* Effect.gen(function* () {
+        yield* ready
+        yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
+        expect(yield* get("a")).toBe("1")
+        yield* put("b", "2")
+        expect(yield* get("b")).toBe("2")
+        return yield* status
+      }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
+      expect(first.localEpoch).toBe(1)
+      expect(second).toMatchObject({ phase: 2, isWrapFlagSet: true, localEpoch: 2, writerId: 1 })
+    })
+  })
 
-  it.effect("a dry run asks as a cutover would, and leaves nothing in the log", () =>
+  it.effect("a dry run makes the checks of a cutover, and appends nothing to the log", () =>
     Effect.gen(function* () {
       yield* ready
       const { dryRun } = yield* Cutover
@@ -153,7 +150,7 @@ describe("the phases (SPEC §2, §12)", () => {
   )
 
   it.effect(
-    "with too little space left it is refused before the barrier, and done with enough",
+    "a cutover on a full disk is refused before the barrier closes, and works with space",
     () => {
       const disk = new MemoryDisk()
       return Effect.gen(function* () {
@@ -169,25 +166,23 @@ describe("the phases (SPEC §2, §12)", () => {
     }
   )
 
-  it.effect(
-    "a second caller is refused while the first drains, and a drain that hangs reopens",
-    () =>
-      Effect.gen(function* () {
-        yield* ready
-        yield* enableStorage
-        yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
-        const barrier = yield* QuiescenceBarrier
-        const term = (yield* RaftEngine).status().term
-        barrier.letIn({ source: "user", term })
-        const first = yield* Effect.forkChild(Effect.flip(cutOver))
-        while (!barrier.state().isClosed) yield* Effect.yieldNow
-        expect(yield* Effect.flip(cutOver)).toMatchObject({ _tag: "CutoverInFlight" })
-        expect(yield* Effect.flip(put("a", "1"))).toMatchObject({ _tag: "CutoverInFlight" })
-        yield* TestClock.adjust("6 seconds")
-        expect(yield* Fiber.join(first)).toMatchObject({ _tag: "DrainTimedOut" })
-        expect(barrier.state().isClosed).toBe(false)
-        barrier.settle({ count: 1, term })
-        expect(yield* cutOver).toMatchObject({ wasAlreadyActive: false })
-      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect("a drain refuses a second cutover, and reopens the barrier when it times out", () =>
+    Effect.gen(function* () {
+      yield* ready
+      yield* enableStorage
+      yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
+      const barrier = yield* QuiescenceBarrier
+      const term = (yield* RaftEngine).status().term
+      barrier.letIn({ source: "user", term })
+      const first = yield* Effect.forkChild(Effect.flip(cutOver))
+      while (!barrier.state().isClosed) yield* Effect.yieldNow
+      expect(yield* Effect.flip(cutOver)).toMatchObject({ _tag: "CutoverInFlight" })
+      expect(yield* Effect.flip(put("a", "1"))).toMatchObject({ _tag: "CutoverInFlight" })
+      yield* TestClock.adjust("6 seconds")
+      expect(yield* Fiber.join(first)).toMatchObject({ _tag: "DrainTimedOut" })
+      expect(barrier.state().isClosed).toBe(false)
+      barrier.settle({ count: 1, term })
+      expect(yield* cutOver).toMatchObject({ wasAlreadyActive: false })
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 })

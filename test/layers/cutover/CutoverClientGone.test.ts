@@ -50,7 +50,7 @@ const stages: ReadonlyArray<
   [Stages.durable, ({ isAwaited }) => !isAwaited()]
 ]
 
-describe("a client that goes away in the middle of a cutover", () => {
+describe("a cutover ends cleanly and can be retried if its client disconnects", () => {
   for (const [stage, hasNoticed] of stages) {
     it.live(stage.name, () =>
       Effect.gen(function* () {

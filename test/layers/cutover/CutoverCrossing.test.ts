@@ -118,13 +118,13 @@ const compacting = { compactionEntries: 0, compactionTailEntries: 0 }
 /** The ways in which a returning member catches up, depending on what the others' logs still hold. */
 const ways = [
   { way: "by entries", settings: {}, after: 3, ceiling: undefined },
-  { way: "by a snapshot above it", settings: compacting, after: 12, ceiling: "above" },
-  { way: "by a snapshot exactly at it", settings: compacting, after: 0, ceiling: "at" }
+  { way: "by a snapshot above the marker", settings: compacting, after: 12, ceiling: "above" },
+  { way: "by a snapshot exactly at the marker", settings: compacting, after: 0, ceiling: "at" }
 ] as const
 
 const memberKinds = ["a follower that was away", "a learner that was away"] as const
 
-describe("a member that crosses the marker", () => {
+describe("a member catches up across the cutover marker, and then serves sealed data", () => {
   for (const { after, ceiling, settings, way } of ways) {
     it.effect.each(memberKinds)(`${way}: %s`, (role) =>
       Effect.gen(function* () {
@@ -184,8 +184,8 @@ const withNextLeader = Effect.fnUntraced(function* (isHeld: (entry: Entry) => bo
   return { ...fronted, next, third, index, caller }
 })
 
-describe("the next leader", () => {
-  it.effect("takes nothing in before its noop is applied, and with it the marker", () =>
+describe("a new leader that inherits the cutover marker", () => {
+  it.effect("accepts no write until it has applied its noop, and so the marker", () =>
     Effect.gen(function* () {
       const noopOfAnother = ({ kind, term }: Entry) => kind === "noop" && term > 2
       const { at, caller, cluster, index, next, third } = yield* withNextLeader(noopOfAnother)

@@ -39,7 +39,7 @@ const until = (condition: () => boolean) =>
   })
 
 describe("an interrupted cutover (SPEC §12)", () => {
-  it.effect("before the marker: the barrier opens, and nothing has happened", () => {
+  it.effect("reopens the barrier and changes nothing if no marker was proposed", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -62,7 +62,7 @@ describe("an interrupted cutover (SPEC §12)", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("with the marker under way: shut until it is resolved, by itself", () => {
+  it.effect("keeps the barrier closed until the marker in flight is applied", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* slowPhase1(disk)
@@ -89,7 +89,7 @@ describe("an interrupted cutover (SPEC §12)", () => {
   })
 
   it.effect(
-    "a log that fails with the marker under way: outcome unknown, and a restart resolves it",
+    "has an unknown outcome if the marker's write fails, and can be retried after a restart",
     () => {
       const disk = new MemoryDisk()
       return Effect.gen(function* () {

@@ -79,7 +79,7 @@ const started = Effect.gen(function* () {
   yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
 })
 
-describe("a caller who is interrupted", () => {
+describe("a cutover ends cleanly and can be retried if its caller is interrupted", () => {
   for (const stage of Stages.stages) {
     it.effect(stage.name, () =>
       Effect.gen(function* () {
@@ -96,7 +96,7 @@ describe("a caller who is interrupted", () => {
   }
 })
 
-describe("a caller whose time is over", () => {
+describe("a cutover ends cleanly and can be retried if it times out", () => {
   const told = new Map([
     [Stages.registration, "LeaderNotReady"],
     [Stages.draining, "DrainTimedOut"],
@@ -118,8 +118,8 @@ describe("a caller whose time is over", () => {
   }
 })
 
-describe("a user who is gone while the cutover drains", () => {
-  it.effect("is waited for all the same, because the write is in the log or will be", () =>
+describe("the drain of a cutover", () => {
+  it.effect("waits for a write in flight even if its caller was interrupted", () =>
     Effect.gen(function* () {
       const disk = yield* Stages.phase1
       const { caller, early, inNode, node } = yield* held(disk, Stages.draining)
@@ -147,7 +147,7 @@ const assertTruth = (
   if (stage.isDraining) expect(answer).toBe("NodeStopped")
 }
 
-describe("a node that is stopped and started again", () => {
+describe("a node restarts in the phase that its log shows, if it is stopped during a cutover", () => {
   for (const stage of Stages.stages) {
     it.effect(stage.name, () =>
       Effect.gen(function* () {
@@ -176,7 +176,7 @@ describe("a node that is stopped and started again", () => {
   }
 })
 
-describe("a node whose power goes, started again", () => {
+describe("a node restarts in the right phase, if it loses power during a cutover", () => {
   for (const stage of Stages.stages) {
     for (const isStateKept of [false, true]) {
       it.effect(`${stage.name}, state ${isStateKept ? "flushed" : "behind the log"}`, () =>

@@ -63,7 +63,7 @@ const drainingCaller = Effect.gen(function* () {
 })
 
 describe("the raft DEK is rotated while a cutover is under way", () => {
-  it.effect("before the barrier: refused, and nothing is proposed", () =>
+  it.effect("before the barrier closes: the cutover is refused, and proposes no marker", () =>
     Effect.gen(function* () {
       const node = yield* Stages.open(yield* Stages.phase1, Stages.gate)
       yield* Effect.gen(function* () {
@@ -77,7 +77,7 @@ describe("the raft DEK is rotated while a cutover is under way", () => {
     })
   )
 
-  it.effect("while it drains: the barrier lets it pass, and the marker is stale", () =>
+  it.effect("during the drain: the rotation passes the barrier, and the marker is stale", () =>
     Effect.gen(function* () {
       const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
       node.holds.release()
@@ -92,7 +92,7 @@ describe("the raft DEK is rotated while a cutover is under way", () => {
     })
   )
 
-  it.effect("while it drains, by an operator: waits, and is done when the cutover is", () =>
+  it.effect("during the drain, by an operator: the rotation waits for the cutover", () =>
     Effect.gen(function* () {
       const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
       node.holds.release()
@@ -123,7 +123,7 @@ describe("the raft DEK is rotated while a cutover is under way", () => {
     })
   )
 
-  it.effect("on the disk before the marker, neither of them applied: the marker is stale", () =>
+  it.effect("in an entry before the marker that is not applied yet: the marker is stale", () =>
     Effect.gen(function* () {
       const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
       yield* Effect.gen(function* () {

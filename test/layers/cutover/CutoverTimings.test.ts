@@ -17,7 +17,7 @@ const until = (condition: () => boolean) =>
   Effect.repeat(Effect.yieldNow, { while: () => !condition() })
 
 describe("the timings of a cutover, on its node", () => {
-  it.effect("have the gate, what is waited for, and how long the barrier was closed", () =>
+  it.effect("show the time of each step, and how long the barrier was closed", () =>
     Effect.gen(function* () {
       const disk = yield* Stages.phase1
       const node = yield* Stages.open(disk, Stages.gate)
@@ -44,7 +44,7 @@ describe("the timings of a cutover, on its node", () => {
     })
   )
 
-  it.effect("stay those of the run, whoever asks for it again", () =>
+  it.effect("do not change when a finished cutover is requested again", () =>
     Effect.gen(function* () {
       const disk = yield* Stages.phase1
       const node = yield* Stages.open(disk, Stages.gate)
