@@ -17,7 +17,7 @@ const activeStorage = Effect.map(
   ({ keys }) => keys.find(({ isActive, purpose }) => isActive && purpose === "storage")!
 )
 
-it.effect("a key is replaced once it has sealed enough, and the next one counts from none", () =>
+it.effect("a data key is rotated at its limit of seals, and the new key's count starts again", () =>
   Effect.gen(function* () {
     yield* ready
     yield* enableStorage
@@ -36,7 +36,7 @@ it.effect("a key is replaced once it has sealed enough, and the next one counts 
   }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), settings: { keySealsMax: 20 } })))
 )
 
-it.effect("keys have dates, and one that is old is replaced", () => {
+it.effect("a data key gets a creation time, and is rotated at its maximum age", () => {
   const disk = new MemoryDisk()
   const lines = new LogLines()
   const settings = { keyAgeMaxMillis: 9 * 60_000 }

@@ -31,8 +31,8 @@ const served = (paths: CertificateFile.Paths) =>
     Context.get(context, ServerCertificate)
   )
 
-describe("the certificate of an operator", () => {
-  it.effect("is taken anew with its key, and kept while only half of them is there", () => {
+describe("an operator's certificate file", () => {
+  it.effect("is reloaded only once its key file matches it", () => {
     const lines = new LogLines()
     const expectLogged = (event: string, count: number) =>
       Effect.gen(function* () {
@@ -63,7 +63,7 @@ describe("the certificate of an operator", () => {
     }).pipe(Effect.provide(Logger.layer([lines.logger])))
   })
 
-  it.live("may be saved by any editor, with others around it", () =>
+  it.live("loads despite a BOM, CRLF, UTF-16, comments and further certificates", () =>
     Effect.gen(function* () {
       const { first, paths, second } = yield* setUp
       const crlf = (text: string) => text.replaceAll("\n", "\r\n")

@@ -102,7 +102,7 @@ describe("rotateDek", () => {
     })
   })
 
-  it.effect("repeated for a key that is named rotates it once", () =>
+  it.effect("rotates once if it is repeated with the same `replaces`", () =>
     Effect.gen(function* () {
       yield* phase1
       for (const purpose of purposes) {
@@ -116,7 +116,7 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("without a name rotates each time it is asked for", () =>
+  it.effect("rotates on every call without `replaces`", () =>
     Effect.gen(function* () {
       yield* phase1
       const first = yield* rotate({ purpose: "storage" })
@@ -126,7 +126,7 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("from eight callers at once rotates once for all of them", () =>
+  it.effect("rotates once for eight concurrent callers", () =>
     Effect.gen(function* () {
       yield* phase1
       const answers = yield* Effect.all(
@@ -139,7 +139,7 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("before there are keys is refused, and nothing is proposed", () =>
+  it.effect("is refused, and proposes nothing, if the cluster has no data keys yet", () =>
     Effect.gen(function* () {
       yield* ready
       const before = yield* entriesOf
@@ -153,7 +153,7 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: KekProviderNone.layer })))
   )
 
-  it.effect("of a key that is not there is refused", () =>
+  it.effect("fails with DekUnknown if `replaces` names no key of that purpose", () =>
     Effect.gen(function* () {
       yield* phase1
       const { storage } = yield* active
@@ -162,7 +162,7 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("while the barrier is closed waits for the raft key, not for the storage key", () =>
+  it.effect("refuses the raft key at a closed barrier, but rotates the storage key", () =>
     Effect.gen(function* () {
       yield* phase1
       const barrier = yield* QuiescenceBarrier
@@ -176,7 +176,7 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("is not proposed in another term than it was decided in", () =>
+  it.effect("proposes nothing if the term has changed since the rotation was decided", () =>
     Effect.gen(function* () {
       yield* phase1
       const before = yield* entriesOf
@@ -189,28 +189,25 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect(
-    "that cannot be written may be on the disk: the key is named, and nothing changes",
-    () => {
-      const disk = new MemoryDisk()
-      return Effect.gen(function* () {
-        yield* phase1
-        const before = yield* active
-        disk.nextLogFault = new Error("EIO")
-        const failure = yield* Effect.flip(rotate({ purpose: "storage" }))
-        expect(failure).toMatchObject({
-          _tag: "RotationOutcomeUnknown",
-          purpose: "storage",
-          replaces: before.storage
-        })
-        expect(yield* active).toEqual(before)
-        const refusal = yield* Effect.flip(rotate({ purpose: "storage" }))
-        expect(refusal, "of a node that has stopped nothing is proposed").toMatchObject({
-          _tag: "NodeStopped"
-        })
-      }).pipe(Effect.provide(memoryNode({ disk })))
-    }
-  )
+  it.effect("fails with RotationOutcomeUnknown, naming the key, if the log write fails", () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      yield* phase1
+      const before = yield* active
+      disk.nextLogFault = new Error("EIO")
+      const failure = yield* Effect.flip(rotate({ purpose: "storage" }))
+      expect(failure).toMatchObject({
+        _tag: "RotationOutcomeUnknown",
+        purpose: "storage",
+        replaces: before.storage
+      })
+      expect(yield* active).toEqual(before)
+      const refusal = yield* Effect.flip(rotate({ purpose: "storage" }))
+      expect(refusal, "of a node that has stopped nothing is proposed").toMatchObject({
+        _tag: "NodeStopped"
+      })
+    }).pipe(Effect.provide(memoryNode({ disk })))
+  })
 })
 
 /** Returns the services that embedders and RPC clients call, which retry temporary refusals. */

@@ -47,7 +47,7 @@ const untilActiveIsNot = (keyId: number) =>
 
 describe("a leader whose epochs under the raft DEK run out", () => {
   for (const phase of [1, 2] as const) {
-    it.effect(`in phase ${phase} rotates it once, registers, and goes on`, () =>
+    it.effect(`rotates the DEK once in phase ${phase}, registers, and keeps serving`, () =>
       Effect.gen(function* () {
         const { disk, keyId } = yield* diskAt(phase, Limits.epochRotationMark)
         const lines = new LogLines()
@@ -78,7 +78,7 @@ describe("a leader whose epochs under the raft DEK run out", () => {
     )
   }
 
-  it.effect("does not while the mark is reached and not passed", () =>
+  it.effect("does not rotate the DEK while its epoch is exactly at the threshold", () =>
     Effect.gen(function* () {
       const { disk, keyId } = yield* diskAt(2, Limits.epochRotationMark - 1)
       yield* Effect.gen(function* () {
@@ -93,7 +93,7 @@ describe("a leader whose epochs under the raft DEK run out", () => {
     })
   )
 
-  it.effect("proposes nothing while the barrier is closed, and does it afterwards", () =>
+  it.effect("delays the rotation until the barrier opens", () =>
     Effect.gen(function* () {
       const { disk, keyId } = yield* diskAt(1, Limits.epochRotationMark)
       const node = yield* Stages.open(disk, Stages.registration)
@@ -119,7 +119,7 @@ describe("a leader whose epochs under the raft DEK run out", () => {
     })
   )
 
-  it.effect("beside an operator who does the same rotates once", () =>
+  it.effect("rotates the DEK only once if an operator rotates it at the same time", () =>
     Effect.gen(function* () {
       const { disk, keyId } = yield* diskAt(1, Limits.epochRotationMark)
       yield* Effect.gen(function* () {

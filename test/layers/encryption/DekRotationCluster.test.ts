@@ -84,8 +84,8 @@ const entriesFrom = ({ cluster }: Elected, name: string, from: number) =>
 
 const lastIndex = (cluster: TestCluster, name: string) => cluster.engine(name).status().lastIndex
 
-describe("online (SPEC §18)", () => {
-  it.effect("through any node, under load at every node: nobody sees an error", () =>
+describe("a DEK rotation in a running cluster (SPEC §18)", () => {
+  it.effect("works through any node under load, and no caller sees an error", () =>
     Effect.gen(function* () {
       const all = yield* inPhase2()
       const keys = (name: string) => Array.from({ length: 15 }, (_, at) => `${name}/${at}`)
@@ -114,7 +114,7 @@ describe("online (SPEC §18)", () => {
     ["entries", {}],
     ["a snapshot", { compactionEntries: 20, compactionTailEntries: 5 }]
   ] as const) {
-    it.effect(`a member that was away catches up by ${way}, reads all, and leads`, () =>
+    it.effect(`reaches an absent member by ${way}, which then reads all keys and can lead`, () =>
       Effect.gen(function* () {
         const all = yield* inPhase2({ settings })
         const { at, cluster, followers, leader, serve, stop } = all
@@ -151,8 +151,8 @@ describe("online (SPEC §18)", () => {
   }
 })
 
-describe("with a leader that goes (SPEC §18, §20)", () => {
-  it.effect("appended where no quorum is: replaced, and the same key is rotated once", () =>
+describe("a DEK rotation whose leader is lost (SPEC §18, §20)", () => {
+  it.effect("is discarded if no quorum has it, and the retry rotates the key once", () =>
     Effect.gen(function* () {
       const all = yield* inPhase2()
       const { at, cluster, followers, leader } = all
@@ -177,7 +177,7 @@ describe("with a leader that goes (SPEC §18, §20)", () => {
     })
   )
 
-  it.effect("twice on a quorum, and nobody was told: both are, by the next leader, of one", () =>
+  it.effect("rotates once if a quorum has it twice, and both callers get the result", () =>
     Effect.gen(function* () {
       const all = yield* inPhase2()
       const { at, cluster, crash, followers, leader } = all
@@ -208,7 +208,7 @@ describe("with a leader that goes (SPEC §18, §20)", () => {
     })
   )
 
-  it.effect("that halts with it on a quorum: the key is named, and rotated once", () =>
+  it.effect("names the key if the leader halts, and a retry finds the key rotated", () =>
     Effect.gen(function* () {
       const all = yield* inPhase2()
       const { at, cluster, followers, leader } = all
@@ -233,9 +233,9 @@ describe("with a leader that goes (SPEC §18, §20)", () => {
   )
 })
 
-describe("racing the marker (SPEC §11, §20)", () => {
+describe("a DEK rotation that races the cutover marker (SPEC §11, §20)", () => {
   it.effect(
-    "in front of it in the log, neither committed: stale, and the next attempt succeeds",
+    "makes the marker stale if it comes first in the log, and the next cutover succeeds",
     () =>
       Effect.gen(function* () {
         const all = yield* inPhase1()
@@ -272,7 +272,7 @@ describe("racing the marker (SPEC §11, §20)", () => {
       })
   )
 
-  it.effect("while the marker counts and is not committed: waits, and is sealed behind it", () =>
+  it.effect("waits while the marker is uncommitted, and is appended after it", () =>
     Effect.gen(function* () {
       const all = yield* inPhase1()
       const { at, cluster, followers, leader } = all
@@ -306,7 +306,7 @@ describe("racing the marker (SPEC §11, §20)", () => {
   )
 
   it.effect(
-    "by the next leader, which does not have the marker: truncated, and cut over again",
+    "succeeds at a new leader that lacks the marker, and a second cutover succeeds too",
     () =>
       Effect.gen(function* () {
         const all = yield* inPhase1()
@@ -333,7 +333,7 @@ describe("racing the marker (SPEC §11, §20)", () => {
       })
   )
 
-  it.effect("behind the marker of a leader that is gone: sealed by the next one", () =>
+  it.effect("is sealed by a new leader that has inherited the marker", () =>
     Effect.gen(function* () {
       const all = yield* inPhase1()
       const { at, cluster, crash, followers, leader } = all

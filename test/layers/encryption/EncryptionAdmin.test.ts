@@ -38,7 +38,7 @@ const tagsOf = Effect.map(payloadsOf, (payloads) => payloads.map(({ _tag }) => _
 const oneOfEach = ["Bootstrap", "EnableStorageEnvelope"]
 
 describe("enableStorageEnvelope (SPEC §4)", () => {
-  it.effect("asked twice bootstraps once and enables once", () =>
+  it.effect("bootstraps once and enables once if it is called twice", () =>
     Effect.gen(function* () {
       yield* ready
       const first = yield* enableStorage
@@ -53,7 +53,7 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("asked from eight fibres at once bootstraps once and enables once", () =>
+  it.effect("bootstraps once and enables once for eight concurrent callers", () =>
     Effect.gen(function* () {
       yield* ready
       const answers = yield* Effect.all(
@@ -66,7 +66,7 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("after a restart finds what was enabled and proposes nothing", () => {
+  it.effect("proposes nothing if it is repeated after a restart", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const enabled = yield* Effect.andThen(ready, enableStorage).pipe(
@@ -81,7 +81,7 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
     })
   })
 
-  it.effect("goes on from a bootstrap whose enabling was never proposed", () =>
+  it.effect("resumes if only the bootstrap entry was committed, and keeps its keys", () =>
     Effect.gen(function* () {
       yield* ready
       const { clusterId, nodeName, incarnation } = yield* Boot
@@ -100,7 +100,7 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("without a KEK is CapabilityCheckFailed, and nothing is proposed", () =>
+  it.effect("fails with CapabilityCheckFailed without a KEK, and proposes nothing", () =>
     Effect.gen(function* () {
       yield* ready
       const before = yield* entriesOf
@@ -113,7 +113,7 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: KekProviderNone.layer })))
   )
 
-  it.effect("with a source that gives no KEK says that, not that encryption is off", () =>
+  it.effect("reports KekMissing if the configured source returns no KEK", () =>
     Effect.gen(function* () {
       yield* ready
       const { nodes } = yield* Effect.flatMap(Effect.flip(enableStorage), (error) =>
@@ -130,7 +130,7 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
     )
   )
 
-  it.effect("that cannot be written changes nothing and is NodeStopped", () => {
+  it.effect("fails with NodeStopped and changes nothing if the log write fails", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -141,8 +141,8 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
   })
 })
 
-describe("status (SPEC §2)", () => {
-  it.effect("of a plaintext node", () =>
+describe("the encryption status (SPEC §2)", () => {
+  it.effect("shows phase 0 and no keys for a plaintext node", () =>
     Effect.gen(function* () {
       yield* ready
       const { incarnation } = yield* Boot
@@ -162,7 +162,7 @@ describe("status (SPEC §2)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("of one whose values are sealed, then its log too", () =>
+  it.effect("shows the keys and indexes in phase 1, and the cutover in phase 2", () =>
     Effect.gen(function* () {
       yield* ready
       const { index } = yield* enableStorage

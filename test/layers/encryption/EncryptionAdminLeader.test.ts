@@ -99,7 +99,7 @@ const enable = (node: FakeNode) =>
   )
 
 describe("enabling the storage envelope", () => {
-  it.effect("asks nobody on a node that does not lead, which names the leader", () =>
+  it.effect("fails with NotLeader at a follower, before it checks any member", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       node.intake = { _tag: "Shut", reason: new NotLeader({ leader: 2 }) }
@@ -108,7 +108,7 @@ describe("enabling the storage envelope", () => {
     })
   )
 
-  it.effect("proposes in the term it began in, also when it leads another one by then", () =>
+  it.effect("proposes for the term in which it began, even if the node leads a later term", () =>
     Effect.gen(function* () {
       for (const isBootstrapped of [false, true]) {
         const node = new FakeNode()

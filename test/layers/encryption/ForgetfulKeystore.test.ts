@@ -11,7 +11,7 @@ import { until } from "../../support/FrontedCluster.ts"
 import { swap } from "../../support/SwappedLayers.ts"
 import { TestCluster } from "../../support/TestCluster.ts"
 
-it.effect("a key that is unwrapped and not held stops the node", () =>
+it.effect("a node halts if its keystore does not return a key that it has unwrapped", () =>
   Effect.gen(function* () {
     let unwrapped = 0
     const cluster = new TestCluster({

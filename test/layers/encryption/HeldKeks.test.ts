@@ -14,7 +14,7 @@ const identity = {
   clusterId: "ab".repeat(16) as ClusterId
 } as const
 
-it.effect("the KEK of its start stays, however often another one lies there", () =>
+it.effect("a node keeps its first KEK, however often the source returns a new one", () =>
   Effect.gen(function* () {
     let byte = 1
     const load = Effect.sync(() => kekOf(byte++))
@@ -30,7 +30,7 @@ it.effect("the KEK of its start stays, however often another one lies there", ()
   })
 )
 
-it.effect("all who ask at once get what the new KEK opens", () =>
+it.effect("concurrent unwraps all succeed after the source changes to a new KEK", () =>
   Effect.gen(function* () {
     let byte = 1
     const load = Effect.andThen(
@@ -46,7 +46,7 @@ it.effect("all who ask at once get what the new KEK opens", () =>
   })
 )
 
-it.effect("a KEK that replaces the first one is there for the next backup", () =>
+it.effect("a KEK that replaces the first at the source is available for the next backup", () =>
   Effect.gen(function* () {
     let byte = 1
     const keks = yield* HeldKeks.make({ source: "a place", load: Effect.sync(() => kekOf(byte)) })

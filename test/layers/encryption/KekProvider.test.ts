@@ -49,7 +49,7 @@ const expectNoneOf = (content: Buffer, shown: string) => {
 }
 
 describe("KekProviderFile (SPEC §4)", () => {
-  it.live("takes a file of exactly 32 bytes", () =>
+  it.live("accepts a file of exactly 32 bytes", () =>
     Effect.gen(function* () {
       const content = bytesOf(32)
       for (const mode of [0o600, 0o400]) {
@@ -61,7 +61,7 @@ describe("KekProviderFile (SPEC §4)", () => {
     })
   )
 
-  it.live.each([0, 31, 33, 64, 5000])("of %i bytes is the wrong size", (size) =>
+  it.live.each([0, 31, 33, 64, 5000])("refuses a file of %i bytes as the wrong size", (size) =>
     Effect.gen(function* () {
       const content = bytesOf(size)
       const path = kekFile(content)
@@ -77,18 +77,20 @@ describe("KekProviderFile (SPEC §4)", () => {
     ["0440", 0o440],
     ["0640", 0o640],
     ["0600", 0o600]
-  ] as const)("of mode %s is taken, and the log says who may read it", ([shown, mode]) =>
-    Effect.gen(function* () {
-      const lines = new LogLines()
-      const path = kekFile(bytesOf(32), mode)
-      const kek = yield* Effect.provide(load(path), Logger.layer([lines.logger]))
-      expect(kek).toBeInstanceOf(KeyEncryptionKey)
-      const fields = { event: "KekReadableByGroup", file: path, mode: shown }
-      expect(lines.all.map((line) => line.fields)).toEqual(shown === "0600" ? [] : [fields])
-    })
+  ] as const)(
+    "accepts a file of mode %s, and warns only if the group can read it",
+    ([shown, mode]) =>
+      Effect.gen(function* () {
+        const lines = new LogLines()
+        const path = kekFile(bytesOf(32), mode)
+        const kek = yield* Effect.provide(load(path), Logger.layer([lines.logger]))
+        expect(kek).toBeInstanceOf(KeyEncryptionKey)
+        const fields = { event: "KekReadableByGroup", file: path, mode: shown }
+        expect(lines.all.map((line) => line.fields)).toEqual(shown === "0600" ? [] : [fields])
+      })
   )
 
-  it.live("is found behind the links of a volume of Kubernetes", () =>
+  it.live("follows the symbolic links of a Kubernetes volume", () =>
     Effect.gen(function* () {
       const volume = join(root, "volume")
       const content = bytesOf(32)
@@ -102,7 +104,7 @@ describe("KekProviderFile (SPEC §4)", () => {
     })
   )
 
-  it.live("that holds a line end too many says so, and no byte of it", () =>
+  it.live("reports a trailing line feed, and shows no byte of the file", () =>
     Effect.gen(function* () {
       const content = Buffer.concat([bytesOf(32), Buffer.from("\n")])
       const error = yield* Effect.flip(load(kekFile(content)))
@@ -118,7 +120,7 @@ describe("KekProviderFile (SPEC §4)", () => {
     ["0620", 0o620],
     ["0602", 0o602],
     ["0666", 0o666]
-  ] as const)("of mode %s is too open", ([, mode]) =>
+  ] as const)("refuses a file of mode %s as too open", ([, mode]) =>
     Effect.gen(function* () {
       const content = bytesOf(32)
       const error = yield* Effect.flip(load(kekFile(content, mode)))
@@ -129,7 +131,7 @@ describe("KekProviderFile (SPEC §4)", () => {
     })
   )
 
-  it.live("that is missing is told apart from one that cannot be read", () =>
+  it.live("distinguishes a missing file from an unreadable file", () =>
     Effect.gen(function* () {
       const missing = yield* Effect.flip(load(join(root, "nowhere")))
       expect(missing).toMatchObject({ _tag: "KekUnavailable", reason: "missing" })
@@ -142,19 +144,17 @@ describe("KekProviderFile (SPEC §4)", () => {
     })
   )
 
-  it.live(
-    "a directory or a named pipe is unreadable, whatever its mode, and nobody waits for it",
-    () =>
-      Effect.gen(function* () {
-        const directory = join(root, "private")
-        mkdirSync(directory, { mode: 0o700 })
-        const pipe = join(root, "pipe")
-        execFileSync("mkfifo", [pipe])
-        chmodSync(pipe, 0o600)
-        for (const path of [directory, pipe]) {
-          expect(yield* Effect.flip(load(path))).toMatchObject({ reason: "unreadable" })
-        }
-      })
+  it.live("refuses a directory or a named pipe as unreadable, without blocking", () =>
+    Effect.gen(function* () {
+      const directory = join(root, "private")
+      mkdirSync(directory, { mode: 0o700 })
+      const pipe = join(root, "pipe")
+      execFileSync("mkfifo", [pipe])
+      chmodSync(pipe, 0o600)
+      for (const path of [directory, pipe]) {
+        expect(yield* Effect.flip(load(path))).toMatchObject({ reason: "unreadable" })
+      }
+    })
   )
 
   it.live("names the path as its source and reads only when it is asked", () =>
@@ -172,7 +172,7 @@ describe("KekProviderFile (SPEC §4)", () => {
 })
 
 describe("KekProviderNone (SPEC §4)", () => {
-  it.effect("has no KEK, which is no failure", () =>
+  it.effect("returns no KEK, and does not fail", () =>
     Effect.gen(function* () {
       const provider = yield* KekProvider
       expect(yield* provider.load).toBeUndefined()

@@ -16,7 +16,7 @@ const load = (text: string | undefined) =>
   }).pipe(Effect.provide(KekProviderEnvironment.layer({ variable })))
 
 describe("the KEK from the environment (SPEC §4)", () => {
-  it.effect("is the text of 32 bytes, and gone from the environment once read", () =>
+  it.effect("is read as base64 or hex, and then removed from the environment", () =>
     Effect.gen(function* () {
       const bytes = randomBytes(32)
       for (const encoding of ["base64", "base64url", "hex"] as const) {
@@ -30,7 +30,7 @@ describe("the KEK from the environment (SPEC §4)", () => {
     })
   )
 
-  it.effect("is refused with a reason, and gone from the environment all the same", () =>
+  it.effect("is refused with a reason if invalid, and still removed from the environment", () =>
     Effect.gen(function* () {
       for (const [text, reason] of [
         [undefined, "missing"],

@@ -48,7 +48,7 @@ describe("KekProviderMemory", () => {
     })
   })
 
-  it.effect("refuses what is no key, and shows nothing of it", () =>
+  it.effect("refuses an invalid key, and keeps it out of the error", () =>
     Effect.gen(function* () {
       const wiped = Redacted.make(bytes)
       Redacted.wipeUnsafe(wiped)

@@ -64,7 +64,7 @@ describe("the KEK from a PKCS#11 token", () => {
     )
 
   it.effect(
-    "is always the same for one key, another for another, and the key stays where it is",
+    "is the same for one token key and differs for another, and no key is overwritten",
     (context) =>
       Effect.gen(function* () {
         if (missing !== undefined) return context.skip(missing)
@@ -86,7 +86,7 @@ describe("the KEK from a PKCS#11 token", () => {
       })
   )
 
-  it.effect("is refused with what is wrong", (context) =>
+  it.effect("is refused with the reason for a wrong PIN, token, key or module", (context) =>
     Effect.gen(function* () {
       if (missing !== undefined) return context.skip(missing)
       const wrongPin = join(directory, "wrong")

@@ -63,71 +63,68 @@ const sealed = Effect.gen(function* () {
   yield* put("k", "before")
 })
 
-describe("slots", () => {
-  it.effect(
-    "a KEK that was added opens the node beside the first, and alone once that is removed",
-    () => {
-      const disk = new MemoryDisk()
-      const place = new Place(1)
-      const node = (seed: number) => memoryNode({ disk, seed, kek: place.layer })
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          yield* sealed
-          expect(yield* slots).toEqual(["kek"])
-          expect(yield* add("2027", 2)).toMatchObject({ wasAlreadyThere: false })
-          expect(yield* add("2027", 2)).toMatchObject({ wasAlreadyThere: true })
-          expect(yield* add("safe", 9, "recovery")).toMatchObject({ wasAlreadyThere: false })
-          expect(place.asked, "the source is asked once, at start").toBe(1)
-        }).pipe(Effect.provide(node(1)))
-        for (const [byte, name] of [
-          [2, "2027"],
-          [9, "safe"],
-          [1, "kek"]
-        ] as const) {
-          place.byte = byte
-          yield* Effect.gen(function* () {
-            yield* opened
-            expect(yield* get("k")).toBe("before")
-            expect((yield* status).kek?.own).toBe(name)
-          }).pipe(Effect.provide(node(10 + byte)))
-        }
+describe("KEK slots", () => {
+  it.effect("an added KEK starts the node, both before and after the first KEK is removed", () => {
+    const disk = new MemoryDisk()
+    const place = new Place(1)
+    const node = (seed: number) => memoryNode({ disk, seed, kek: place.layer })
+    return Effect.gen(function* () {
+      yield* Effect.gen(function* () {
+        yield* sealed
+        expect(yield* slots).toEqual(["kek"])
+        expect(yield* add("2027", 2)).toMatchObject({ wasAlreadyThere: false })
+        expect(yield* add("2027", 2)).toMatchObject({ wasAlreadyThere: true })
+        expect(yield* add("safe", 9, "recovery")).toMatchObject({ wasAlreadyThere: false })
+        expect(place.asked, "the source is asked once, at start").toBe(1)
+      }).pipe(Effect.provide(node(1)))
+      for (const [byte, name] of [
+        [2, "2027"],
+        [9, "safe"],
+        [1, "kek"]
+      ] as const) {
+        place.byte = byte
         yield* Effect.gen(function* () {
           yield* opened
-          const old = (yield* status).keys.map(({ id }) => id)
-          // The KEK that the node would restart with is in the slot that is being removed.
-          expect(yield* Effect.flip(remove("kek"))).toMatchObject({
-            _tag: "SlotNeeded",
-            nodes: [{ nodeName: "n1", reason: { _tag: "KeyNotHeld" } }]
-          })
-          expect(yield* slots).toEqual(["kek", "2027", "safe"])
-          place.byte = 2
-          expect(yield* remove("kek")).toMatchObject({ removed: ["kek"] })
-          expect(yield* slots).toEqual(["2027", "safe"])
-          expect(yield* exposed, "whoever had the first KEK knows these").toEqual(old)
-          const { keys } = yield* status
-          expect(keys.filter(({ isActive }) => isActive).map(({ id }) => old.includes(id))).toEqual(
-            [...[false, false]]
-          )
-          yield* sealingReady
-          yield* sealingReady
-          yield* put("k", "after")
-          expect(yield* remove("kek"), "again it does nothing").toMatchObject({ removed: [] })
-          expect((yield* status).keys).toHaveLength(keys.length)
-        }).pipe(Effect.provide(node(20)))
-        place.byte = 1
-        expect(yield* Effect.flip(Effect.provide(ready, node(30)))).toMatchObject({
-          _tag: "KekMismatch"
+          expect(yield* get("k")).toBe("before")
+          expect((yield* status).kek?.own).toBe(name)
+        }).pipe(Effect.provide(node(10 + byte)))
+      }
+      yield* Effect.gen(function* () {
+        yield* opened
+        const old = (yield* status).keys.map(({ id }) => id)
+        // The KEK that the node would restart with is in the slot that is being removed.
+        expect(yield* Effect.flip(remove("kek"))).toMatchObject({
+          _tag: "SlotNeeded",
+          nodes: [{ nodeName: "n1", reason: { _tag: "KeyNotHeld" } }]
         })
-        place.byte = 9
-        yield* Effect.gen(function* () {
-          yield* ready
-          expect(yield* get("k")).toBe("after")
-        }).pipe(Effect.provide(node(31)))
+        expect(yield* slots).toEqual(["kek", "2027", "safe"])
+        place.byte = 2
+        expect(yield* remove("kek")).toMatchObject({ removed: ["kek"] })
+        expect(yield* slots).toEqual(["2027", "safe"])
+        expect(yield* exposed, "whoever had the first KEK knows these").toEqual(old)
+        const { keys } = yield* status
+        expect(keys.filter(({ isActive }) => isActive).map(({ id }) => old.includes(id))).toEqual([
+          ...[false, false]
+        ])
+        yield* sealingReady
+        yield* sealingReady
+        yield* put("k", "after")
+        expect(yield* remove("kek"), "again it does nothing").toMatchObject({ removed: [] })
+        expect((yield* status).keys).toHaveLength(keys.length)
+      }).pipe(Effect.provide(node(20)))
+      place.byte = 1
+      expect(yield* Effect.flip(Effect.provide(ready, node(30)))).toMatchObject({
+        _tag: "KekMismatch"
       })
-    }
-  )
+      place.byte = 9
+      yield* Effect.gen(function* () {
+        yield* ready
+        expect(yield* get("k")).toBe("after")
+      }).pipe(Effect.provide(node(31)))
+    })
+  })
 
-  it.effect("what would leave no way in, or two, is refused, and says why", () => {
+  it.effect("a duplicate, unusable or surplus slot is refused, as is removing the last", () => {
     const place = new Place(1)
     return Effect.gen(function* () {
       yield* ready
@@ -149,7 +146,7 @@ describe("slots", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: place.layer })))
   })
 
-  it.effect("two that are added at once are both there", () => {
+  it.effect("two slots that are added concurrently are both kept", () => {
     const place = new Place(1)
     return Effect.gen(function* () {
       yield* sealed
@@ -165,7 +162,7 @@ describe("slots", () => {
   })
 })
 
-it("a node that holds the KEKs of two slots counts for the one that it read last", () => {
+it("a node with two KEKs reports the slot of the KEK that it read last", () => {
   const [old, next] = [kekOf(1), kekOf(2)]
   const slots = [slotOf("kek", 1), slotOf("2027", 2)]
   const identity = {
@@ -180,7 +177,7 @@ it("a node that holds the KEKs of two slots counts for the one that it read last
   expect([ownOf([old]), ownOf([next, old])]).toEqual(["kek", "2027"])
 })
 
-describe("a removal reads the KEK source", () => {
+describe("the removal of a slot reads the KEK source", () => {
   const failure = new KekUnavailable({ source: "a place", reason: "unreachable" })
   for (const [title, byte, onRead, reason] of [
     ["returns the KEK that is being removed", 2, Effect.void, "KeyNotHeld"],
