@@ -127,4 +127,4 @@ tests:
           - exp_labels: { severity: warning, job: sealog, node: n1 }
             exp_annotations:
               summary: The data of n1 have reached 80 % of the quota
-              do: Delete keys, or raise --store-bytes-max on every member.
+              do: Delete keys and run sealog compact, or raise --store-bytes-max on every member.

@@ -11,6 +11,9 @@ export interface StoreSize {
   readonly retainedBytes: number
 }
 
+/** The quota counts whole pages, and scattered deletes leave every page in use until a copy is made. */
+export const quotaRemedy = "delete keys and run `sealog compact`, or raise --store-bytes-max"
+
 export function of(store: {
   readonly sizeOf: (...tables: ReadonlyArray<Table>) => { readonly usedBytes: number }
 }): StoreSize {
