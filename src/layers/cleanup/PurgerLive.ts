@@ -27,7 +27,7 @@ import { awaitsSweep, KeyExpiry } from "../../services/expiry/KeyExpiry.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as BackgroundPace from "../runtime/BackgroundPace.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
@@ -50,6 +50,7 @@ const make = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { sizeOf } = yield* StateStore
   const mark = yield* DamageMark
+  const { counters } = yield* Telemetry
   const { backlogUntil } = yield* KeyExpiry
   const leading = yield* LeadingTerm.make
   const nowMillis = yield* MonotonicClock.now
@@ -58,7 +59,6 @@ const make = Effect.gen(function* () {
   const { beginStep } = yield* BackgroundPace.make
   const startSignal = Latch.makeUnsafe(false)
   let latestNotes: Notes | undefined
-  let obstacle: string | undefined
 
   const notesOf = ({ begunIndex }: Purge, term: Term): Notes | undefined =>
     latestNotes?.begunIndex === begunIndex && latestNotes.term === term ? latestNotes : undefined
@@ -110,7 +110,7 @@ const make = Effect.gen(function* () {
     if (purge?.endedIndex !== 0)
       return Effect.andThen(engine.appliedBeyond(position.index), interval)
     const intake = engine.intake()
-    if (intake._tag === "Shut" || obstacle !== undefined) return interval
+    if (intake._tag === "Shut" || counters.purgeObstacle !== undefined) return interval
     const { activity } = workOf(purge, intake.term)
     if (activity === "rewrite") return engine.appliedBeyond(position.index)
     const leftMillis = (notesOf(purge, intake.term)?.dueMillis ?? 0) - nowMillis()
@@ -122,7 +122,7 @@ const make = Effect.gen(function* () {
     startSignal.closeUnsafe()
     const rest = beginStep()
     const outcome = yield* Effect.result(step)
-    obstacle = outcome._tag === "Failure" ? outcome.failure.message : undefined
+    counters.purgeObstacle = outcome._tag === "Failure" ? outcome.failure.message : undefined
     if (outcome._tag === "Success" && outcome.success) return yield* rest()
     yield* Effect.raceFirst(startSignal.await, awaitWork)
   })
@@ -134,6 +134,7 @@ const make = Effect.gen(function* () {
     if (members.level < Level.purge) return { refusal: "level" }
     if (purge === undefined) return {}
     if (purge.endedIndex !== 0) return { purge }
+    const obstacle = counters.purgeObstacle
     return { purge, work: workOf(purge, term), ...(obstacle !== undefined && { obstacle }) }
   }
   /** A deposed leader could answer with an older purge, or with an older level. */

@@ -205,7 +205,10 @@ describe("the page", () => {
           completedSteps: ["storageEnvelope", "dryRun", "cutover", "rewrite", "scrub"],
           cutover,
           isEncrypted: true,
-          nodes: [member("n1", { role: "Leader", areNamesSealed: true }), member("n2")]
+          nodes: [
+            member("n1", { role: "Leader", areNamesSealed: true }),
+            member("n2", { areNamesSealed: false })
+          ]
         })
       )
       const text = yield* Effect.promise(() => page.locator("main").innerText())
@@ -225,6 +228,42 @@ describe("the page", () => {
       yield* Effect.promise(() =>
         page.locator("#age").filter({ hasText: /^$/ }).waitFor({ state: "attached" })
       )
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("calls the scrub unknown while a member is silent, and offers no encryption", () =>
+    Effect.gen(function* () {
+      const leader = member("n1", { role: "Leader", areNamesSealed: true, quotaShare: 0.5 })
+      const silent = state({
+        completedSteps: ["storageEnvelope", "dryRun", "cutover", "rewrite"],
+        nodes: [leader, member("n2", { isReachable: false })]
+      })
+      const { page, tell } = yield* opened(silent)
+      const text = yield* Effect.promise(() => page.locator("main").innerText())
+      assert.match(text, /one member at a time\s+unknown/)
+      assert.include(text, "Key names sealed on 1 of 2, the rest unknown")
+      assert.match(text, /quota used\s+50 %/)
+      assert.notMatch(text, /not done|Encrypt everything…/)
+      yield* tell({
+        ...silent,
+        completedSteps: silent.completedSteps.slice(0, 3),
+        isRewriting: true
+      })
+      yield* Effect.promise(() =>
+        page.locator("#run-steps .running", { hasText: "existing values" }).waitFor()
+      )
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("reports its own exception, and recovers with the next state", () =>
+    Effect.gen(function* () {
+      const { page, tell } = yield* opened(state())
+      const exception = page.waitForEvent("pageerror")
+      yield* tell(state({ completedSteps: undefined as never }))
+      assert.strictEqual((yield* Effect.promise(() => exception)).name, "TypeError")
+      assert.match(yield* Effect.promise(() => page.title()), /^This page has a bug.*TypeError/)
+      yield* tell(state())
+      yield* Effect.promise(() => page.getByText("All is well").waitFor())
     }).pipe(Effect.scoped)
   )
 })

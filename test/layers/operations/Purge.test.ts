@@ -102,6 +102,10 @@ it.effect("answers retries during the grace period, is named while unfinished, a
     expect(yield* put(1)).toEqual(first)
     const second = yield* put(2)
     expect((yield* NodeStatus.status).unfinished).toMatchObject([{ step: "purge" }])
+    expect((yield* NodeStatus.status).leaderSteps).toEqual(["purge"])
+    // The leader ends its part by itself. The files wait for the command.
+    while ((yield* NodeStatus.status).leaderSteps !== undefined) yield* Effect.sleep(500)
+    expect((yield* NodeStatus.status).unfinished).toMatchObject([{ step: "purge" }])
     expect(yield* resume).toMatchObject({ revision: first.revision, wasFinished: false })
     expect((yield* NodeStatus.status).unfinished).toEqual([])
     expect((yield* Effect.flip(put(1)))._tag).toBe("SequenceForgotten")

@@ -1,6 +1,7 @@
 /** SPEC §8: what still works on a full disk, and at the store's quota. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
 import type * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import type { LeaseId } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
@@ -8,6 +9,7 @@ import { mebibyte } from "../../../src/domain/Limits.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as DeletePace from "../../../src/layers/requests/DeletePace.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
@@ -108,4 +110,28 @@ it.effect(
       Effect.provide(memoryNode({ disk: new MemoryDisk(), settings: { storeBytesMax: 100_000 } })),
       inTime
     )
+)
+
+it.effect(
+  "a full store shows its quota in the status, and warns once, even if it hovers there",
+  () => {
+    const lines: Array<string> = []
+    const logger = Logger.layer([Logger.make(({ message }) => void lines.push(String(message)))])
+    return Effect.gen(function* () {
+      yield* ready
+      const store = yield* KvStore
+      for (let round = 0; round < 2; round++) {
+        yield* store.delete(text("large"))
+        yield* store.put(text("large"), Buffer.alloc(100_000))
+        yield* Effect.replicateEffect(Effect.flip(put("a", "1")), 3).pipe(Effect.provide(logger))
+      }
+      expect(lines).toEqual([expect.stringMatching(/^puts fail.*quota.*sealog compact/)])
+      const { dataBytes, quotaBytes } = (yield* NodeStatus).read()
+      expect(quotaBytes).toBe(100_000)
+      expect(dataBytes).toBeGreaterThanOrEqual(100_000)
+    }).pipe(
+      Effect.provide(memoryNode({ disk: new MemoryDisk(), settings: { storeBytesMax: 100_000 } })),
+      inTime
+    )
+  }
 )

@@ -61,7 +61,7 @@ export const shown = (id, key, children) => {
   if (element.dataset.shown === text) return
   const focused = /** @type {HTMLElement | null} */ (document.activeElement)
   const focusedId = element.contains(focused) ? focused?.dataset.id : undefined
-  element.dataset.shown = text
   element.replaceChildren(...children())
+  element.dataset.shown = text
   if (focusedId !== undefined) focusAgain(focusedId, element.closest("section"))
 }

@@ -1,0 +1,35 @@
+/** Whether the page shows an unfinished step as running or as stopped. */
+import { expect, it } from "vitest"
+import type { Finding } from "../../../src/domain/api/Health.ts"
+import { idleMillisMax } from "../../../src/layers/http/EncryptionProgress.ts"
+import { RunningSteps } from "../../../src/layers/http/RunningSteps.ts"
+
+const idle: Finding = { kind: "unfinished", text: "", remedy: "resume", isUrgent: true }
+const working: Finding = { ...idle, isRunning: true }
+
+/** Two pauses between polls make up the time after which a step counts as stopped. */
+const statesOf = (...polls: ReadonlyArray<ReadonlyArray<Finding>>) => {
+  const steps = new RunningSteps()
+  return polls.map(
+    (findings, at) => steps.observe(findings, (at * idleMillisMax) / 2)[0]?.isRunning
+  )
+}
+
+it("a step runs through a short pause, and stops after a long pause", () => {
+  expect(statesOf([working], [idle], [idle], [working])).toEqual([true, true, false, true])
+})
+
+it("an idle step counts as running only if it has just begun", () => {
+  expect(statesOf([idle], [], [idle], [idle], [idle])).toEqual([
+    false,
+    undefined,
+    true,
+    true,
+    false
+  ])
+})
+
+it("work on one step does not hide that another step has stopped", () => {
+  const findings = [idle, { ...working, remedy: "promote" }]
+  expect(statesOf(findings, findings)).toEqual([false, false])
+})
