@@ -174,33 +174,36 @@ const planted: Readonly<Record<string, (reader: StoredReader) => StoredReader>> 
 
 export function suite(name: string, make: () => AuditedNode): void {
   describe(`an audit: ${name}`, () => {
-    it.live("names what a search of the disk finds, and notices an audit that does not", () => {
-      const node = make()
-      return Effect.gen(function* () {
-        const cutoverIndex = yield* filled
-        const clear = [...texts(counts.values, valueOf), ...texts(counts.results, resultOf)]
-        expect(yield* Effect.promise(() => node.found(clear))).toEqual(clear)
-        const sealed = texts(counts.sealed, sealedOf)
-        expect(yield* Effect.promise(() => node.found(sealed))).toEqual([])
+    it.live(
+      "reports the plaintext that a disk search finds, unlike an audit with a planted bug",
+      () => {
+        const node = make()
+        return Effect.gen(function* () {
+          const cutoverIndex = yield* filled
+          const clear = [...texts(counts.values, valueOf), ...texts(counts.results, resultOf)]
+          expect(yield* Effect.promise(() => node.found(clear))).toEqual(clear)
+          const sealed = texts(counts.sealed, sealedOf)
+          expect(yield* Effect.promise(() => node.found(sealed))).toEqual([])
 
-        const audit = yield* audited
-        const right = yield* expected(cutoverIndex)
-        expect(totalsOf(audit)).toEqual(right)
-        expect(audit).toMatchObject({ cutoverIndex, remains: [], logMayKeep: "holdsClear" })
-        expect(leftOf(audit).map(({ what }) => what)).toEqual([
-          "entries",
-          "values",
-          "results",
-          "logFile",
-          "stateFile"
-        ])
-        for (const [bug, wrong] of Object.entries(planted)) {
-          expect(totalsOf(yield* auditedOver(wrong)), bug).not.toEqual(right)
-        }
-      }).pipe(Effect.provide(node.open()))
-    })
+          const audit = yield* audited
+          const right = yield* expected(cutoverIndex)
+          expect(totalsOf(audit)).toEqual(right)
+          expect(audit).toMatchObject({ cutoverIndex, remains: [], logMayKeep: "holdsClear" })
+          expect(leftOf(audit).map(({ what }) => what)).toEqual([
+            "entries",
+            "values",
+            "results",
+            "logFile",
+            "stateFile"
+          ])
+          for (const [bug, wrong] of Object.entries(planted)) {
+            expect(totalsOf(yield* auditedOver(wrong)), bug).not.toEqual(right)
+          }
+        }).pipe(Effect.provide(node.open()))
+      }
+    )
 
-    it.live("proves the file of the log once it can never have held anything in clear", () => {
+    it.live("reports the log file as clean only if it can never have held plaintext", () => {
       const node = make()
       return Effect.gen(function* () {
         yield* ready
@@ -224,7 +227,7 @@ export function suite(name: string, make: () => AuditedNode): void {
       }).pipe(Effect.provide(node.open()))
     })
 
-    it.live("tells how far it is until it is over", () => {
+    it.live("reports progress until it finishes", () => {
       const node = make()
       return Effect.gen(function* () {
         yield* filled
@@ -249,7 +252,7 @@ export function suite(name: string, make: () => AuditedNode): void {
       }).pipe(Effect.provide(node.open()))
     })
 
-    it.live("lets the next one in when who asked has gone", () => {
+    it.live("can run again after its caller was interrupted", () => {
       const node = make()
       return Effect.gen(function* () {
         yield* ready
@@ -263,7 +266,7 @@ export function suite(name: string, make: () => AuditedNode): void {
       }).pipe(Effect.provide(node.open()))
     })
 
-    it.live("names a state that lies beside the one that counts", () => {
+    it.live("reports a leftover state beside the current state", () => {
       const node = make()
       return Effect.gen(function* () {
         yield* ready

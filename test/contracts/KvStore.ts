@@ -149,7 +149,7 @@ export function describeKvStore<E>(
         })
       }))
 
-    test("answers up to 10,000 entries at once, and all of them in pages", (store) =>
+    test("returns at most 10,000 entries a page, and the rest in the next page", (store) =>
       Effect.gen(function* () {
         yield* putAll(store, numbered(10_050, bytes("v")))
         const pages = yield* collect(store, { span: prefix("k"), limit: Limits.rangeEntriesMax })
@@ -162,7 +162,7 @@ export function describeKvStore<E>(
         assert.strictEqual(new Set(keys).size, 10_050)
       }))
 
-    test("answers up to 4 MiB at once, however few entries that is", (store) =>
+    test("returns at most 4 MiB for a page or a transaction", (store) =>
       Effect.gen(function* () {
         const largest = new Uint8Array(Limits.valueBytesMax)
         for (const key of ["a", "b", "c", "d"]) yield* store.put(bytes(key), largest)
@@ -196,7 +196,7 @@ export function describeKvStore<E>(
         assert.isUndefined(yield* store.get(bytes("new")))
       }))
 
-    test("takes a request of the largest size, and refuses what is beyond, unsent", (store) =>
+    test("accepts a request of the largest size, and refuses any beyond a limit", (store) =>
       Effect.gen(function* () {
         // The counts and the tag take 4 bytes. Each value adds 7 bytes and its key.
         const value = new Uint8Array((Limits.requestBytesMax - 4) / 4 - 8)

@@ -58,7 +58,7 @@ export function describeRateLimiterStore(name: string, programs: Programs): void
   const bucket = { algorithm: "token-bucket" } as const
 
   describe(`a rate limiter on ${name}`, () => {
-    test("opens a window with the first call, and a refusal takes nothing", (first, second, adjust) =>
+    test("opens a window with the first call, and a refusal uses no token", (first, second, adjust) =>
       Effect.gen(function* () {
         expect(yield* consume(first, { tokens: 2 })).toBe("1 left")
         yield* adjust(1_200)

@@ -41,7 +41,7 @@ const read = Effect.flatMap(LocalStore, (store) =>
 
 export function suite(name: string, makeStores: MakeStores): void {
   describe(`LocalStore: ${name}`, () => {
-    it.live("knows nothing at first, and what was written last after that", () => {
+    it.live("is empty at first, and then returns the last record written", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         expect(yield* read.pipe(Effect.provide(stores.open()))).toBeUndefined()
@@ -71,7 +71,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("a flipped bit is a damaged record, never a new node", () => {
+    it.live("reports a flipped bit as RecordCorrupted, never as an empty store", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* Effect.flatMap(LocalStore, (store) => store.write(record)).pipe(

@@ -84,33 +84,33 @@ export function suite(name: string, makeStores: MakeStores): void {
     })
   }
 
-  describe(`a snapshot is installed in the log: ${name}`, () => {
-    it.live("above its end: the log is empty and begins after it", () =>
+  describe(`installing a snapshot in the log: ${name}`, () => {
+    it.live("empties the log if the snapshot is beyond its end", () =>
       Effect.map(installing(10, 4, snapshotAt(50, 3)), (now) =>
         expect(now).toEqual({ first: 51, last: 50, readable: [], commit: 50 })
       )
     )
 
-    it.live("at an entry it holds: those above stay", () =>
+    it.live("keeps the later entries if the snapshot matches an entry", () =>
       Effect.map(installing(10, 4, snapshotAt(7, 1)), (now) =>
         expect(now).toEqual({ first: 8, last: 10, readable: [8, 9, 10], commit: 7 })
       )
     )
 
-    it.live("at an index where it holds another entry: none stays", () =>
+    it.live("drops all entries if the snapshot conflicts with an entry", () =>
       Effect.map(installing(10, 4, snapshotAt(7, 2)), (now) =>
         expect(now).toEqual({ first: 8, last: 7, readable: [], commit: 7 })
       )
     )
 
-    it.live("below its commit index, or in an empty log", () =>
+    it.live("keeps a higher commit index, and works on an empty log", () =>
       Effect.gen(function* () {
         expect(yield* installing(10, 9, snapshotAt(7, 1))).toMatchObject({ last: 10, commit: 9 })
         expect(yield* installing(0, 0, snapshotAt(7, 1))).toMatchObject({ last: 7, commit: 7 })
       })
     )
 
-    it.live("and the file counts as scrubbed only if it has never held an entry", () => {
+    it.live("marks the file as scrubbed only if it has never held an entry", () => {
       const firstHeldAfter = (filled: number) =>
         Effect.gen(function* () {
           yield* fill(filled, 0)
@@ -123,7 +123,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("in a long log, with entries that contradict it", () =>
+    it.live("keeps the matching tail of a long log, and drops a conflicting tail", () =>
       Effect.gen(function* () {
         const kept = yield* installing(1500, 3, snapshotAt(700, 1))
         expect([kept.first, kept.last, kept.readable.length]).toEqual([701, 1500, 800])
@@ -132,7 +132,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     )
 
-    it.live("with the hard state of the same commit, raised to the snapshot", () => {
+    it.live("stores the hard state too, and raises its commit index to the snapshot", () => {
       const stores = makeStores()
       const hardState = { term: 8 as Term, vote: undefined, commit: at(2) }
       return Effect.gen(function* () {
@@ -143,7 +143,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("with a hard state that counts on entries of the write after it", () => {
+    it.live("lowers a commit index that points to entries that are not written yet", () => {
       const stores = makeStores()
       const hardState = { term: 8 as Term, vote: undefined, commit: at(9) }
       return Effect.gen(function* () {
@@ -161,7 +161,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("and compacted later, which keeps generation and cutover", () => {
+    it.live("sets a generation that later compactions keep, along with the cutover index", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* Effect.gen(function* () {
@@ -179,7 +179,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("is a bug if it goes back, or takes away what was committed", () => {
+    it.live("is a defect if it moves the log backwards, or drops committed entries", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* fill(20, 10)
@@ -199,7 +199,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("entries that it has replaced and a crash has left are removed at the opening", () => {
+    it.live("removes the replaced entries at the next start if a crash has left them", () => {
       const stores = makeStores()
       const pointer = SnapshotPointerRecord.encode(0 as GroupId, {
         ...snapshotAt(600, 1),

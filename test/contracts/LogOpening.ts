@@ -47,7 +47,7 @@ const entry = (index: number) => ({ _tag: "Entry", index }) as const
 export function suite(name: string, makeStores: MakeStores): void {
   describe(`the opening of a log: ${name}`, () => {
     for (const index of [1, 3, 5]) {
-      it.live(`entry ${index} of 5 is missing: refused, and named`, () => {
+      it.live(`fails and names the entry if entry ${index} of 5 is missing`, () => {
         const stores = makeStores()
         return Effect.gen(function* () {
           yield* fill(stores)
@@ -92,7 +92,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("begins after the snapshot pointer, whose term it answers", () => {
+    it.live("begins at the entry after the snapshot pointer", () => {
       const stores = makeStores()
       const pointer = pointerTo(2, 2)
       return Effect.gen(function* () {
@@ -104,7 +104,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("answers the term of the snapshot pointer, and no entry below it", () => {
+    it.live("returns the term of the snapshot pointer, and no term below it", () => {
       const stores = makeStores()
       const pointer = pointerTo(5, 4)
       return Effect.gen(function* () {
@@ -134,7 +134,7 @@ export function writesSuite(name: string, makeStores: MakeStores): void {
     Effect.flatMap(RaftLogStore, (store) => store.persist({ entries, hardState }))
 
   describe(`the writes of a log: ${name}`, () => {
-    it.live("entries with a gap before or within them are a bug, and leave nothing", () => {
+    it.live("a gap before or between entries is a defect, and nothing is written", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const { reader } = yield* RaftLogStore
@@ -169,7 +169,7 @@ export function writesSuite(name: string, makeStores: MakeStores): void {
       )
     })
 
-    it.live("answers entries whose bytes no later read or write changes", () => {
+    it.live("returns entries whose bytes no later read or write changes", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* persist([entryOf(1), entryOf(2)])

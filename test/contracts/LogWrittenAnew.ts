@@ -34,8 +34,8 @@ const content = Effect.map(RaftLogStore, ({ hardState, reader, snapshotPointer, 
 }))
 
 export function suite(name: string, makeStores: MakeStores): void {
-  describe(`a log that is written anew: ${name}`, () => {
-    it.live("has what it had, says since when, and goes on, now and after a reopening", () => {
+  describe(`a log that is copied to a new file: ${name}`, () => {
+    it.live("keeps its content and reports the file's first index, also after a reopening", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const after = yield* Effect.gen(function* () {
@@ -59,7 +59,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("has every write that comes meanwhile, and answers reads", () => {
+    it.live("keeps every concurrent write, and serves reads during the copy", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* Effect.gen(function* () {
@@ -90,7 +90,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("an empty one says what comes next", () => {
+    it.live("reports the next index as the file's first index if it is empty", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const log = yield* RaftLogStore
@@ -103,7 +103,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("lets a copied state count and begins where it did; never an earlier one", () => {
+    it.live("switches only to a newer generation of the state, and keeps its entries", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const after = yield* Effect.gen(function* () {

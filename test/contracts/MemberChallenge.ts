@@ -88,7 +88,7 @@ export function suite(name: string, open: Open): void {
     )
 
   describe(`MemberChallenge: ${name}`, () => {
-    live("brings back what a member proves and is", ({ challenges, member }) =>
+    live("returns a member's identity and its proof of the keys", ({ challenges, member }) =>
       Effect.gen(function* () {
         const challenge = (yield* question)(3n)
         const answer = yield* challenges.ask(member, challenge)
@@ -98,7 +98,7 @@ export function suite(name: string, open: Open): void {
       })
     )
 
-    live("brings back what a node proves that is no member yet", ({ challenges, newcomer }) =>
+    live("returns the proof of a node that is not a member yet", ({ challenges, newcomer }) =>
       Effect.gen(function* () {
         const challenge = (yield* question)(4n)
         const answer = yield* challenges.ask(newcomer, challenge)
@@ -119,7 +119,7 @@ export function suite(name: string, open: Open): void {
       )
     }
 
-    live("gives each question its own answer, however many are asked at once", (asking) =>
+    live("matches each of many concurrent challenges with its own answer", (asking) =>
       Effect.gen(function* () {
         const challengeOf = yield* question
         const ids = Array.from({ length: 20 }, (_, at) => BigInt(at + 1))
@@ -139,7 +139,7 @@ export function suite(name: string, open: Open): void {
       })
     )
 
-    live("says that nobody is there", ({ challenges, nobody }) =>
+    live("fails with `noConnection` if no node listens", ({ challenges, nobody }) =>
       Effect.gen(function* () {
         const challenge = (yield* question)(5n)
         expect(yield* Effect.flip(challenges.ask(nobody, challenge))).toBe("noConnection")

@@ -47,7 +47,7 @@ const held = Effect.gen(function* () {
 
 export const describeMemberConnection = (title: string, open: Open) =>
   describe(title, () => {
-    it.live("asks the leader, marked as forwarded", () =>
+    it.live("sends a request to the leader, marked as forwarded", () =>
       Effect.gen(function* () {
         const marks: Array<boolean> = []
         const { connection } = yield* open({
@@ -60,14 +60,14 @@ export const describeMemberConnection = (title: string, open: Open) =>
       })
     )
 
-    it.live("hands on what the leader refuses", () =>
+    it.live("returns the leader's refusal", () =>
       Effect.gen(function* () {
         const { connection } = yield* open({ beforeWrite: Effect.fail(new CutoverInFlight({})) })
         assert.instanceOf(yield* Effect.flip(put(connection)), CutoverInFlight)
       })
     )
 
-    it.live("knows of no leader where it cannot ask, or where that one does not lead", () =>
+    it.live("fails with NotLeader if the member is unreachable or does not lead", () =>
       Effect.gen(function* () {
         const { connection, stop } = yield* open({
           beforeWrite: Effect.fail(new NotLeader({ leader: 1 }))
@@ -84,24 +84,22 @@ export const describeMemberConnection = (title: string, open: Open) =>
       })
     )
 
-    it.live(
-      "knows of no leader where a node of another cluster answers, which writes nothing",
-      () =>
-        Effect.gen(function* () {
-          let writes = 0
-          const { connection } = yield* open({
-            clusterId: "2".repeat(32),
-            beforeWrite: Effect.sync(() => {
-              writes += 1
-            })
+    it.live("fails with NotLeader and writes nothing if another cluster's node answers", () =>
+      Effect.gen(function* () {
+        let writes = 0
+        const { connection } = yield* open({
+          clusterId: "2".repeat(32),
+          beforeWrite: Effect.sync(() => {
+            writes += 1
           })
-          const failure = yield* Effect.flip(put(connection))
-          assert.deepStrictEqual(failure, new NotLeader({ leader: undefined }))
-          assert.strictEqual(writes, 0)
         })
+        const failure = yield* Effect.flip(put(connection))
+        assert.deepStrictEqual(failure, new NotLeader({ leader: undefined }))
+        assert.strictEqual(writes, 0)
+      })
     )
 
-    it.live("says that the leader is lost when it goes before it answers, and asks once", () =>
+    it.live("fails with LeaderLost, without a retry, if the leader stops before it answers", () =>
       Effect.gen(function* () {
         const { beforeWrite, begun, state } = yield* held
         const { connection, stop } = yield* open({ beforeWrite })
@@ -117,7 +115,7 @@ export const describeMemberConnection = (title: string, open: Open) =>
       })
     )
 
-    it.live("says the same of a leader that says it has stopped, or that meets a bug", () =>
+    it.live("fails with LeaderLost if the leader answers with NodeStopped or a defect", () =>
       Effect.gen(function* () {
         const stopped = new NodeStopped({ reason: "its disk failed" })
         const { connection } = yield* open({
@@ -134,7 +132,7 @@ export const describeMemberConnection = (title: string, open: Open) =>
       })
     )
 
-    it.live("takes the request back when whoever asks goes away", () =>
+    it.live("cancels the request at the leader when its caller is interrupted", () =>
       Effect.gen(function* () {
         const { beforeWrite, begun, interrupted } = yield* held
         const { connection } = yield* open({ beforeWrite })

@@ -119,7 +119,7 @@ export function describeMessageStorage<E>(
     })
 
   describe(name, () => {
-    test("gives each request once, in their order, to who has its shard", (storage) =>
+    test("delivers each request once and in order, for the requested shards", (storage) =>
       Effect.gen(function* () {
         for (const at of [1, 2, 3]) yield* save(storage, request(at))
         yield* save(storage, request(4, addressOf("b", 2)))
@@ -137,7 +137,7 @@ export function describeMessageStorage<E>(
         assert.deepStrictEqual(yield* given(storage, [1, 2]), [4])
       }))
 
-    test("gives what has a time when that has come", (storage) =>
+    test("delivers a scheduled request only when it is due", (storage) =>
       Effect.gen(function* () {
         yield* save(storage, request(1), { deliverAt: later })
         yield* save(storage, request(2), { deliverAt: now - 1_000 })
@@ -151,7 +151,7 @@ export function describeMessageStorage<E>(
         assert.deepStrictEqual(yield* given(storage, [1], {}, later), [2])
       }))
 
-    test("keeps one request for a key, and tells who comes again what became of it", (storage) =>
+    test("keeps one request per primary key, and returns its last reply to a duplicate", (storage) =>
       Effect.gen(function* () {
         const primaryKey = "k".repeat(2_000)
         assert.strictEqual((yield* save(storage, request(1), { primaryKey }))._tag, "Success")
@@ -172,7 +172,7 @@ export function describeMessageStorage<E>(
         assert.deepStrictEqual(yield* storage.requestIdForPrimaryKey("another"), Option.none())
       }))
 
-    test("gives nothing again that was answered, unless its reply is taken back", (storage) =>
+    test("does not deliver an answered request again, unless its reply is cleared", (storage) =>
       Effect.gen(function* () {
         yield* save(storage, request(1))
         assert.deepStrictEqual(yield* given(storage), [1])
@@ -189,7 +189,7 @@ export function describeMessageStorage<E>(
         assert.deepStrictEqual(yield* storage.repliesFor([idAt(1)]), [exit(9, 1)])
       }))
 
-    test("keeps the parts of an answer, and which have arrived", (storage) =>
+    test("stores the chunks of a reply, and omits those that were acknowledged", (storage) =>
       Effect.gen(function* () {
         yield* save(storage, request(1))
         yield* given(storage)
@@ -210,7 +210,7 @@ export function describeMessageStorage<E>(
         assert.deepStrictEqual(yield* storage.repliesForUnfiltered([idAt(1)]), all)
       }))
 
-    test("tells of an interruption once, and forgets one that comes too late", (storage) =>
+    test("delivers an interrupt once, and drops an interrupt for an unknown request", (storage) =>
       Effect.gen(function* () {
         yield* save(storage, request(1))
         yield* given(storage)
@@ -222,7 +222,7 @@ export function describeMessageStorage<E>(
         assert.deepStrictEqual(yield* given(storage), [])
       }))
 
-    test("finds and removes what an entity was asked", (storage) =>
+    test("finds and removes the requests of an entity", (storage) =>
       Effect.gen(function* () {
         yield* save(storage, request(1), { primaryKey: "k" })
         yield* save(storage, request(2, addressOf("a"), "Ship"))
@@ -239,7 +239,7 @@ export function describeMessageStorage<E>(
         assert.strictEqual((yield* save(storage, request(4), { primaryKey: "k" }))._tag, "Success")
       }))
 
-    test("forgets what was done long ago, so many at a time", (storage) =>
+    test("deletes old completed requests, up to the limit of each call", (storage) =>
       Effect.gen(function* () {
         for (const at of [1, 2, 3]) yield* save(storage, request(at))
         yield* storage.saveReply(exit(8, 1))

@@ -43,7 +43,7 @@ export function describePersistedQueue<E>(
     })
 
   describe(name, () => {
-    test("gives each item once, in their order, to who waits too", (join) =>
+    test("delivers each item once and in order, also to a waiting consumer", (join) =>
       Effect.gen(function* () {
         const queue = yield* queueOf(yield* join)
         const early = yield* Effect.forkChild(taken(queue))
@@ -56,7 +56,7 @@ export function describePersistedQueue<E>(
         assert.strictEqual(yield* taken(queue), "c 1")
       }))
 
-    test("gives one again that has failed, so many times", (join) =>
+    test("delivers a failed item again, up to the limit on attempts", (join) =>
       Effect.gen(function* () {
         const queue = yield* queueOf(yield* join)
         yield* queue.offer("a")
@@ -67,7 +67,7 @@ export function describePersistedQueue<E>(
         assert.strictEqual(yield* taken(queue), "b 1")
       }))
 
-    test("gives one again whose taker was interrupted, as if it had not been taken", (join) =>
+    test("delivers an item again if its consumer is interrupted, and counts no attempt", (join) =>
       Effect.gen(function* () {
         const queue = yield* queueOf(yield* join)
         yield* queue.offer("a")
@@ -81,7 +81,7 @@ export function describePersistedQueue<E>(
         assert.strictEqual(yield* taken(queue), "a 1")
       }))
 
-    test("lets those go who wait no more", (join) =>
+    test("delivers no item to a consumer that has stopped waiting", (join) =>
       Effect.gen(function* () {
         const queue = yield* queueOf(yield* join)
         const waiting = yield* Effect.forEach([1, 2], () => Effect.forkChild(taken(queue)))
@@ -92,7 +92,7 @@ export function describePersistedQueue<E>(
       }))
 
     test(
-      "has an item of one id once, until it is told otherwise",
+      "ignores an item with a known id, until a cleanup or `untilExecuted` frees the id",
       (join) =>
         Effect.gen(function* () {
           const store = yield* join
@@ -114,7 +114,7 @@ export function describePersistedQueue<E>(
         : "this `effect` cannot tell a queue to take an id again"
     )
 
-    test("keeps one that is for later until then", (join) =>
+    test("holds a delayed item back until it is due", (join) =>
       Effect.gen(function* () {
         const queue = yield* queueOf(yield* join)
         yield* queue.offer("b")
@@ -127,7 +127,7 @@ export function describePersistedQueue<E>(
 
     if (programs === 1) return
 
-    test("gives no item to two programs, and none is left", (join) =>
+    test("delivers every item to exactly one of two programs", (join) =>
       Effect.gen(function* () {
         const queues = [yield* queueOf(yield* join), yield* queueOf(yield* join)]
         const received: Array<string> = []

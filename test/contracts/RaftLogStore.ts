@@ -59,7 +59,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("has a format that rises, also while entries are written, and keeps it", () => {
+    it.live("raises its format version durably, even during a write", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* Effect.gen(function* () {
@@ -76,7 +76,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("forgets a prefix, keeps its term, and begins there after a reopening", () => {
+    it.live("compacts a prefix, keeps its last term, and begins after it when reopened", () => {
       const stores = makeStores()
       const written = Array.from({ length: 700 }, (_, offset) =>
         entryOf(offset + 1, 1 + Math.floor(offset / 100), `data ${offset}`)
@@ -109,7 +109,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("forgets beside a write under way, and readers never miss an entry", () => {
+    it.live("compacts during a write, and readers never miss an entry", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const { compact, reader } = yield* RaftLogStore
@@ -149,7 +149,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       )
     })
 
-    it.live("answers at most the bytes asked for, and at least one entry", () => {
+    it.live("returns at most the requested bytes, but at least one entry", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* persist([1, 2, 3].map((index) => entryOf(index, 1, "x".repeat(100))))
@@ -194,7 +194,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("agrees with a dumb list over random writes and reopenings", () => {
+    it.live("agrees with a simple list over random writes and reopenings", () => {
       const stores = makeStores()
       const numbers = seededNumbers(7)
       return Effect.gen(function* () {

@@ -36,7 +36,7 @@ export function describeRunnerStorage<E>(
 ): void {
   const alone = Effect.flatMap(cluster, (join) => join(longMillis))
   describe(name, () => {
-    it.live("knows its runners, each by a number of its own", () =>
+    it.live("registers each runner under its own number, and tracks its health", () =>
       Effect.gen(function* () {
         const storage = yield* alone
         const first = yield* storage.register(runnerAt(one), true)
@@ -57,7 +57,7 @@ export function describeRunnerStorage<E>(
       }).pipe(Effect.scoped)
     )
 
-    it.live("gives a runner the shards that it wants, and keeps them for it", () =>
+    it.live("lets a runner acquire shards and refresh them", () =>
       Effect.gen(function* () {
         const storage = yield* alone
         assert.deepStrictEqual(named(yield* storage.acquire(one, shards(300))), named(shards(300)))
@@ -80,7 +80,7 @@ export function describeRunnerStorage<E>(
         }).pipe(Effect.scoped)
       )
 
-    ofTwo("gives no shard to two that want all at once", (first, second) =>
+    ofTwo("gives each shard to only one of two competing runners", (first, second) =>
       Effect.gen(function* () {
         const all = shards(300)
         const [ofOne, ofOther] = yield* Effect.all(
@@ -93,7 +93,7 @@ export function describeRunnerStorage<E>(
       })
     )
 
-    ofTwo("gives to others what is released, and nothing that is not one's own", (first, second) =>
+    ofTwo("frees a shard only when its own runner releases it", (first, second) =>
       Effect.gen(function* () {
         const [a, b, c] = shards(3) as [ShardId.ShardId, ShardId.ShardId, ShardId.ShardId]
         yield* first.acquire(one, [a, b, c])
@@ -108,7 +108,7 @@ export function describeRunnerStorage<E>(
     )
 
     ofTwo(
-      "frees a shard that its runner does not speak of any more, and keeps the others",
+      "frees a shard that its runner no longer refreshes, and keeps the others",
       (first, second) =>
         Effect.gen(function* () {
           const [kept, forgotten] = shards(2) as [ShardId.ShardId, ShardId.ShardId]
@@ -125,7 +125,7 @@ export function describeRunnerStorage<E>(
     )
 
     ofTwo(
-      "frees the shards of a runner that is silent, and tells it so",
+      "frees the shards of a silent runner, whose next refresh returns none",
       (first, second) =>
         Effect.gen(function* () {
           const all = shards(3)

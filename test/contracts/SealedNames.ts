@@ -231,7 +231,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "a staged file takes its own keys in a locked store",
+      "a staged file is unlocked with its own keys while the store is locked",
       false,
       Effect.gen(function* () {
         const store = yield* StateStore

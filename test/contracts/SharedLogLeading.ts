@@ -46,7 +46,7 @@ const atOnce = (count: number): Cases[string] =>
   })
 
 export const leading: Cases = {
-  "is led by the last one that came, in a later term": (database) =>
+  "makes the latest process the leader, in a later term": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       yield* one.append("a")
@@ -60,7 +60,7 @@ export const leading: Cases = {
       assert.deepStrictEqual(yield* everything(one.log), ["1.1 noop a", "2.2 membership b"])
     }),
 
-  "is the same lead when it is asked for again": (database) =>
+  "keeps the same leader and term if `lead` is repeated": (database) =>
     Effect.gen(function* () {
       const log = yield* database.open("log")
       yield* database.loseAnswer
@@ -71,7 +71,7 @@ export const leading: Cases = {
       assert.deepStrictEqual(yield* everything(log), ["1.1 noop a", "1.2 membership b"])
     }),
 
-  "refuses an old leader that had paused, and keeps nothing of it": (database) =>
+  "refuses the writes of a replaced leader, and stores none of them": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       yield* one.write({ texts: ["a"], records: { of: "one" } })
@@ -86,10 +86,10 @@ export const leading: Cases = {
       assert.deepStrictEqual(plainRecords(yield* one.log.records), { of: "one" })
     }),
 
-  "lets one lead of two that want to at once": atOnce(2),
-  "lets one lead of twenty that want to at once": atOnce(20),
+  "lets exactly one of two competing processes lead": atOnce(2),
+  "lets exactly one of twenty competing processes lead": atOnce(20),
 
-  "writes once what is repeated, whatever was lost": (database) =>
+  "stores a retried append once, whether the write or its answer was lost": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       for (const [nth, lose] of [database.loseAnswer, database.loseWrite].entries()) {
@@ -108,7 +108,7 @@ export const leading: Cases = {
       assert.deepStrictEqual(plainRecords(yield* one.log.records), { count: "1", alone: "1" })
     }),
 
-  "changes nothing when a repeat comes after later appends": (database) =>
+  "ignores a repeated append that arrives after later appends": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       const withEntry = one.next({ texts: ["a"], records: { state: "1" } })
@@ -124,7 +124,7 @@ export const leading: Cases = {
       assert.deepStrictEqual(yield* everything(one.log), ["1.1 noop a", "1.2 membership b"])
     }),
 
-  "loses nothing that it has answered to twenty writers who drive each other out": (database) =>
+  "loses no acknowledged entry while twenty writers fence each other": (database) =>
     Effect.gen(function* () {
       const logs = yield* many(database, 20)
       const acknowledged: Array<string> = []

@@ -252,7 +252,7 @@ export const runModel = Effect.fnUntraced(function* (
 })
 
 export const model: Cases = {
-  "does what a dumb model does": (database) =>
+  "agrees with a simple model over random calls": (database) =>
     Effect.gen(function* () {
       const counts: Record<string, number> = {}
       for (let seed = 1; seed <= 5; seed++) {

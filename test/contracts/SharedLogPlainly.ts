@@ -30,7 +30,7 @@ export const plainly: Cases = {
       assert.isUndefined(yield* log.snapshot)
     }),
 
-  "gives back what was appended, to the byte": (database) =>
+  "returns the appended entries byte for byte": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       const every = Uint8Array.from({ length: 256 }, (_, byte) => byte)
@@ -46,7 +46,7 @@ export const plainly: Cases = {
       assert.deepStrictEqual(bytes(entries), bytes(written))
     }),
 
-  "gives pages of a bounded size, with an entry at least": (database) =>
+  "returns pages of a bounded size, with at least one entry": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       const texts = Array.from({ length: 2_500 }, (_, nth) => `${nth}`.padStart(76, " "))
@@ -99,7 +99,7 @@ export const plainly: Cases = {
       }
     }),
 
-  "is followed from anywhere, also while it does not answer": (database) =>
+  "lets a reader follow from any position, also across an outage": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       yield* one.append("a", "b")
@@ -124,7 +124,7 @@ export const plainly: Cases = {
       )
     }),
 
-  "takes no append that is none": (database) =>
+  "treats an invalid append as a defect, and stores nothing": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       yield* one.append("a")

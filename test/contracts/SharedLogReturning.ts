@@ -21,7 +21,7 @@ const withoutB = Effect.fnUntraced(function* (database: Database) {
 })
 
 export const returning: Cases = {
-  "tells a leader that goes on that the database went back": (database) =>
+  "fails the leader's next append if the database has lost an entry": (database) =>
     Effect.gen(function* () {
       const one = yield* withoutB(database)
       const expectedError = { ...lostAfter(1, 2), last: at(1, 1) }
@@ -32,7 +32,7 @@ export const returning: Cases = {
       assert.strictEqual((yield* one.log.records).size, 0)
     }),
 
-  "tells it of records alone, too": (database) =>
+  "fails the leader's next append if the database has lost only a record": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       yield* one.write({ texts: ["a"], records: { state: "1", vote: "1" } })
@@ -43,7 +43,7 @@ export const returning: Cases = {
       assert.containsSubset(yield* Effect.flip(one.send(next)), lostAfter(1, 1))
     }),
 
-  "tells a leader whose lead is lost": (database) =>
+  "reports a rollback to a leader whose takeover the database has lost": (database) =>
     Effect.gen(function* () {
       const before = yield* begin(database, "before")
       yield* before.append("a")
@@ -61,7 +61,7 @@ export const returning: Cases = {
       assert.deepStrictEqual(yield* everything(one.log), ["1.1 noop a", "1.2 membership c"])
     }),
 
-  "tells a leader whose lead is lost and asked for again": (database) =>
+  "reports a rollback even if a late retry repeats the lost takeover": (database) =>
     Effect.gen(function* () {
       const before = yield* begin(database, "before")
       yield* before.append("a")
@@ -76,7 +76,7 @@ export const returning: Cases = {
       assert.deepStrictEqual(yield* everything(one.log), ["1.1 noop a"])
     }),
 
-  "tells a reader": (database) =>
+  "reports a rollback to a reader that has seen a lost entry": (database) =>
     Effect.gen(function* () {
       const one = yield* withoutB(database)
       const reader = yield* database.open("log")
@@ -88,7 +88,7 @@ export const returning: Cases = {
       assert.deepStrictEqual(one.last, at(1, 2))
     }),
 
-  "tells all of them also when another has led meanwhile, and begins no second history": (
+  "reports a rollback to the old leader and to readers after a new leader has written": (
     database
   ) =>
     Effect.gen(function* () {
@@ -107,7 +107,7 @@ export const returning: Cases = {
       ])
     }),
 
-  "takes a repeat of what was lost before it was answered": (database) =>
+  "accepts the retry of an append that was lost before it was acknowledged": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       yield* one.append("a")

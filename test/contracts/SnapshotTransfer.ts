@@ -90,7 +90,7 @@ export function suite(name: string, open: Open): void {
     )
 
   describe(`Transport of snapshots: ${name}`, () => {
-    live("delivers every byte in order, and says so once it is installed", (one, two) =>
+    live("delivers every byte in order, and returns once the snapshot is installed", (one, two) =>
       Effect.gen(function* () {
         const taken: Array<Uint8Array> = []
         const events: Array<string> = []
@@ -110,7 +110,7 @@ export function suite(name: string, open: Open): void {
       })
     )
 
-    live("takes no more from its source than gets through, and messages pass it", (one, two) =>
+    live("reads no faster than the receiver, and does not block other messages", (one, two) =>
       Effect.gen(function* () {
         const latch = yield* Latch.make(false)
         const received = createHash("sha256")
@@ -143,19 +143,21 @@ export function suite(name: string, open: Open): void {
       })
     )
 
-    live("tells the sender that the receiver has failed, and takes the next one", (one, two) =>
-      Effect.gen(function* () {
-        two.takeIn = (_, bytes) =>
-          Effect.andThen(Stream.runDrain(Stream.take(bytes, 1)), Effect.fail("no room"))
-        const { bytes } = counted(4, 1000)
-        const failed = yield* Effect.flip(one.transport.sendSnapshot(snapshotFor(2), bytes))
-        expect(failed).toMatchObject({ reason: "receiverFailed", peer: 2 })
-        two.takeIn = (_, more) => Stream.runDrain(more)
-        yield* one.transport.sendSnapshot(snapshotFor(2), bytes)
-      })
+    live(
+      "reports the receiver's failure to the sender, and accepts the next snapshot",
+      (one, two) =>
+        Effect.gen(function* () {
+          two.takeIn = (_, bytes) =>
+            Effect.andThen(Stream.runDrain(Stream.take(bytes, 1)), Effect.fail("no room"))
+          const { bytes } = counted(4, 1000)
+          const failed = yield* Effect.flip(one.transport.sendSnapshot(snapshotFor(2), bytes))
+          expect(failed).toMatchObject({ reason: "receiverFailed", peer: 2 })
+          two.takeIn = (_, more) => Stream.runDrain(more)
+          yield* one.transport.sendSnapshot(snapshotFor(2), bytes)
+        })
     )
 
-    live("is not taken for whole when the source fails", (one, two) =>
+    live("fails at both ends if the source fails", (one, two) =>
       Effect.gen(function* () {
         const { ended } = watching(two)
         const bytes = Stream.concat(Stream.make(piece(1, 10)), Stream.fail("the disk" as const))
@@ -165,7 +167,7 @@ export function suite(name: string, open: Open): void {
       })
     )
 
-    live("ends for the receiver when the sender gives up", (one, two) =>
+    live("fails at the receiver if the sender is interrupted", (one, two) =>
       Effect.gen(function* () {
         const { begun, ended } = watching(two)
         const bytes = Stream.concat(Stream.make(piece(1, 10)), never)
@@ -177,7 +179,7 @@ export function suite(name: string, open: Open): void {
       })
     )
 
-    it.live("ends for the sender when the receiver closes", () =>
+    it.live("fails at the sender if the receiver closes", () =>
       Effect.scoped(
         Effect.gen(function* () {
           const scope = yield* Scope.make()
@@ -196,25 +198,29 @@ export function suite(name: string, open: Open): void {
       )
     )
 
-    live("goes to one peer once at a time, and to some at a time", (one, two, three) =>
-      Effect.gen(function* () {
-        yield* reach(one, three, [1, 3])
-        const [atTwo, atThree] = [watching(two), watching(three)]
-        const endless = Stream.concat(Stream.make(piece(1, 10)), never)
-        const first = yield* Effect.forkScoped(one.transport.sendSnapshot(snapshotFor(2), endless))
-        yield* atTwo.begun
-        const again = one.transport.sendSnapshot(snapshotFor(2), Stream.make(piece(1, 10)))
-        expect(yield* Effect.flip(again)).toMatchObject({ reason: "busy" })
-        yield* Effect.forkScoped(one.transport.sendSnapshot(snapshotFor(3), endless))
-        yield* atThree.begun
-        yield* Fiber.interrupt(first)
-        yield* atTwo.ended
-        two.takeIn = (_, bytes) => Stream.runDrain(bytes)
-        yield* again
-      })
+    live(
+      "sends one snapshot at a time to each peer, and serves peers concurrently",
+      (one, two, three) =>
+        Effect.gen(function* () {
+          yield* reach(one, three, [1, 3])
+          const [atTwo, atThree] = [watching(two), watching(three)]
+          const endless = Stream.concat(Stream.make(piece(1, 10)), never)
+          const first = yield* Effect.forkScoped(
+            one.transport.sendSnapshot(snapshotFor(2), endless)
+          )
+          yield* atTwo.begun
+          const again = one.transport.sendSnapshot(snapshotFor(2), Stream.make(piece(1, 10)))
+          expect(yield* Effect.flip(again)).toMatchObject({ reason: "busy" })
+          yield* Effect.forkScoped(one.transport.sendSnapshot(snapshotFor(3), endless))
+          yield* atThree.begun
+          yield* Fiber.interrupt(first)
+          yield* atTwo.ended
+          two.takeIn = (_, bytes) => Stream.runDrain(bytes)
+          yield* again
+        })
     )
 
-    live("goes to nobody but a peer", (one) =>
+    live("refuses to send to a node that is not a peer", (one) =>
       Effect.gen(function* () {
         const sent = one.transport.sendSnapshot(snapshotFor(9), Stream.make(piece(1, 10)))
         expect(yield* Effect.flip(sent)).toMatchObject({ reason: "notAPeer", peer: 9 })

@@ -37,7 +37,7 @@ const installation = (index: number, generation: StateGeneration) => ({
 
 export function suite(name: string, makeStores: MakeStores): void {
   describe(`generations of the state: ${name}`, () => {
-    it.live("a snapshot is of the durable state of its moment, whatever is committed after", () => {
+    it.live("a snapshot shows the durable state at its start, despite later commits", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const store = yield* StateStore
@@ -72,7 +72,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("several snapshots live side by side, begun in one turn or in others", () => {
+    it.live("several open snapshots each keep their own view", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const store = yield* StateStore
@@ -97,7 +97,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("each agrees with a map of its moment, over random commits, reads and ends", () => {
+    it.live("each snapshot agrees with a model over random commits, reads and closes", () => {
       const stores = makeStores()
       const numbers = seededNumbers(21)
       const keyOf = (key: number) => Buffer.from([1, key])
@@ -141,7 +141,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("a staged state is beside the one that counts, and gone with its scope", () => {
+    it.live("a staged state leaves the current state alone, and ends with its scope", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const store = yield* StateStore
@@ -198,7 +198,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("a key is removed from a staged state, and it says since when it is clean", () => {
+    it.live("a staged state can remove a key, and records the index at which it began", () => {
       const stores = makeStores()
       const since = Effect.map(StateStore, ({ writtenAnew }) => writtenAnew())
       return Effect.gen(function* () {
@@ -219,7 +219,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("who watches is told of each commit, in its turn, until it has enough", () => {
+    it.live("a watcher is notified of each commit at once, until it unsubscribes", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const store = yield* StateStore
@@ -240,7 +240,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("an installed state is the one that counts, now and after a reopening", () => {
+    it.live("an installed state becomes the current state, also after a reopening", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* Effect.gen(function* () {
@@ -278,7 +278,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("what a snapshot reads outlives an installation", () => {
+    it.live("an open snapshot keeps its rows when another state is installed", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const store = yield* StateStore
@@ -319,7 +319,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.scoped, Effect.provide(stores.open()))
     })
 
-    it.live("a state that the log may name is kept, whatever became of the log's commit", () => {
+    it.live("a staged state is kept if the log's commit fails, because the log may name it", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const decided = yield* Effect.gen(function* () {
@@ -343,7 +343,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("rows of every table, large ones and many, are complete and in order", () => {
+    it.live("a staged state keeps many large rows and several tables, whole and in order", () => {
       const stores = makeStores()
       const value = Buffer.alloc(300_000, 7)
       return Effect.gen(function* () {

@@ -32,7 +32,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       })
     })
 
-    it.live("says how much there is, in all of it and in some tables", () => {
+    it.live("reports its size, in total and for chosen tables", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         const { flush, sizeOf, transact } = yield* StateStore
@@ -106,7 +106,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("limits, empty ranges and empty values", () => {
+    it.live("handles a limit of 0, empty ranges and empty values", () => {
       const stores = makeStores()
       return Effect.map(StateStore, ({ reader, transact }) => {
         transact((transaction) => transaction.put("kv", bytes(1), bytes()))
@@ -118,7 +118,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("keys of 1 to 1,100 bytes; others are a bug and write nothing", () => {
+    it.live("accepts keys of 1 to 1,100 bytes, and throws for others without a write", () => {
       const stores = makeStores()
       return Effect.map(StateStore, ({ reader, transact }) => {
         const longest = Buffer.alloc(1100, 7)
@@ -137,7 +137,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("a transaction is not used after its body, and does not nest", () => {
+    it.live("throws if a transaction is nested, or used after its body", () => {
       const stores = makeStores()
       return Effect.map(StateStore, ({ reader, transact }) => {
         const kept = transact((transaction) => transaction)
@@ -148,7 +148,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("answers bytes that are the caller's, and large ones whole", () => {
+    it.live("returns copies that the caller may change, and large values whole", () => {
       const stores = makeStores()
       return Effect.map(StateStore, ({ reader, transact }) => {
         const large = Buffer.alloc(300_000, 5)
@@ -167,7 +167,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("makes a late value once, for whoever reads it and for the disk", () => {
+    it.live("computes the value of `putLate` once, for readers and for the disk", () => {
       const stores = makeStores()
       let madeCount = 0
       const make = () => {

@@ -106,7 +106,7 @@ export function suite(name: string, open: Open): void {
       )
     )
 
-    it.live("drops what is for a member it does not know, and goes on", () =>
+    it.live("drops messages for an unknown member, and keeps working", () =>
       Effect.scoped(
         Effect.gen(function* () {
           const [one, two] = (yield* open(2)) as [Post, Post]
@@ -120,7 +120,7 @@ export function suite(name: string, open: Open): void {
       )
     )
 
-    it.live("hears and answers a newer member, until it knows that it was removed", () =>
+    it.live("exchanges messages with a newer member, until it learns of its removal", () =>
       Effect.scoped(
         Effect.gen(function* () {
           const [one, two] = (yield* open(2)) as [Post, Post]
@@ -145,7 +145,7 @@ export function suite(name: string, open: Open): void {
       )
     )
 
-    it.live("hears a member no more that is a peer no more", () =>
+    it.live("accepts no more messages from a member that is no longer a peer", () =>
       Effect.scoped(
         Effect.gen(function* () {
           const [one, two] = (yield* open(2)) as [Post, Post]
