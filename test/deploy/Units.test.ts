@@ -90,6 +90,12 @@ describe("the units of deploy/", () => {
     })
   )
 
+  it("restart a node that the reload signal has ended during its start", () => {
+    const text = readFileSync(unit, "utf8")
+    const [, signal] = /^ExecReload=.*kill -(\w+)/m.exec(text)!
+    expect(text.split("\n")).toContain(`RestartForceExitStatus=SIG${signal}`)
+  })
+
   it.each(units.slice(0, 2))("%s has exactly one source for the KEK with each drop-in", (name) => {
     const text = readFileSync(join(deploy, name), "utf8")
     expect(text).not.toMatch(/^ExecStart=.*--kek/m)
