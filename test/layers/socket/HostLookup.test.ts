@@ -85,7 +85,29 @@ it.effect("while a lookup is slow, only a connection with a pin uses the previou
   })
 )
 
-it.effect("a lookup that fails discards the previous answer", () =>
+it.effect.each(["EAI_AGAIN", "EAI_FAIL"])(
+  "while lookups fail with %s, only a connection with a pin keeps the last answer",
+  (code) =>
+    Effect.gen(function* () {
+      const { answered, attempt, lines, next } = yield* open
+      const failure = `getaddrinfo ${code} n1.test`
+      const failAfter = Effect.fnUntraced(function* (millis: number) {
+        const attempts = [yield* attempt({ ...pinned, isLogged: true }), yield* attempt()]
+        yield* TestClock.adjust(millis)
+        ;(yield* next).fail(code)
+        return yield* Fiber.joinAll(attempts)
+      })
+      expect(yield* failAfter(0)).toEqual([failure, failure])
+      yield* answered(0, first)
+      yield* TestClock.adjust(quietMillis)
+      for (const millis of [0, 10_000, 0])
+        expect(yield* failAfter(millis)).toEqual([first, failure])
+      expect(lines().filter((line) => line.includes(failure))).toHaveLength(2)
+      expect(yield* answered(0, second, pinned)).toBe(second)
+    })
+)
+
+it.effect("a name that no longer exists loses its previous answer", () =>
   Effect.gen(function* () {
     const { answered, attempt, next } = yield* open
     yield* answered(0, first)
