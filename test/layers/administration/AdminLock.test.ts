@@ -17,8 +17,8 @@ const withTurns = <A, E>(test: Effect.Effect<A, E, AdminLock>) =>
     Layer.provide(AdminLockLive.layer, NodeConfigLive.layer({ proposalTimeoutMillis: 1_000 }))
   )
 
-describe("the turn of the administration", () => {
-  it.effect("is one holder's at a time, and the next one's when it ends", () =>
+describe("the administration lock", () => {
+  it.effect("has one holder at a time, and then passes to the next waiter", () =>
     withTurns(
       Effect.gen(function* () {
         const first = yield* take("membership")
@@ -34,7 +34,7 @@ describe("the turn of the administration", () => {
     )
   )
 
-  it.effect("is waited for so long and refused by what has it", () =>
+  it.effect("times out with an error that names the kind of holder", () =>
     withTurns(
       Effect.gen(function* () {
         for (const [holder, tag] of refusals) {
@@ -56,7 +56,7 @@ describe("the turn of the administration", () => {
     )
   )
 
-  it.effect("is kept for what is on its way, also when who took it has gone", () =>
+  it.effect("stays held for work in flight, even after its holder has released it", () =>
     withTurns(
       Effect.gen(function* () {
         const turn = yield* take("cutover")
@@ -72,7 +72,7 @@ describe("the turn of the administration", () => {
     )
   )
 
-  it.effect("is not lost to somebody who waits for it and goes", () =>
+  it.effect("passes to the next waiter if an earlier waiter is interrupted", () =>
     withTurns(
       Effect.gen(function* () {
         const turn = yield* take("membership")

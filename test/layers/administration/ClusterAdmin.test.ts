@@ -37,7 +37,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("says that it is a learner now, if it does not catch up in time", () =>
+  it.effect("leaves a node a learner, and says so, if it does not catch up in time", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         const adding = yield* Effect.forkChild(Effect.flip(admin.add(newcomer)), {
@@ -56,7 +56,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("adds a node once that is asked for twice at a time, and both are told so", () =>
+  it.effect("adds a node once for two concurrent requests, and both succeed", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         const both = Effect.all([admin.add(newcomer), admin.add(newcomer)], { concurrency: 2 })
@@ -77,7 +77,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("waits no longer for a learner that somebody else has given its vote", () =>
+  it.effect("stops waiting for a learner that another caller has promoted", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         yield* admin.add({ ...newcomer, learner: true })
@@ -94,7 +94,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("adds a learner that stays one, and what is so already is no error", () =>
+  it.effect("adds a permanent learner, and accepts a repeated addition", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         const asLearner = { ...newcomer, learner: true }
@@ -112,26 +112,28 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("stops waiting when it leads no longer, or when the learner is removed", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        const adding = yield* Effect.forkChild(Effect.flip(admin.add(newcomer)), {
-          startImmediately: true
-        })
-        yield* TestClock.adjust(100)
-        yield* admin.remove(name(3))
-        yield* TestClock.adjust(100)
-        assert.strictEqual((yield* Fiber.join(adding))._tag, "MemberUnknown")
+  it.effect(
+    "stops waiting for a learner if it loses the leadership, or the learner is removed",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          const adding = yield* Effect.forkChild(Effect.flip(admin.add(newcomer)), {
+            startImmediately: true
+          })
+          yield* TestClock.adjust(100)
+          yield* admin.remove(name(3))
+          yield* TestClock.adjust(100)
+          assert.strictEqual((yield* Fiber.join(adding))._tag, "MemberUnknown")
 
-        const again = yield* Effect.forkChild(Effect.flip(admin.add(newcomer)), {
-          startImmediately: true
+          const again = yield* Effect.forkChild(Effect.flip(admin.add(newcomer)), {
+            startImmediately: true
+          })
+          yield* TestClock.adjust(100)
+          leader.intake = { _tag: "Shut", reason: new NotLeader({ leader: 2 }) }
+          yield* TestClock.adjust(100)
+          assert.strictEqual((yield* Fiber.join(again))._tag, "NotLeader")
         })
-        yield* TestClock.adjust(100)
-        leader.intake = { _tag: "Shut", reason: new NotLeader({ leader: 2 }) }
-        yield* TestClock.adjust(100)
-        assert.strictEqual((yield* Fiber.join(again))._tag, "NotLeader")
-      })
-    )
+      )
   )
 
   it.effect("makes one change at a time", () =>
@@ -144,7 +146,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("waits for a change that a member makes of its own, and goes on", () =>
+  it.effect("waits for a change that a member has started, and then makes its own", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         // Another change arrives after this change was decided but before it is appended.
@@ -164,7 +166,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("is not worn out by many changes that members make of their own", () =>
+  it.effect("still succeeds after many changes by members have overtaken it", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         leader.until = Effect.sync(() => {
@@ -180,7 +182,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("lets nobody in, and promotes nobody, while encryption has the turn", () =>
+  it.effect("adds and promotes no member while encryption holds the administration lock", () =>
     withLeader((leader, admin, turns) =>
       Effect.gen(function* () {
         const asLearner = { ...newcomer, learner: true }
@@ -203,7 +205,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("keeps its turn until the change is made, also when nobody waits for it", () =>
+  it.effect("holds the administration lock until the change is made, even after a time-out", () =>
     withLeader((leader, admin, turns) =>
       Effect.gen(function* () {
         const made = yield* Deferred.make<void>()
@@ -236,7 +238,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("proposes nothing of what it refuses, and nothing where it does not lead", () =>
+  it.effect("proposes nothing for a refused change, or after it has lost the leadership", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         const tagOf = <A, E extends { readonly _tag: string }>(refused: Effect.Effect<A, E>) =>
@@ -255,7 +257,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("hands the leadership over, and to itself without doing anything", () =>
+  it.effect("transfers the leadership, and treats a transfer to itself as done", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         assert.deepStrictEqual(yield* admin.transferLeadership(name(1)), { id: 1 as MemberId })
@@ -269,7 +271,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("lists its members with what it knows of each", () =>
+  it.effect("lists the members with their addresses, connections and lag", () =>
     withLeader((leader, admin) =>
       Effect.sync(() => {
         leader.matches[2] = 450

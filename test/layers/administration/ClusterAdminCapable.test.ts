@@ -8,26 +8,28 @@ import * as Members from "../../../src/domain/members/Members.ts"
 import { member, name, notCapable, withKek, withLeader, without } from "../../support/FakeLeader.ts"
 
 describe("a leader of an encrypted cluster", () => {
-  it.effect("asks a newcomer and registers it before it is added, and again before it votes", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        leader.encrypt()
-        const added = yield* admin.add(withKek)
-        assert.deepStrictEqual(added, { id: 3 as MemberId, role: "learner", wasAlready: false })
-        assert.deepStrictEqual(leader.steps, ["registered", "changed"])
-        leader.matches[3] = 500
-        yield* admin.promote(name(4))
-        assert.deepStrictEqual(leader.steps, ["registered", "changed", "changed"])
-        const [first, second] = leader.asked
-        const { incarnation, nodeName } = member(4)
-        assert.deepInclude(first, { nodeName, incarnation, memberId: undefined })
-        assert.deepInclude(second, { nodeName, incarnation, memberId: 3 as MemberId })
-        assert.isTrue(leader.terms.every((term) => term === 1))
-      })
-    )
+  it.effect(
+    "checks and registers a new node before adding it, and checks again to promote it",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          leader.encrypt()
+          const added = yield* admin.add(withKek)
+          assert.deepStrictEqual(added, { id: 3 as MemberId, role: "learner", wasAlready: false })
+          assert.deepStrictEqual(leader.steps, ["registered", "changed"])
+          leader.matches[3] = 500
+          yield* admin.promote(name(4))
+          assert.deepStrictEqual(leader.steps, ["registered", "changed", "changed"])
+          const [first, second] = leader.asked
+          const { incarnation, nodeName } = member(4)
+          assert.deepInclude(first, { nodeName, incarnation, memberId: undefined })
+          assert.deepInclude(second, { nodeName, incarnation, memberId: 3 as MemberId })
+          assert.isTrue(leader.terms.every((term) => term === 1))
+        })
+      )
   )
 
-  it.effect("adds and promotes nobody who cannot take part, or has no writer id", () =>
+  it.effect("neither adds nor promotes a node that lacks the keys or a writer id", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         leader.encrypt()
@@ -54,7 +56,7 @@ describe("a leader of an encrypted cluster", () => {
     )
   )
 
-  it.effect("decides again once it has asked: somebody may be gone", () =>
+  it.effect("refuses to promote a member that was removed during its check", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         leader.encrypt()

@@ -40,7 +40,7 @@ const roleLater = (admin: Admin) =>
   Effect.map(TestClock.adjust("10 seconds"), () => rolesOf(admin).at(-1))
 
 describe("a learner whose addition was interrupted", () => {
-  it.effect("becomes a voter once it has caught up, and loses its mark", () =>
+  it.effect("becomes a voter once it has caught up, and loses its `isJoining` mark", () =>
     afterInterruption((leader, admin) =>
       Effect.gen(function* () {
         leader.matches[3] = 500
@@ -90,7 +90,7 @@ describe("a learner whose addition was interrupted", () => {
     )
   )
 
-  it.effect("stays a learner at level 11, whose entries have no mark", () =>
+  it.effect("stays a learner at level 11, which has no `isJoining` mark", () =>
     afterInterruption(
       (leader, admin) =>
         Effect.gen(function* () {

@@ -22,8 +22,8 @@ const applied = Effect.flatten(LatestConfiguration.makeApplied).pipe(
   Effect.provide(NodeConfigLive.layer({ tickMillis: 100, proposalTimeoutMillis: 1_000 }))
 )
 
-describe("the latest configuration in a leader's log", () => {
-  it.effect("is waited for until it is applied", () =>
+describe("the wait for the latest configuration in a leader's log", () => {
+  it.effect("ends when that configuration is applied", () =>
     withLeader((leader) =>
       Effect.gen(function* () {
         const waiting = yield* start(applied)
@@ -37,7 +37,7 @@ describe("the latest configuration in a leader's log", () => {
     )
   )
 
-  it.effect("is waited for no longer than a proposal is", () =>
+  it.effect("fails after the time-out of a proposal", () =>
     withLeader(() =>
       Effect.gen(function* () {
         const waiting = yield* start(Effect.flip(applied))

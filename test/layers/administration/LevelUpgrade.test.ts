@@ -66,7 +66,7 @@ class Leader {
   }
 }
 
-it.effect("is raised level by level, and again if the members have changed meanwhile", () =>
+it.effect("an upgrade raises one level at a time, and retries if the members change", () =>
   Effect.gen(function* () {
     const leader = new Leader()
     leader.outcomes.push("Stale", "Applied")
@@ -77,7 +77,7 @@ it.effect("is raised level by level, and again if the members have changed meanw
   })
 )
 
-it.effect("fails instead of reporting a lower level, if the members keep changing", () =>
+it.effect("an upgrade fails, and reports no lower level, if the members keep changing", () =>
   Effect.gen(function* () {
     const leader = new Leader()
     leader.meanwhile = () => void leader.outcomes.push("Stale")
@@ -86,7 +86,7 @@ it.effect("fails instead of reporting a lower level, if the members keep changin
   })
 )
 
-it.effect("a rise that stops halfway names the level that it has reached", () =>
+it.effect("an upgrade that stops halfway names the level that it has reached", () =>
   Effect.gen(function* () {
     const refused = new Leader()
     refused.meanwhile = () => {
@@ -117,7 +117,7 @@ it.effect("no level above the wanted one is proposed, whatever is applied meanwh
   })
 )
 
-it.effect("nothing is proposed while a member cannot read it, or this node does not lead", () =>
+it.effect("no level is proposed if a member cannot read it, or the leader is not ready", () =>
   Effect.gen(function* () {
     const leader = new Leader()
     leader.isAble = false

@@ -20,23 +20,25 @@ it.effect.each([
   [2, "leader"],
   [2, "follower"],
   [3, "leader"]
-] as const)("the leader's last messages may be lost (%i voters, sent to the %s)", ([count, role]) =>
-  Effect.gen(function* () {
-    const { at, cluster, crash, followers, leader } = yield* count === 2 ? twoVoters : elected()
-    const engine = cluster.engine(leader)
-    const { commit, id } = engine.status()
-    cluster.network.fate = ({ _tag, from }) => {
-      const tellsCommit = _tag === "Append" || _tag === "Heartbeat"
-      return from === id && tellsCommit && engine.status().commit > commit ? [] : [0]
-    }
-    const asked = role === "leader" ? leader : followers[0]
-    expect(yield* inTime(Effect.tap(at(asked, remove(leader)), crash(leader)))).toEqual({ id })
-    yield* inTime(Effect.sleep(5_000))
-    expect(yield* inTime(at(followers[0], put("k", "v")))).toEqual({ revision: 1 })
-  })
+] as const)(
+  "writes resume if a removed leader's last messages are lost (%i voters, asked at the %s)",
+  ([count, role]) =>
+    Effect.gen(function* () {
+      const { at, cluster, crash, followers, leader } = yield* count === 2 ? twoVoters : elected()
+      const engine = cluster.engine(leader)
+      const { commit, id } = engine.status()
+      cluster.network.fate = ({ _tag, from }) => {
+        const tellsCommit = _tag === "Append" || _tag === "Heartbeat"
+        return from === id && tellsCommit && engine.status().commit > commit ? [] : [0]
+      }
+      const asked = role === "leader" ? leader : followers[0]
+      expect(yield* inTime(Effect.tap(at(asked, remove(leader)), crash(leader)))).toEqual({ id })
+      yield* inTime(Effect.sleep(5_000))
+      expect(yield* inTime(at(followers[0], put("k", "v")))).toEqual({ revision: 1 })
+    })
 )
 
-it.effect("the last voter may lose power right after the answer", () =>
+it.effect("the last voter recovers from a power loss right after a removal", () =>
   Effect.gen(function* () {
     const { at, cluster, crash, follower, leader, serve } = yield* twoVoters
     yield* inTime(Effect.andThen(at(leader, remove(follower)), crash(leader)))

@@ -63,24 +63,26 @@ for (const [title, pin, statusOf] of [
   ["would lose the new pins in a crash", newPin, statusWith({ isKeyChangePending: true })],
   ["sends no status", newPin, () => Effect.undefined]
 ] as const) {
-  it.effect(`refuses a removal, and names the member after a change, if it ${title}`, () =>
-    Effect.gen(function* () {
-      const { after, requireEnded } = yield* waitsWith(pin)
-      const waits = yield* Effect.all(
-        [Effect.flip(requireEnded), after(Effect.succeed({ level: 11 }))],
-        {
-          concurrency: 2
-        }
-      ).pipe(Effect.provideService(MemberKeyStatus, statusOf), Effect.forkChild)
-      yield* TestClock.adjust(NodeKeyWait.waitMillisMax)
-      const [refusal, result] = yield* Fiber.join(waits)
-      assert.include(refusal.message, "has not ended on n1, n2")
-      assert.deepStrictEqual<object>(result, { level: 11, waitsFor: ["n1", "n2"] })
-    })
+  it.effect(
+    `refuses to remove a KEK, and names the member after a change, if the member ${title}`,
+    () =>
+      Effect.gen(function* () {
+        const { after, requireEnded } = yield* waitsWith(pin)
+        const waits = yield* Effect.all(
+          [Effect.flip(requireEnded), after(Effect.succeed({ level: 11 }))],
+          {
+            concurrency: 2
+          }
+        ).pipe(Effect.provideService(MemberKeyStatus, statusOf), Effect.forkChild)
+        yield* TestClock.adjust(NodeKeyWait.waitMillisMax)
+        const [refusal, result] = yield* Fiber.join(waits)
+        assert.include(refusal.message, "has not ended on n1, n2")
+        assert.deepStrictEqual<object>(result, { level: 11, waitsFor: ["n1", "n2"] })
+      })
   )
 }
 
-it.effect("leaves the result alone once the change has ended", () =>
+it.effect("adds no `waitsFor` to the result once the members' keys have changed", () =>
   Effect.gen(function* () {
     const { after } = yield* waitsWith(newPin)
     const change = after(Effect.succeed({ level: 11 }))

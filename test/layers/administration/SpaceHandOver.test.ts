@@ -26,7 +26,7 @@ describe("a leader whose disk fills up", () => {
     })
   )
 
-  it.effect("leads on where nobody has room, and until a minute after it has handed over", () =>
+  it.effect("stays leader if no member has space, and hands over at most once a minute", () =>
     Effect.gen(function* () {
       const { at, cluster, followers, leader } = yield* elected()
       const names = [leader, ...followers]
