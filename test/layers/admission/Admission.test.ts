@@ -97,7 +97,7 @@ const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope
   it.live(name, () => Effect.scoped(body()))
 
 describe("AdmissionBootstrap", () => {
-  live("founds with everybody of the list, once all are there, in whatever order they come", () =>
+  live("founds the cluster once all listed nodes have started, in any order", () =>
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(3))
       const three = yield* start(3, bootstrapping(3, list))
@@ -124,7 +124,7 @@ describe("AdmissionBootstrap", () => {
     })
   )
 
-  live("goes on with a founder that was killed before its founding, and with one after it", () =>
+  live("succeeds if the founder is killed before the founding, and again after it", () =>
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(2))
       const two = yield* start(2, bootstrapping(2, list))
@@ -140,7 +140,7 @@ describe("AdmissionBootstrap", () => {
     })
   )
 
-  live("tells a wiped node that its old directory is the member", () =>
+  live("refuses a wiped node whose name is still a member, and says how to rejoin", () =>
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(2))
       yield* listening(list[0]!.address.port, () => ({ _tag: "Refused", reason: "nameTaken" }))
@@ -152,7 +152,7 @@ describe("AdmissionBootstrap", () => {
     })
   )
 
-  live("does not let a wiped founder found a second time: its cluster tells it", () =>
+  live("refuses a wiped founder instead of founding a second cluster", () =>
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(3))
       yield* listening(list[2]!.address.port, () => ({ _tag: "Refused", reason: "nameTaken" }))
@@ -161,7 +161,7 @@ describe("AdmissionBootstrap", () => {
     })
   )
 
-  live("tells both sides once of another list, and goes on waiting for the right one", () =>
+  live("reports a different list once on both sides, and waits for the right list", () =>
     Effect.gen(function* () {
       const ports = yield* keptPorts(3)
       const list = listOf(ports)
@@ -181,7 +181,7 @@ describe("AdmissionBootstrap", () => {
     })
   )
 
-  live("tells two founders of each other, and neither founds", () =>
+  live("logs a refusal at both of two founders with different lists", () =>
     Effect.gen(function* () {
       const ports = yield* keptPorts(2)
       const one = yield* start(1, bootstrapping(1, listOf(ports)))
@@ -238,7 +238,7 @@ describe("AdmissionJoin", () => {
     })
   )
 
-  live("answers meanwhile whether it could use the keys of the cluster", () =>
+  live("answers a challenge for the cluster's keys while it waits", () =>
     Effect.gen(function* () {
       const [target, own] = (yield* keptPorts(2)) as [number, number]
       const four = yield* start(4, joining(target, own))
@@ -269,7 +269,7 @@ describe("AdmissionJoin", () => {
     })
   )
 
-  live("waits at a founder that has not founded yet, and is no part of the founding", () =>
+  live("waits at a founder that has not founded yet, and is not a founding member", () =>
     Effect.gen(function* () {
       const ports = yield* keptPorts(3)
       const list = listOf(ports.slice(0, 2))

@@ -69,8 +69,8 @@ const start = Effect.fnUntraced(function* (
 const listOf = (ports: ReadonlyArray<number>) =>
   BootstrapList.parse(ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join(","))!
 
-describe("nodes that were given one secret", () => {
-  live("found with the keys that each of them has shown", () =>
+describe("nodes that share a founding secret", () => {
+  live("found a cluster that pins the key of each node", () =>
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(3))
       const [one] = yield* Effect.forEach([1, 2, 3], (id) => start(id, list))
@@ -82,7 +82,7 @@ describe("nodes that were given one secret", () => {
     })
   )
 
-  live("do not take in one with another secret, nor believe a founder who has another", () =>
+  live("neither admit a node nor trust a founder with another secret", () =>
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(2))
       const one = yield* start(1, list)
@@ -95,7 +95,7 @@ describe("nodes that were given one secret", () => {
     })
   )
 
-  live("say nothing to who speaks in clear, or proves nothing", () =>
+  live("send nothing to a peer that uses plaintext, or does not prove the secret", () =>
     Effect.gen(function* () {
       const [port, other] = (yield* keptPorts(2)) as [number, number]
       const one = yield* start(1, listOf([port, other]))
@@ -159,7 +159,7 @@ const introduced = (port: number, secret: IntroductionDial.Secret) =>
 describe("a node that was invited", () => {
   const { pin } = identityOf(1)
 
-  live("is known by the key that it has shown, and says nothing to another node", () =>
+  live("is identified by its key, and introduces itself only to the inviting node", () =>
     Effect.gen(function* () {
       const { heard, port } = yield* inviting()
       expect(yield* introduced(port, { key: secretOf(1), pin })).toMatchObject({ _tag: "Waiting" })
@@ -171,7 +171,7 @@ describe("a node that was invited", () => {
     })
   )
 
-  live("is not deceived by somebody in between who passes on all that is said", () =>
+  live("cannot be introduced through a man in the middle", () =>
     Effect.gen(function* () {
       const { heard, port } = yield* inviting()
       // The man in the middle terminates both TLS connections with its own key.

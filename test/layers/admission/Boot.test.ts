@@ -71,7 +71,7 @@ const withEpoch = (disk: MemoryDisk, keyId: KeyId, epoch: number) => {
 }
 
 describe("the identity of a data directory (SPEC §3)", () => {
-  it.effect("is made once and kept, whatever the randomness of later openings", () =>
+  it.effect("is created once, and stays the same at later starts", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const first = yield* during(disk, { seed: 1 }, (opening) =>
@@ -92,7 +92,7 @@ describe("the identity of a data directory (SPEC §3)", () => {
     })
   )
 
-  it.effect("is there only once the keys of those who may ask for its vote are kept", () =>
+  it.effect("is recorded only after the pins of its peers are stored", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const pins = new Map([[1 as MemberId, identityOfNode(1).pin]])
@@ -136,7 +136,7 @@ describe("the identity of a data directory (SPEC §3)", () => {
     })
   )
 
-  it.effect("is never made anew because its record is damaged", () =>
+  it.effect("is refused, and never recreated, if its record is damaged", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* during(disk, {}, () => Effect.void)
@@ -198,7 +198,7 @@ describe("the boot count (SPEC §3)", () => {
     })
   )
 
-  it.effect("that cannot be written is no opening", () =>
+  it.effect("fails the start if it cannot be written", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* during(disk, {}, () => Effect.void)
@@ -235,7 +235,7 @@ describe("the epochs of an opening (SPEC §6)", () => {
     })
   )
 
-  it.effect("are one number for all who ask at once, and one write", () =>
+  it.effect("are the same for concurrent callers, and written once", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* during(disk, {}, ({ epochFor }) =>
@@ -330,21 +330,19 @@ describe("the openings of peers (SPEC §3)", () => {
       )
     }).pipe(Effect.provide(opened(disk, { seed })))
 
-  it.effect(
-    "of strangers are bounded, through openings too, and members' are never forgotten",
-    () =>
-      Effect.gen(function* () {
-        const disk = new MemoryDisk()
-        const many = Array.from({ length: 1000 }, (_, at) => at + 10)
-        yield* remembering(disk, 1, [1])
-        const results = yield* remembering(disk, 2, many)
-        expect(results.filter(Result.isSuccess)).toHaveLength(Limits.strangersMax)
-        expect(results.at(-1)).toMatchObject({ failure: { _tag: "PeerOpeningsFull" } })
-        const [member] = yield* remembering(disk, 3, [2, ...many.map((number) => number + 5000)])
-        expect(Result.isSuccess(member!)).toBe(true)
-        const { peers } = localOf(disk)
-        expect(peers.size).toBe(Limits.strangersMax + 2)
-        expect([peers.has(incarnation(1)), peers.has(incarnation(2))]).toEqual([true, true])
-      })
+  it.effect("are recorded for a limited number of strangers, and always for members", () =>
+    Effect.gen(function* () {
+      const disk = new MemoryDisk()
+      const many = Array.from({ length: 1000 }, (_, at) => at + 10)
+      yield* remembering(disk, 1, [1])
+      const results = yield* remembering(disk, 2, many)
+      expect(results.filter(Result.isSuccess)).toHaveLength(Limits.strangersMax)
+      expect(results.at(-1)).toMatchObject({ failure: { _tag: "PeerOpeningsFull" } })
+      const [member] = yield* remembering(disk, 3, [2, ...many.map((number) => number + 5000)])
+      expect(Result.isSuccess(member!)).toBe(true)
+      const { peers } = localOf(disk)
+      expect(peers.size).toBe(Limits.strangersMax + 2)
+      expect([peers.has(incarnation(1)), peers.has(incarnation(2))]).toEqual([true, true])
+    })
   )
 })

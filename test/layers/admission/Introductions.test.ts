@@ -31,7 +31,7 @@ const live = IntroductionsLive.layer.pipe(Layer.provide(Layer.succeed(Boot, open
 const waiting = { _tag: "Waiting", leader: undefined }
 
 describe("IntroductionsLive", () => {
-  it.effect("lets everybody wait until the node knows its members, and keeps nobody", () =>
+  it.effect("answers `Waiting` and records no node until it knows the members", () =>
     Effect.gen(function* () {
       const { answer, newest } = yield* Introductions
       expect(answer(introductionOf(2))).toEqual(waiting)
@@ -39,7 +39,7 @@ describe("IntroductionsLive", () => {
     }).pipe(Effect.provide(live))
   )
 
-  it.effect("answers from the members as they are now, and keeps who waits for 30 seconds", () =>
+  it.effect("answers from the current members, and remembers a waiting node for 30 seconds", () =>
     Effect.gen(function* () {
       const { answer, attach, newest } = yield* Introductions
       const members = [memberOf(1)]
@@ -57,7 +57,7 @@ describe("IntroductionsLive", () => {
     }).pipe(Effect.provide(live))
   )
 
-  it.effect("forgets who was admitted or removed: the next of that name is another node", () =>
+  it.effect("forgets a node that was admitted or removed, so its name can be reused", () =>
     Effect.gen(function* () {
       const { answer, attach, forget, newest, waiting } = yield* Introductions
       const members = [memberOf(1)]

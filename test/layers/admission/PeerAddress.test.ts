@@ -67,7 +67,7 @@ const resolveAddress = ({ applied = [], log = [] }: Known, options: PeerAddressL
 describe("the peer address", () => {
   const [one, two] = [memberAt(1, "127.0.0.1:1"), memberAt(2, "127.0.0.1:2")]
 
-  it.effect("is that of the own row, whatever the list says", () =>
+  it.effect("comes from the node's member row, whatever the bootstrap list says", () =>
     Effect.gen(function* () {
       expect(yield* resolveAddress({ applied: [one, two] }, { listed: at("127.0.0.1:9") })).toBe(
         "127.0.0.1:2"
@@ -79,7 +79,7 @@ describe("the peer address", () => {
     })
   )
 
-  it.effect("is that of the entry which adds the node, before it is applied", () =>
+  it.effect("comes from the entry that adds the node, even before it is applied", () =>
     Effect.gen(function* () {
       expect(yield* resolveAddress({ log: [one, two, memberAt(3, "127.0.0.1:3")] }, {})).toBe(
         "127.0.0.1:2"
@@ -88,7 +88,7 @@ describe("the peer address", () => {
     })
   )
 
-  it.effect("is that of the command line while the node has no entry", () =>
+  it.effect("comes from the command line while the node has no entry", () =>
     Effect.gen(function* () {
       expect(yield* resolveAddress({}, { listed: at("127.0.0.1:2") })).toBe("127.0.0.1:2")
       expect(
@@ -101,7 +101,7 @@ describe("the peer address", () => {
     })
   )
 
-  it.effect("is not another one than its peers dial", () =>
+  it.effect("is refused if it differs from the address that the peers dial", () =>
     Effect.gen(function* () {
       const moved = resolveAddress({ applied: [one, two] }, { given: at("127.0.0.1:3") })
       expect(yield* Effect.flip(moved)).toMatchObject({
@@ -116,17 +116,15 @@ describe("the peer address", () => {
     })
   )
 
-  it.effect(
-    "of a member with a pin is what the command line says, for its peers know its key",
-    () =>
-      Effect.gen(function* () {
-        const applied = [one, two].map((member) => ({ ...member, pin: "ab".repeat(32) as Pin }))
-        expect(yield* resolveAddress({ applied }, { given: at("127.0.0.1:3") })).toBe("127.0.0.1:3")
-        expect(yield* resolveAddress({ applied }, {})).toBe("127.0.0.1:2")
-      })
+  it.effect("can be changed on the command line if the member has a pin", () =>
+    Effect.gen(function* () {
+      const applied = [one, two].map((member) => ({ ...member, pin: "ab".repeat(32) as Pin }))
+      expect(yield* resolveAddress({ applied }, { given: at("127.0.0.1:3") })).toBe("127.0.0.1:3")
+      expect(yield* resolveAddress({ applied }, {})).toBe("127.0.0.1:2")
+    })
   )
 
-  it.effect("of the only member is what the command line says", () =>
+  it.effect("can be changed on the command line if the node is the only member", () =>
     Effect.gen(function* () {
       for (const known of [two, memberAt(2, undefined)]) {
         expect(yield* resolveAddress({ applied: [known] }, { given: at("127.0.0.1:3") })).toBe(
