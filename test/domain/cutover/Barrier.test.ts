@@ -8,13 +8,13 @@ const t2 = 2 as Term
 const user = (term: Term) => ({ source: "user", term }) as const
 
 describe("the quiescence barrier (SPEC §9, §12)", () => {
-  it("refuses user proposals while closed, and lets the program pass uncounted", () => {
+  it("refuses user proposals while closed, and admits encryptionAdmin proposals uncounted", () => {
     const closed = Barrier.close(Barrier.initial)
     expect(Barrier.letIn(closed, user(t1))).toBeUndefined()
     expect(Barrier.letIn(closed, { source: "encryptionAdmin", term: t1 })).toBe(closed)
   })
 
-  it("is drained only when closed and with nothing of this term on its way", () => {
+  it("is drained only when it is closed and no proposal of this term is in flight", () => {
     const one = Barrier.letIn(Barrier.initial, user(t1))!
     expect(Barrier.isDrained(one)).toBe(false)
     const closed = Barrier.close(one)
@@ -23,7 +23,7 @@ describe("the quiescence barrier (SPEC §9, §12)", () => {
     expect(Barrier.isDrained(Barrier.settle(one, { count: 1, term: t1 }))).toBe(false)
   })
 
-  it("forgets what an earlier term admitted, and is not driven below zero by it", () => {
+  it("does not count proposals of an earlier term, even when they settle late", () => {
     const one = Barrier.letIn(Barrier.initial, user(t1))!
     const next = Barrier.letIn(Barrier.enterTerm(one, t2), user(t2))!
     expect(next.inflightCount).toBe(1)
@@ -31,12 +31,12 @@ describe("the quiescence barrier (SPEC §9, §12)", () => {
     expect(Barrier.letIn(next, user(t1))!.inflightCount).toBe(1)
   })
 
-  it("settling more than was admitted is a bug", () => {
+  it("throws if more proposals settle than were admitted", () => {
     const one = Barrier.letIn(Barrier.initial, user(t1))!
     expect(() => Barrier.settle(one, { count: 2, term: t1 })).toThrow("in flight")
   })
 
-  it("counts what a multiset of proposals would, in every state that five steps reach", () => {
+  it("agrees with a model on the proposals in flight, in every state within five steps", () => {
     interface World {
       readonly barrier: Barrier.Barrier
       readonly term: Term

@@ -96,7 +96,7 @@ const isAwaited = (state: Machine.CutoverState): boolean =>
   (Machine.mayBeInLog(state) && "isAwaited" in state && state.isAwaited)
 
 describe("the cutover machine (SPEC §12)", () => {
-  it("keeps the release rule in every reachable state", () => {
+  it("obeys the rule for opening the barrier in every reachable state", () => {
     let steps = 0
     const states = explore(Machine.transition, (step) => {
       steps += 1
@@ -106,7 +106,7 @@ describe("the cutover machine (SPEC §12)", () => {
     expect(steps).toBe(12 * events.length)
   })
 
-  it("can always end: no state is without a way back to idle", () => {
+  it("can return to idle from every reachable state", () => {
     explore(Machine.transition, ({ to }) => {
       const canEnd = events.some(
         (event) => Machine.transition(to.state, event).state._tag === "Idle"
@@ -115,7 +115,7 @@ describe("the cutover machine (SPEC §12)", () => {
     })
   })
 
-  it("a planted release on interruption after the marker is found", () => {
+  it("fails the check with a planted bug that opens the barrier if the caller leaves after the marker", () => {
     const planted: typeof Machine.transition = (state, event) =>
       Machine.mayBeInLog(state) && event._tag === "CallerLeft"
         ? {
@@ -131,7 +131,7 @@ describe("the cutover machine (SPEC §12)", () => {
     expect([...broken]).toEqual(["opened early"])
   })
 
-  it("a time-out or a caller that leaves before the marker opens the barrier, and nothing else", () => {
+  it("ends the run and opens the barrier if the drain times out or the caller leaves before the marker", () => {
     const draining: Machine.CutoverState = { _tag: "Draining", term }
     const open = { _tag: "OpenBarrier" }
     const timedOut = { _tag: "DrainTimedOut" } as const

@@ -149,15 +149,15 @@ const released: Transition = Machine.transition(
 
 /** Each bug breaks a rule of SPEC §12 on purpose, and names the violation that the search must report. */
 const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: string]>> = {
-  "opens when the caller leaves": [
+  "opens the barrier when the caller leaves": [
     { transition: planted((_, { _tag }) => (_tag === "CallerLeft" ? released : undefined)) },
     "opened early"
   ],
-  "opens when the caller's time is over": [
+  "opens the barrier when the caller times out": [
     { transition: planted((_, { _tag }) => (_tag === "CallerTimedOut" ? released : undefined)) },
     "opened early"
   ],
-  "opens when the marker is durable, not applied": [
+  "opens the barrier when the marker is durable but not applied": [
     { transition: planted((_, { _tag }) => (_tag === "MarkerAppended" ? released : undefined)) },
     "opened early"
   ],
@@ -170,11 +170,11 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
     },
     "shut for ever"
   ],
-  "opens whenever a term begins": [
+  "opens the barrier whenever a term begins": [
     { enterTerm: (barrier, term) => Barrier.open(Barrier.enterTerm(barrier, term)) },
     "shut without a run, or open in one"
   ],
-  "holds its own marker up at the barrier": [
+  "blocks its own marker at the barrier": [
     {
       letIn: (barrier, { term }) => Barrier.letIn(barrier, { source: "user", term }),
       usersMax: 0
@@ -190,7 +190,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
     },
     "shut for ever"
   ],
-  "takes a stale marker for a cutover": [
+  "treats a stale marker as a cutover": [
     {
       transition: planted((state, event) =>
         event._tag === "MarkerApplied" && event.outcome._tag === "Stale"
@@ -203,7 +203,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
     },
     "told CutOver of a marker stale"
   ],
-  "takes the end of a term for the end of the marker": [
+  "reports the marker as refused when its term ends": [
     {
       transition: planted((state, event) =>
         event._tag === "TermLeft"
@@ -224,7 +224,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
     },
     "told who does not wait"
   ],
-  "takes users in before its noop is applied": [
+  "admits user proposals before its noop is applied": [
     { awaitsNoop: false, isGuarded: false, startsMax: 1 },
     "plain above"
   ],
@@ -234,8 +234,8 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
   ]
 }
 
-describe("the cutover and its world (SPEC §12)", () => {
-  it("holds every rule in every state", () => {
+describe("the model check of the cutover (SPEC §12)", () => {
+  it("finds no broken invariant in any reachable state", () => {
     const { events, states, steps, wrong } = search(rules)
     console.log(`cutover model: ${states} states, ${steps} steps`)
     expect([...wrong]).toEqual([])
@@ -249,7 +249,7 @@ describe("the cutover and its world (SPEC §12)", () => {
     expect(states).toBe(46_135)
   }, 120_000)
 
-  it("holds every rule when the node stops and starts again, its state behind its log", () => {
+  it("finds no broken invariant when the node restarts with its state behind its log", () => {
     const { events, states, wrong } = search({ ...rules, usersMax: 1, startsMax: 1 })
     expect([...wrong]).toEqual([])
     expect(states).toBe(59_365)
@@ -257,7 +257,7 @@ describe("the cutover and its world (SPEC §12)", () => {
   }, 120_000)
 
   for (const [name, [broken, wrong]] of Object.entries(bugs)) {
-    it(`a planted bug is found: it ${name}`, () => {
+    it(`catches a planted bug: the node ${name}`, () => {
       const result = search({ ...rules, usersMax: 1, ...broken }, wrong)
       expect([...result.wrong.keys()]).toContain(wrong)
     }, 120_000)

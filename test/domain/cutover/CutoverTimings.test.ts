@@ -42,7 +42,7 @@ describe("the timings of a cutover", () => {
     expect(ended).toEqual({ end: "CutOver", barrierClosedMillis: 4 + 5 + 12 })
   })
 
-  it("are complete if the engine tells of append and apply in one turn", () => {
+  it("are complete if the engine reports the append and the apply together", () => {
     const { stepMillis } = run([
       [4, { _tag: "Drained" }],
       [9, cutOver]
@@ -50,7 +50,7 @@ describe("the timings of a cutover", () => {
     expect(stepMillis).toEqual({ ...preceding, drain: 4, append: 5, apply: 0 })
   })
 
-  it("of a run under way have what is over, and no end", () => {
+  it("list only the finished steps while the cutover runs", () => {
     const timings = run([[4, { _tag: "Drained" }]])
     expect(timings).toMatchObject({ term, stepMillis: { ...preceding, drain: 4 } })
     expect(timings.stepMillis).not.toHaveProperty("append")

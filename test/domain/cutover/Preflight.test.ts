@@ -53,7 +53,7 @@ describe("the preflight of the cutover (SPEC §12)", () => {
     expect(Preflight.decideAgain(ready, facts)).toEqual(ready)
   })
 
-  it("refuses for the first reason that holds, of any two, each time it is asked", () => {
+  it("refuses with the first reason if two apply, in both the first and the repeated check", () => {
     for (const [first, [expected, spoil]] of spoilers.entries()) {
       for (const [, spoilToo] of spoilers.slice(first)) {
         const spoiled = spoil(spoilToo(facts))
@@ -63,7 +63,7 @@ describe("the preflight of the cutover (SPEC §12)", () => {
     }
   })
 
-  it("does not begin in another term, or for another raft DEK, than the gate was asked about", () => {
+  it("refuses if the term or the raft DEK has changed since the capability check", () => {
     const later = { ...facts, intake: { _tag: "Open", term: 4 as Term } as const }
     expect(outcomeOf(Preflight.decideAgain(ready, later))).toBe("NotLeader")
     const active = { ...phase1.active, raft: 8 as KeyId }
