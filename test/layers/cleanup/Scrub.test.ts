@@ -27,56 +27,56 @@ const sealed = Effect.gen(function* () {
 })
 
 describe("Scrub", () => {
-  it.effect("forgets the log up to the cutover, and tells since when its files are clean", () => {
-    const disk = new MemoryDisk()
-    const node = () => memoryNode({ disk })
-    return Effect.gen(function* () {
-      const done = yield* Effect.gen(function* () {
-        yield* ready
-        expect((yield* Effect.flip(scrub()))._tag).toBe("ScrubTooEarly")
-        const cutoverIndex = yield* inTime(sealed)
-        const { readiness } = yield* Scrub
-        expect(readiness().isClean).toBe(false)
-        const done = yield* inTime(scrub())
-        expect(done).toMatchObject({ wasClean: false, logIndex: cutoverIndex + 1 })
-        expect(done.stateIndex).toBeGreaterThan(cutoverIndex)
-        expect(readiness().isClean).toBe(true)
-        const { reader } = yield* RaftLogStore
-        expect(reader.firstIndex()).toBe(cutoverIndex + 1)
-        expect(yield* inTime(get("a"))).toBe("sealed")
-        yield* inTime(put("b", "later"))
-        return done
-      }).pipe(Effect.provide(node()))
-      yield* Effect.gen(function* () {
-        yield* ready
-        expect(yield* scrub()).toEqual({ ...done, wasClean: true })
-        expect(yield* inTime(get("b"))).toBe("later")
-        const again = yield* inTime(scrub(true))
-        expect(again.wasClean).toBe(false)
-        expect(again.stateIndex).toBeGreaterThan(done.stateIndex)
-      }).pipe(Effect.provide(node()))
-    })
-  })
-
   it.effect(
-    "one at a time; interrupted it leaves the node as it was, and can be asked anew",
+    "compacts the log up to the cutover, and reports since when its files are clean",
     () => {
       const disk = new MemoryDisk()
+      const node = () => memoryNode({ disk })
       return Effect.gen(function* () {
-        yield* inTime(sealed)
-        const first = yield* start(scrub())
-        expect(yield* Effect.flip(scrub())).toMatchObject({
-          _tag: "ScrubNotDone",
-          reason: "inProgress"
-        })
-        yield* inTime(Fiber.interrupt(first))
-        expect(yield* inTime(get("a"))).toBe("sealed")
-        expect((yield* inTime(scrub())).wasClean).toBe(false)
-      }).pipe(Effect.provide(memoryNode({ disk })))
+        const done = yield* Effect.gen(function* () {
+          yield* ready
+          expect((yield* Effect.flip(scrub()))._tag).toBe("ScrubTooEarly")
+          const cutoverIndex = yield* inTime(sealed)
+          const { readiness } = yield* Scrub
+          expect(readiness().isClean).toBe(false)
+          const done = yield* inTime(scrub())
+          expect(done).toMatchObject({ wasClean: false, logIndex: cutoverIndex + 1 })
+          expect(done.stateIndex).toBeGreaterThan(cutoverIndex)
+          expect(readiness().isClean).toBe(true)
+          const { reader } = yield* RaftLogStore
+          expect(reader.firstIndex()).toBe(cutoverIndex + 1)
+          expect(yield* inTime(get("a"))).toBe("sealed")
+          yield* inTime(put("b", "later"))
+          return done
+        }).pipe(Effect.provide(node()))
+        yield* Effect.gen(function* () {
+          yield* ready
+          expect(yield* scrub()).toEqual({ ...done, wasClean: true })
+          expect(yield* inTime(get("b"))).toBe("later")
+          const again = yield* inTime(scrub(true))
+          expect(again.wasClean).toBe(false)
+          expect(again.stateIndex).toBeGreaterThan(done.stateIndex)
+        }).pipe(Effect.provide(node()))
+      })
     }
   )
 
-  it.effect("again, it leaves no entry under a raft key that was replaced while users wrote", () =>
+  it.effect("runs one at a time, and can be repeated after an interruption", () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      yield* inTime(sealed)
+      const first = yield* start(scrub())
+      expect(yield* Effect.flip(scrub())).toMatchObject({
+        _tag: "ScrubNotDone",
+        reason: "inProgress"
+      })
+      yield* inTime(Fiber.interrupt(first))
+      expect(yield* inTime(get("a"))).toBe("sealed")
+      expect((yield* inTime(scrub())).wasClean).toBe(false)
+    }).pipe(Effect.provide(memoryNode({ disk })))
+  })
+
+  it.effect("with `again` leaves no entry under a raft key that was rotated under load", () =>
     Effect.gen(function* () {
       yield* inTime(sealed)
       const { rotateDek } = yield* EncryptionAdmin
@@ -102,7 +102,7 @@ describe("Scrub", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("without room nothing is begun", () => {
+  it.effect("fails with ScrubSpaceLow before it starts if the disk lacks space", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* inTime(sealed)
@@ -113,7 +113,7 @@ describe("Scrub", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("a disk that fails meanwhile stops the node, and the next opening has all", () => {
+  it.effect("stops the node if the disk fails, and loses no data", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* Effect.gen(function* () {

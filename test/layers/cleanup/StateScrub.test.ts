@@ -54,7 +54,7 @@ const prepare = Effect.gen(function* () {
 
 const makes = { LMDB: () => storesIn(join(root, "LMDB")), memory: () => undefined }
 
-describe("StateRenewal", () => {
+describe("the scrub of the state", () => {
   it.live("says how many rows it has copied", () => {
     let count = 0
     const renewal = StateScrub.renew(groupId, (rowCount) => {
@@ -157,7 +157,7 @@ describe("StateRenewal", () => {
     })
   }
 
-  it.live("is given up when a snapshot has taken the place of the state, or is about to", () => {
+  it.live("is abandoned if a snapshot has replaced the state, or is about to", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const log = yield* RaftLogStore
