@@ -80,7 +80,7 @@ describe("encryption command", () => {
     { arbitrary: { runs: 200, seed: 31 } }
   )
 
-  it("tells a marker by two bytes, and takes nothing else for one", () => {
+  it("recognises a marker, and only a marker, by its first two bytes", () => {
     for (const [command, bytes] of golden) {
       expect(Command.isEnableRaftEnvelope(bytes)).toBe(command._tag === "EnableRaftEnvelope")
     }
@@ -112,7 +112,7 @@ describe("encryption command", () => {
     expect(refused("05 01 02 00000000 00000001 0001 aa")).toMatchObject({ reason: "outOfRange" })
   })
 
-  it("refuses node names nobody could have chosen", () => {
+  it("refuses invalid node names", () => {
     const withName = (digits: string) =>
       Command.decode(hex(`04 00000001 0001 aa 00000002 0001 bb 0001 ${digits} ${"00".repeat(16)}`))
     expect(Result.isSuccess(withName("01 61"))).toBe(true)
@@ -131,7 +131,7 @@ describe("encryption command", () => {
     expect(newer.message).toContain("upgrade this node")
   })
 
-  it("gives wrapped keys as views", () => {
+  it("decodes wrapped keys without copying them", () => {
     const bytes = Buffer.from(golden[2]![1])
     const command = Result.getOrThrow(Command.decode(bytes))
     if (command._tag !== "Rotate") throw new Error("a rotation was encoded")

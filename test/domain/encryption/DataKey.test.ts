@@ -52,13 +52,13 @@ describe("DataKey and KeyEncryptionKey", () => {
     expect(new Uint8Array(key.material.export())).toEqual(keyBytes(0x40))
   })
 
-  it("of data refuse bytes of a pool, whose neighbours outlive the key", () => {
+  it("a data key refuses bytes in a shared buffer, and key id 0", () => {
     const pool = new Uint8Array(64)
     expect(() => new DataKey(identity, pool.subarray(0, 32))).toThrow("buffer of their own")
     expect(() => new DataKey({ ...identity, id: Samples.key(0) }, keyBytes(1))).toThrow("no key")
   })
 
-  it("of other keys are taken out of any buffer, and nothing beside them is touched", () => {
+  it("a KEK accepts bytes in a shared buffer, and zeroes only those bytes", () => {
     const pool = Buffer.alloc(48, 5)
     pool.set(keyBytes(0x60), 8)
     const kek = new KeyEncryptionKey(pool.subarray(8, 40))
@@ -70,7 +70,7 @@ describe("DataKey and KeyEncryptionKey", () => {
     expect(natural.material.equals(kek.material)).toBe(true)
   })
 
-  it("of other keys are refused typed: another number of them, or those of a key that has them", () => {
+  it("a KEK refuses a wrong length, or bytes that another KEK has consumed, with a typed error", () => {
     const refusalOf = (bytes: Uint8Array) => {
       try {
         new KeyEncryptionKey(bytes)
@@ -93,7 +93,7 @@ describe("DataKey and KeyEncryptionKey", () => {
     expect([refusalOf(zeros), refusalOf(zeros)], "a key of tests").toEqual([undefined, undefined])
   })
 
-  it("know which key they are", () => {
+  it("a data key exposes its id, purpose and cluster", () => {
     const key = new DataKey(identity, keyBytes(0x40))
     expect([key.id, key.purpose, key.clusterId]).toEqual([7, "raft", clusterId])
     expect(key.clusterIdBytes.toString("hex")).toBe(clusterId)

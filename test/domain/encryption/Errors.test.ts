@@ -95,7 +95,7 @@ const samples = [
 ]
 
 describe("errors of the formats", () => {
-  it("are all sampled here", () => {
+  it("each have a sample in this test file", () => {
     const sampled = new Set<unknown>(samples.map((each) => each.constructor))
     expect(classes.filter((each) => !sampled.has(each)).map((each) => each.name)).toEqual([])
   })

@@ -16,21 +16,21 @@ const ascii = (text: string) => Buffer.from(text, "latin1")
 
 const texts: ReadonlyArray<readonly [string, Buffer]> = [
   ["hexadecimal digits", ascii(hex)],
-  ["the same in capitals, with a line end", ascii(`${hex.toUpperCase()}\n`)],
-  ["the same in the lines of xxd -p", ascii(`${hex.slice(0, 60)}\n${hex.slice(60)}\n`)],
-  ["the same in the columns of od", ascii(hex.replace(/../g, " $&"))],
+  ["upper-case hexadecimal digits with a line ending", ascii(`${hex.toUpperCase()}\n`)],
+  ["the output of xxd -p", ascii(`${hex.slice(0, 60)}\n${hex.slice(60)}\n`)],
+  ["the output of od", ascii(hex.replace(/../g, " $&"))],
   ["base64", ascii(base64)],
-  ["base64 with a line end of Windows", ascii(`${base64}\r\n`)],
+  ["base64 with a Windows line ending", ascii(`${base64}\r\n`)],
   ["base64 without its padding", ascii(base64.replace("=", ""))],
   ["base64url", ascii(key.toString("base64url"))],
   ["base64url with padding and white space", ascii(`\t ${key.toString("base64url")}= \n\n`)],
   ["text with a byte order mark", Buffer.from(`\ufeff${base64}\n`)],
-  ["UTF-16 of a shell of Windows", utf16(`${base64}\r\n`)],
+  ["UTF-16, as a Windows shell writes it", utf16(`${base64}\r\n`)],
   ["UTF-16 in the other byte order", utf16(hex).swap16()],
-  ["UTF-16 without a mark", utf16(`${hex}\r\n`).subarray(2)]
+  ["UTF-16 without a byte order mark", utf16(`${hex}\r\n`).subarray(2)]
 ]
 
-describe("what a KEK is read from (SPEC §4)", () => {
+describe("the content of a KEK source (SPEC §4)", () => {
   it.each(texts)("may be %s", (_, content) => {
     const read = Result.getOrThrow(KekContent.decode(content))
     expect(read.equals(key)).toBe(true)
@@ -38,7 +38,7 @@ describe("what a KEK is read from (SPEC §4)", () => {
     expect(Result.getOrThrow(KekContent.decodeText(content)).equals(key)).toBe(true)
   })
 
-  it("may be any key, in each of these ways", () => {
+  it("decodes to the same key from hex, base64 and base64url", () => {
     for (let at = 0; at < 200; at++) {
       const bytes = random(32)
       for (const encoding of ["hex", "base64", "base64url"] as const) {
@@ -48,7 +48,7 @@ describe("what a KEK is read from (SPEC §4)", () => {
     }
   })
 
-  it("of 32 bytes is those bytes, whatever they look like", () => {
+  it("is used as the raw key if it has exactly 32 bytes, even if it looks like text", () => {
     for (const content of [random(32), ascii(hex.slice(0, 32)), ascii(`${"A".repeat(31)}\n`)]) {
       expect(Result.getOrThrow(KekContent.decode(content)).equals(content)).toBe(true)
       expect(KekContent.decodeText(content)._tag).toBe("Failure")
@@ -82,10 +82,13 @@ describe("what a KEK is read from (SPEC §4)", () => {
     [ascii(`${base64}==`), "notBase64", "46 bytes: text that is neither hexadecimal nor base64"],
     [ascii(`+${base64.slice(1, 42)}_`), "notBase64", "43 bytes: text that is neither"],
     [Buffer.alloc(KekContent.bytesMax + 1, 65), "wrongSize", "more than 1024 bytes"]
-  ] as const)("else is told exactly, and not guessed (%#)", (content, reason, detail) => {
-    const problem = KekContent.decode(content)
-    if (Result.isSuccess(problem)) return expect.unreachable()
-    expect(problem.failure.reason).toBe(reason)
-    expect(problem.failure.detail.startsWith(detail), problem.failure.detail).toBe(true)
-  })
+  ] as const)(
+    "is refused with an exact description if it is in no known format (%#)",
+    (content, reason, detail) => {
+      const problem = KekContent.decode(content)
+      if (Result.isSuccess(problem)) return expect.unreachable()
+      expect(problem.failure.reason).toBe(reason)
+      expect(problem.failure.detail.startsWith(detail), problem.failure.detail).toBe(true)
+    }
+  )
 })

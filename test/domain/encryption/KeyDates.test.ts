@@ -10,7 +10,7 @@ const command = (createdMillis: number, ...ids: ReadonlyArray<number>) => ({
   keyIds: ids as ReadonlyArray<KeyId>
 })
 
-it("dates keys that have none, and forgets those that are gone", () => {
+it("KeyDates records a date for each undated key, and drops the dates of retired keys", () => {
   const first = KeyDates.dated(undefined, command(100, 1, 2), keys(1, 2, 3))
   expect([...first]).toEqual([
     [1, 100],

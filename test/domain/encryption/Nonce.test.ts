@@ -40,7 +40,7 @@ describe("Nonce", () => {
   })
 
   it.prop(
-    "is another one unless AAD and plaintext are both the same",
+    "differs unless both the AAD and the plaintext are equal",
     {
       a: Schema.Struct({ aad: part, plaintext: part }),
       b: Schema.Struct({ aad: part, plaintext: part })
@@ -54,18 +54,18 @@ describe("Nonce", () => {
     { arbitrary: { runs: 1_000, seed: 21 } }
   )
 
-  it("is another one under each key, and under a key that is derived for another use", () => {
+  it("differs for each key, including derived keys", () => {
     const keys = [raftKey, storageKey, kek, storageKey.derived("a"), storageKey.derived("b")]
     const nonces = keys.map((key) => key.nonceOf(aad, plaintext).toString("hex"))
     expect(new Set(nonces).size).toBe(keys.length)
   })
 
-  it("is made under a key that is not the one that seals", () => {
+  it("is not computed with the encryption key itself", () => {
     expect(raftKey.nonceOf(aad, plaintext)).not.toEqual(hmacOf(raftKey.material, aad, plaintext))
   })
 
   it.prop(
-    "equals the result of createHmac, and leaves only zeros behind",
+    "equals the result of createHmac, and zeroes its working memory",
     { use: upTo(20), aadBytes: upTo(300), plaintextBytes: upTo(2 * Nonce.shortBytesMax) },
     ({ aadBytes, plaintextBytes, use }) =>
       expectHmac(storageKey.derived(`use ${use}`), aadBytes, plaintextBytes),

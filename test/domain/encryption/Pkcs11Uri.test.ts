@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
 import * as Pkcs11Uri from "../../../src/domain/encryption/Pkcs11Uri.ts"
 
-it("a key in hardware is named as RFC 7512 has it", () => {
+it("parses an RFC 7512 URI of a hardware key", () => {
   const module = "/usr/lib/softhsm/libsofthsm2.so"
   expect(
     Pkcs11Uri.parse(
@@ -13,7 +13,7 @@ it("a key in hardware is named as RFC 7512 has it", () => {
   })
 })
 
-it("what names no module, no key, or is no such address is none", () => {
+it("refuses a PKCS#11 URI that is malformed, or lacks the module or the key", () => {
   for (const text of [
     ...["", "pkcs11:", "pkcs11:object=kek", "pkcs11:token=t?module-path=/m"],
     ...["pkcs11:object=%zz?module-path=/m", "file:/etc/kek", "pkcs11:object=?module-path=/m"]

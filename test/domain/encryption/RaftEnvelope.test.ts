@@ -51,7 +51,7 @@ describe("RaftEnvelope", () => {
     expect(Result.getOrThrow(open(golden))).toEqual(body)
   })
 
-  it("opens whatever its nonce was made of", () => {
+  it("opens an envelope whose nonce came from a counter", () => {
     expect(Result.getOrThrow(open(goldenCounted))).toEqual(body)
   })
 
@@ -69,7 +69,7 @@ describe("RaftEnvelope", () => {
     { arbitrary: { runs: 100, seed: 23, size: 200 } }
   )
 
-  it("refuses every flipped bit, with the reason of its place", () => {
+  it("refuses every flipped bit, with the reason that matches the damaged field", () => {
     for (const { at, changed } of flippedBits(golden)) {
       const reason =
         at === 0 ? "badVersion" : at === 1 ? "badFlag" : at < 6 ? "unknownKeyId" : "tagMismatch"
@@ -150,7 +150,7 @@ describe("RaftEnvelope", () => {
     expect(() => RaftEnvelope.sealInto(Buffer.alloc(10), 0, sealOptions, body)).toThrow("inside")
   })
 
-  it("names the place and the key in its failure", () => {
+  it("reports the entry's position and the key id when it fails to open", () => {
     const { groupId, index, term } = place
     const failure = failureOf(open(golden.subarray(0, 20)))
     expect(failure).toMatchObject({ groupId, index, term, keyId, reason: "truncated" })

@@ -8,7 +8,7 @@ const text = RecoveryKey.textOf(entropy)
 const read = (content: string) => KekContent.decode(Buffer.from(content))
 
 describe("a recovery key", () => {
-  it("is eight groups of six digits, which are its KEK however they are typed", () => {
+  it("has eight groups of six digits, and gives the same KEK with or without separators", () => {
     // 11 × f0f1, 11 × f2f3, …
     expect(text).toBe("678491-684145-689799-695453-701107-706761-712415-718069")
     const kek = Buffer.from(RecoveryKey.kekOf(entropy))
@@ -17,7 +17,7 @@ describe("a recovery key", () => {
     }
   })
 
-  it("that is mistyped names the group: a wrong digit, or two neighbours that changed places", () => {
+  it("with a wrong digit or two swapped digits is refused, and the error names the group", () => {
     for (let at = 0; at < text.length; at++) {
       if (text[at] === "-") continue
       const group = Math.floor(at / 7) + 1
@@ -36,7 +36,7 @@ describe("a recovery key", () => {
     }
   })
 
-  it("of another length is none", () => {
+  it("is not recognised if it has the wrong length", () => {
     expect(RecoveryKey.read(Buffer.from(text.slice(0, -1)))).toBeUndefined()
     expect(RecoveryKey.read(Buffer.from(`${text}0`))).toBeUndefined()
   })

@@ -38,7 +38,7 @@ describe("Registration", () => {
     { arbitrary: { runs: 200, seed: 32 } }
   )
 
-  it("refuses a version it does not know, key id 0 and a name nobody could have chosen", () => {
+  it("refuses an unknown version, key id 0 and an invalid node name", () => {
     const refused = (edit: (bytes: Buffer) => void) => {
       const bytes = Buffer.from(golden)
       edit(bytes)

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest"
 import { RewritePace } from "../../../src/domain/encryption/RewritePace.ts"
 
-it("a pace is the mean of the last minute, and begins anew with its count", () => {
+it("the rate of a rewrite is the mean of the last minute, and resets when the count falls", () => {
   const pace = new RewritePace()
   expect(pace.rate()).toBeUndefined()
   pace.look({ atMillis: 0, count: 1_000 })

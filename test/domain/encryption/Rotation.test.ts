@@ -36,20 +36,20 @@ const refusalOf = (decision: Rotation.Decision) =>
   decision._tag === "Refused" ? decision.refusal : undefined
 
 describe("Rotation", () => {
-  it("of the active key goes on", () => {
+  it("is allowed for the active key", () => {
     expect(decide(bootstrapped, raft3)).toEqual({ _tag: "Rotate" })
     expect(decide(rotated, storage7)).toEqual({ _tag: "Rotate" })
     expect(decide(rotated, { purpose: "raft", replaces: key(5) })).toEqual({ _tag: "Rotate" })
   })
 
-  it("of a key that was replaced is done: by the active key, of its index", () => {
+  it("returns AlreadyRotated, with the active key and its index, for a key that was replaced", () => {
     expect(decide(rotated, raft3)).toEqual({ _tag: "AlreadyRotated", keyId: 5, index: 4 })
     expect(decide(rotated, raft3, true)._tag).toBe("AlreadyRotated")
     expect(Rotation.rotatedOf(bootstrapped, raft3)).toBeUndefined()
     expect(Rotation.rotatedOf(rotated, storage7)).toBeUndefined()
   })
 
-  it("before there are keys is refused, whatever key is named", () => {
+  it("is refused before the cluster has data keys", () => {
     const none = SidecarState.initial(Samples.clusterId)
     for (const replaces of [key(0), key(3)]) {
       const refusal = refusalOf(decide(none, { purpose: "raft", replaces }))
@@ -57,7 +57,7 @@ describe("Rotation", () => {
     }
   })
 
-  it("of a key that is not known, or of the other purpose, is refused and names it", () => {
+  it("is refused with the key id if the key is unknown or has the other purpose", () => {
     for (const replaces of [key(7), key(8)]) {
       const refusal = refusalOf(decide(rotated, { purpose: "raft", replaces }))
       expect(refusal).toMatchObject({ _tag: "DekUnknown", purpose: "raft", keyId: replaces })
@@ -65,12 +65,12 @@ describe("Rotation", () => {
     }
   })
 
-  it("in a cutover is refused for the raft key, which the marker names, and for no other", () => {
+  it("is refused during a cutover for the raft key, but not for the storage key", () => {
     expect(refusalOf(decide(bootstrapped, raft3, true))).toMatchObject({ _tag: "CutoverInFlight" })
     expect(decide(bootstrapped, storage7, true)).toEqual({ _tag: "Rotate" })
   })
 
-  it("beyond the keys a sidecar may hold is refused", () => {
+  it("is refused if the sidecar already holds the maximum number of keys", () => {
     const [first] = rotated.keys
     const keys = Array.from({ length: Limits.dataKeysMax - 3 }, (_, at) => ({
       ...first!,

@@ -56,7 +56,7 @@ describe("SidecarRecord", () => {
     expect(Result.getOrThrow(SidecarRecord.decodeRecord(groupId, goldenRecord))).toEqual(state)
   })
 
-  it("names the entry that has wrapped all keys anew, if there was one", () => {
+  it("stores the index of the last rewrap, if there was a rewrap", () => {
     const rewrapped = { ...state, rewrappedIndex: index(0x40) }
     const bytes = Buffer.concat([hex("02 0000000000000040"), golden.subarray(1)])
     expect(SidecarRecord.encode(rewrapped)).toEqual(bytes)
@@ -77,7 +77,7 @@ describe("SidecarRecord", () => {
     expect(failureOf(elsewhere)).toMatchObject({ reason: "checksumMismatch" })
   })
 
-  it("refuses keys that are not ascending: one state has one spelling", () => {
+  it("refuses keys that are not in ascending order", () => {
     const swapped = Buffer.from(golden)
     swapped.writeUInt32BE(9, 51)
     expect(failureOf(SidecarRecord.decode(swapped))).toMatchObject({ reason: "notCanonical" })
@@ -120,14 +120,14 @@ describe("SidecarRecord", () => {
     }
   })
 
-  it("says so when it reads such a state", () => {
+  it("fails with SidecarInconsistent when it decodes an active id without a key", () => {
     const bytes = Buffer.from(golden)
     bytes.writeUInt32BE(8, 17)
     const failure = failureOf(SidecarRecord.decode(bytes))
     expect(failure).toMatchObject({ _tag: "SidecarInconsistent", keyId: 8 })
   })
 
-  it("reads keys into memory of their own", () => {
+  it("copies decoded keys out of the input buffer", () => {
     const bytes = Buffer.from(golden)
     const { keys } = Result.getOrThrow(SidecarRecord.decode(bytes))
     bytes.fill(0)

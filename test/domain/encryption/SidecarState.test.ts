@@ -97,7 +97,7 @@ describe("SidecarState", () => {
     }
   })
 
-  it("rotates once, however often the same key is to be replaced, also by its own command", () => {
+  it("treats a second rotation of the same key as stale", () => {
     const state = stateAfter(bootstrap, rotateRaft)
     refuses(state, rotateRaft, { _tag: "Stale" })
     refuses(state, { ...rotateRaft, ...deliver(6) }, { _tag: "Stale" })
@@ -144,7 +144,7 @@ describe("SidecarState", () => {
     refuses(stateAfter(bootstrap), marker, { _tag: "StorageEnvelopeNotEnabled" })
   })
 
-  it("takes a marker for stale that names a DEK which is no longer active", () => {
+  it("treats a marker as stale if it does not name the active raft DEK", () => {
     refuses(stateAfter(bootstrap, enableStorage, rotateRaft), marker, { _tag: "Stale" })
     const storageKey = { ...marker, raftKeyId: key(7) }
     refuses(stateAfter(bootstrap, enableStorage), storageKey, { _tag: "Stale" })
@@ -164,7 +164,7 @@ describe("SidecarState", () => {
     }
   })
 
-  it("refuses what was wrapped for the KEKs of before", () => {
+  it("refuses keys that were wrapped before the last KEK change", () => {
     const before = stateAfter(bootstrap, rotateRaft)
     const keys = before.keys.map(({ id }) => ({ keyId: id, wrapped: hex("dd") }))
     const { state } = SidecarState.rewrap(before, { keys }, { index: index(40) })
@@ -186,7 +186,7 @@ describe("SidecarState", () => {
     }
   })
 
-  it("keeps no memory of the entry that brought a key", () => {
+  it("copies a wrapped key out of its log entry", () => {
     const wrapped = hex("aabb")
     const state = stateAfter({ ...bootstrap, raft: { keyId: key(3), wrapped } })
     wrapped.fill(0)

@@ -38,7 +38,7 @@ describe("SlottedDek", () => {
     }
   })
 
-  it("opens for no KEK that has no slot, whatever bit was flipped, and for no other identity", () => {
+  it("refuses a KEK without a slot and another identity, and never returns a wrong key after a bit flip", () => {
     expect(failureOf(open(stranger, golden))).toMatchObject({ reason: "unknownKeyId" })
     const identities = [
       { ...identity, purpose: "storage" as const },
@@ -58,21 +58,21 @@ describe("SlottedDek", () => {
     }
   })
 
-  it("says which slots it has, and whether a KEK that is gone has opened it", () => {
+  it("reports its slots, and whether it was exposed to a removed KEK", () => {
     expect(SlottedDek.read(golden)).toMatchObject({ slots, isExposed: false })
     const exposed = SlottedDek.seal({ slots: slots.slice(1), isExposed: true }, raftKey)
     expect(SlottedDek.read(exposed)).toMatchObject({ slots: slots.slice(1), isExposed: true })
     expect(failureOf(open(kek, exposed))).toMatchObject({ reason: "unknownKeyId" })
   })
 
-  it("opens what one KEK has wrapped as before there were slots", () => {
+  it("opens a key in the older format without slots", () => {
     const wrapped = WrappedDek.wrap(kek, raftKey)
     expect(SlottedDek.read(wrapped)).toBeUndefined()
     expect(Result.isSuccess(open(kek, wrapped))).toBe(true)
     expect(Result.isFailure(open(other, wrapped))).toBe(true)
   })
 
-  it("has room for all slots in what a cluster keeps of a key", () => {
+  it("stays within the size limit of a wrapped key when all slots are used", () => {
     const all = Array.from({ length: KeySlot.countMax }, (_, at) => ({
       name: `${at}`.repeat(24),
       kind: "node" as const,
@@ -83,7 +83,7 @@ describe("SlottedDek", () => {
     expect(SlottedDek.read(wrapped)?.slots).toEqual(all)
   })
 
-  it("knows a public key from bytes that are none", () => {
+  it("accepts a valid public key for a slot, and refuses unusable bytes", () => {
     expect(KeySlot.isUsable(kek.slotKey)).toBe(true)
     for (const none of ["00".repeat(32), `01${"00".repeat(31)}`]) {
       expect(KeySlot.isUsable(none)).toBe(false)

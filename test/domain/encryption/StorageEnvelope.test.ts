@@ -44,7 +44,7 @@ describe("StorageEnvelope", () => {
     expect(Result.getOrThrow(open(golden))).toEqual(value)
   })
 
-  it("opens whatever its nonce was made of", () => {
+  it("opens an envelope whose nonce came from a counter", () => {
     expect(Result.getOrThrow(open(goldenCounted))).toEqual(value)
   })
 
@@ -69,7 +69,7 @@ describe("StorageEnvelope", () => {
     expect(() => StorageEnvelope.sealInto(around, 6, sealOptions, value)).toThrow("inside")
   })
 
-  it("refuses every flipped bit, with the reason of its place; compression is not supported", () => {
+  it("refuses every flipped bit with the reason for the damaged field, including the compression flag", () => {
     for (const { at, changed } of flippedBits(golden)) {
       const reason =
         at === 0 ? "badVersion" : at === 1 ? "badFlag" : at < 6 ? "unknownKeyId" : "tagMismatch"

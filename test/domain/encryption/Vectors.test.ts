@@ -95,7 +95,7 @@ it("every kind of envelope has a vector", () => {
   expect(vectors.map(({ name }) => name)).toEqual(["wrapped DEK", ...kinds])
 })
 
-it.each(vectors)("the code writes the vector: $name", ({ name, plaintext, sealed }) => {
+it.each(vectors)("the code reproduces the test vector: $name", ({ name, plaintext, sealed }) => {
   expect(Buffer.from(sealers[name]!(plaintext)).toString("hex")).toBe(sealed.toString("hex"))
 })
 

@@ -39,7 +39,7 @@ describe("WrappedDek", () => {
     expect(golden.length).toBe(WrappedDek.bytes)
   })
 
-  it("unwraps whatever its nonce was made of", () => {
+  it("unwraps a key whose nonce was random", () => {
     const key = Result.getOrThrow(unwrap(goldenDrawn))
     expect(new Uint8Array(key.material.export())).toEqual(Samples.raftKeyBytes())
   })

@@ -77,7 +77,7 @@ describe("WriterRecord", () => {
     }
   })
 
-  it("misses a writer that is not there", () => {
+  it("reports a missing writer record", () => {
     expect(failureOf(decodeTable([rowRecord]))).toMatchObject({
       record: "writers",
       reason: "missing"

@@ -93,7 +93,7 @@ describe("WriterRegistry", () => {
     expect(refuses(registry, { ...cloned, epoch: epoch(1) })).toEqual(rollback)
   })
 
-  it("only allocates for epoch 0, a registration on behalf of another node", () => {
+  it("allocates a writer id but no row for epoch 0, which registers another node", () => {
     const onBehalf = { ...registration, epoch: epoch(0) }
     const { outcome, registry } = WriterRegistry.register(WriterRegistry.empty, onBehalf)
     expect(outcome).toEqual({ _tag: "Allocated", writerId: 1 })
@@ -116,7 +116,7 @@ describe("WriterRegistry", () => {
     expect(last.outcome).toEqual({ _tag: "Allocated", writerId: 65535 })
   })
 
-  it("asks for a rotation when an epoch under that DEK passes the mark", () => {
+  it("asks for a rotation when an epoch under that DEK nears its maximum", () => {
     const at = (value: number) => registryAfter({ ...registration, epoch: epoch(value) })
     expect(WriterRegistry.needsRotation(at(0xff00), key(9))).toBe(false)
     expect(WriterRegistry.needsRotation(at(0xff01), key(9))).toBe(true)
