@@ -11,7 +11,7 @@ import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmi
 import { servedNode } from "../../support/ServedNode.ts"
 
 describe("the administration of a client", () => {
-  it.live("takes a cluster from plaintext to sealed, and tells what it was told last", () =>
+  it.live("takes a cluster from plaintext to sealed, and caches the latest status", () =>
     Effect.gen(function* () {
       const { address, node } = yield* servedNode
       const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
@@ -46,7 +46,7 @@ describe("the administration of a client", () => {
     })
   )
 
-  it.live("lists the members, and carries what a change is refused for", () =>
+  it.live("lists the members, and returns the reason for a refused change", () =>
     Effect.gen(function* () {
       const { address, node } = yield* servedNode
       const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))

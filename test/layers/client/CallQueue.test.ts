@@ -8,7 +8,7 @@ const namesOf = (frame: ReadonlyArray<{ readonly name: string }>) =>
   frame.map(({ name }) => name).join("")
 
 describe("the queue of a client's calls", () => {
-  it("gives frames in order, those that are asked again first", () => {
+  it("returns frames in order, with retried calls first", () => {
     const queue = new CallQueue<ReturnType<typeof call>>()
     const [a, b, c] = [call("a"), call("b"), call("c")]
     for (const each of [a, b, c]) queue.add(each)
@@ -19,7 +19,7 @@ describe("the queue of a client's calls", () => {
     expect([queue.count, queue.bytes]).toEqual([0, 0])
   })
 
-  it("closes a frame before it has too many calls, or bytes, and gives some calls alone", () => {
+  it("limits a frame by calls and bytes, and gives an `isAlone` call its own frame", () => {
     const queue = new CallQueue<ReturnType<typeof call>>()
     for (let at = 0; at <= KvFrame.countMax; at++) queue.add(call("x"))
     expect(queue.takeFrame()).toHaveLength(KvFrame.countMax)
@@ -30,7 +30,7 @@ describe("the queue of a client's calls", () => {
     expect(frames).toEqual(["x", "l", "s", "m", ""])
   })
 
-  it("is bounded, but for a lone call, and forgets what is withdrawn", () => {
+  it("is bounded except for a single large call, and frees a withdrawn call's room", () => {
     const queue = new CallQueue<ReturnType<typeof call>>()
     expect(queue.hasRoomFor(2 * bounds.bytes)).toBe(true)
     const large = call("l", { bytes: bounds.bytes })

@@ -13,8 +13,8 @@ const ofTheWay = [
   new Errors.WriteOutcomeUnknown({ afterMillis: 5, cause: "it was cut" })
 ]
 
-describe("a failure of the way", () => {
-  it("means the same for a write by its new name, and says why", () => {
+describe("a connection failure, as a client reports it", () => {
+  it("keeps its cause, and whether the write may have been applied", () => {
     for (const failure of ofTheWay) {
       const reported = ClientFailure.ofWrite(failure)
       expect(FailureMeaning.of(reported).write).toBe(FailureMeaning.of(failure).write)
@@ -22,7 +22,7 @@ describe("a failure of the way", () => {
     }
   })
 
-  it("leaves nothing open of a question", () => {
+  it("becomes NotLeader for a read", () => {
     for (const failure of ofTheWay) expect(ClientFailure.ofQuestion(failure)._tag).toBe("NotLeader")
   })
 
@@ -49,7 +49,7 @@ describe("a failure of the way", () => {
     ])
   })
 
-  it("is told apart from what a node has refused", () => {
+  it("is distinguished from a node's refusal, which stays unchanged", () => {
     const refusal = new SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
     expect(ClientFailure.ofWrite(refusal)).toBe(refusal)
     expect(ClientFailure.ofQuestion(refusal)).toBe(refusal)

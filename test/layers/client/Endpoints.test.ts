@@ -57,26 +57,32 @@ describe("a client of several nodes", () => {
     })
   )
 
-  it.live("tells the caller of a write that its outcome is open, and sends it no second time", () =>
-    Effect.gen(function* () {
-      const started = yield* Deferred.make<void>()
-      const node = counting(Effect.andThen(Deferred.succeed(started, undefined), Effect.never))
-      const first = yield* proxy(yield* serve(node.script, { proposalTimeoutMillis: 100 }))
-      const other = counting()
-      const client = yield* PlainClient.connect([first.endpoint, yield* serve(other.script)])
-      const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
-        startImmediately: true
+  it.live(
+    "reports an unknown outcome for a write whose connection is cut, and does not resend it",
+    () =>
+      Effect.gen(function* () {
+        const started = yield* Deferred.make<void>()
+        const node = counting(Effect.andThen(Deferred.succeed(started, undefined), Effect.never))
+        const first = yield* proxy(yield* serve(node.script, { proposalTimeoutMillis: 100 }))
+        const other = counting()
+        const client = yield* PlainClient.connect([first.endpoint, yield* serve(other.script)])
+        const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
+          startImmediately: true
+        })
+        yield* Deferred.await(started)
+        yield* first.cut
+        assert.instanceOf(yield* Fiber.join(writing), ConnectionLost)
+        assert.deepStrictEqual([node.writes, other.writes], [1, 0])
+        assert.deepStrictEqual(
+          yield* client.put("k", "v"),
+          { revision: 1 },
+          "the next one moves on"
+        )
+        assert.deepStrictEqual([node.writes, other.writes], [1, 1])
       })
-      yield* Deferred.await(started)
-      yield* first.cut
-      assert.instanceOf(yield* Fiber.join(writing), ConnectionLost)
-      assert.deepStrictEqual([node.writes, other.writes], [1, 0])
-      assert.deepStrictEqual(yield* client.put("k", "v"), { revision: 1 }, "the next one moves on")
-      assert.deepStrictEqual([node.writes, other.writes], [1, 1])
-    })
   )
 
-  it.live("takes a write to another node when the first knows no leader", () =>
+  it.live("sends a write to another node if the first knows no leader", () =>
     Effect.gen(function* () {
       const lost = counting(Effect.fail(new NotLeader({ leader: undefined })))
       const other = counting()
@@ -89,7 +95,7 @@ describe("a client of several nodes", () => {
     })
   )
 
-  it.live("asks the same node again while a cutover holds writes off for long", () =>
+  it.live("retries at the same node while a long cutover refuses writes", () =>
     Effect.gen(function* () {
       let refusals = 3
       const held = counting(
@@ -108,7 +114,7 @@ describe("a client of several nodes", () => {
     })
   )
 
-  it.live("leaves a write alone that has timed out: it may be applied", () =>
+  it.live("does not retry a write that has timed out, because it may be applied", () =>
     Effect.gen(function* () {
       const slow = counting(Effect.fail(new ProposalTimedOut({ timeoutMillis: 5 })))
       const other = counting()
@@ -154,7 +160,7 @@ describe("a client of several nodes", () => {
     })
   )
 
-  it.live("repeats nothing if it was told of one node only", () =>
+  it.live("does not retry if it has only one endpoint", () =>
     Effect.gen(function* () {
       const lost = counting(Effect.fail(new NotLeader({ leader: undefined })))
       const at = yield* serve(lost.script, { proposalTimeoutMillis: 0 })
@@ -209,7 +215,7 @@ describe("a client of nodes of which one is frozen", () => {
     })
   )
 
-  it.effect("sends no write to one that froze since it has answered last", () =>
+  it.effect("sends no write to a node that has frozen since its last answer", () =>
     Effect.gen(function* () {
       const { endpoints, first, writes } = yield* two
       const client = yield* PlainClient.connect(endpoints)
@@ -222,7 +228,7 @@ describe("a client of nodes of which one is frozen", () => {
     })
   )
 
-  it.effect("goes on elsewhere with what it had asked it, and leaves a write open", () =>
+  it.effect("retries a pending read elsewhere, and fails a pending write as ConnectionLost", () =>
     Effect.gen(function* () {
       const { endpoints, first, writes } = yield* two
       const client = yield* PlainClient.connect(endpoints)

@@ -6,8 +6,8 @@ import * as Fiber from "effect/Fiber"
 import { HandoffBuffer } from "../../../src/layers/client/HandoffBuffer.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
-describe("a handover", () => {
-  it.effect("gives every item once and in order, then the failure", () =>
+describe("HandoffBuffer", () => {
+  it.effect("delivers every item once and in order, and then the failure", () =>
     Effect.gen(function* () {
       const numbers = seededNumbers(5)
       const handover = new HandoffBuffer<number, "over">(2)
@@ -37,7 +37,7 @@ describe("a handover", () => {
     })
   )
 
-  it.effect("lets whoever gives wait until the last message but one was taken", () =>
+  it.effect("makes the producer wait while it is full", () =>
     Effect.gen(function* () {
       const handover = new HandoffBuffer<string, never>(2)
       yield* handover.give(["a"])

@@ -49,8 +49,8 @@ const answered = <A, E>(asking: Effect.Effect<A, E>) =>
     return yield* Fiber.join(fiber)
   })
 
-describe("a request that may be asked again", () => {
-  it.effect("is, until it is known what became of it", () =>
+describe("an idempotent request", () => {
+  it.effect("is retried until its outcome is known", () =>
     Effect.gen(function* () {
       const script = scripted([
         new CutoverOutcomeUnknown({}),
@@ -66,7 +66,7 @@ describe("a request that may be asked again", () => {
     })
   )
 
-  it.effect("is not after a definite refusal, also where an attempt was open before", () =>
+  it.effect("is not retried after a definite refusal, even after an unknown outcome", () =>
     Effect.gen(function* () {
       const first = scripted([new StorageEnvelopeNotEnabled({})])
       expect(yield* answered(RpcIdempotent.ask(first.request))).toMatchObject({
@@ -82,7 +82,7 @@ describe("a request that may be asked again", () => {
     })
   )
 
-  it.effect("ends at its deadline, and says that the outcome is open if it is", () =>
+  it.effect("ends at its deadline, with an unknown outcome only if an attempt had one", () =>
     Effect.gen(function* () {
       const none = new NotLeader({ leader: undefined })
       const open = scripted([new CutoverOutcomeUnknown({})], none)

@@ -252,7 +252,7 @@ describe("a client of promises", () => {
     })
   )
 
-  it.live("rejects with the typed errors, and when it is told to stop waiting", () =>
+  it.live("rejects with typed errors, and when its signal is aborted", () =>
     withClient(async (client) => {
       assert.strictEqual(await tagOf(client.put("", "v")), "KeyEmpty")
       const waiting = new AbortController()

@@ -35,7 +35,7 @@ describe("the options of a client", () => {
     })
   )
 
-  it.live("are refused with a reason, and nobody is asked", () =>
+  it.live("are refused with a reason if invalid, before any connection", () =>
     Effect.gen(function* () {
       const wrong: ReadonlyArray<readonly [SealogClient.Options, string]> = [
         [{}, "noEndpoint"],
@@ -81,7 +81,7 @@ describe("the options of a client", () => {
 })
 
 describe("two clients of one program", () => {
-  it.live("ask each its own cluster, also where their layers are built together", () =>
+  it.live("each talk to their own cluster, even if their layers are built together", () =>
     Effect.gen(function* () {
       const [one, other] = [yield* servedNode, yield* servedNode]
       const writing = ({ address }: { readonly address: string }) =>

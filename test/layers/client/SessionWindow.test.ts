@@ -7,7 +7,7 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 const sessionId = "ab".repeat(16) as SessionId
 
 describe("the window of a session", () => {
-  it("hands out the next sequence, unless the one 64 below it is open", () => {
+  it("issues the next sequence number, unless the number 64 below is still in flight", () => {
     for (let seed = 0; seed < 50; seed++) {
       const random = seededNumbers(seed)
       const window = new SessionWindow(sessionId)
@@ -31,7 +31,7 @@ describe("the window of a session", () => {
     }
   })
 
-  it("knows a sequence that is closed twice for a mistake", () => {
+  it("throws if a sequence number is closed twice", () => {
     const window = new SessionWindow(sessionId)
     const first = window.next()!
     window.close(first)

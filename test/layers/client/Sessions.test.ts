@@ -174,7 +174,7 @@ const withTimePassing = <A, E>(effect: Effect.Effect<A, E>) =>
   })
 
 describe("the sessions of a client", () => {
-  it.effect("make a write safe that was refused or not answered: it is applied once", () =>
+  it.effect("apply a write once, despite refusals and lost answers", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       node.openFates.push("lostAfter", "refused")
@@ -187,7 +187,7 @@ describe("the sessions of a client", () => {
     })
   )
 
-  it.effect("are replaced once they have expired, and nothing was left open", () =>
+  it.effect("are replaced after they expire, if no outcome is unknown", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       const { put } = yield* writerOf(node)
@@ -198,7 +198,7 @@ describe("the sessions of a client", () => {
     })
   )
 
-  it.effect("are closed in the end, if there are any", () =>
+  it.effect("are closed with the client, and opened only for a write", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       yield* Effect.scoped(writerOf(node))
@@ -210,7 +210,7 @@ describe("the sessions of a client", () => {
     })
   )
 
-  it.effect("let a client end in time and quietly where they cannot be closed", () =>
+  it.effect("neither block nor fail the client's shutdown if they cannot be closed", () =>
     Effect.gen(function* () {
       for (const closing of [Effect.never, Effect.fail(lost), Effect.die("an unknown request")]) {
         const node = new FakeNode()
@@ -222,7 +222,7 @@ describe("the sessions of a client", () => {
     })
   )
 
-  it.effect("are given up if each is forgotten at once, and the caller is told so", () =>
+  it.effect("fail a write with SessionUnknown if the node forgets each new session", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       node.forgetsAll = true
@@ -234,7 +234,7 @@ describe("the sessions of a client", () => {
     })
   )
 
-  it.effect("leave a write open that may have been applied when its session expired", () =>
+  it.effect("report an unknown outcome if they expire after a write's answer was lost", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       const { put } = yield* writerOf(node)
@@ -254,7 +254,7 @@ describe("a client among many", () => {
   const burst = ({ put }: Writer) =>
     withTimePassing(Effect.forEach(numbered(1_500).map(nameOf), put, { concurrency: "unbounded" }))
 
-  it.effect("returns all sessions but one after a burst, while it keeps writing", () =>
+  it.effect("closes all sessions but one after a burst, while it keeps writing", () =>
     Effect.gen(function* () {
       const node = new FakeNode(Effect.sleep(200))
       const writer = yield* writerOf(node)
@@ -287,7 +287,7 @@ describe("a client among many", () => {
     })
   )
 
-  it.effect("lets each write wait for room until its own deadline", () =>
+  it.effect("lets each write wait for a free session until its own deadline", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       node.sessionsMax = 0
@@ -302,22 +302,24 @@ describe("a client among many", () => {
     })
   )
 
-  it.effect("does not move a write with a lost answer because its neighbour was refused", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      node.fates.push("refused", "lostAfter")
-      const { put } = yield* writerOf(node)
-      const fibers = yield* Effect.forEach(["a", "b"], (key) => Effect.forkChild(put(key)))
-      yield* Effect.repeat(Effect.yieldNow, { while: () => node.fates.length > 0 })
-      node.sessions.clear()
-      yield* withTimePassing(Fiber.awaitAll(fibers))
-      expect(node.applied.filter((key) => key === "b")).toHaveLength(1)
-    })
+  it.effect(
+    "does not repeat an unanswered write in a new session when another write is refused",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        node.fates.push("refused", "lostAfter")
+        const { put } = yield* writerOf(node)
+        const fibers = yield* Effect.forEach(["a", "b"], (key) => Effect.forkChild(put(key)))
+        yield* Effect.repeat(Effect.yieldNow, { while: () => node.fates.length > 0 })
+        node.sessions.clear()
+        yield* withTimePassing(Fiber.awaitAll(fibers))
+        expect(node.applied.filter((key) => key === "b")).toHaveLength(1)
+      })
   )
 })
 
 describe("a write of a client", () => {
-  it.effect("ends at its deadline, and says whether the outcome is open", () =>
+  it.effect("ends at its deadline, and says whether its outcome is unknown", () =>
     Effect.gen(function* () {
       const ending = (fate: Fate) =>
         Effect.gen(function* () {
@@ -332,7 +334,7 @@ describe("a write of a client", () => {
     })
   )
 
-  it.effect("is one of 64 in flight where there is one session", () =>
+  it.effect("shares a single session with at most 63 other writes in flight", () =>
     Effect.gen(function* () {
       const node = new FakeNode(Effect.sleep(10))
       node.sessionsMax = 1
@@ -344,7 +346,7 @@ describe("a write of a client", () => {
     })
   )
 
-  it.effect("that is refused for a while is applied, however many others come by", () =>
+  it.effect("is applied after temporary refusals, however many writes overtake it", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       const { others, refused } = yield* windowFull(node, yield* writerOf(node))
@@ -356,7 +358,7 @@ describe("a write of a client", () => {
     })
   )
 
-  it.effect("keeps no other waiting once it was interrupted", () =>
+  it.effect("blocks no other write once it is interrupted", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       const { others, refused } = yield* windowFull(node, yield* writerOf(node))
@@ -371,7 +373,7 @@ describe("a write of a client", () => {
     })
   )
 
-  it.effect("keeps no other waiting beyond its deadline", () =>
+  it.effect("blocks no other write beyond its deadline", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       const { others, refused } = yield* windowFull(
@@ -386,7 +388,7 @@ describe("a write of a client", () => {
     })
   )
 
-  it.effect("keeps no other waiting in a session that has expired", () =>
+  it.effect("blocks no other write when its session expires", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       const { others, refused } = yield* windowFull(node, yield* writerOf(node))
@@ -399,7 +401,7 @@ describe("a write of a client", () => {
   )
 
   it.effect.each([4, 5, 6, 7, 8, 9, 11, 13, 2048])(
-    "is not lost, nor its turn, when fibres are stopped after %i operations, or for good",
+    "is applied once if fibers yield after %i operations, and others are interrupted",
     (count) =>
       Effect.gen(function* () {
         const { below } = seededNumbers(count)
@@ -426,7 +428,7 @@ describe("a write of a client", () => {
   )
 })
 
-it.effect("what a client rides out is in its log, at the level Debug", () => {
+it.effect("a client logs the failures that it retries, at the level Debug", () => {
   const logged: Array<unknown> = []
   const logger = Logger.make(({ logLevel, message }) => void logged.push([logLevel, message]))
   return Effect.gen(function* () {

@@ -74,14 +74,14 @@ const forgetful: Faults = { percent: 30, expiryPercent: 10 }
 afterEach(() => void vi.restoreAllMocks())
 
 describe("the writes of a client", () => {
-  it.effect("are each applied once, and never when they are said not to be", () =>
+  it.effect("are each applied once, and never if they are reported as not applied", () =>
     Effect.gen(function* () {
       expect(yield* searched(rough)).toEqual([])
       expect(yield* searched(forgetful)).toEqual([])
     })
   )
 
-  it.effect("are not said to be unapplied if the client closes while they are in flight", () =>
+  it.effect("have an unknown outcome if the client closes while they are in flight", () =>
     Effect.gen(function* () {
       const node = new LossyNode(seededNumbers(1), { percent: 0, expiryPercent: 0 })
       const scope = yield* Scope.make()
@@ -110,7 +110,7 @@ describe("the writes of a client", () => {
     })
   )
 
-  it.effect("of one turn are one frame, as large as their sessions allow", () =>
+  it.effect("share a frame if they are made together, as far as their sessions allow", () =>
     Effect.gen(function* () {
       const node = new LossyNode(seededNumbers(1), { percent: 0, expiryPercent: 0 })
       const scope = yield* Scope.make()
@@ -138,7 +138,7 @@ describe("the writes of a client", () => {
   )
 })
 
-describe("the search finds a client that", () => {
+describe("the random test catches a planted bug in which a client", () => {
   it.effect("repeats a write under another sequence", () =>
     Effect.gen(function* () {
       const { after } = WriteCall.prototype
@@ -157,7 +157,7 @@ describe("the search finds a client that", () => {
     })
   )
 
-  it.effect("asks again for a session under the id of an opening that was lost", () =>
+  it.effect("reuses the session id after an attempt to open it was lost", () =>
     Effect.gen(function* () {
       expect(yield* searched(rough, 40, true)).not.toEqual([])
     })
