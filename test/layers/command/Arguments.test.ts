@@ -10,13 +10,13 @@ describe("the command line as it was typed", () => {
     assert.strictEqual(positionNotText(["kv", "put", "--", "\ud83d"]), 4)
   })
 
-  it("JSON is asked for in front of `--` only", () => {
+  it("`--json` counts only before `--`", () => {
     assert.isTrue(CommandArguments.isJsonAsked(["kv", "get", "--json", "k"]))
     assert.isFalse(CommandArguments.isJsonAsked(["kv", "put", "k", "--", "--json"]))
     assert.isFalse(CommandArguments.isJsonAsked([]))
   })
 
-  it("a value is literal behind `--` only", () => {
+  it("a value is literal only after `--`", () => {
     assert.isTrue(CommandArguments.isLastLiteral(["kv", "put", "k", "--", "-"]))
     assert.isTrue(CommandArguments.isLastLiteral(["kv", "put", "--", "k", "-"]))
     assert.isFalse(CommandArguments.isLastLiteral(["kv", "put", "k", "-"]))

@@ -98,7 +98,7 @@ describe("a command with an access file", () => {
     })
   )
 
-  it.live("of another cluster, or with a renewed fingerprint, is told so once for all nodes", () =>
+  it.live("reports a wrong fingerprint once for all nodes, with both possible causes", () =>
     Effect.gen(function* () {
       const out = join(yield* Process.temporaryDirectory, "app.access")
       const [own, other] = [yield* servedNode, yield* servedNodeAt({ seed: 2 })]
@@ -121,7 +121,7 @@ describe("a command with an access file", () => {
     })
   )
 
-  it.live("for some keys only gets no part of an export", () =>
+  it.live("exports nothing if the file is limited to a key prefix", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
       const out = join(yield* Process.temporaryDirectory, "app.access")

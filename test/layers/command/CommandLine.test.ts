@@ -24,7 +24,7 @@ it.live.each([
   "lock job df -h",
   "lock job node --version",
   "lock job ls --help"
-])("refuses `%s`, and names --", (line) =>
+])("refuses `%s`, and advises `--` before the value", (line) =>
   Effect.map(run(line), (ended) => assertRefused(ended, /put `--` before/))
 )
 
@@ -39,7 +39,7 @@ it.live.each([
   "kv put k v --help",
   "lock job --help -- ls",
   "status -v"
-])("answers `%s`", (line) =>
+])("prints help, the version or completions for `%s`", (line) =>
   Effect.map(run(line), (ended) =>
     expect(ended).toMatchObject({ code: 0, stdout: expect.stringContaining("sealog") })
   )
@@ -59,7 +59,7 @@ it.live.each([
   "kv range --limit zqzq",
   "lock job mysql -pzqzq",
   "kek generate --kek-pkcs11 pkcs11:?pin-value=zqzq"
-])("prints no value for %j", (line) =>
+])("keeps the typed value out of the error for %j", (line) =>
   Effect.map(run(`--json ${line}`), ({ code, stderr, stdout }) => {
     expect(code).toBe(1)
     expect(stdout + stderr).not.toMatch(/zq|-z|-q/)
@@ -83,7 +83,7 @@ it.live.each([
   ["kv watch --revision 9007199254740991", /Expected a revision/],
   ["kv history 65537", /a number of mebibytes/],
   [`access add a --role read --out a --prefix ${"é".repeat(513)}`, /at most 1024 bytes/]
-] as const)("explains mistake %#", ([line, sentence]) =>
+] as const)("suggests the right usage for mistyped command %#", ([line, sentence]) =>
   Effect.map(run(line), (ended) => assertRefused(ended, sentence))
 )
 
@@ -111,7 +111,7 @@ it.live("counts and deletes only the keys that satisfy the prefix and the bounds
 )
 
 it.live.each(["run --prefix app/", "lock job"])(
-  "`%s` warns of each argument that it takes from its command",
+  "`%s` warns of each argument that it does not pass to the child command",
   (start) =>
     Effect.gen(function* () {
       const at = `--endpoint ${(yield* servedNode).address}`

@@ -30,11 +30,11 @@ it.each([
     "12,000 of about 48,000 keys, 4,000 keys/s, about 9 s left"
   ],
   [{ unit: "keys", total: 900, totalIs: "about" }, 1_000, 1_000, "1,000 keys, 1,000 keys/s"]
-] as const)("%j with %d done in %d ms", (task, done, millis, line) => {
+] as const)("formats the progress of %j with %d done in %d ms", (task, done, millis, line) => {
   expect(lineOf(task, done, millis)).toBe(line)
 })
 
-it("of somebody else counts from when it was first seen, and anew when the next one begins", () => {
+it("the rate of a remote task counts from its first report, and resets for the next task", () => {
   const waiting = new Waiting("n4 receives the log", 0)
   const seen = (done: number) => ({ unit: "entries", done, total: 1_000 }) as const
   const lines = [
@@ -60,7 +60,7 @@ type Fields = { readonly lastIndex?: number; readonly commitIndex?: number } & P
 const status = (nodeName: string, fields: Fields) =>
   ({ nodeName, lastIndex: 0, commitIndex: 0, ...fields }) as unknown as NodeStatus
 
-it("of members is that of all that are at it, and unknown of earlier releases", () => {
+it("the members' progress is summed, and is unknown if no member reports any", () => {
   const audit = { seenCount: 10, rowCount: 100 }
   const statuses = [status("n1", { audit }), status("n2", {}), status("n3", { audit })]
   expect(passOf(statuses, "audit")).toEqual({
@@ -69,7 +69,7 @@ it("of members is that of all that are at it, and unknown of earlier releases", 
   expect(passOf(statuses, "scrub")).toBeUndefined()
 })
 
-it("of a log is unknown until the node has some of it", () => {
+it("a node's progress in catching up is unknown until it has part of the log", () => {
   const n1 = status("n1", { lastIndex: 90, commitIndex: 80 })
   const of = (...others: ReadonlyArray<NodeStatus>) => logOf([n1, ...others], "n4" as NodeName)
   expect([of(), of(status("n4", {}))]).toEqual([undefined, undefined])

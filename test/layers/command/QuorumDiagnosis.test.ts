@@ -23,7 +23,7 @@ it.each([
   expect(Health.hasQuorum(membersOf(letters))).toBe(hasQuorum)
 })
 
-it("the sentence names every absent member", () => {
+it("the diagnosis of a quorum names every absent member", () => {
   const sentenceOf = (letters: string) => QuorumDiagnosis.sentenceOf("n1", membersOf(letters))
   expect(sentenceOf("VVV")).toBeUndefined()
   expect(sentenceOf("VVv")).toBe("n3 does not answer")

@@ -30,7 +30,7 @@ const savedAt = Effect.fnUntraced(function* (address: string) {
 })
 
 describe("a snapshot that a KEK does not open", () => {
-  it.live("may have another KEK, or was changed: the answer names both, and rewrap", () =>
+  it.live("fails with an error that names a wrong KEK, a changed file, and `rewrap`", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
       const at = yield* savedAt(address)

@@ -30,8 +30,8 @@ const linesOf = (cluster: ClusterAudit) =>
     .split("\n")
     .map((line) => line.replace(/ {2,}/g, " | "))
 
-describe("an audit for people", () => {
-  it("says that nothing is left, and what no audit sees", () => {
+describe("the printed audit", () => {
+  it("says that no plaintext is left, and what the audit does not cover", () => {
     const cluster = clusterOf(member("n1"), member("n2"))
     expect(isClean(cluster)).toBe(true)
     const lines = linesOf(cluster)
@@ -72,7 +72,7 @@ describe("an audit for people", () => {
     expect(told(unreadable)).toContain("n1: NODE-KEY is missing or cannot be read")
   })
 
-  it("tells each reason once, with the members that it is about", () => {
+  it("prints each finding once, with the members that it concerns", () => {
     const clearCount = 2
     const lines = linesOf(
       clusterOf(

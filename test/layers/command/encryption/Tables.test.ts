@@ -25,7 +25,7 @@ const status = (fields: object) =>
 const node = (id: number, fields: object) =>
   ({ id, nodeName: `n${id}`, role: "voter", isLeader: false, ...fields }) as unknown as SurveyedNode
 
-it("a cluster is a table of nodes, one of keys, one of cutovers, and who did not answer", () => {
+it("the status prints tables of nodes, keys and cutovers, and names silent members", () => {
   const nodes = [
     node(1, {
       isLeader: true,
@@ -74,7 +74,7 @@ n3 did not answer: no answer within 2000 ms`
   )
 })
 
-it("a plaintext node is one table", () => {
+it("the status of a plaintext node prints only the table of nodes", () => {
   const plain = status({
     phase: 0,
     keys: [],
@@ -87,7 +87,7 @@ it("a plaintext node is one table", () => {
   expect(text).toContain("plain   plain    clear  open     -       -")
 })
 
-it("after a change of the KEKs it names who may still need one from before", () => {
+it("after a KEK change, the status names the members that may still need an old KEK", () => {
   const kek = (index: number, isPast: boolean) => ({
     status: status({ kek: { slots: [], index, isPast } })
   })

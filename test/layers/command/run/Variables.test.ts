@@ -54,7 +54,7 @@ it.each<[Record<string, string | Buffer>, RegExp]>([
   [{ A: "secret\0" }, /NUL/],
   [{ A: Buffer.from("secret\xff", "latin1") }, /UTF-8/],
   [{ A: "secret".padEnd(128 * 1_024 - 2) }, /128 KiB/]
-])("refuses mistake %# in one line without the value", (keys, sentence) => {
+])("refuses invalid variable %# in one line that omits the value", (keys, sentence) => {
   expect(convert(keys)).toMatch(sentence)
   expect(convert(keys)).not.toMatch(/secret|\n/)
 })

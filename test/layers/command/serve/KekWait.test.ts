@@ -41,14 +41,14 @@ const run = Effect.fnUntraced(function* (
   return { attempts, warnings: lines.length, code: Runtime.getErrorExitCode(failure) }
 })
 
-it.effect("retries the first load until the service is back, and no later load", () =>
+it.effect("retries the first load of the KEK until its service is back, and no later load", () =>
   Effect.map(
     run((attempt) => (attempt === 3 ? undefined : away)),
     (outcome) => expect(outcome).toMatchObject({ attempts: 4, warnings: 2 })
   )
 )
 
-it.effect("gives up with exit code 75", () =>
+it.effect("exits with 75 if the KEK's service stays unavailable", () =>
   Effect.map(
     run(() => away),
     (outcome) => expect(outcome).toEqual({ attempts: 11, warnings: 10, code: 75 })

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 
-it.live("a process that cannot be interrupted ends when it is told to", () =>
+it.live("a process that cannot be interrupted still exits after SIGTERM", () =>
   Effect.gen(function* () {
     const program = fileURLToPath(new URL("../../../support/ProcessStuck.ts", import.meta.url))
     const child = spawn(process.execPath, [program], { stdio: ["ignore", "pipe", "pipe"] })
