@@ -91,7 +91,7 @@ const write = (writer: Writer, count: number, acknowledged: Array<string>) =>
 
 describe("SharedLog on a PostgreSQL that fails over", () => {
   live(
-    "has each entry that was acknowledged, once, on a standby that had each commit",
+    "keeps each acknowledged entry once, with a synchronous standby",
     Effect.gen(function* () {
       const { primary, promote, standby } = yield* Postgres.startPair("synchronous")
       let { port } = primary
@@ -130,7 +130,7 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
   )
 
   live(
-    "is not answered by a server that stands still, and goes on when it does",
+    "fails an append while the server is frozen, and continues when it resumes",
     Effect.gen(function* () {
       const { primary } = yield* Postgres.startPair("asynchronous")
       const client = yield* Effect.map(
@@ -162,7 +162,7 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
     })
 
   live(
-    "stops everybody who has seen what a standby lacks, and has no second history",
+    "stops every process that has seen an entry which the new primary lacks",
     Effect.gen(function* () {
       const pair = yield* Postgres.startPair("asynchronous")
       const { primary, promote, standby } = pair
@@ -211,7 +211,7 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
   )
 
   live(
-    "does not take a repeat for done while the standby lacks it",
+    "does not acknowledge a retried append while the standby lacks it",
     Effect.gen(function* () {
       const { primary, standby } = yield* Postgres.startPair("synchronous")
       const client = yield* Effect.map(

@@ -45,7 +45,7 @@ const make = Effect.sync((): Database => {
 describeSharedLog("in memory", make)
 
 describe("SharedLog in memory", () => {
-  it.live("does what a dumb model does, with many seeds", () =>
+  it.live("agrees with a simple model, with many seeds", () =>
     Effect.gen(function* () {
       for (let seed = 100; seed < 500; seed++) {
         const counts = yield* runModel(yield* make, { seed, steps: 150 }).pipe(
@@ -57,7 +57,7 @@ describe("SharedLog in memory", () => {
   )
 })
 
-describe("a bug in a SharedLog is noticed", () => {
+describe("the tests of SharedLog catch a planted bug that breaks the rule", () => {
   for (const { noticedBy, plant, rule } of logBugs) {
     it.live(rule, () =>
       Effect.gen(function* () {
@@ -72,7 +72,7 @@ describe("a bug in a SharedLog is noticed", () => {
     )
   }
 
-  it.live("a term is above the newest one by a random step", () =>
+  it.live("a new term exceeds the newest term by a random step", () =>
     Effect.gen(function* () {
       const termAfter = (newest: Term) => Position.nextTerm(newest)
       const runs = Array.from({ length: 100 }, (_, seed) =>

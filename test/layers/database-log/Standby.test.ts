@@ -128,7 +128,7 @@ describe("a cancelled wait for the standby", () => {
   }
 
   for (const { instead, rule, text } of standbyBugs) {
-    live(`confirms a read with a bug in: ${rule}`, (log) =>
+    live(`wrongly confirms a read if a planted bug breaks the rule: ${rule}`, (log) =>
       Effect.gen(function* () {
         const writer = yield* cutOffLeader(
           log,
@@ -174,7 +174,7 @@ describe("an old primary that has a spare standby", () => {
     )
   }
 
-  live("waits with FIRST 2 (a, b)", (log) =>
+  live("does not confirm a write early if its standbys are FIRST 2 (a, b)", (log) =>
     Effect.gen(function* () {
       const writer = yield* cutOffLeader(log)
       yield* setStandbys("FIRST 2 (a, b)", "sync")
