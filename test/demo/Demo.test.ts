@@ -20,7 +20,7 @@ const run = Effect.callback<RunResult>((resume) => {
 })
 
 describe("npm run demo -- --json", () => {
-  it.live("cuts a cluster over under load, through everything that happens to it", () =>
+  it.live("cuts a cluster over under load, and survives a killed node and a wrong KEK", () =>
     Effect.gen(function* () {
       const { code, stderr, stdout } = yield* run
       assert.strictEqual(code, 0, stderr)

@@ -70,11 +70,11 @@ const deviations: ReadonlyArray<Partial<Report.Report>> = [
 ]
 
 describe("the report of the demonstration", () => {
-  it("has nothing to say against what is right", () => {
+  it("lists no shortcoming for a correct run", () => {
     assert.deepStrictEqual(Report.shortcomings(validReport), [])
   })
 
-  it.each(deviations)("does not let pass %o", (deviation) => {
+  it.each(deviations)("lists a shortcoming for %o", (deviation) => {
     assert.lengthOf(Report.shortcomings({ ...validReport, ...deviation }), 1)
   })
 })
