@@ -15,7 +15,7 @@ const untyped = (given: unknown) => given as Uint8Array
 
 const describeStore = (name: string, layer: Layer.Layer<KvStore, unknown, Scope.Scope>) =>
   describe(`the store of ${name}, called without types`, () => {
-    it.live("takes text for its bytes in UTF-8", () =>
+    it.live("accepts strings, and encodes them as UTF-8", () =>
       Effect.gen(function* () {
         const store = yield* KvStore
         const [key, value] = [untyped("color/größe"), untyped("blau")]
@@ -35,7 +35,7 @@ const describeStore = (name: string, layer: Layer.Layer<KvStore, unknown, Scope.
       }).pipe(Effect.provide(layer))
     )
 
-    it.live("refuses whatever else is given, and goes on", () =>
+    it.live("refuses anything but bytes or a string, and keeps working", () =>
       Effect.gen(function* () {
         const store = yield* KvStore
         const key = bytes("k")

@@ -60,7 +60,7 @@ const calls = Effect.gen(function* () {
 })
 
 describe("spans of the public services", () => {
-  it.effect("are one for each call, with sizes and no bytes", () =>
+  it.effect("are created once per call, with sizes but no keys or values", () =>
     Effect.gen(function* () {
       const { spans, tracer } = recording()
       const context = yield* Layer.build(node)
@@ -122,7 +122,7 @@ describe("spans of the public services", () => {
     })
   )
 
-  it.effect("are none while nobody traces, and where tracing is off", () =>
+  it.effect("are not created without a tracer, or if tracing is off", () =>
     Effect.gen(function* () {
       const inner = Effect.map(Effect.currentParentSpan, ({ _tag }) => _tag).pipe(
         Effect.orElseSucceed(() => "none")
