@@ -56,7 +56,7 @@ function main(): number {
   makeBase(/^FROM (\S+)$/m.exec(readFileSync(join(root, file), "utf8"))![1]!)
   buildah("build", "--isolation", "chroot", "--pull=never", "--tag", "sealog", "--file", file, ".")
   const image = buildah("mount", buildah("from", "--pull=never", "localhost/sealog"))
-  const test = ["run", "test/deploy/Kubernetes.test.ts", "--testNamePattern", "is a cluster"]
+  const test = ["run", "test/deploy/Kubernetes.test.ts", "--testNamePattern", "runs a cluster"]
   const env = { ...process.env, SEALOG_TEST_IMAGE: image }
   const { status } = spawnSync("vitest", test, { cwd: root, env, stdio: "inherit" })
   buildah("rm", "--all")

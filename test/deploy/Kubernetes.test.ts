@@ -30,7 +30,7 @@ const generated = Effect.fnUntraced(function* (directory: string, what: "kek" | 
 })
 
 describe("deploy/kubernetes.yaml", () => {
-  it.live("is what the schemas of Kubernetes ask for", () =>
+  it.live("is valid according to the Kubernetes schemas", () =>
     Effect.gen(function* () {
       expect(yield* KubernetesSchemas.complaints(Manifest.described)).toEqual([[], [], []])
     })
@@ -40,7 +40,7 @@ describe("deploy/kubernetes.yaml", () => {
     ["securityContext:", "securityContex:"],
     ["podManagementPolicy: Parallel", "podManagementPolicy: Paralel"],
     ["replicas: 3", "replicas: 3.5"]
-  ])("would be refused by them with a slip: %s", ([right, wrong]) =>
+  ])("fails the schema check with a planted mistake: %s", ([right, wrong]) =>
     Effect.gen(function* () {
       const slipped = Manifest.parse(Manifest.text.replace(right!, wrong!))
       const complaints = yield* KubernetesSchemas.complaints(slipped)
@@ -48,7 +48,7 @@ describe("deploy/kubernetes.yaml", () => {
     })
   )
 
-  it("names what is there", () => {
+  it("refers only to services, labels and ports that it defines", () => {
     const { spec } = Manifest.ofKind("StatefulSet")
     const { labels } = spec!.template.metadata!
     const service = Manifest.ofKind("Service")
@@ -80,7 +80,7 @@ describe("deploy/kubernetes.yaml", () => {
     expect(containers[0]!.image).toBe(`sealog:${version}`)
   })
 
-  it("may run where Pod Security allows the level `restricted` only", () => {
+  it("meets the Pod Security level `restricted`", () => {
     const { containers, hostNetwork, securityContext, volumes } =
       Manifest.ofKind("StatefulSet").spec!.template.spec!
     expect(securityContext).toMatchObject({
@@ -101,71 +101,74 @@ describe("deploy/kubernetes.yaml", () => {
     ])
   })
 
-  it.live("is a cluster that serves clients elsewhere, and outlives pods and volumes", (context) =>
-    Effect.gen(function* () {
-      const missing = Hosts.missing()
-      if (missing !== undefined) return context.skip(missing)
-      const directory = yield* TemporaryDirectory.make("pods")
-      const domains = ["sealog", `sealog.${Pods.namespace}.svc`] as const
-      const names = [...Pods.names, "shop"]
-      const hosts = yield* Hosts.make({ directory, names, millis: 0, domains })
-      const pods = Pods.make({ directory, hosts })
-      const secrets = { "sealog-kek": yield* generated(directory, "kek") }
-      const founding = { ...secrets, "sealog-bootstrap": yield* generated(directory, "secret") }
-      const [, second, third] = yield* Effect.forEach(
-        Pods.names,
-        (name) => pods.start(name, founding),
-        { concurrency: "unbounded" }
-      )
-      const on = (name: string, ...line: ReadonlyArray<string>) => done(pods.execute(name, ...line))
-      const members = on("sealog-0", "status", "--json").pipe(
-        Effect.map(
-          (text) => JSON.parse(text).members as ReadonlyArray<{ readonly nodeName: string }>
-        ),
-        Effect.map((all) => all.map(({ nodeName }) => nodeName).toSorted())
-      )
-      expect(yield* members).toEqual(Pods.names)
-
-      yield* on("sealog-0", "encryption", "enable-storage-envelope")
-      const written = "/var/lib/sealog/shop.access"
-      yield* on("sealog-0", ...["access", "add", "shop", "--role", "write", "--out", written])
-      const file = join(pods.volumeOf("sealog-0", "data"), "shop.access")
-      const client = (...line: ReadonlyArray<string>) =>
-        NodeProcess.start([...line, "--access", file], {
-          wrapper: hosts.places.get("shop")!.wrapper!
-        }).pipe(
-          Effect.flatMap(({ end }) => end),
-          Effect.scoped,
-          done
+  it.live(
+    "runs a cluster that serves remote clients, and survives the loss of pods and volumes",
+    (context) =>
+      Effect.gen(function* () {
+        const missing = Hosts.missing()
+        if (missing !== undefined) return context.skip(missing)
+        const directory = yield* TemporaryDirectory.make("pods")
+        const domains = ["sealog", `sealog.${Pods.namespace}.svc`] as const
+        const names = [...Pods.names, "shop"]
+        const hosts = yield* Hosts.make({ directory, names, millis: 0, domains })
+        const pods = Pods.make({ directory, hosts })
+        const secrets = { "sealog-kek": yield* generated(directory, "kek") }
+        const founding = { ...secrets, "sealog-bootstrap": yield* generated(directory, "secret") }
+        const [, second, third] = yield* Effect.forEach(
+          Pods.names,
+          (name) => pods.start(name, founding),
+          { concurrency: "unbounded" }
         )
-      yield* client("kv", "put", "orders/1", "two books")
+        const on = (name: string, ...line: ReadonlyArray<string>) =>
+          done(pods.execute(name, ...line))
+        const members = on("sealog-0", "status", "--json").pipe(
+          Effect.map(
+            (text) => JSON.parse(text).members as ReadonlyArray<{ readonly nodeName: string }>
+          ),
+          Effect.map((all) => all.map(({ nodeName }) => nodeName).toSorted())
+        )
+        expect(yield* members).toEqual(Pods.names)
 
-      // The pod is deleted and recreated at another address, without the bootstrap secret.
-      second!.kill("SIGTERM")
-      expect((yield* second!.end).code).toBe(0)
-      yield* hosts.move("sealog-1", "10.77.0.101")
-      yield* pods.start("sealog-1", secrets)
-      const through = (name: string) => ["--endpoint", `${name}.sealog:7070`]
-      expect(yield* client("kv", "get", "orders/1", ...through("sealog-1"))).toBe("two books")
+        yield* on("sealog-0", "encryption", "enable-storage-envelope")
+        const written = "/var/lib/sealog/shop.access"
+        yield* on("sealog-0", ...["access", "add", "shop", "--role", "write", "--out", written])
+        const file = join(pods.volumeOf("sealog-0", "data"), "shop.access")
+        const client = (...line: ReadonlyArray<string>) =>
+          NodeProcess.start([...line, "--access", file], {
+            wrapper: hosts.places.get("shop")!.wrapper!
+          }).pipe(
+            Effect.flatMap(({ end }) => end),
+            Effect.scoped,
+            done
+          )
+        yield* client("kv", "put", "orders/1", "two books")
 
-      third!.kill("SIGKILL")
-      yield* third!.end
-      yield* on("sealog-0", "member", "remove", "sealog-2")
-      rmSync(pods.volumeOf("sealog-2", "data"), { recursive: true })
-      const { join: invitation } = JSON.parse(yield* on("sealog-0", "member", "invite", "--json"))
-      const founded = { SEALOG_BOOTSTRAP: undefined, SEALOG_BOOTSTRAP_SECRET: undefined }
-      const invited = yield* pods.start("sealog-2", secrets, {
-        ...founded,
-        SEALOG_JOIN: invitation
+        // The pod is deleted and recreated at another address, without the bootstrap secret.
+        second!.kill("SIGTERM")
+        expect((yield* second!.end).code).toBe(0)
+        yield* hosts.move("sealog-1", "10.77.0.101")
+        yield* pods.start("sealog-1", secrets)
+        const through = (name: string) => ["--endpoint", `${name}.sealog:7070`]
+        expect(yield* client("kv", "get", "orders/1", ...through("sealog-1"))).toBe("two books")
+
+        third!.kill("SIGKILL")
+        yield* third!.end
+        yield* on("sealog-0", "member", "remove", "sealog-2")
+        rmSync(pods.volumeOf("sealog-2", "data"), { recursive: true })
+        const { join: invitation } = JSON.parse(yield* on("sealog-0", "member", "invite", "--json"))
+        const founded = { SEALOG_BOOTSTRAP: undefined, SEALOG_BOOTSTRAP_SECRET: undefined }
+        const invited = yield* pods.start("sealog-2", secrets, {
+          ...founded,
+          SEALOG_JOIN: invitation
+        })
+        expect(yield* members).toEqual(Pods.names)
+        expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
+
+        // An existing member ignores the list of founders, even if it joined by invitation.
+        invited.kill("SIGTERM")
+        expect((yield* invited.end).code).toBe(0)
+        yield* pods.start("sealog-2", secrets)
+        expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
       })
-      expect(yield* members).toEqual(Pods.names)
-      expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
-
-      // An existing member ignores the list of founders, even if it joined by invitation.
-      invited.kill("SIGTERM")
-      expect((yield* invited.end).code).toBe(0)
-      yield* pods.start("sealog-2", secrets)
-      expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
-    })
   )
 })

@@ -60,8 +60,8 @@ const allowedCalls = Effect.gen(function* () {
   return allowed
 })
 
-describe("the units of deploy/", () => {
-  it.live("are valid, and keep more than most from a service", (context) =>
+describe("the systemd units in deploy/", () => {
+  it.live("pass the syntax check and the security threshold of systemd-analyze", (context) =>
     Effect.gen(function* () {
       if (!isThere("systemd-analyze")) return context.skip("there is no systemd-analyze here")
       const directory = yield* temporary
@@ -106,7 +106,7 @@ describe("the units of deploy/", () => {
       expect(dropIn).toMatch(/^(SetCredential|LoadCredentialEncrypted)=kek:/m)
   })
 
-  StraceProcess.itTraced("lets a node make every system call that it makes", () =>
+  StraceProcess.itTraced("allow every system call that a node makes", () =>
     Effect.gen(function* () {
       const directory = yield* temporary
       const traced = join(directory, "calls")
