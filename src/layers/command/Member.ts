@@ -3,6 +3,7 @@
  *
  * Any member accepts a change and forwards it to the leader. Proof: `test/e2e/Members.test.ts`.
  */
+import * as Cause from "effect/Cause"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -173,17 +174,18 @@ const removeCompromised = Effect.fnUntraced(function* (
   nodeName: NodeName
 ) {
   let isRemoved = false
-  const warn = Effect.suspend(() =>
-    isRemoved
-      ? Output.complain(
-          `${nodeName} is removed, but its keys might still be in use; ${RemoveCompromised.keyReplacement}`
-        )
-      : Effect.void
-  )
+  const warn = (cause: Cause.Cause<unknown>) => {
+    const rest = `its keys might still be in use; ${RemoveCompromised.keyReplacement}`
+    if (isRemoved) return Output.complain(`${nodeName} is removed, but ${rest}`)
+    if (!Cause.hasInterruptsOnly(cause)) return Effect.void
+    return Output.complain(
+      `interrupted: if \`sealog member list\` still shows ${nodeName}, run the same command again. Otherwise ${rest}`
+    )
+  }
   const result = yield* Progress.follow(RemoveCompromised.make(client, nodeName), ({ step }) => {
     isRemoved = step !== "remove"
     return Progress.waitForAnswer
-  }).pipe(Effect.onError(() => warn))
+  }).pipe(Effect.onError(warn))
   yield* Output.answer({
     json: result,
     text: `${textOfRemoved(nodeName, result)}\nboth data keys are replaced; ${RenewKey.textOf(result)}`

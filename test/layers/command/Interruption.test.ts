@@ -1,0 +1,36 @@
+/** What a procedure's command prints after Ctrl-C. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as CommandLine from "../../../src/layers/command/CommandLine.ts"
+import * as Interruption from "../../../src/layers/command/Interruption.ts"
+import * as Usage from "../../../src/layers/command/Usage.ts"
+import * as CommandInProcess from "../../support/CommandInProcess.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+it.each(Object.keys(Interruption.lines))(
+  "the line of `%s` belongs to an existing command",
+  (name) => {
+    expect(Usage.of(CommandLine.tree, name.split(" ")).command.path.join(" ")).toBe(
+      `sealog ${name}`
+    )
+  }
+)
+
+it.live(
+  "an interrupted purge ends with one line on how to resume, and a failed purge does not",
+  () =>
+    Effect.gen(function* () {
+      const at = ["--endpoint", (yield* servedNode).address]
+      yield* CommandInProcess.run(["upgrade", "finish", ...at])
+      const failed = yield* CommandInProcess.run(["purge", "--resume", ...at])
+      expect(failed).toMatchObject({ code: 1, stderr: expect.not.stringContaining("interrupted") })
+      const running = yield* CommandInProcess.start(["purge", "--grace", "3600", "--json", ...at])
+      yield* running.errorLines(1)
+      yield* running.interrupt
+      const { code, stderr, stdout } = yield* running.end
+      expect({ code, stdout }).toEqual({ code: 130, stdout: "" })
+      expect(stderr.split("sealog: interrupted: ").slice(1)).toEqual([
+        expect.stringMatching(/^the leader finishes.*may be left.*`sealog purge --resume`.*\n$/)
+      ])
+    })
+)
