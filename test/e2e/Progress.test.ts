@@ -1,8 +1,9 @@
 /** Whoever waits at a terminal sees how far a command is; a pipe, and a program, see nothing of it. */
 
-import { spawn, spawnSync } from "node:child_process"
+import { exec, spawn, spawnSync } from "node:child_process"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { promisify } from "node:util"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
@@ -144,4 +145,35 @@ it.live("a long import says how far it is on a terminal, and nowhere else", (con
     const piped = spawnSync("sh", ["-c", importing()], { encoding: "utf8" })
     assert.deepStrictEqual([piped.stdout, piped.stderr], ["imported 1 pairs, revision 3\n", ""])
   }).pipe(Effect.scoped)
+)
+
+it.live(
+  "no progress line erases typed input, or the prompt of a program that feeds the pipe",
+  (context) =>
+    Effect.gen(function* () {
+      context.skip(isMissing, missing)
+      const { directory, nodeName } = yield* Process.fresh
+      const { address } = yield* Process.serve({ directory, nodeName })
+      const importing = `${sealog} kv import --format env`
+      // Each input pauses for longer than a progress line takes to appear.
+      const screenOf = ([command, first, rest]: readonly [string, string, string]) =>
+        Effect.promise(() =>
+          promisify(exec)(
+            `(printf '${first}'; sleep 5; printf '${rest}\\n\\4') | script -qec "${command} --endpoint ${address}" /dev/null`
+          )
+        )
+      const cases = [
+        [`${sealog} kv put key -`, "one\n", "two"],
+        [`${sealog} kv txn`, "{\n", '"then":[]}'],
+        [importing, "A=1\n", "B=2"],
+        [`${importing} --in /dev/tty`, "A=1\n", "B=2"],
+        [`head -n 1 | ${importing}`, "", "B=2"]
+      ] as const
+      const screens = yield* Effect.forEach(cases, screenOf, { concurrency: 2 })
+      for (const [at, { stdout }] of screens.entries()) {
+        const [command, , rest] = cases[at]!
+        assert.include(stdout, rest, command)
+        assert.notInclude(stdout.split(rest)[0], "MiB/s", command)
+      }
+    }).pipe(Effect.scoped)
 )

@@ -72,11 +72,12 @@ const isSilent = Effect.gen(function* () {
   return Option.getOrElse(json, () => false) || (yield* CommandProcess).stderr.isTTY !== true
 })
 
-/** Redraws the progress line on stderr until the scope closes, and then erases it. */
+/** Redraws the progress line on stderr until the scope closes, and then erases it. Skips an empty line. */
 const keepDrawing = Effect.fnUntraced(function* (line: Effect.Effect<string>, pauseMillis: number) {
   const { stderr } = yield* CommandProcess
   let isShown = false
   const show = Effect.map(line, (text) => {
+    if (text === "") return
     isShown = true
     // Truncate the line to the terminal's width. A wrapped line could not be erased completely.
     const room = (stderr.columns || defaultColumns) - 1
@@ -104,7 +105,11 @@ export const make = Effect.fnUntraced(function* <E>(
   const nowMillis = yield* MonotonicClock.now
   const from = nowMillis()
   let done = 0
-  const line = Effect.sync(() => lineOf(task, done, nowMillis() - from))
+  // Before the first byte of a pipe, the program that writes to it may be asking for a password.
+  const isPipe = task.unit === "bytes" && task.total === undefined
+  const line = Effect.sync(() =>
+    isPipe && done === 0 ? "" : lineOf(task, done, nowMillis() - from)
+  )
   yield* keepDrawing(line, betweenMillis)
   return {
     add: (count) => {

@@ -127,7 +127,7 @@ export const opened = (path: string) =>
     Effect.mapError(unreadable(path)),
     Effect.filterOrFail(
       ({ isTerminal }) => isTerminal !== true,
-      () => unreadable("on stdin")(InputFile.terminalRefusal())
+      ({ name }) => unreadable(name === "stdin" ? "on stdin" : name)(InputFile.terminalRefusal())
     )
   )
 

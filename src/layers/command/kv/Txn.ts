@@ -51,7 +51,7 @@ const description = Effect.fnUntraced(function* (file: Option.Option<string>) {
     bytesMax: descriptionBytesMax,
     tooLarge: () => new DescriptionTooLarge({ bytesMax: descriptionBytesMax })
   })
-  const bytes = yield* Effect.mapError(Progress.metered(read), (error) =>
+  const bytes = yield* Effect.mapError(read, (error) =>
     error._tag === "DescriptionTooLarge" ? error : toFailure(error)
   )
   const text = yield* Effect.fromResult(TextLines.decode(bytes))
