@@ -34,12 +34,15 @@ const digits = /^(?:[\d\s-]{4,}|[\da-f\s-]{32,})$/i
 const base64 = /^[\w+/-]{22,}$/
 /** A KEK in standard base64 without padding. It can have slashes, like a path. */
 const kek = /^[a-z\d+/]{43}$/i
+/** A word of a path, such as `secrets`, `Users` or `KEK`. Random text mixes the cases within a word. */
+const word = /^(?:[A-Z]?[a-z\d]{0,20}|[A-Z\d]{1,21})$/
 /** The longest name of a file on common file systems. */
 const nameLengthMax = 255
 
 function looksLikeContent(text: string): boolean {
   if (syntax.test(text) || text.split("/").some(({ length }) => length > nameLengthMax)) return true
   const trimmed = text.replace(/^[\s"']+|[\s"']+$/g, "")
+  if (trimmed.includes("/") && trimmed.split(/[/_-]/).every((part) => word.test(part))) return false
   if ([tokenLine, digits, kek].some((form) => form.test(trimmed))) return true
   if (!trimmed.includes("/") && /[a-z\d]{22}/i.test(trimmed)) return true
   // In random base64, two characters in five are capitals. A path has few, and a variable has only those.

@@ -51,6 +51,8 @@ it.each([
   "postgres://app:x@db/app",
   "shop correct.horse.battery.staple read",
   "550e8400-e29b-41d4-a716-446655440000",
+  "/run/secrets/q3ZxT9bKfW2mLp8RvYc1Hd",
+  "/Qx7/bKfW2mLp8/RvYc1HdTz",
   "x.".repeat(200)
 ])("describes content %#", (text) => expect(PathText.of(text)).toBe(PathText.description))
 
@@ -60,6 +62,9 @@ it.each([
   "production-cluster-kek-2026",
   "SEALOG_PRODUCTION_KEK_2026",
   "/run/credentials/sealog.service/kek",
+  "/run/secrets/SEALOG_KEK",
+  "secrets/PROD/SEALOG_KEK_2026",
+  "/home/ubuntu/projects/shop/secrets/prod/kek",
   "/Users/Jo/Documents/Sealog/kek",
   "/Users/Jo Smith/Library/Application Support/shop.access",
   "C:\\Users\\Jo\\shop.access",
