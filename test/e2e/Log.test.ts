@@ -4,6 +4,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Canary from "../support/Canary.ts"
+import * as LoadWarnings from "../support/LoadWarnings.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const { serve, stop } = Process
@@ -33,7 +34,7 @@ const life = Effect.fnUntraced(function* (...flags: ReadonlyArray<string>) {
   const ended = yield* stop(node, "SIGTERM")
   assert.strictEqual(ended.code, 0, ended.stderr)
   const kek = yield* Effect.promise(() => readFile(options.kekFile))
-  return { ...ended, lines: ended.stderr.split("\n").slice(0, -1), kek }
+  return { ...ended, lines: LoadWarnings.without(ended.stderr).split("\n").slice(0, -1), kek }
 })
 
 const events = [
@@ -46,15 +47,11 @@ const events = [
 /** `Administered` is logged when the caller is answered, so its position among the other events varies. */
 const assertEvents = (loggedEvents: ReadonlyArray<unknown>) => {
   const isOfCaller = (event: unknown) => event === "Administered"
-  // These events appear only on a busy machine.
-  const isOfMachine = (event: unknown) => event === "ThreadHeld" || event === "LogSyncSlow"
   // The node seals its own key in the background, and the members then learn the new one.
   const isOfOwnKey = (event: unknown, at: number) =>
     event === "MembershipChanged" && at > loggedEvents.indexOf("MembershipChanged")
   assert.deepStrictEqual(
-    loggedEvents.filter(
-      (event, at) => !isOfCaller(event) && !isOfMachine(event) && !isOfOwnKey(event, at)
-    ),
+    loggedEvents.filter((event, at) => !isOfCaller(event) && !isOfOwnKey(event, at)),
     events
   )
   assert.strictEqual(loggedEvents.filter(isOfCaller).length, 3)

@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
+import * as LoadWarnings from "../support/LoadWarnings.ts"
 import * as Manual from "../support/Manual.ts"
 import * as Consumer from "./Consumer.ts"
 import * as GitInstall from "./GitInstall.ts"
@@ -336,7 +337,9 @@ describe("the package in use", () => {
     writeFileSync(join(consumer, "self-encrypting.js"), selfEncrypting)
     const { code, stderr, stdout } = await node("self-encrypting.js")
     expect(code, stderr).toBe(0)
-    const { count, ...result } = JSON.parse(stdout.trimEnd().split("\n").at(-1)!)
+    const { count, ...result } = JSON.parse(
+      LoadWarnings.without(stdout).trimEnd().split("\n").at(-1)!
+    )
     expect(result).toEqual({
       before: ["canary-name", "canary-value"],
       isClean: true,
@@ -361,8 +364,12 @@ describe("the package in use", () => {
     const runReadme = () => run(cwd, process.execPath, join(consumer, "readme.ts"))
     const first = await runReadme()
     expect(first.code, first.stderr).toBe(0)
-    expect(first.stdout + first.stderr).toMatch(/^hello: encrypted above index \d+, clean: true\n$/)
-    expect((await runReadme()).stdout).toBe(first.stdout)
+    expect(LoadWarnings.without(first.stdout + first.stderr)).toMatch(
+      /^hello: encrypted above index \d+, clean: true\n$/
+    )
+    expect(LoadWarnings.without((await runReadme()).stdout)).toBe(
+      LoadWarnings.without(first.stdout)
+    )
   })
 
   it("runs its README's program on three members, and again on two", async ({ signal }) => {

@@ -13,6 +13,7 @@ import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import { Scanner } from "../../scripts/processes/Scanner.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
+import * as LoadWarnings from "../support/LoadWarnings.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const program = BuiltPrograms.pathOf("scripts/start.ts")
@@ -148,11 +149,10 @@ describe("npm start", () => {
       yield* first.says(/see them in a browser/)
       assert.include(first.output, "the log is in plaintext")
       assert.notInclude(first.output, "ECONNREFUSED")
-      // A busy machine adds warnings about slow requests and a blocked thread.
       const lines = first.output
         .trimEnd()
         .split("\n")
-        .filter((line) => !/WARN.*(slow|thread was blocked)/.test(line))
+        .filter((line) => !LoadWarnings.isOfLoad(line))
       assert.isAtMost(lines.length, 10, first.output)
 
       const endpoint = ["--endpoint", `127.0.0.1:${port}`]

@@ -1,6 +1,7 @@
 /** Collects a node's log lines in a list. */
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
+import * as LoadWarnings from "./LoadWarnings.ts"
 
 export interface LogLine {
   readonly level: string
@@ -18,6 +19,13 @@ export class LogLines {
 
   get events(): ReadonlyArray<unknown> {
     return this.all.map(({ fields }) => fields.event)
+  }
+
+  /** The warnings, without those that a busy machine causes. */
+  get warnings(): ReadonlyArray<LogLine> {
+    return this.all.filter(
+      ({ level, message }) => level === "Warn" && !LoadWarnings.isOfLoad(message)
+    )
   }
 
   /** The fields of every line of this event. */

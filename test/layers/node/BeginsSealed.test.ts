@@ -153,9 +153,7 @@ it.live("a program is warned if `beginSealed` finds a cluster in plaintext, and 
       const node = Layer.provide(Sealog.layerKvMemory({ nodeName, disk, beginSealed }), kek())
       return put("a", "b").pipe(
         Effect.provide(Layer.provide(node, Logger.layer([lines.logger]))),
-        Effect.map(() =>
-          lines.all.filter(({ level }) => level === "Warn").map(({ message }) => message)
-        )
+        Effect.map(() => lines.warnings.map(({ message }) => message))
       )
     }
     const [plain, sealed] = [new MemoryDisk(), new MemoryDisk()]

@@ -366,7 +366,7 @@ scenario("a procedure fails once another process has opened the log", function* 
 
 scenario("a node's warnings name its log", function* (database) {
   yield* database.open({})(Effect.void)
-  expect(database.lines.all.filter(({ level }) => level === "Warn")).toMatchObject([
+  expect(database.lines.warnings).toMatchObject([
     { message: expect.stringContaining("writes plaintext"), fields: { log } }
   ])
 })
