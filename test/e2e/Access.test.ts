@@ -43,7 +43,7 @@ describe("clients with access files", () => {
       const directory = yield* temporaryDirectory
       const [appFile, opsFile] = [join(directory, "app"), join(directory, "ops")]
       const app = ["add", "app", "--role", "write", "--prefix", "orders/", "--out", appFile]
-      assertRefused(yield* sealog("access", ...app, ...socketOf(one)), /enable-storage-envelope/)
+      assertRefused(yield* sealog("access", ...app, ...socketOf(one)), /`sealog encryption enable`/)
       yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
       yield* done("kv", "put", "other", "1", "--endpoint", two.listen)
 

@@ -63,7 +63,7 @@ const throughAllPhases = Effect.fnUntraced(function* (endpoint: Endpoint.Endpoin
     { concurrency: 2 }
   )
   assert.include(json(status), { nodeName: "a", role: "Leader", revision: 1, phase: 0 })
-  assertRefused(tooEarly, /enable-storage-envelope/)
+  assertRefused(tooEarly, /`sealog encryption enable`/)
 
   const storage = json(yield* encryption("enable-storage-envelope")) as StorageEnabled
   assert.isFalse(storage.wasAlreadyActive)

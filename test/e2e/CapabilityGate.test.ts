@@ -54,7 +54,7 @@ describe("the capability gate of a cluster", () => {
       )
       third.kill("SIGSTOP")
       const early = yield* sealog("encryption", "enable-raft-envelope", "--dry-run")
-      Process.assertRefused(early, /enable-storage-envelope/)
+      Process.assertRefused(early, /`sealog encryption enable`/)
       const stopped = yield* sealog("encryption", "enable-storage-envelope")
       Process.assertRefused(stopped, /\(n3: it did not answer in time; [^;]*\);/)
       third.kill("SIGCONT")

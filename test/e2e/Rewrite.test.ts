@@ -17,7 +17,7 @@ it.live("a rewrite goes on under another leader, and says when nothing is left",
     const address = cluster.endpointOf(cluster.names[0]!)
     const endpoint = ["--endpoint", `${address.host}:${address.port}`]
     const early = yield* Process.sealog("encryption", "rewrite", ...endpoint)
-    Process.assertRefused(early, /enable-storage-envelope/)
+    Process.assertRefused(early, /`sealog encryption enable`/)
     yield* cluster.cutOver
 
     const begun = yield* client.rewrite

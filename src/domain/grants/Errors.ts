@@ -64,7 +64,7 @@ const sentences = {
   tooMany:
     "the cluster has reached its limit of 1,024 clients; remove a client first (sealog access remove)",
   noKeys:
-    "the cluster has no data keys yet, and remote clients need them to verify the cluster; run `sealog encryption enable-storage-envelope` first"
+    "the cluster has no data keys yet, and remote clients need them to verify the cluster; run `sealog encryption enable` first"
 } as const
 
 /** The cluster refused a change of access, and nothing changed. */

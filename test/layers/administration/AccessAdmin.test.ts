@@ -54,7 +54,9 @@ it.live("clients know the cluster by one fingerprint, through rotations and rest
     const directory = yield* temporary
     const fingerprint = yield* Effect.gen(function* () {
       yield* ready
-      expect((yield* Effect.flip(add(grantOf("app")))).message).toMatch(/enable-storage-envelope/)
+      expect((yield* Effect.flip(add(grantOf("app")))).message).toMatch(
+        /`sealog encryption enable`/
+      )
       yield* enableStorage
       const useless = yield* Effect.flip(
         add(grantOf("ops", { role: "admin", prefix: Buffer.of(1) }))

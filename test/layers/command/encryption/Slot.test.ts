@@ -109,7 +109,7 @@ describe("slot add --recovery", () => {
       const run = (...words: ReadonlyArray<string>) =>
         Process.sealog(...words, "--endpoint", address)
       const early = yield* run(...line)
-      Process.assertRefused(early, /enable-storage-envelope/)
+      Process.assertRefused(early, /`sealog encryption enable`/)
       yield* run("encryption", "enable-storage-envelope")
       const first = yield* run(...line)
       expect([first.code, first.stderr]).toEqual([0, ""])
