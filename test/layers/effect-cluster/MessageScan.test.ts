@@ -18,7 +18,7 @@ describe("MessageScan", () => {
   const fromOf = (scan: MessageScan) =>
     scan.begin(now).spans.map((span) => (span._tag === "Between" ? span.from : undefined))
 
-  it("sees all of a short list each time", () => {
+  it("scans a short list in full each time", () => {
     const { scan } = began()
     for (let round = 0; round < 3; round++) {
       assert.deepStrictEqual(fromOf(scan), [keys.allPending])
@@ -26,7 +26,7 @@ describe("MessageScan", () => {
     }
   })
 
-  it("sees only what is new for a while, once it has seen all of a long one", () => {
+  it("scans only new messages for a while after a full pass over a long list", () => {
     const { clock, scan } = began()
     assert.isTrue(scan.begin(now).isPass)
     scan.passed(10_000, undefined)
@@ -40,7 +40,7 @@ describe("MessageScan", () => {
     assert.deepStrictEqual(fromOf(scan), [keys.allPending])
   })
 
-  it("begins anew after a look during which something old became new", () => {
+  it("makes another full pass if it is restarted during a pass", () => {
     const { scan } = began()
     scan.begin(now)
     scan.restart()
@@ -48,7 +48,7 @@ describe("MessageScan", () => {
     assert.deepStrictEqual(fromOf(scan), [keys.allPending])
   })
 
-  it("goes on where it had found enough, and then sees what is new", () => {
+  it("resumes where it reached its limit, and then scans the new messages", () => {
     const { scan } = began()
     scan.begin(now)
     const next = keys.pending("77", null)
@@ -58,7 +58,7 @@ describe("MessageScan", () => {
     assert.lengthOf(recent, 2)
   })
 
-  it.live("reads each row of a long list about once while that is worked off", () =>
+  it.live("reads each row only a few times while a long backlog is delivered", () =>
     Effect.gen(function* () {
       const { node } = yield* servedNode
       const store = Context.get(node, KvStore)

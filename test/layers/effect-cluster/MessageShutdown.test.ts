@@ -11,27 +11,30 @@ import * as TestClock from "effect/testing/TestClock"
 import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 
-it.effect("waits while the runner runs, and for two seconds once it stops", () => {
-  let isSilent = true
-  let isShutdown = false
-  const store = Layer.mock(KvStore, { get: () => (isSilent ? Effect.never : Effect.undefined) })
-  const runner = () =>
-    Effect.provideService(Sharding, { isShutdown: Effect.sync(() => isShutdown) } as never)
-  return Effect.gen(function* () {
-    const [first, second] = [runner(), runner()]
-    const call = (yield* MessageStorage).clearReplies(Snowflake.Snowflake(1n))
-    const waiting = yield* Effect.forkDetach(Effect.uninterruptible(first(call)))
-    yield* TestClock.adjust("1 minute")
-    isShutdown = true
-    yield* TestClock.adjust(1_999)
-    expect(waiting.pollUnsafe()).toBeUndefined()
-    yield* TestClock.adjust(1)
-    expect(waiting.pollUnsafe()?._tag).toBe("Failure")
-    isSilent = false
-    expect((yield* Effect.flip(first(call))).cause).toMatchObject({ _tag: "StoreAbandoned" })
-    yield* second(call)
-  }).pipe(
-    Effect.provide(Layer.provide(SealogMessageStorage.layer(), [store, ShardingConfig.layer()])),
-    Effect.provideService(References.MinimumLogLevel, "None")
-  )
-})
+it.effect(
+  "a call to a silent store waits while the runner runs, and two seconds after it stops",
+  () => {
+    let isSilent = true
+    let isShutdown = false
+    const store = Layer.mock(KvStore, { get: () => (isSilent ? Effect.never : Effect.undefined) })
+    const runner = () =>
+      Effect.provideService(Sharding, { isShutdown: Effect.sync(() => isShutdown) } as never)
+    return Effect.gen(function* () {
+      const [first, second] = [runner(), runner()]
+      const call = (yield* MessageStorage).clearReplies(Snowflake.Snowflake(1n))
+      const waiting = yield* Effect.forkDetach(Effect.uninterruptible(first(call)))
+      yield* TestClock.adjust("1 minute")
+      isShutdown = true
+      yield* TestClock.adjust(1_999)
+      expect(waiting.pollUnsafe()).toBeUndefined()
+      yield* TestClock.adjust(1)
+      expect(waiting.pollUnsafe()?._tag).toBe("Failure")
+      isSilent = false
+      expect((yield* Effect.flip(first(call))).cause).toMatchObject({ _tag: "StoreAbandoned" })
+      yield* second(call)
+    }).pipe(
+      Effect.provide(Layer.provide(SealogMessageStorage.layer(), [store, ShardingConfig.layer()])),
+      Effect.provideService(References.MinimumLogLevel, "None")
+    )
+  }
+)

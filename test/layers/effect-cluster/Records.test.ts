@@ -10,15 +10,17 @@ it.effect.each([
   { _tag: "TooManyProposals", takesMillis: 0, attemptCount: attemptsMax + 1 },
   { _tag: "NotLeader", takesMillis: 4_000, attemptCount: 3 },
   { _tag: "ValueTooLarge", takesMillis: 0, attemptCount: 1 }
-])("makes $attemptCount attempts that end in $_tag", ({ _tag, attemptCount, takesMillis }) =>
-  Effect.gen(function* () {
-    let count = 0
-    const call = Effect.delay(
-      Effect.failSync(() => ({ _tag, count: ++count })),
-      takesMillis
-    )
-    const calling = yield* Effect.forkChild(Effect.flip(repeated(call)))
-    yield* TestClock.adjust("1 minute")
-    expect(yield* Fiber.join(calling)).toEqual({ _tag, count: attemptCount })
-  })
+])(
+  "a call that keeps failing with $_tag is attempted $attemptCount times",
+  ({ _tag, attemptCount, takesMillis }) =>
+    Effect.gen(function* () {
+      let count = 0
+      const call = Effect.delay(
+        Effect.failSync(() => ({ _tag, count: ++count })),
+        takesMillis
+      )
+      const calling = yield* Effect.forkChild(Effect.flip(repeated(call)))
+      yield* TestClock.adjust("1 minute")
+      expect(yield* Fiber.join(calling)).toEqual({ _tag, count: attemptCount })
+    })
 )

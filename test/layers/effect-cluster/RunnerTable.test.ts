@@ -120,19 +120,21 @@ it.effect("registers again after an operator has revoked its lease", () =>
   })
 )
 
-it.effect("lists a runner of cb64c79 that took over an address, and reserves its number", () =>
-  Effect.gen(function* () {
-    const { expireUntil, first, putReleased, second, store } = yield* setUp
-    const number = yield* first.register(a, true)
-    yield* putReleased(a, number)
-    yield* expireUntil(0)
-    yield* store.delete(text("cluster/machine-history"))
-    expect(yield* second.register(b, true)).not.toBe(number)
-    expect(yield* second.hosts).toEqual(["a", "b"])
-  })
+it.effect(
+  "lists an earlier release's runner that took over an address, and reserves its number",
+  () =>
+    Effect.gen(function* () {
+      const { expireUntil, first, putReleased, second, store } = yield* setUp
+      const number = yield* first.register(a, true)
+      yield* putReleased(a, number)
+      yield* expireUntil(0)
+      yield* store.delete(text("cluster/machine-history"))
+      expect(yield* second.register(b, true)).not.toBe(number)
+      expect(yield* second.hosts).toEqual(["a", "b"])
+    })
 )
 
-it.effect("replaces the record that cb64c79 left at its address with one that expires", () =>
+it.effect("replaces an earlier release's record at its address with a record that expires", () =>
   Effect.gen(function* () {
     const { expireUntil, first, putReleased, second, store } = yield* setUp
     yield* putReleased(a, 0)

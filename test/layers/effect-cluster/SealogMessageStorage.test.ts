@@ -45,7 +45,7 @@ describeMessageStorage(
   false
 )
 
-it.live("gives nothing that was answered while it looked", () =>
+it.live("does not deliver a request that was answered during the scan", () =>
   Effect.gen(function* () {
     const { node } = yield* servedNode
     const store = Context.get(node, KvStore)
@@ -70,7 +70,7 @@ it.live("gives nothing that was answered while it looked", () =>
   }).pipe(Effect.scoped)
 )
 
-it.live("gives what a look had found that failed then", () =>
+it.live("delivers the requests of a failed scan in the next scan", () =>
   Effect.gen(function* () {
     const { node } = yield* servedNode
     const store = Context.get(node, KvStore)

@@ -39,7 +39,7 @@ describePersistedQueue(
   1
 )
 
-it.live("gives an item to another program when whoever has it is gone", () =>
+it.live("delivers an item to another program once its consumer has stopped", () =>
   Effect.gen(function* () {
     const { address } = yield* servedNode
     const options = { name: "jobs", maxAttempts: 2, retryDelay: () => Effect.die("nothing fails") }
