@@ -27,12 +27,12 @@ describe("Endpoint", () => {
     "-x:1",
     "\u00e9@evil:1",
     `${"a".repeat(250)}:1`
-  ])("refuses %j, which is no host name", (text) => {
+  ])("refuses %j, which is not a host name", (text) => {
     expect(Endpoint.parse(text)).toBeUndefined()
     expect(Endpoint.parseStored(text), "a row of an earlier release opens").toBeDefined()
   })
 
-  it("reads a name in other letters as DNS has it", () => {
+  it("converts an international host name to Punycode", () => {
     expect(Endpoint.parse("b\u00fccher.example:1")?.host).toBe("xn--bcher-kva.example")
   })
 
@@ -44,7 +44,7 @@ describe("Endpoint", () => {
   )
 
   it.each(["0.0.0.0", "::", "10.0.0.1", "127.0.0.256", "127.0.0.1.example.org", "example.org"])(
-    "%s is not",
+    "%s is not a loopback address",
     (host) => {
       expect(Endpoint.isLoopback({ host, port: 1 })).toBe(false)
     }

@@ -48,7 +48,7 @@ const damages: ReadonlyArray<[string, Error, (onDamage: string) => string]> = [
 ]
 
 describe.each(damages)("%s", (finding, damage, adviceWith) => {
-  it("is followed by its own advice", () => {
+  it("has a message that gives the finding, then the advice", () => {
     expect(damage.message).toBe(`${finding}; ${adviceWith(damageAdvice)}`)
   })
 

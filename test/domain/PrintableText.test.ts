@@ -6,7 +6,7 @@ const escapeInOneByte = "\u009b"
 const rightToLeft = "\u202e"
 
 describe("PrintableText", () => {
-  it("escapes what a terminal would act on, and leaves every other letter", () => {
+  it("escapes terminal control characters, and keeps all other characters", () => {
     const text = `${escape}]0;title\u0007 ${escapeInOneByte}2J ${rightToLeft}txt é 漢 🎉`
     expect(PrintableText.inLine(text)).toBe("\\u001b]0;title\\u0007 \\u009b2J \\u202etxt é 漢 🎉")
     expect(PrintableText.inLine("a\nb\tc\u2028d")).toBe("a\\u000ab\\u0009c\\u2028d")
@@ -23,7 +23,7 @@ describe("PrintableText", () => {
     expect(PrintableText.quotedIfNeeded(`${escapeInOneByte}"`)).toBe('"\\u009b\\""')
   })
 
-  it("finds the texts in the fields of an event", () => {
+  it("escapes the strings in the fields of an event", () => {
     const error = new Error("stays")
     const fields = { a: [`${escape}c`, 1], b: { c: escape }, error }
     expect(PrintableText.within(fields)).toEqual({

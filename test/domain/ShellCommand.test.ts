@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest"
 import * as ShellCommand from "../../src/domain/ShellCommand.ts"
 
 describe("ShellCommand", () => {
-  it("leaves words that a shell reads as they stand", () => {
+  it("quotes only the words that a shell would interpret", () => {
     const words = ["sealog", "member", "add", "n4=[::1]:7174", "--peer-listen", "n4.example:7174"]
     expect(ShellCommand.of(...words)).toBe(
       "sealog member add 'n4=[::1]:7174' --peer-listen n4.example:7174"
@@ -11,7 +11,7 @@ describe("ShellCommand", () => {
   })
 
   it.each(["$(id)", "`id`", "a b", "it's", "a;b", "", "*", "~", "#", "a\\b", '"', "!x"])(
-    "hands %j on as one word",
+    "passes %j through a shell as one word",
     (text) => {
       const printed = execFileSync("sh", ["-c", `printf '%s|' ${ShellCommand.of(text, "end")}`])
       expect(printed.toString()).toBe(`${text}|end|`)
