@@ -17,7 +17,7 @@ const content = {
 const text = AccessFile.format(content)
 
 describe("an access file", () => {
-  it("is read as it was written, in whatever it was saved", () => {
+  it("is parsed in UTF-8 and UTF-16, with either line ending", () => {
     const variants = [
       Buffer.from(text),
       Buffer.from(`\u{feff}${text}`),
@@ -38,7 +38,7 @@ describe("an access file", () => {
     }
   })
 
-  it("is none without any part of it, or with a letter of its secret changed", () => {
+  it("is refused if it is truncated, has an invalid field, or has a changed secret", () => {
     const broken = [
       text.slice(0, -4),
       text.replace(secret, secret.replace(/^./, "_")),
