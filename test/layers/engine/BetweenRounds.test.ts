@@ -6,29 +6,27 @@ import { StateWriteFailure } from "../../../src/domain/state/Errors.ts"
 import { BetweenRounds } from "../../../src/layers/engine/BetweenRounds.ts"
 import { settled, start } from "../../support/Fibers.ts"
 
-describe("RaftEngineMoments", () => {
-  it.effect(
-    "does all of it in order, in the fibre of the loop, and tells each what came of it",
-    () =>
-      Effect.gen(function* () {
-        const moments = new BetweenRounds()
-        const done: Array<number> = []
-        const work = (number: number) =>
-          Effect.sync(() => {
-            done.push(number)
-            return number
-          })
-        const asked = yield* Effect.forEach([1, 2], (number) => start(moments.ask(work(number))))
-        yield* settled
-        expect([moments.isAsked, done]).toEqual([true, []])
-        yield* moments.run
-        expect(done).toEqual([1, 2])
-        expect(yield* Effect.forEach(asked, (fibre) => Fiber.join(fibre))).toEqual([1, 2])
-        expect(moments.isAsked).toBe(false)
-      })
+describe("work between the rounds of the engine", () => {
+  it.effect("runs in order in the engine's loop, and returns each caller's result", () =>
+    Effect.gen(function* () {
+      const moments = new BetweenRounds()
+      const done: Array<number> = []
+      const work = (number: number) =>
+        Effect.sync(() => {
+          done.push(number)
+          return number
+        })
+      const asked = yield* Effect.forEach([1, 2], (number) => start(moments.ask(work(number))))
+      yield* settled
+      expect([moments.isAsked, done]).toEqual([true, []])
+      yield* moments.run
+      expect(done).toEqual([1, 2])
+      expect(yield* Effect.forEach(asked, (fibre) => Fiber.join(fibre))).toEqual([1, 2])
+      expect(moments.isAsked).toBe(false)
+    })
   )
 
-  it.effect("a failure ends the loop; everybody who asked is told, and who comes later", () =>
+  it.effect("ends the loop if it fails, and waiting and later callers get the reason", () =>
     Effect.gen(function* () {
       const moments = new BetweenRounds()
       const failure = new StateWriteFailure({ operation: "stage", cause: "no space" })

@@ -100,7 +100,7 @@ describe.each([11, 12])("at level %i", (level) => {
       })
   )
 
-  it.effect("a convicted member sends no snapshot, but saves a backup of sound rows", () =>
+  it.effect("a member marked as damaged sends no snapshot, but backs up its sound rows", () =>
     Effect.gen(function* () {
       const { cluster, leader, marks } = yield* encrypted(level)
       marks.add(leader)

@@ -10,7 +10,7 @@ import { inTime, until } from "../../support/FrontedCluster.ts"
 import { put } from "../../support/NodeCalls.ts"
 import { TestCluster } from "../../support/TestCluster.ts"
 
-it.effect("an entry leaves before it is written, but not before its term is", () =>
+it.effect("a leader may send an entry before writing it, but not before writing its term", () =>
   Effect.gen(function* () {
     const cluster = new TestCluster({ founders: ["n1"] })
     yield* Effect.addFinalizer(() => Effect.andThen(cluster.stop("n1"), cluster.stop("n2")))

@@ -88,7 +88,7 @@ const durableIndex = Effect.map(
 const flush = Effect.flatMap(StateStore, (store) => store.flush)
 
 describe("LogCompactionLive", () => {
-  it.effect("leaves a short log alone, and a long one a tail below what it makes durable", () => {
+  it.effect("leaves a short log alone, and flushes the state before it cuts a long log", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* append(1, 51)
@@ -105,7 +105,7 @@ describe("LogCompactionLive", () => {
     }).pipe(Effect.provide(node(disk)))
   })
 
-  it.effect("forgets nothing if the state cannot be written", () => {
+  it.effect("removes no entry if the state cannot be written", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* append(1, 200)
@@ -116,7 +116,7 @@ describe("LogCompactionLive", () => {
     }).pipe(Effect.provide(node(disk, at(0), unwritable)))
   })
 
-  it.effect("forgets what was before a change of the KEKs, however short the log is", () => {
+  it.effect("removes the entries before a KEK change, however short the log is", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* append(1, 51)
@@ -144,14 +144,16 @@ describe("LogCompactionLive", () => {
     { dataBytes: 4_000, damage: { mark: "scan" } },
     { dataBytes: 10, damage: { mark: "scan", obstacle: "noPeers" } },
     { dataBytes: 10, damage: { mark: "differs" } }
-  ])("a mark keeps no log that is too large, or that nobody needs: %j", ({ damage, dataBytes }) =>
-    Effect.gen(function* () {
-      yield* append(1, 61, dataBytes)
-      expect(yield* progress).toBe(51)
-    }).pipe(Effect.provide(node(new MemoryDisk(), at(0), Layer.empty, damage)))
+  ])(
+    "a damaged member still compacts a log that is too large or not needed: %j",
+    ({ damage, dataBytes }) =>
+      Effect.gen(function* () {
+        yield* append(1, 61, dataBytes)
+        expect(yield* progress).toBe(51)
+      }).pipe(Effect.provide(node(new MemoryDisk(), at(0), Layer.empty, damage)))
   )
 
-  it.effect("goes by bytes too", () => {
+  it.effect("compacts a log that exceeds the limit on bytes", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* append(1, 11, 20_000)
@@ -174,7 +176,7 @@ describe("LogCompactionLive", () => {
     }).pipe(Effect.provide(node(new MemoryDisk())))
   )
 
-  it.effect("a compaction that cannot be written is told to whoever drives it", () => {
+  it.effect("reports a compaction that cannot be written through `failed`", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* append(1, 101)

@@ -133,7 +133,7 @@ describe("the registration of an opening (SPEC §6)", () => {
   })
 })
 
-describe("an opening that cannot register (SPEC §6)", () => {
+describe("a node that cannot register as a writer (SPEC §6)", () => {
   /** What must hold of one from its refusal on, however long it is asked. */
   const neverLeads = Effect.gen(function* () {
     yield* steppedDown
@@ -166,7 +166,7 @@ describe("an opening that cannot register (SPEC §6)", () => {
     return { disk, keyId }
   })
 
-  it.effect("because its local record is an old copy follows, and never campaigns again", () =>
+  it.effect("stays a follower and stops campaigning if its local record is an old copy", () =>
     Effect.gen(function* () {
       const { disk, keyId } = yield* usedDisk
       const copy = Buffer.from(disk.local!)
@@ -184,7 +184,7 @@ describe("an opening that cannot register (SPEC §6)", () => {
     })
   )
 
-  it.effect("because its epoch is smaller than the one registered follows", () =>
+  it.effect("stays a follower if its epoch is below the registered epoch", () =>
     Effect.gen(function* () {
       const { disk } = yield* usedDisk
       const copy = Buffer.from(disk.local!)
@@ -196,7 +196,7 @@ describe("an opening that cannot register (SPEC §6)", () => {
     })
   )
 
-  it.effect("because its epochs are used up follows from its start on, and appends nothing", () =>
+  it.effect("never leads and appends nothing if its epochs are used up", () =>
     Effect.gen(function* () {
       const { disk, keyId } = yield* usedDisk
       const local = Result.getOrThrow(LocalRecord.decode(groupId, disk.local!))
@@ -210,7 +210,7 @@ describe("an opening that cannot register (SPEC §6)", () => {
     })
   )
 
-  it.effect("leaves the next opening free to lead once its epoch is greater again", () =>
+  it.effect("can lead after a restart, once its epoch is high enough again", () =>
     Effect.gen(function* () {
       const { disk } = yield* usedDisk
       const copy = Buffer.from(disk.local!)
@@ -227,8 +227,8 @@ describe("an opening that cannot register (SPEC §6)", () => {
   )
 })
 
-describe("nothing is answered before the write has returned (SPEC §9)", () => {
-  it.effect("neither a put, nor a proposal, nor a read that came after them", () => {
+describe("while a write to the log is pending (SPEC §9)", () => {
+  it.effect("no put, proposal or later read is answered", () => {
     const disk = new MemoryDisk()
     const gate = new Gate()
     return Effect.gen(function* () {
@@ -257,7 +257,7 @@ describe("nothing is answered before the write has returned (SPEC §9)", () => {
     }).pipe(Effect.provide(gatedNode({ disk, gate })))
   })
 
-  it.effect("but what an earlier write made durable is applied during the next one", () => {
+  it.effect("the entries that an earlier write made durable are applied", () => {
     const disk = new MemoryDisk()
     const gate = new Gate()
     return Effect.gen(function* () {
@@ -286,7 +286,7 @@ describe("nothing is answered before the write has returned (SPEC §9)", () => {
     }).pipe(Effect.provide(gatedNode({ disk, gate })))
   })
 
-  it.effect("and no proposal is taken in before the noop is durable and applied", () => {
+  it.effect("a new leader accepts no proposal until its noop is durable and applied", () => {
     const disk = new MemoryDisk()
     const gate = new Gate()
     gate.close()
@@ -306,7 +306,7 @@ describe("nothing is answered before the write has returned (SPEC §9)", () => {
 })
 
 describe("the hard state that is written with entries (SPEC §8)", () => {
-  it.effect("has the commit index as it was then, also if it was not worth a write alone", () => {
+  it.effect("includes the current commit index, which alone would cause no write", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -323,7 +323,7 @@ describe("the hard state that is written with entries (SPEC §8)", () => {
 })
 
 describe("the inbox (SPEC §9)", () => {
-  it.effect("is bounded: what does not fit is TooManyProposals, the rest is answered", () => {
+  it.effect("refuses calls beyond its limit with TooManyProposals, and answers the rest", () => {
     const gate = new Gate()
     const settings = { inboxCountMax: 3 }
     return Effect.gen(function* () {
@@ -349,7 +349,7 @@ describe("the inbox (SPEC §9)", () => {
 describe("an engine that has stopped (SPEC §11)", () => {
   const stopped = (reason: unknown) => ({ _tag: "NodeStopped", reason })
 
-  it.effect("tells everybody who waited, and everybody who asks after that", () => {
+  it.effect("fails all waiting and later calls with NodeStopped", () => {
     const disk = new MemoryDisk()
     const gate = new Gate()
     return Effect.gen(function* () {
@@ -378,7 +378,7 @@ describe("an engine that has stopped (SPEC §11)", () => {
     }).pipe(Effect.provide(gatedNode({ disk, gate })))
   })
 
-  it.effect("because it was closed says so, and its disk can be opened again", () => {
+  it.effect("reports a shutdown if it was closed, and its disk can be opened again", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const scope = yield* Scope.make()

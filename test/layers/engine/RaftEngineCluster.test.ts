@@ -80,7 +80,7 @@ describe("three nodes (SPEC §9, §15)", () => {
     })
   )
 
-  it.effect("go on without the one that led, and lose nothing it has acknowledged", () =>
+  it.effect("survive a crash of the leader, and lose no acknowledged write", () =>
     Effect.gen(function* () {
       const { cluster, leader } = yield* elected
       yield* inTime(cluster.on(leader, put("a", "1")))
@@ -109,7 +109,7 @@ describe("a read at a follower (SPEC §9)", () => {
     })
   )
 
-  it.effect("is refused for now at one that is cut off, whoever it followed or led", () =>
+  it.effect("fails with NotLeader at a node that is cut off, even a former leader", () =>
     Effect.gen(function* () {
       const { cluster, leader, one } = yield* elected
       yield* inTime(cluster.on(leader, put("a", "old")))
@@ -124,7 +124,7 @@ describe("a read at a follower (SPEC §9)", () => {
     })
   )
 
-  it.effect("at a leader that was replaced without knowing is not answered with an old value", () =>
+  it.effect("never returns an old value from a leader that was replaced unnoticed", () =>
     Effect.gen(function* () {
       const { cluster, leader, one } = yield* elected
       yield* inTime(cluster.on(leader, put("a", "old")))
@@ -142,7 +142,7 @@ describe("a read at a follower (SPEC §9)", () => {
 })
 
 describe("a change of the members (SPEC §15)", () => {
-  it.effect("adds a learner, promotes it, removes another, and that one says so", () =>
+  it.effect("adds and promotes a learner, and removes a member, which learns of it", () =>
     Effect.gen(function* () {
       const { cluster, one } = yield* elected
       const joining = yield* start(cluster.start("n4"))
@@ -164,34 +164,32 @@ describe("a change of the members (SPEC §15)", () => {
     })
   )
 
-  it.effect(
-    "is refused while another is under way, where nobody leads, and if it makes no sense",
-    () =>
-      Effect.gen(function* () {
-        const { cluster, leader, one, other } = yield* elected
-        const refusal = (effect: Effect.Effect<unknown, unknown>) => inTime(Effect.flip(effect))
-        const pending = yield* start(change(cluster, one, "addLearner"))
-        expect(yield* refusal(change(cluster, other, "addLearner"))).toMatchObject({
-          _tag: "MembershipChangeRefused",
-          reason: "pending"
-        })
-        yield* until(() => pending.pollUnsafe() !== undefined)
-        const nobody = Members.changeOf(
-          { transition: "auto", steps: [{ action: "addVoter", member: 9 as MemberId }] },
-          []
-        )
-        expect(yield* refusal(cluster.engine(leader).changeMembership(nobody))).toMatchObject({
-          _tag: "MembershipChangeRefused",
-          reason: "memberNotDescribed"
-        })
-        const { term } = cluster.engine(leader).status()
-        const earlier = cluster.engine(leader).changeMembership(nobody, (term - 1) as Term)
-        expect(yield* refusal(earlier)).toMatchObject({ _tag: "NotLeader", leader: undefined })
-        expect(yield* refusal(cluster.engine(other).changeMembership(nobody))).toMatchObject({
-          _tag: "NotLeader",
-          leader: cluster.memberId(leader)
-        })
+  it.effect("is refused during another change, at a follower, and if it is invalid", () =>
+    Effect.gen(function* () {
+      const { cluster, leader, one, other } = yield* elected
+      const refusal = (effect: Effect.Effect<unknown, unknown>) => inTime(Effect.flip(effect))
+      const pending = yield* start(change(cluster, one, "addLearner"))
+      expect(yield* refusal(change(cluster, other, "addLearner"))).toMatchObject({
+        _tag: "MembershipChangeRefused",
+        reason: "pending"
       })
+      yield* until(() => pending.pollUnsafe() !== undefined)
+      const nobody = Members.changeOf(
+        { transition: "auto", steps: [{ action: "addVoter", member: 9 as MemberId }] },
+        []
+      )
+      expect(yield* refusal(cluster.engine(leader).changeMembership(nobody))).toMatchObject({
+        _tag: "MembershipChangeRefused",
+        reason: "memberNotDescribed"
+      })
+      const { term } = cluster.engine(leader).status()
+      const earlier = cluster.engine(leader).changeMembership(nobody, (term - 1) as Term)
+      expect(yield* refusal(earlier)).toMatchObject({ _tag: "NotLeader", leader: undefined })
+      expect(yield* refusal(cluster.engine(other).changeMembership(nobody))).toMatchObject({
+        _tag: "NotLeader",
+        leader: cluster.memberId(leader)
+      })
+    })
   )
 
   it.effect("that a leader could not commit has an unknown outcome once it has left its term", () =>
@@ -208,7 +206,7 @@ describe("a change of the members (SPEC §15)", () => {
 })
 
 describe("a transfer of the leadership (SPEC §15)", () => {
-  it.effect("is done when the other leads, and fails for a typed reason", () =>
+  it.effect("makes the target the leader, or fails with a typed reason", () =>
     Effect.gen(function* () {
       const { cluster, leader, one, other } = yield* elected
       const to = cluster.memberId(one)
@@ -234,8 +232,8 @@ describe("a transfer of the leadership (SPEC §15)", () => {
   )
 })
 
-describe("what a peer sends (SPEC §9)", () => {
-  it.effect("does not stop a node, though no correct member could have sent it", () =>
+describe("an implausible message from a peer (SPEC §9)", () => {
+  it.effect("is counted, and does not stop the node", () =>
     Effect.gen(function* () {
       const { cluster, leader, one } = yield* elected
       const from = cluster.memberId(leader)

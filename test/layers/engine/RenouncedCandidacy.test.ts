@@ -35,7 +35,7 @@ function useUpEpochs(cluster: TestCluster, name: string, keyId: KeyId): void {
 }
 
 describe("a member without an epoch left for the active raft DEK", () => {
-  it.effect("follows from its start on, is handed nothing, and leads under the next DEK", () =>
+  it.effect("refuses the leadership until the DEK is rotated, and can then lead", () =>
     Effect.gen(function* () {
       const { at, cluster, followers, leader, serve, stop } = yield* inPhase2
       const [worn] = followers
@@ -61,7 +61,7 @@ describe("a member without an epoch left for the active raft DEK", () => {
 })
 
 describe("a member whose record of epochs is an old copy", () => {
-  it.effect("is refused also if the next leader commits its registration", () =>
+  it.effect("stops campaigning even if a later leader commits its registration", () =>
     Effect.gen(function* () {
       const { cluster, followers, leader } = yield* inPhase2
       const [copied, other] = followers

@@ -8,7 +8,7 @@ import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 import { put } from "../../support/NodeCalls.ts"
 
 it.effect(
-  "does not vote and is not ready, also after a restart, until the operator overrides that",
+  "a rolled-back member neither votes nor is ready, across restarts, until an operator overrides it",
   () =>
     Effect.gen(function* () {
       const {

@@ -86,22 +86,22 @@ const toldInOneTurn = (soundCount: number) => {
   )
 }
 
-describe("a step that throws while inputs are in hand", () => {
+describe("an exception while the engine processes the inputs of a round", () => {
   const everybody = ["change", "early read", "first", "late read", "sealing", "second", "transfer"]
   const stopped = everybody.map((who) => `${who}: NodeStopped`)
 
   for (const [soundCount, which] of ["first", "second"].entries()) {
-    it.effect(`at the ${which} proposal: everybody is told once that the node has stopped`, () =>
+    it.effect(`at the ${which} proposal: every caller gets NodeStopped once`, () =>
       Effect.map(toldInOneTurn(soundCount), (told) => expect(told).toEqual(stopped))
     )
   }
 })
 
-describe("what is in hand", () => {
+describe("RoundInputs", () => {
   const unreachable = (peer: number): Input => ({ _tag: "Unreachable", peer: peer as MemberId })
   const inputs = [1, 2, 3].map(unreachable)
 
-  it("is what is taken, until it is accepted; what throws is given up with what came after it", () => {
+  it("returns the inputs that were not accepted, from the input that threw onwards", () => {
     const inHand = new RoundInputs()
     const accepted: Array<Input> = []
     const accept = (input: Input) => void accepted.push(input)

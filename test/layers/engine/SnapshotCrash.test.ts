@@ -21,7 +21,7 @@ const stores = (disk: MemoryDisk) =>
 
 describe("a crash while a snapshot is installed", () => {
   for (const { what, ...log } of Crashes.logs) {
-    it.effect(`leaves the old or the new, in a log ${what}`, () =>
+    it.effect(`leaves the old state or the new state, in a log ${what}`, () =>
       Effect.gen(function* () {
         const sent = yield* Crashes.take({ count: 300, valueBytes: 3_000 }).pipe(
           Effect.provide(stores(new MemoryDisk()))

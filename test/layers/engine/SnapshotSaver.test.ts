@@ -11,7 +11,7 @@ import { SnapshotSaver } from "../../../src/services/engine/SnapshotSaver.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { put, ready } from "../../support/NodeCalls.ts"
 
-it.effect("a snapshot that was begun while nobody led is made once somebody does", () =>
+it.effect("saving a snapshot can be retried until a leader is ready", () =>
   Effect.gen(function* () {
     const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
     yield* Effect.provideContext(Effect.andThen(ready, put("k", "v")), node)

@@ -6,7 +6,7 @@ import { elected, founders, inTime, until } from "../../support/FrontedCluster.t
 import { put } from "../../support/NodeCalls.ts"
 import { swap } from "../../support/SwappedLayers.ts"
 
-it.effect("a defect in sending one does not leave its member behind for ever", () =>
+it.effect("a member still catches up after a defect in sending its snapshot", () =>
   Effect.gen(function* () {
     let sent = 0
     const { cluster, followers, leader, stop } = yield* elected({

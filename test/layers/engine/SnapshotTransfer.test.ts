@@ -79,7 +79,7 @@ for (const [name, make] of [
   ["memory", memory]
 ] as const) {
   describe(`a snapshot is transferred: ${name}`, () => {
-    it.live("every row of it arrives, and counts after a reopening", () =>
+    it.live("every row arrives, and survives a reopening", () =>
       Effect.gen(function* () {
         const [from, to] = [make(), make()]
         const content = yield* run(
@@ -121,7 +121,7 @@ for (const [name, make] of [
       })
     )
 
-    it.live("cut short at any piece, or damaged in any, it leaves everything as it was", () =>
+    it.live("a truncated or damaged snapshot is refused, and changes nothing", () =>
       Effect.gen(function* () {
         const pieces = yield* run(
           make().open(),
@@ -156,7 +156,7 @@ for (const [name, make] of [
       })
     )
 
-    it.live("one that contradicts itself, or is of another cluster, is refused", () =>
+    it.live("a snapshot of another cluster is refused as inconsistent", () =>
       Effect.gen(function* () {
         const pieces = yield* run(
           make().open(),
@@ -172,7 +172,7 @@ for (const [name, make] of [
       })
     )
 
-    it.live("there is none of a state that nothing was applied to", () =>
+    it.live("a state without applied entries has no snapshot", () =>
       run(
         make().open(),
         Effect.gen(function* () {

@@ -87,7 +87,7 @@ const setUp = Effect.gen(function* () {
   }
 })
 
-describe("the mark", () => {
+describe("the damage mark of a member", () => {
   it.effect("survives a crash and the copies of a scrub, until it is cleared", () =>
     Effect.gen(function* () {
       const { cluster, logOf, markOf, one, reopen } = yield* setUp
@@ -129,7 +129,7 @@ describe("the mark", () => {
   })
 })
 
-describe("a rebuild", () => {
+describe("a rebuild of the state", () => {
   it.effect("shows in the status for a day, across restarts", () =>
     Effect.gen(function* () {
       const { cluster, lose, one, reopen } = yield* setUp
@@ -147,7 +147,7 @@ describe("a rebuild", () => {
     })
   )
 
-  it.effect("follows a halt on damage, once a day unless it is forced", () =>
+  it.effect("starts after a halt on damage, at most once a day unless it is forced", () =>
     Effect.gen(function* () {
       const { breakTree, caughtUp, cluster, lose, markOf, one, read, rebuild, reopen, write } =
         yield* setUp
@@ -308,7 +308,7 @@ describe("a rebuild", () => {
     })
   )
 
-  it.effect("does not follow RaftUnwrapFailed", () =>
+  it.effect("does not start after a halt with RaftUnwrapFailed", () =>
     Effect.gen(function* () {
       const { applied, caughtUp, cluster, leader, markOf, one, reopen, write } = yield* setUp
       yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).enableStorageEnvelope)
@@ -359,7 +359,7 @@ describe("a rebuild", () => {
     })
   )
 
-  it.effect("does not follow a failure to load that is not damage", () =>
+  it.effect("does not start after a failure to load that is not damage", () =>
     Effect.gen(function* () {
       const { cluster, markOf, one } = yield* setUp
       const failure = new Error("too many open files")
