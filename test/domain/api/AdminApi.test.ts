@@ -49,11 +49,11 @@ const roundTrip = <A, B>(
 }
 
 describe("the status of a node on the wire", () => {
-  it("of the first release is read by this one", () => {
+  it("is decoded by this release when the first release sent it", () => {
     expect(roundTrip(first, NodeStatus, status)).toEqual(status)
   })
 
-  it("of this release is read by a client of the first, without what that does not know", () => {
+  it("is decoded by a client of the first release, which ignores the newer fields", () => {
     const halted = { error: "ApplyFailed", reason: "entry 9 cannot be applied" }
     expect(roundTrip(NodeStatus, first, { ...status, halted })).toEqual(status)
     expect(roundTrip(NodeStatus, NodeStatus, { ...status, halted })).toEqual({ ...status, halted })

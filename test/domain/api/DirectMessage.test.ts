@@ -23,7 +23,7 @@ const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
 ]
 
 describe("a direct message", () => {
-  it("has these bytes", () => {
+  it("encodes to the golden bytes", () => {
     expect(hex(DirectMessage.encode(messages[1]!))).toBe("000c02ffffffff0101000100016b")
     expect(hex(DirectMessage.encode(messages[2]!))).toBe("00050300000000")
     expect(hex(DirectMessage.encode(messages[5]!))).toBe("00070600000004c3a9")

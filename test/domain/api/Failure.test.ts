@@ -23,20 +23,23 @@ const familiesOf = (failure: unknown) => [
 ]
 
 describe("families of failures", () => {
-  it.each(rows)("%s is in exactly one, that of its row", (_tag, { passes, write }) => {
-    const expected = write !== "none" ? "open" : passes !== undefined ? "repeatable" : "refused"
-    expect(familiesOf({ _tag })).toEqual([expected])
-    expect(Failure.mayRepeatIdempotent({ _tag })).toBe(passes !== undefined)
-  })
+  it.each(rows)(
+    "%s belongs only to the family that the failure table gives it",
+    (_tag, { passes, write }) => {
+      const expected = write !== "none" ? "open" : passes !== undefined ? "repeatable" : "refused"
+      expect(familiesOf({ _tag })).toEqual([expected])
+      expect(Failure.mayRepeatIdempotent({ _tag })).toBe(passes !== undefined)
+    }
+  )
 
-  it("have these failures", () => {
+  it("`open` and `repeatable` contain exactly the expected tags", () => {
     const named = (family: string) =>
       rows.map(([tag]) => tag).filter((_tag) => familiesOf({ _tag }).includes(family))
     expect(named("open").sort()).toEqual([...open].sort())
     expect(named("repeatable").sort()).toEqual([...repeatable].sort())
   })
 
-  it("leave alone what is not in the table", () => {
+  it("contain no error that is missing from the failure table", () => {
     for (const other of [{ _tag: "AccountUnknown" }, { _tag: "toString" }, new Error("no"), null]) {
       expect(familiesOf(other)).toEqual([])
       expect(Failure.mayRepeatIdempotent(other)).toBe(false)
@@ -48,7 +51,7 @@ type Write = Effect.Error<ReturnType<Public.KvStore["Service"]["put"]>>
 declare const put: Effect.Effect<number, Write>
 
 describe("the compiler", () => {
-  it("knows which tags are caught, and which are left", () => {
+  it("narrows the error type when a family of failures is caught", () => {
     const caught = () =>
       put.pipe(
         Effect.catchIf(Failure.isOpen, (failure) => {
@@ -86,7 +89,7 @@ type FailureOf<Shape> = {
       : never
 }[keyof Shape]
 
-it("every failure of a write of the services is in the table", () => {
+it("the failure table lists every error that a write of a public service can return", () => {
   type ServiceFailure =
     | FailureOf<Omit<Public.Replica["Service"], "stopped" | "read">>
     | FailureOf<Public.KvStore["Service"]>
@@ -95,7 +98,7 @@ it("every failure of a write of the services is in the table", () => {
   expectTypeOf<Exclude<ServiceFailure["_tag"], Tag>>().toBeNever()
 })
 
-it("repeats what may be repeated, and nothing that may be applied", async () => {
+it("Failure.mayRepeat retries a refused write, but not a write that may have been applied", async () => {
   let attempts = 0
   const write = Effect.suspend(() => {
     attempts += 1

@@ -52,7 +52,7 @@ describe("the frames of a connection", () => {
     expect(Math.min(counts.partial, counts.joined)).toBeGreaterThan(500)
   })
 
-  it("say how long they are as soon as that is known", () => {
+  it("report their length as soon as the length prefix has arrived", () => {
     const collector = new FrameCollector()
     const frame = frameOf(8_000_000, { below: () => 1 })
     for (const [at, expected] of [
@@ -67,7 +67,7 @@ describe("the frames of a connection", () => {
     }
   })
 
-  it("that claim to be longer than anything are longer than any limit", () => {
+  it("count as infinitely long if the length prefix is absurdly large", () => {
     const collector = new FrameCollector()
     collector.add(Buffer.alloc(16, 0xff))
     expect(collector.frameBytes).toBe(Number.POSITIVE_INFINITY)

@@ -37,7 +37,7 @@ function table(): string {
   return [head, "|---|---|---|---|---|", ...rows].join("\n")
 }
 
-it("is the table of operations in SPEC", () => {
+it("the table of operations in the specification matches the code", () => {
   const spec = Manual.page("spec/09-requests-and-connections")
   const from = spec.indexOf(head)
   expect(spec.slice(from, spec.indexOf("\n\n", from))).toBe(table())

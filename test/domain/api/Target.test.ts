@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest"
 import * as Target from "../../../src/domain/api/Target.ts"
 
-describe("where a client asks a node", () => {
+describe("the target that a client connects to", () => {
   it("is an address, or a path with a slash in it", () => {
     for (const text of [
       "127.0.0.1:7070",
