@@ -55,7 +55,7 @@ const surveyOver = (others: ReadonlyArray<Asked>) => {
 }
 
 describe("the survey of encryption", () => {
-  it.effect("names who did not answer and why, and waits for all of them at once", () =>
+  it.effect("asks all members at once, and names each that did not answer and why", () =>
     Effect.gen(function* () {
       const endpoint = "127.0.0.1:7"
       const others: ReadonlyArray<Asked> = [
@@ -97,40 +97,38 @@ describe("the survey of encryption", () => {
     })
   )
 
-  it.effect(
-    "is the same at every node of a cluster, through the phases, and without one of them",
-    () =>
-      Effect.gen(function* () {
-        const { at, cluster, followers, leader, stop } = yield* elected()
-        yield* inTime(at(followers[0], enableStorage))
-        const { cutoverIndex } = yield* inTime(at(followers[1], cutOver))
-        for (const asked of founders) {
-          const nodes = yield* inTime(at(asked, survey))
-          expect(nodes.map(({ nodeName, status }) => [nodeName, status?.nodeName])).toEqual(
-            founders.map((name) => [name, name])
-          )
-          for (const { nodeName, status } of nodes) {
-            expect(status).toMatchObject({
-              phase: 2,
-              hasKek: true,
-              cutoverIndex,
-              isWrapFlagSet: true,
-              isBarrierClosed: false
-            })
-            expect(status!.keys.map(({ isActive }) => isActive)).toEqual([true, true])
-            // The leader has sealed and has run the cutover; the others have done neither.
-            const isLeader = nodeName === leader
-            expect(status!.localEpoch).toBe(isLeader ? 1 : undefined)
-            expect(status!.lastCutover?.ended?.end).toBe(isLeader ? "CutOver" : undefined)
-          }
-        }
-        yield* stop(leader)
-        const remaining = yield* inTime(at(followers[0], survey))
-        assert.deepStrictEqual(
-          remaining.filter(({ status }) => status === undefined).map(({ nodeName }) => nodeName),
-          [leader]
+  it.effect("is the same at every node, and still works when a member is down", () =>
+    Effect.gen(function* () {
+      const { at, cluster, followers, leader, stop } = yield* elected()
+      yield* inTime(at(followers[0], enableStorage))
+      const { cutoverIndex } = yield* inTime(at(followers[1], cutOver))
+      for (const asked of founders) {
+        const nodes = yield* inTime(at(asked, survey))
+        expect(nodes.map(({ nodeName, status }) => [nodeName, status?.nodeName])).toEqual(
+          founders.map((name) => [name, name])
         )
-        assert.include(cluster.openNames, followers[0])
-      })
+        for (const { nodeName, status } of nodes) {
+          expect(status).toMatchObject({
+            phase: 2,
+            hasKek: true,
+            cutoverIndex,
+            isWrapFlagSet: true,
+            isBarrierClosed: false
+          })
+          expect(status!.keys.map(({ isActive }) => isActive)).toEqual([true, true])
+          // The leader has sealed and has run the cutover; the others have done neither.
+          const isLeader = nodeName === leader
+          expect(status!.localEpoch).toBe(isLeader ? 1 : undefined)
+          expect(status!.lastCutover?.ended?.end).toBe(isLeader ? "CutOver" : undefined)
+        }
+      }
+      yield* stop(leader)
+      const remaining = yield* inTime(at(followers[0], survey))
+      assert.deepStrictEqual(
+        remaining.filter(({ status }) => status === undefined).map(({ nodeName }) => nodeName),
+        [leader]
+      )
+      assert.include(cluster.openNames, followers[0])
+    })
   )
 })

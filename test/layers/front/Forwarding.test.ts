@@ -51,7 +51,7 @@ const rotated = {
 }
 
 describe("a node that does not lead", () => {
-  it.live("hands writes to the leader, marked, and answers what the leader answers", () =>
+  it.live("sends writes to the leader, marked as forwarded, and returns its answers", () =>
     Effect.gen(function* () {
       const marks: Array<boolean> = []
       const beforeWrite = Effect.map(ForwardedRequest, (isForwarded) => {
@@ -68,7 +68,7 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("carries the leader's refusals as they are", () =>
+  it.live("returns the leader's refusals unchanged", () =>
     Effect.gen(function* () {
       let attempts = 0
       const client = yield* clientOfFollower({
@@ -86,7 +86,7 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("rides out what passes at the leader", () =>
+  it.live("retries the leader's temporary refusals", () =>
     Effect.gen(function* () {
       const refusals = [
         new LeaderNotReady({ awaits: "noop" }),
@@ -135,7 +135,7 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("asks the leader for a rotation of the same key, until it is known", () =>
+  it.live("retries a rotation of the same key until its outcome is known", () =>
     Effect.gen(function* () {
       const requests: Array<RotateRequest> = []
       const started = yield* Deferred.make<void>()
@@ -167,7 +167,7 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("asks the leader to enable the storage envelope, until it has", () =>
+  it.live("retries enabling the storage envelope until it succeeds", () =>
     Effect.gen(function* () {
       let attempts = 0
       const started = yield* Deferred.make<void>()
@@ -198,7 +198,7 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("names the key, when it is not known in time whether it was rotated", () =>
+  it.live("fails with RotationOutcomeUnknown, naming the key, if a rotation times out", () =>
     Effect.gen(function* () {
       const leader = yield* serve({ beforeWrite: Effect.void, rotateDek: () => Effect.never })
       const follower = yield* serve(
@@ -214,35 +214,41 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("says that it does not know, when the leader goes before it answers, and asks once", () =>
-    Effect.gen(function* () {
-      let attempts = 0
-      const started = yield* Deferred.make<void>()
-      const leader = yield* serve(
-        {
-          beforeWrite: Effect.suspend(() => {
-            attempts += 1
-            if (attempts > 1) return Effect.void
-            return Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
-          })
-        },
-        { proposalTimeoutMillis: 100 }
-      )
-      const way = yield* proxy(leader)
-      const follower = yield* serve(following(() => way.endpoint))
-      const client = yield* PlainClient.connect(follower)
-      const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
-        startImmediately: true
+  it.live(
+    "fails with LeaderLost, without a retry, if the leader disconnects before it answers",
+    () =>
+      Effect.gen(function* () {
+        let attempts = 0
+        const started = yield* Deferred.make<void>()
+        const leader = yield* serve(
+          {
+            beforeWrite: Effect.suspend(() => {
+              attempts += 1
+              if (attempts > 1) return Effect.void
+              return Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
+            })
+          },
+          { proposalTimeoutMillis: 100 }
+        )
+        const way = yield* proxy(leader)
+        const follower = yield* serve(following(() => way.endpoint))
+        const client = yield* PlainClient.connect(follower)
+        const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
+          startImmediately: true
+        })
+        yield* Deferred.await(started)
+        yield* way.cut
+        assert.instanceOf(yield* Fiber.join(writing), LeaderLost)
+        assert.strictEqual(attempts, 1)
+        assert.deepStrictEqual(
+          yield* client.put("k", "v"),
+          { revision: 1 },
+          "over a new connection"
+        )
       })
-      yield* Deferred.await(started)
-      yield* way.cut
-      assert.instanceOf(yield* Fiber.join(writing), LeaderLost)
-      assert.strictEqual(attempts, 1)
-      assert.deepStrictEqual(yield* client.put("k", "v"), { revision: 1 }, "over a new connection")
-    })
   )
 
-  it.live("waits for the next leader while the one it knows is stopping: nothing was begun", () =>
+  it.live("holds a new write for the next leader while the current leader stops", () =>
     Effect.gen(function* () {
       const started = yield* Deferred.make<void>()
       const gate = yield* Deferred.make<void>()
@@ -283,32 +289,30 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live(
-    "says that it does not know of a leader that stops in the middle, or of one that never answers",
-    () =>
-      Effect.gen(function* () {
-        const stops = { beforeWrite: Effect.never }
-        const scope = yield* Scope.make()
-        const at = yield* Scope.provide(serve(stops, { proposalTimeoutMillis: 50 }), scope)
-        const follower = yield* serve(following(() => at))
-        const client = yield* PlainClient.connect(follower)
-        const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
-          startImmediately: true
-        })
-        yield* Scope.close(scope, Exit.void)
-        assert.include(["LeaderLost", "NotLeader"], (yield* Fiber.join(writing))._tag)
-
-        const never = yield* clientOfFollower(stops, {
-          leader: { proposalTimeoutMillis: 50 },
-          follower: { proposalTimeoutMillis: 50 }
-        })
-        const failure = yield* Effect.flip(never.put("k", "v"))
-        assert.instanceOf(failure, LeaderLost)
-        assert.include(failure.message, "no answer within 100 ms")
+  it.live("fails a write if the leader stops during it, or never answers", () =>
+    Effect.gen(function* () {
+      const stops = { beforeWrite: Effect.never }
+      const scope = yield* Scope.make()
+      const at = yield* Scope.provide(serve(stops, { proposalTimeoutMillis: 50 }), scope)
+      const follower = yield* serve(following(() => at))
+      const client = yield* PlainClient.connect(follower)
+      const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
+        startImmediately: true
       })
+      yield* Scope.close(scope, Exit.void)
+      assert.include(["LeaderLost", "NotLeader"], (yield* Fiber.join(writing))._tag)
+
+      const never = yield* clientOfFollower(stops, {
+        leader: { proposalTimeoutMillis: 50 },
+        follower: { proposalTimeoutMillis: 50 }
+      })
+      const failure = yield* Effect.flip(never.put("k", "v"))
+      assert.instanceOf(failure, LeaderLost)
+      assert.include(failure.message, "no answer within 100 ms")
+    })
   )
 
-  it.live("takes the request back from the leader when its caller goes away", () =>
+  it.live("cancels the request at the leader when its caller is interrupted", () =>
     Effect.gen(function* () {
       const started = yield* Deferred.make<void>()
       const interrupted = yield* Deferred.make<void>()
@@ -325,7 +329,7 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("never forwards what was forwarded: two nodes that follow each other", () =>
+  it.live("never forwards a request twice, even if two nodes follow each other", () =>
     Effect.gen(function* () {
       const counts = { own: 0, forwarded: 0 }
       let other: Endpoint | undefined

@@ -34,8 +34,8 @@ const leaderThatGoes = Effect.fnUntraced(function* (leader: Stub.Script) {
   }
 })
 
-describe("a node that does not lead, and was left without an answer", () => {
-  it.live("names the key, when the leader goes with the rotation and no other one comes", () =>
+describe("a follower whose forwarded request has an unknown outcome", () => {
+  it.live("names the key if the leader is lost during a rotation, and none follows", () =>
     Effect.gen(function* () {
       const started = yield* Deferred.make<void>()
       const { client, goes } = yield* leaderThatGoes({
@@ -53,7 +53,7 @@ describe("a node that does not lead, and was left without an answer", () => {
     })
   )
 
-  it.live("names the key, when who has proposed the rotation leads no longer", () =>
+  it.live("names the key if the leader that proposed the rotation is deposed", () =>
     Effect.gen(function* () {
       const cause = "a snapshot covers it"
       let attempts = 0
@@ -76,7 +76,7 @@ describe("a node that does not lead, and was left without an answer", () => {
     })
   )
 
-  it.live("says that it does not know, when the leader goes with the enable and none comes", () =>
+  it.live("fails with LeaderLost if the leader is lost while it enables encryption", () =>
     Effect.gen(function* () {
       const started = yield* Deferred.make<void>()
       const { client, goes } = yield* leaderThatGoes({

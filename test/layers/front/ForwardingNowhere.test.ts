@@ -7,7 +7,7 @@ import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import { following, proxy, serve } from "../../support/StubNode.ts"
 
 describe("a node that does not lead", () => {
-  it.live("and was removed says so at once, and has nothing done for its callers", () =>
+  it.live("refuses at once and forwards nothing if it was removed", () =>
     Effect.gen(function* () {
       let writes = 0
       const beforeWrite = Effect.sync(() => {

@@ -19,7 +19,7 @@ const proposalTimeoutMillis = 50
 const asking = (peers: Stub.Script["peers"] = () => []) =>
   Stub.layer({ script: { memberId: 1, beforeWrite: Effect.void, peers }, proposalTimeoutMillis })
 
-describeMemberConnection("the way to the leader over a socket", (script) =>
+describeMemberConnection("the connection to the leader over a socket", (script) =>
   Effect.gen(function* () {
     const scope = yield* Scope.make()
     const at = yield* Scope.provide(serve(script, { proposalTimeoutMillis }), scope)
@@ -35,7 +35,7 @@ describeMemberConnection("the way to the leader over a socket", (script) =>
   })
 )
 
-describeMemberConnection("the way to the leader in memory", (script) =>
+describeMemberConnection("the connection to the leader in memory", (script) =>
   Effect.gen(function* () {
     const members = new MemoryMembers()
     const scope = yield* Scope.make()

@@ -54,7 +54,7 @@ const open = Effect.fnUntraced(function* (script: Stub.Script) {
   return { one, two, connection, asked, stop: Scope.close(scope, Exit.void) }
 })
 
-describeMemberConnection("the way to the leader behind the keys of both", open)
+describeMemberConnection("the connection to the leader over TLS with pinned keys", open)
 
 const put = (connection: MemberConnection["Service"]) =>
   ForwardedOutcome.ask(connection, 2 as never, (rpc) =>
@@ -62,7 +62,7 @@ const put = (connection: MemberConnection["Service"]) =>
   )
 
 describe("requests on the peer port", () => {
-  it.live("end with the membership of who has them", () =>
+  it.live("are refused once their sender is no longer a member", () =>
     Effect.gen(function* () {
       const { connection, one, two } = yield* open({ beforeWrite: Effect.void })
       yield* put(connection)
@@ -113,7 +113,7 @@ describe("requests on the peer port", () => {
     })
   )
 
-  it.live("are served to nobody without a pin", () =>
+  it.live("are refused from a member without a pin", () =>
     Effect.gen(function* () {
       const { connection, one, two } = yield* open({ beforeWrite: Effect.void })
       two.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)

@@ -91,7 +91,7 @@ describe("RetryPolicies", () => {
     }).pipe(Effect.provide(services))
   )
 
-  it.effect("needs no time for what only waits for its turn", () =>
+  it.effect("retries a brief refusal without a pause", () =>
     Effect.gen(function* () {
       const { duringCutover } = yield* RetryPolicies.make
       const { effect, state } = request(new LeaderNotReady({ awaits: "noop" }))
@@ -141,7 +141,7 @@ describe("RetryPolicies", () => {
   ]
 
   it.effect.each(openFirst)(
-    "never tells as refused what was left open before: $kind, $open._tag, $refusal._tag",
+    "keeps an unknown outcome despite a later refusal: $kind, $open._tag, $refusal._tag",
     ({ kind, open, refusal }) =>
       Effect.gen(function* () {
         const patience = yield* RetryPolicies.make
@@ -159,7 +159,7 @@ describe("RetryPolicies", () => {
       }).pipe(Effect.provide(services))
   )
 
-  it.effect("answers what an attempt after an open one has done", () =>
+  it.effect("returns the result of a retry that succeeds after an unknown outcome", () =>
     Effect.gen(function* () {
       const { untilKnown } = yield* RetryPolicies.make
       const failures = [lost, new NotLeader({ leader: undefined })]
@@ -171,7 +171,7 @@ describe("RetryPolicies", () => {
     }).pipe(Effect.provide(services))
   )
 
-  it.effect("does not remember from one request what was open of another", () =>
+  it.effect("does not carry an unknown outcome over to the next request", () =>
     Effect.gen(function* () {
       const { untilKnown } = yield* RetryPolicies.make
       const refusal = new SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
