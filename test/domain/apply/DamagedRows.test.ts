@@ -89,7 +89,7 @@ function damaged(format: number, at: number, options?: Parameters<typeof member>
   return node
 }
 
-describe.each([2, 3, 4])("format %i", (format) => {
+describe.each([2, 3, 4])("damaged rows in format %i", (format) => {
   it("a compare halts at a flipped revision", () => {
     const compares = [
       { _tag: "Revision", key, operator: "equal", revision: 1 as Revision }
@@ -107,21 +107,27 @@ describe.each([2, 3, 4])("format %i", (format) => {
     ["revisionsOf", (store) => store.revisionsOf(key)],
     ["range", (store) => store.range({ from: key, until: undefined, limit: 9, bytesMax: 99 })],
     ["remove", (store) => store.remove(key)]
-  ])("a machine can neither swallow nor replace the damage that %s meets", (_, call) => {
-    for (const replaces of [false, true]) {
-      const apply = (request: Uint8Array, store: ValueStore) => {
-        if (Result.isFailure(Result.try(() => call(store))) && replaces) throw new Error("its own")
-        return store.revision === 0 ? KvMachine.apply(request, store) : request
+  ])(
+    "the node halts if %s meets damage, even if the state machine catches the error",
+    (_, call) => {
+      for (const replaces of [false, true]) {
+        const apply = (request: Uint8Array, store: ValueStore) => {
+          if (Result.isFailure(Result.try(() => call(store))) && replaces)
+            throw new Error("its own")
+          return store.revision === 0 ? KvMachine.apply(request, store) : request
+        }
+        const { applier, put } = damaged(format, places.header, {
+          machine: { ...KvMachine, apply }
+        })
+        expect(applier.revision).toBe(1)
+        expect(put("z")).toMatchObject(halted)
+        expect(applier.revision).toBe(1)
       }
-      const { applier, put } = damaged(format, places.header, { machine: { ...KvMachine, apply } })
-      expect(applier.revision).toBe(1)
-      expect(put("z")).toMatchObject(halted)
-      expect(applier.revision).toBe(1)
     }
-  })
+  )
 })
 
-describe.each([1, 2, 3, 4])("format %i", (format) => {
+describe.each([1, 2, 3, 4])("damaged rows in format %i", (format) => {
   it("a key with a damaged body can be overwritten or deleted", () => {
     for (const command of [
       { _tag: "Put", key, value: key },
@@ -156,7 +162,7 @@ describe.each([1, 2, 3, 4])("format %i", (format) => {
     return { failure: put("b", 40_000) ?? put("c"), history: applier.history }
   }
 
-  it("trimming passes a damaged body", () => {
+  it("trimming the history succeeds despite a damaged body", () => {
     expect(trimmed(places.body)).toEqual(trimmed(undefined))
     expect(trimmed(undefined).history?.since).toBe(2)
   })

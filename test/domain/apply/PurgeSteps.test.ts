@@ -61,7 +61,7 @@ function replica(level = Level.purge) {
   return { applier, apply, begin, contents, encrypt, put, store }
 }
 
-it("drops the noted results, refuses their retries, and seals the results that stay", () => {
+it("a purge drops the listed results, refuses their retries, and seals the remaining results", () => {
   const { applier, apply, begin, encrypt, put, store } = replica()
   put(1, 3)
   const begunIndex = begin()
@@ -77,7 +77,7 @@ it("drops the noted results, refuses their retries, and seals the results that s
   expect([put(4), applier.revision]).toEqual([later, 3])
 })
 
-it("drops the history in bounded steps, including the newest revision", () => {
+it("a purge drops the history in bounded steps, including the newest revision", () => {
   const { applier, apply, begin, contents, put } = replica()
   put(...Array.from({ length: 1_500 }, (_, at) => at + 1))
   const begunIndex = begin()
@@ -90,7 +90,7 @@ it("drops the history in bounded steps, including the newest revision", () => {
   expect([contents().history, applier.feed.since]).toEqual([[], 1_501])
 })
 
-it("keeps later history, waits for a rewrite, and then clears its cursor", () => {
+it("a purge keeps later history, waits for a rewrite, and then clears its cursor", () => {
   const { applier, apply, begin, contents, encrypt, put } = replica()
   put(1)
   encrypt()
@@ -106,7 +106,7 @@ it("keeps later history, waits for a rewrite, and then clears its cursor", () =>
   expect([applier.resealing?.next.from.length, contents().history.length]).toEqual([0, 1])
 })
 
-it("ignores a step below the level, of an earlier purge, or out of order", () => {
+it("a purge step is ignored below its level, from an earlier purge, or out of order", () => {
   const low = replica(Level.purge - 1)
   low.begin()
   expect(low.applier.purge).toBeUndefined()
@@ -117,7 +117,7 @@ it("ignores a step below the level, of an earlier purge, or out of order", () =>
   expect(applier.purge?.stage).toBe("results")
 })
 
-it("ignores a step that arrives after its stage", () => {
+it("a purge step is ignored if it arrives after its stage", () => {
   const { applier, apply, begin, put } = replica()
   const result = put(1)
   const begunIndex = begin()

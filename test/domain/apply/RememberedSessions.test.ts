@@ -51,7 +51,7 @@ const bootstrap: Payload.Payload = {
   writers: []
 }
 
-it("a write is applied though an earlier attempt at its run was given up", () => {
+it("a session's write is applied even if the first attempt to apply it was rolled back", () => {
   const { apply, applier, store } = replica({ keys: holding() })
   const { missingKeys, outcomes } = apply(put(1), bootstrap)
   expect([outcomes.length, missingKeys.length > 0]).toEqual([1, true])
@@ -59,7 +59,7 @@ it("a write is applied though an earlier attempt at its run was given up", () =>
   expect(store.reader.get("kv", text("k"))).toBeDefined()
 })
 
-it("a session that the state of a snapshot does not have is gone", () => {
+it("a cached session is dropped if a restored snapshot does not contain it", () => {
   const { apply, applier, store } = replica()
   apply(put(1))
   store.transact((transaction) => {
@@ -71,7 +71,7 @@ it("a session that the state of a snapshot does not have is gone", () => {
   expect(apply(put(2)).outcomes).toMatchObject([{ results: [{ _tag: "SessionUnknown" }] }])
 })
 
-it("results that were sealed anew count what they take", () => {
+it("a session's byte count stays correct after its results are rewritten", () => {
   const { apply, store } = replica({ level: Level.packedResults - 1 })
   for (let sequence = 1; sequence <= 5; sequence++) apply(put(sequence))
   apply(bootstrap, { _tag: "EnableStorageEnvelope", storageKeyId: storage.id })

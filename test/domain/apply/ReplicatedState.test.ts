@@ -79,7 +79,7 @@ describe("ReplicatedState", () => {
     }
   })
 
-  it("notices a sidecar of another commit, older or newer, whole as it is", () => {
+  it("refuses an intact sidecar from an older or newer commit", () => {
     const { state, store } = saved()
     const older = store.reader.get("sidecar", singleton)!
     const enabled = state.copy()
@@ -105,7 +105,7 @@ describe("ReplicatedState", () => {
     expect(Result.getOrThrow(loaded())).toEqual(state)
   })
 
-  it("a row whose writer is gone is a gap in the registry", () => {
+  it("reports corruption if a registry row refers to a missing writer", () => {
     const { store } = saved()
     store.transact((transaction) => transaction.remove("writers", Buffer.of(1, 0, 1)))
     expect(failureOf(ReplicatedState.load(store.reader, groupId))).toMatchObject({
@@ -115,7 +115,7 @@ describe("ReplicatedState", () => {
     })
   })
 
-  it("writes what differs, and always the applied index", () => {
+  it("saves only the changed records, and always the applied index", () => {
     const { disk, state, store } = saved()
     const save = (change: (next: ReplicatedState.ReplicatedState) => void) => {
       const next = state.copy()
@@ -137,7 +137,7 @@ describe("ReplicatedState", () => {
     ).toEqual(["applied", "sidecar"])
   })
 
-  it("of the registry it writes the changed row and not the writers before", () => {
+  it("saves only the changed row of the writer registry", () => {
     const { disk, state, store } = saved()
     const next = state.copy()
     next.registry = registered(next.registry, 2)

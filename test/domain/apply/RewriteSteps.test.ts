@@ -100,8 +100,8 @@ const begin = ({ apply }: Replica, keyId: KeyId) => apply({ _tag: "BeginReseal",
 const step = ({ apply }: Replica, keyId: KeyId, rowsMax = 7) =>
   apply({ _tag: "Reseal", keyId, rowsMax, bytesMax: 1 << 20 })
 
-describe("the state, sealed anew", () => {
-  it("has nothing in clear once it is over, and is read as before", () => {
+describe("a rewrite of the state", () => {
+  it("leaves no plaintext, and changes no value", () => {
     const node = replica()
     node.apply({ _tag: "OpenSession", sessionId })
     for (let at = 0; at < 50; at++) node.put(`k${at}`, `v${at}`, at + 1)
@@ -131,7 +131,7 @@ describe("the state, sealed anew", () => {
     expect(node.get("k3")).toEqual(before[3])
   })
 
-  it("begins anew for another key, and what an earlier one asked for is stale", () => {
+  it("starts again for a new key, and treats steps for the old key as stale", () => {
     const node = replica()
     for (let at = 0; at < 20; at++) node.put(`k${at}`, "v")
     encrypt(node)
@@ -147,7 +147,7 @@ describe("the state, sealed anew", () => {
     expect(node.keysInUse()).toEqual(new Set([newKey.id]))
   })
 
-  it("is read, and told to who watches, when the old key is forgotten", () => {
+  it("keeps values readable and watchable after the old key is dropped", () => {
     const node = replica()
     encrypt(node)
     node.apply({ _tag: "KeepHistory", bytesMax: 1 << 20 })
@@ -167,7 +167,7 @@ describe("the state, sealed anew", () => {
     expect(page.rows.map((row) => page.open(row).value)).toHaveLength(20)
   })
 
-  it("remembers since when nothing is in clear, through later keys", () => {
+  it("keeps the index at which the last plaintext was sealed, across later rotations", () => {
     const node = replica()
     node.put("a", "b")
     encrypt(node)
@@ -182,7 +182,7 @@ describe("the state, sealed anew", () => {
     expect(node.applier.resealing!.clearUntil).toBe(clearUntil)
   })
 
-  it("is the same on every replica, however the entries are cut, and leaves damage to who reads it", () => {
+  it("gives the same rows on every replica, and skips a damaged row, whose read still fails", () => {
     const [one, other] = [replica(), replica()]
     for (const node of [one, other]) {
       for (let at = 0; at < 30; at++) node.put(`k${at}`, "v".repeat(at))
@@ -206,7 +206,7 @@ describe("the state, sealed anew", () => {
     expect(() => other.get("k3")).toThrow(/damaged|corrupt/i)
   })
 
-  it("is refused by a cluster that may not know it, and one that is not encrypted", () => {
+  it("is refused if the cluster's level is too low, or the cluster is not encrypted", () => {
     const node = replica()
     expect(begin(node, oldKey.id)).toMatchObject({ outcome: { _tag: "Stale" } })
     encrypt(node)
@@ -219,7 +219,7 @@ describe("the state, sealed anew", () => {
     expect(begin(early, oldKey.id)).toMatchObject({ outcome: { _tag: "LevelTooLow" } })
   })
 
-  it("is in the state that is loaded again, and its record has one spelling", () => {
+  it("keeps its progress when the state is loaded again", () => {
     const node = replica()
     node.put("a", "b")
     encrypt(node)
@@ -235,8 +235,8 @@ describe("the state, sealed anew", () => {
   })
 })
 
-describe("what was sealed under the active keys", () => {
-  it("is counted alike by every replica, and from none for a key that becomes active", () => {
+describe("the number of seals under the active keys", () => {
+  it("counts each sealed value and result once, and restarts at zero after a rotation", () => {
     const node = replica()
     expect(node.applier.seals).toBeUndefined()
     node.apply({ _tag: "OpenSession", sessionId })

@@ -52,13 +52,13 @@ const enabled = () => {
   return state
 }
 
-describe("sealed state beside a sidecar of phase 0 (SPEC §17)", () => {
-  it.each([0, 1, 15, 16, 17, 100])("%i plain values are no problem", (count) => {
+describe("the check for sealed state in phase 0 (SPEC §17)", () => {
+  it.each([0, 1, 15, 16, 17, 100])("accepts %i plaintext values", (count) => {
     expect(SealedStateCheck.problemOf(initial(), readerOf({ count }))).toBeUndefined()
     expect(SealedStateCheck.problemOf(bootstrapped(), readerOf({ count }))).toBeUndefined()
   })
 
-  it.each([0, 15, 16, 40, 99])("a sealed value is one, the %ith of 100", (at) => {
+  it.each([0, 15, 16, 40, 99])("reports a sealed value at position %i of 100", (at) => {
     const reader = readerOf({ count: 100, sealed: [at] })
     const expected = { _tag: "SealedStateNotEnabled", found: "value", appliedIndex: 0 }
     expect(SealedStateCheck.problemOf(initial(), reader)).toMatchObject(expected)
@@ -66,14 +66,14 @@ describe("sealed state beside a sidecar of phase 0 (SPEC §17)", () => {
     expect(SealedStateCheck.problemOf(enabled(), reader)).toBeUndefined()
   })
 
-  it("is looked for in a bounded number of values", () => {
+  it("reads only a bounded number of values", () => {
     const last = SealedStateCheck.valuesMax - 1
     const findingAt = (at: number) =>
       SealedStateCheck.problemOf(initial(), readerOf({ count: last + 100, sealed: [at] }))?.found
     expect([findingAt(last), findingAt(last + 1)]).toEqual(["value", undefined])
   })
 
-  it("a writer without any key is one, and with keys is none", () => {
+  it("reports a registered writer if there are no data keys", () => {
     const state = initial()
     state.registry = bootstrapped().registry
     expect(SealedStateCheck.problemOf(state, readerOf({ count: 1 }))).toMatchObject({
