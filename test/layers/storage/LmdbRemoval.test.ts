@@ -1,5 +1,6 @@
 /** SPEC §8: a file that a node replaces keeps no bytes, unless somebody else has a name for it. */
 import * as fs from "node:fs"
+import { syncBuiltinESMExports } from "node:module"
 import { dirname, join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -8,6 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
+import { vi } from "vitest"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
 import * as LmdbRemoval from "../../../src/layers/storage/LmdbRemoval.ts"
@@ -134,6 +136,54 @@ describe("an inherited descriptor", () => {
         yield* withStores(remove)
         expect([size(), warnings()]).toEqual([0, []])
       })
+    )
+  }
+})
+
+describe("a file system that refuses calls on an old file", () => {
+  type Call = "open" | "stat" | "truncate" | "sync" | "close"
+
+  /** Makes one call fail for each file that is opened to be emptied. */
+  const refuse = (call: Call) => {
+    const { open } = fs.promises
+    const fail = () => Promise.reject(Object.assign(new Error("ESTALE"), { code: "ESTALE" }))
+    const faultyOpen: typeof open = async (path, flags, mode) => {
+      if (flags !== "r+") return open(path, flags, mode)
+      if (call === "open") return fail()
+      const file = await open(path, flags, mode)
+      const close = file.close.bind(file)
+      return Object.assign(file, { [call]: call === "close" ? () => close().then(fail) : fail })
+    }
+    const publish = Effect.sync(syncBuiltinESMExports)
+    return Effect.acquireRelease(
+      Effect.sync(() => vi.spyOn(fs.promises, "open").mockImplementation(faultyOpen)),
+      (spy) => Effect.sync(() => spy.mockRestore()).pipe(Effect.andThen(publish))
+    ).pipe(Effect.andThen(publish))
+  }
+
+  const fileBytes = 100_000_001
+  for (const [folder, renew] of replaced) {
+    const replaceWithout = Effect.fnUntraced(function* (call: Call) {
+      const { fileIn, inherit, warnings, withStores } = yield* place
+      yield* withStores(Effect.void)
+      fs.truncateSync(fileIn(folder), fileBytes)
+      const size = yield* inherit(folder)
+      yield* withStores(Effect.andThen(refuse(call), renew))
+      return [size(), warnings()]
+    })
+
+    it.live.each([
+      ["open", "cannot write it"],
+      ["stat", "could not be emptied .*ESTALE"],
+      ["truncate", "could not be emptied .*ESTALE"]
+    ] as const)(`causes only a warning for ${folder}: %j`, ([call, warning]) =>
+      Effect.map(replaceWithout(call), (result) =>
+        expect(result).toEqual([fileBytes, [expect.stringMatching(`${folder}.* ${warning}`)]])
+      )
+    )
+
+    it.live.each(["sync", "close"] as const)(`still has ${folder} emptied if %s fails`, (call) =>
+      Effect.map(replaceWithout(call), (result) => expect(result).toEqual([0, []]))
     )
   }
 })
