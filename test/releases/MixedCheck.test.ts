@@ -1,4 +1,4 @@
-/** SPEC §26: a member of the last release is not checked, and the state that it writes raises no alarm. */
+/** SPEC §26: a member of an earlier release raises no alarm. It is compared only if it knows the check. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
@@ -51,5 +51,26 @@ it.live(`a cluster with a member of ${commit} raises no alarm`, (context) =>
     yield* nodes[2]!.end
     yield* ProcessCluster.serveAt(old, flags)
     expect(yield* results).toEqual(["clean", "clean", "clean"])
+  })
+)
+
+it.live("a member of 1.4.0, which has no summaries, is compared and can lead a check", (context) =>
+  Effect.gen(function* () {
+    const program = yield* Effect.promise(() => ReleasedPrograms.commandOf("9f9640bb"))
+    if (program === undefined) return context.skip("no history here, reason: 9f9640bb is not in it")
+    const places = yield* ProcessCluster.places(2)
+    const flags = ProcessCluster.bootstrapFlags(places)
+    yield* Effect.forEach(
+      places,
+      (place, at) => ProcessCluster.serveAt(place, flags, at === 0 ? { program } : {}),
+      { concurrency: 2 }
+    )
+    yield* ProcessCluster.put(places, "a", "1")
+    for (const place of places) {
+      const { stdout } = yield* Process.sealog("check", "--json", ...ProcessCluster.socketOf(place))
+      const { comparedCount, members }: ClusterCheck = JSON.parse(stdout)
+      expect(members.map(({ reason, result }) => reason ?? result)).toEqual(["clean", "clean"])
+      expect(comparedCount).toBeGreaterThan(0)
+    }
   })
 )

@@ -5,12 +5,14 @@ import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import * as TestClock from "effect/testing/TestClock"
 import type { Table } from "../../../src/domain/state/StateTransaction.ts"
+import * as ComparisonRun from "../../../src/layers/integrity/ComparisonRun.ts"
 import * as MarkResponse from "../../../src/layers/integrity/MarkResponse.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { Boot } from "../../../src/services/admission/Boot.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
+import { Integrity } from "../../../src/services/integrity/Integrity.ts"
 import { IntegritySurvey } from "../../../src/services/integrity/IntegritySurvey.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
@@ -235,6 +237,102 @@ describe("a check", () => {
       alter(followers[1], "k1", flipLast)
       yield* check()
       expect(hasChecksums()).toEqual([true, true, false])
+    })
+  )
+})
+
+describe("a comparison by summaries", () => {
+  const sortedKeys = Array.from({ length: keyCount }, (_, n) => `k${n}`).sort()
+
+  /** Sends no verdict. The member `older` ignores the request for a summary, as 1.4.0 does. */
+  const compare = Effect.fnUntraced(function* (
+    { cluster }: Effect.Success<ReturnType<typeof filled>>,
+    older?: string
+  ) {
+    const members = founders.map((name) => cluster.memberId(name))
+    const listedKeys = new Set<string>()
+    const ask: ComparisonRun.Options["ask"] = (id, call) => {
+      const name = founders[members.indexOf(id)]!
+      const { own } = Context.get(cluster.services(name), Integrity)
+      const CheckPage: typeof own.CheckPage = (request) =>
+        Effect.map(
+          own.CheckPage(name === older ? { ...request, wantsSummary: undefined } : request),
+          (answer) => {
+            for (const key of answer?.page?.keys ?? []) listedKeys.add(key)
+            return answer
+          }
+        )
+      return Effect.orDie(call({ ...own, CheckPage, CheckVerdict: () => Effect.void }))
+    }
+    const electorate = { trusted: new Set(members), voterCount: members.length }
+    const options = { ask, electorate, members, id: "test", answerMillisMax: 1_000 }
+    const run = yield* inTime(ComparisonRun.run({ ...options, afterPage: () => Effect.void }))
+    const findings = founders.flatMap((name, at) =>
+      run.findings.get(members[at]!)!.listed.map(({ key }) => `${name} ${Buffer.from(key)}`)
+    )
+    return {
+      findings: findings.sort(),
+      comparedCount: run.comparedCount,
+      listedCount: listedKeys.size
+    }
+  })
+
+  it.effect("lists only the rows of a summary that differs", () =>
+    Effect.gen(function* () {
+      const fronted = yield* filled(false)
+      expect(yield* compare(fronted)).toEqual({
+        findings: [],
+        comparedCount: keyCount,
+        listedCount: 0
+      })
+      fronted.alter("n2", "k0", flipLast)
+      expect(yield* compare(fronted)).toEqual({
+        findings: ["n2 k0"],
+        comparedCount: keyCount,
+        listedCount: 512
+      })
+    })
+  )
+
+  it.effect(
+    "finds an altered, lost or renamed row at each end of a summary, also beside an older member",
+    () =>
+      Effect.gen(function* () {
+        const fronted = yield* filled(false)
+        for (const [name, at] of [
+          ["n1", 0],
+          ["n1", 511],
+          ["n2", 511],
+          ["n3", 512],
+          ["n2", keyCount - 1]
+        ] as const) {
+          const key = sortedKeys[at]!
+          const value = fronted.storeOf(name).reader.get("kv", text(key))!
+          const set = (each: string, row?: Uint8Array) => fronted.alter(name, each, () => row)
+          const expectFindings = Effect.fnUntraced(function* (...keys: ReadonlyArray<string>) {
+            for (const older of [undefined, "n3"])
+              expect((yield* compare(fronted, older)).findings).toEqual(
+                keys.map((each) => `${name} ${each}`)
+              )
+          })
+          set(key, flipLast(value))
+          yield* expectFindings(key)
+          set(key)
+          yield* expectFindings(key)
+          set(`${key}!`, value)
+          yield* expectFindings(key, `${key}!`)
+          set(`${key}!`)
+          set(key, value)
+        }
+      })
+  )
+
+  it.effect("marks a member whose ciphertext was damaged after its scan", () =>
+    Effect.gen(function* () {
+      const fronted = yield* filled(true)
+      fronted.alter("n2", "k99", flipLast)
+      yield* compare(fronted)
+      expect(founders.filter(fronted.markOf)).toEqual(["n2"])
     })
   )
 })
