@@ -1,8 +1,11 @@
 /** SPEC §18: a rewrite continues on its own, across restarts and rotations, until no plaintext remains. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import * as TestClock from "effect/testing/TestClock"
 import * as Value from "../../../src/domain/kv/Value.ts"
+import * as Payload from "../../../src/domain/log/Payload.ts"
+import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
@@ -10,7 +13,7 @@ import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
-import { enableStorage, get, put, ready, status } from "../../support/NodeCalls.ts"
+import { enableStorage, entriesOf, get, put, ready, status } from "../../support/NodeCalls.ts"
 
 const rewrite = Effect.flatMap(EncryptionAdmin, (admin) => admin.rewrite)
 const rotate = Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose: "storage" }))
@@ -55,6 +58,25 @@ describe("a rewrite", () => {
       }
       expect(yield* progress).toMatchObject({ seenCount: 20 })
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
+
+  it.effect(
+    "takes steps of up to 1 MiB through large values, and of 256 KiB through small ones",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        for (let at = 0; at < 25; at++) yield* put(`large${at}`, "v".repeat(100_000))
+        const puts = Array.from({ length: 900 }, (_, at) => put(`small${at}`, "v".repeat(1_900)))
+        yield* Effect.all(puts, { concurrency: 100 })
+        yield* enableStorage
+        yield* rewrite
+        yield* rewriteEnd
+        const stepKibibytes = (yield* entriesOf)
+          .filter(({ kind }) => kind === "normal")
+          .map(({ data }) => Result.getOrThrow(Payload.decode(ProposalEnvelope.bodyOf(data)!)))
+          .flatMap((payload) => (payload._tag === "Reseal" ? [payload.bytesMax / 1_024] : []))
+        expect(stepKibibytes.slice(0, 6)).toEqual([256, 1_024, 1_024, 1_024, 256, 256])
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("ends while others write all the time, and every node logs that", () => {

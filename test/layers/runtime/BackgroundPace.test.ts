@@ -1,9 +1,11 @@
 /** SPEC §18: background work rests for the clients and for a slow member, and for nothing else. */
-import { expect, it } from "@effect/vitest"
+import { performance } from "node:perf_hooks"
+import { describe, expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
+import { vi } from "vitest"
 import { Counters } from "../../../src/domain/telemetry/Counters.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import * as BackgroundPace from "../../../src/layers/runtime/BackgroundPace.ts"
@@ -106,3 +108,54 @@ it.effect.each([
     expect(yield* restOf(yield* cluster.on(leader, make))).toBe(expected)
   })
 )
+
+describe("on the system clock, a step of 100 ms", () => {
+  /** Sets the readings of the clock and the event loop. It is synchronous, so no other code sees them. */
+  function restAfter({ lag = 0, rate = 0, waitMillis = 0 }): number {
+    const clock = Effect.runSync(Clock.clockWith(Effect.succeed))
+    const now = vi.spyOn(clock, "monotonicTimeNanosUnsafe")
+    const sleep = vi.spyOn(clock, "sleep").mockReturnValue(Effect.void)
+    const loop = vi.spyOn(performance, "eventLoopUtilization")
+    try {
+      const counters = new Counters()
+      const status = () => ({
+        commit: lag,
+        progress: new Map([[2, { match: 0, isRecentlyActive: true }]])
+      })
+      const { beginStep } = BackgroundPace.make.pipe(
+        Effect.provideService(RaftEngine, { status } as never),
+        Effect.provideService(Telemetry, { counters } as never),
+        Effect.runSync
+      )
+      now.mockReturnValue(0n)
+      loop.mockReturnValue({ idle: 7_000, active: 0, utilization: 0 })
+      const rest = beginStep()
+      now.mockReturnValue(100_000_000n)
+      loop.mockReturnValue({ idle: 7_000 + waitMillis, active: 0, utilization: 0 })
+      counters.reads = rate / 10
+      Effect.runSync(rest({ isUrgent: true }))
+      return Math.round(Duration.toMillis(sleep.mock.lastCall?.[0] ?? Duration.zero))
+    } finally {
+      for (const spy of [now, sleep, loop]) spy.mockRestore()
+    }
+  }
+
+  it("causes a rest for its work, and none for its wait", () => {
+    expect(restAfter({ rate: 160, waitMillis: 0 })).toBe(400)
+    expect(restAfter({ rate: 160, waitMillis: 50 })).toBe(200)
+  })
+
+  it("leaves the clients half of the time if it only waits for a slow disk", () => {
+    expect(restAfter({ rate: 10, waitMillis: 99 })).toBe(100)
+    expect(restAfter({ rate: 160, waitMillis: 100 })).toBe(100)
+  })
+
+  it("causes no rest without clients", () => {
+    expect(restAfter({ rate: 0, waitMillis: 99 })).toBe(0)
+  })
+
+  it("causes the longest rest beside busy clients or a lagging member, although it waits", () => {
+    expect(restAfter({ rate: 4_000, waitMillis: 50 })).toBe(900)
+    expect(restAfter({ lag: 50, waitMillis: 99 })).toBe(900)
+  })
+})
