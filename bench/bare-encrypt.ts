@@ -1,7 +1,8 @@
 /**
  * The work of `encryption enable` in a bare Node and LMDB program, for `bench:encrypt`: no Raft, no clients
  * and no sealed names. It seals each value in place, copies the file while it opens each value, and reads the
- * copy. Nonces and checksums cost what Sealog's cost. It is an `AskedProcess`, and takes a directory.
+ * copy. Nonces and checksums cost what Sealog's cost. It is an `AskedProcess`, and takes a directory
+ * and the size of a value.
  */
 import * as Crypto from "node:crypto"
 import { join } from "node:path"
@@ -26,7 +27,8 @@ const open = (name: string): File =>
 const key = Crypto.createSecretKey(Buffer.alloc(32, 1))
 /** The checksums and the header of a stored value. */
 const headBytes = 29
-const batchRows = 4_000
+const valueBytes = Number(process.argv[3])
+const batchRows = Math.ceil((4_000 * 1_024) / Math.max(valueBytes, 1_024))
 
 /** Writes what `change` returns for each row. One durable commit runs while the next one is prepared. */
 async function pass(
@@ -74,7 +76,7 @@ function verify(name: Buffer, row: Buffer): Buffer {
 const [old, fresh] = [open("old"), open("new")]
 
 async function fill(keyCount: number): Promise<void> {
-  const row = Buffer.alloc(headBytes + 1_024, 0x5a)
+  const row = Buffer.alloc(headBytes + valueBytes, 0x5a)
   for (let at = 1; at <= keyCount; at++) {
     const written = old.put(Buffer.from(`user/${String(at).padStart(9, "0")}`), row)
     if (at % batchRows === 0 || at === keyCount) await written
