@@ -41,7 +41,7 @@ it("follows a healthy run through every step, also between the steps", () => {
   ])
 })
 
-it("takes a run for stopped after a time without work, also if an answer is missing meanwhile", () => {
+it("treats an encryption as stopped after an idle period, despite a missing answer", () => {
   const tracker = new Tracker()
   tracker.observe(poll(4, { scrub: pass }), 0)
   tracker.observe({ ...poll(4), completedSteps: [] }, 1)
@@ -49,7 +49,7 @@ it("takes a run for stopped after a time without work, also if an answer is miss
   expect(tracker.observe(poll(4), idleMillisMax)).toBeUndefined()
 })
 
-it("takes a run for stopped at once if it was never seen to work, or cannot go on", () => {
+it("treats an encryption as stopped at once if it never showed work, or is blocked", () => {
   expect(first(poll(4))).toBeUndefined()
   const tracker = new Tracker()
   tracker.observe(poll(3, { rewrite: pass }), 0)
@@ -57,7 +57,7 @@ it("takes a run for stopped at once if it was never seen to work, or cannot go o
   expect(tracker.observe({ ...poll(4), statuses: poll(4).statuses.slice(1) }, 2)).toBeUndefined()
 })
 
-it("sees a run begin if only the statuses show it yet", () => {
+it("notices the start of an encryption from the members' statuses alone", () => {
   const tracker = new Tracker()
   tracker.observe(poll(0), 0)
   expect(tracker.observe({ ...poll(1), completedSteps: [] }, 1)).toBeDefined()
@@ -69,7 +69,7 @@ it("stays at the scrub while the statuses do not show its end yet", () => {
   expect(tracker.observe({ ...poll(5), isUnfinished: true }, 1)).toMatchObject({ step: "scrub" })
 })
 
-it("takes no other work for the encryption", () => {
+it("does not mistake a separate rewrite, scrub or audit for an encryption", () => {
   expect(first({ ...poll(3, { rewrite: pass }), isUnfinished: false })).toBeUndefined()
   expect(first(poll(3, { scrub: pass }))).toBeUndefined()
   expect(first(poll(4, { audit: pass }))).toBeUndefined()

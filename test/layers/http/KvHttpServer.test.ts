@@ -50,7 +50,7 @@ const served = Effect.gen(function* () {
 })
 
 describe("the gateway for HTTP", () => {
-  it.live("says what to show, when to come again, and which methods there are", () =>
+  it.live("sends WWW-Authenticate with 401, Retry-After with 503, and Allow with 405", () =>
     Effect.gen(function* () {
       const { ask } = yield* served
       yield* Effect.promise(async () => {
@@ -68,23 +68,21 @@ describe("the gateway for HTTP", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live(
-    "has an operation for each endpoint, and refuses those that write to a token that reads",
-    () =>
-      Effect.gen(function* () {
-        const { ask } = yield* served
-        assert.isAbove(KvHttpApi.routes.length, 10)
-        yield* Effect.promise(async () => {
-          for (const { method, path } of KvHttpApi.routes) {
-            const at = path.replaceAll(/:\w+/g, "a")
-            const statuses = [await ask(at, one, method), await ask(at, reader, method)].map(
-              ({ status }) => status === 403
-            )
-            const isWrite = method !== "GET" && path !== "/v1/tickets"
-            assert.deepStrictEqual(statuses, [false, isWrite], `${method} ${path}`)
-          }
-        })
-      }).pipe(Effect.scoped)
+  it.live("serves every route, and refuses those that write to a read-only token", () =>
+    Effect.gen(function* () {
+      const { ask } = yield* served
+      assert.isAbove(KvHttpApi.routes.length, 10)
+      yield* Effect.promise(async () => {
+        for (const { method, path } of KvHttpApi.routes) {
+          const at = path.replaceAll(/:\w+/g, "a")
+          const statuses = [await ask(at, one, method), await ask(at, reader, method)].map(
+            ({ status }) => status === 403
+          )
+          const isWrite = method !== "GET" && path !== "/v1/tickets"
+          assert.deepStrictEqual(statuses, [false, isWrite], `${method} ${path}`)
+        }
+      })
+    }).pipe(Effect.scoped)
   )
 
   it.live("reaches the keys that no path can name, by their base64", () =>
@@ -121,7 +119,7 @@ describe("the gateway for HTTP", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("has a quarter of its requests for each token", () =>
+  it.live("limits each token to a quarter of the concurrent requests", () =>
     Effect.gen(function* () {
       const { address, ask, late } = yield* served
       /** Each on a connection of its own. */

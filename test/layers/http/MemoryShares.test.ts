@@ -172,7 +172,7 @@ it.effect("a watch holds its events until it is pulled again, and a stall ends i
   })
 )
 
-it.effect("a request waits while the queue of its token moves, and is refused once it stands", () =>
+it.effect("a request waits while its token's queue advances, and is refused if it stalls", () =>
   Effect.gen(function* () {
     const roomsOf = MemoryShares.make()
     const request = Effect.fnUntraced(function* (token: Tokens.Token) {

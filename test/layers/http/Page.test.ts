@@ -66,35 +66,41 @@ const opened = Effect.fnUntraced(function* (
 describe("the page", () => {
   beforeEach((context) => context.skip(Browser.missing !== undefined, Browser.missing))
 
-  it.live("leaves the focus where it is while figures change, and near it when a button goes", () =>
-    Effect.gen(function* () {
-      const client = { transferLeadership: () => Effect.void }
-      const { focused, page, tell } = yield* opened(state(), { client })
-      yield* Effect.promise(() => page.getByRole("button", { name: "Make leader…" }).last().focus())
-      yield* tell(state({ nodes: state().nodes.map((node) => ({ ...node, lag: 77 })) }))
-      yield* Effect.promise(async () => {
-        await page.getByText("77").first().waitFor()
-        assert.strictEqual(await focused(), "Make leader…")
-        await page.keyboard.press("Enter")
-        await page.getByText("Hand over to n3").waitFor()
-        await page.keyboard.press("Tab")
-        assert.strictEqual(await focused(), "Hand over")
-        await page.keyboard.press("Enter")
-        await page.getByText("n3 is now the leader").waitFor()
-        assert.strictEqual(await focused(), "Close")
-      })
-      yield* tell(state({ nodes: [member("n1"), member("n2"), member("n3", { role: "Leader" })] }))
-      yield* Effect.promise(async () => {
-        await page.locator("article.leads", { hasText: "n3" }).waitFor()
-        await page.keyboard.press("Enter")
-        await page.locator("#dialog").waitFor({ state: "hidden" })
-        // The page moves it when the browser reports that the dialog is closed.
-        await page.waitForFunction('document.activeElement.textContent === "Members"')
-      })
-    }).pipe(Effect.scoped)
+  it.live(
+    "keeps the focus while figures change, and moves it nearby if its button disappears",
+    () =>
+      Effect.gen(function* () {
+        const client = { transferLeadership: () => Effect.void }
+        const { focused, page, tell } = yield* opened(state(), { client })
+        yield* Effect.promise(() =>
+          page.getByRole("button", { name: "Make leader…" }).last().focus()
+        )
+        yield* tell(state({ nodes: state().nodes.map((node) => ({ ...node, lag: 77 })) }))
+        yield* Effect.promise(async () => {
+          await page.getByText("77").first().waitFor()
+          assert.strictEqual(await focused(), "Make leader…")
+          await page.keyboard.press("Enter")
+          await page.getByText("Hand over to n3").waitFor()
+          await page.keyboard.press("Tab")
+          assert.strictEqual(await focused(), "Hand over")
+          await page.keyboard.press("Enter")
+          await page.getByText("n3 is now the leader").waitFor()
+          assert.strictEqual(await focused(), "Close")
+        })
+        yield* tell(
+          state({ nodes: [member("n1"), member("n2"), member("n3", { role: "Leader" })] })
+        )
+        yield* Effect.promise(async () => {
+          await page.locator("article.leads", { hasText: "n3" }).waitFor()
+          await page.keyboard.press("Enter")
+          await page.locator("#dialog").waitFor({ state: "hidden" })
+          // The page moves it when the browser reports that the dialog is closed.
+          await page.waitForFunction('document.activeElement.textContent === "Members"')
+        })
+      }).pipe(Effect.scoped)
   )
 
-  it.live("never tells of one thing what became of another", () =>
+  it.live("never shows the result of one action in the dialog of another", () =>
     Effect.gen(function* () {
       const answer = yield* Deferred.make<void>()
       const client = {
@@ -123,7 +129,7 @@ describe("the page", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("fits a phone with long names, and hides what nobody looks for among many keys", () =>
+  it.live("fits a phone despite long names, and collapses a long list of keys", () =>
     Effect.gen(function* () {
       const name = "n".repeat(64)
       const keys = Array.from({ length: 300 }, (_, at) => keyOf(at + 1, at > 297))
@@ -220,7 +226,7 @@ describe("the page", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("says how old it is when nothing new comes", () =>
+  it.live("shows the age of its data when updates stop", () =>
     Effect.gen(function* () {
       const { page, tell } = yield* opened(state())
       yield* Effect.promise(() => page.getByText(/^last updated \d+ s ago$/).waitFor())

@@ -6,7 +6,7 @@ import * as HttpTickets from "../../../src/layers/http/Tickets.ts"
 import * as HttpTokens from "../../../src/layers/http/Tokens.ts"
 
 it.effect(
-  "a ticket is its token's for a minute, and the oldest goes where there are too many",
+  "a ticket stands for its token for a minute, and the oldest is dropped at the limit",
   () =>
     Effect.gen(function* () {
       const { find, issue } = yield* HttpTickets.HttpTickets

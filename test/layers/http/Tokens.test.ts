@@ -9,7 +9,7 @@ const parsed = (text: string) => {
 }
 
 describe("HttpTokens", () => {
-  it("finds whose a token is, and no part of one", () => {
+  it("finds the owner of a token, and accepts no partial match", () => {
     const tokens = parsed(`# callers\na ${one}\n\n  b\t${other} read  \n`)
     if (typeof tokens === "string") throw new Error(tokens)
     expect(tokens.map(({ mayWrite, name }) => [name, mayWrite])).toEqual([
@@ -34,7 +34,7 @@ describe("HttpTokens", () => {
     expect(parsed(text)).toBe(reason)
   })
 
-  it("draws one that it would take", () => {
+  it("generates a random token that it accepts", () => {
     const drawn = HttpTokens.draw()
     expect(parsed(`a ${drawn}`)).toHaveLength(1)
     expect(HttpTokens.draw()).not.toBe(drawn)
