@@ -5,7 +5,7 @@ import type { LogIndex } from "../../../src/domain/Ids.ts"
 
 const at = (index: number) => index as LogIndex
 
-describe("the file of the state", () => {
+describe("the audit of the state file", () => {
   const clean = {
     isSealedFromStart: false,
     clearCount: 0,
@@ -14,12 +14,12 @@ describe("the file of the state", () => {
     writtenAnew: at(50)
   }
 
-  it("is clean if it was begun when the last value in clear was gone, or later", () => {
+  it("finds it clean if it was created after the last plaintext value was sealed", () => {
     expect(FileHistory.whyStateMayKeep(clean)).toBeUndefined()
     expect(FileHistory.whyStateMayKeep({ ...clean, writtenAnew: at(51) })).toBeUndefined()
   })
 
-  it("is clean as it is in a cluster that began sealed, unless a value is in clear", () => {
+  it("finds it clean without a scrub if the cluster began sealed, unless a value is plaintext", () => {
     const neverAnew = { ...clean, isSealedFromStart: true, writtenAnew: undefined }
     expect(FileHistory.whyStateMayKeep(neverAnew)).toBeUndefined()
     expect(FileHistory.whyStateMayKeep({ ...neverAnew, clearCount: 1 })).toBe("holdsClear")
@@ -31,12 +31,12 @@ describe("the file of the state", () => {
     ["notWrittenAnew", { writtenAnew: undefined }],
     ["lastClearUnknown", { cleanSince: undefined }],
     ["writtenAnewTooEarly", { writtenAnew: at(49) }]
-  ] as const)("is not proven: %s", (reason, wrong) => {
+  ] as const)("cannot prove it clean, for the reason %s", (reason, wrong) => {
     expect(FileHistory.whyStateMayKeep({ ...clean, ...wrong })).toBe(reason)
   })
 })
 
-describe("the file of the log", () => {
+describe("the audit of the log file", () => {
   const clean = {
     isSealedFromStart: false,
     clearCount: 0,
@@ -44,11 +44,11 @@ describe("the file of the log", () => {
     writtenAnew: at(13)
   }
 
-  it("is clean if it has never held an entry up to the marker", () => {
+  it("finds it clean if it has only ever held entries above the marker", () => {
     expect(FileHistory.whyLogMayKeep(clean)).toBeUndefined()
   })
 
-  it("is clean as it is in a cluster that began sealed, unless an entry is in clear", () => {
+  it("finds it clean without a scrub if the cluster began sealed, unless an entry is plaintext", () => {
     const neverAnew = { ...clean, isSealedFromStart: true, writtenAnew: undefined }
     expect(FileHistory.whyLogMayKeep(neverAnew)).toBeUndefined()
     expect(FileHistory.whyLogMayKeep({ ...neverAnew, clearCount: 1 })).toBe("holdsClear")
@@ -59,7 +59,7 @@ describe("the file of the log", () => {
     ["holdsClear", { clearCount: 1 }],
     ["notWrittenAnew", { writtenAnew: undefined }],
     ["writtenAnewTooEarly", { writtenAnew: at(12) }]
-  ] as const)("is not proven: %s", (reason, wrong) => {
+  ] as const)("cannot prove it clean, for the reason %s", (reason, wrong) => {
     expect(FileHistory.whyLogMayKeep({ ...clean, ...wrong })).toBe(reason)
   })
 })

@@ -72,7 +72,7 @@ const runAudit = (audit: LogAudit) => {
 }
 
 describe("an audit of the log", () => {
-  it("counts normal entries up to the marker, and by key those above it", () => {
+  it("counts normal entries as plaintext up to the marker, and by data key above it", () => {
     const log = new Log([
       entry(1, clear, "membership"),
       entry(2, clear, "noop"),
@@ -94,7 +94,7 @@ describe("an audit of the log", () => {
     })
   })
 
-  it("takes nothing for sealed that is in clear above the marker, or under a key that is not there", () => {
+  it("counts an entry above the marker as unreadable if it is plaintext or has an unknown key", () => {
     const text = entry(3, Buffer.from("a plain write, where none may be"))
     const log = new Log([entry(1, clear), entry(2, sealed(9)), text, entry(4, sealed(8))])
     expect(runAudit(new LogAudit(log, stateOf({ cutover: 1, applied: 4 })))).toEqual({
@@ -104,7 +104,7 @@ describe("an audit of the log", () => {
     })
   })
 
-  it("finds a marker that the state has yet to apply, and takes no entry for sealed before it", () => {
+  it("finds a marker that is not applied yet, and counts no earlier entry as sealed", () => {
     const marker = Command.encode({ _tag: "EnableRaftEnvelope", raftKeyId })
     const log = new Log([
       entry(1, sealed(9)),
@@ -120,7 +120,7 @@ describe("an audit of the log", () => {
     })
   })
 
-  it("sees every page, and goes on behind damaged entries, which are not proven", () => {
+  it("reads every page, and counts damaged entries as unreadable", () => {
     const large = Buffer.alloc(100_000, "clear")
     const log = new Log(Array.from({ length: 50 }, (_, at) => entry(at + 1, large)))
     log.damaged = new Set([1, 17, 18, 50])
@@ -130,7 +130,7 @@ describe("an audit of the log", () => {
     })
   })
 
-  it("goes on where the log begins by then, and ends if nothing is left", () => {
+  it("skips entries that are compacted while it runs", () => {
     const large = Buffer.alloc(200_000, "clear")
     const log = new Log(Array.from({ length: 20 }, (_, at) => entry(at + 1, large)))
     const audit = new LogAudit(log, stateOf({ cutover: 20, applied: 20 }))

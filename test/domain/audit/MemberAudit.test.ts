@@ -22,8 +22,11 @@ it.each([
     { remains: [{ path: "state/1", kind: "otherState" }] },
     [{ what: "otherState", path: "state/1" }]
   ]
-] as const)("%o leaves %o", (findings, remaining) => {
-  expect(MemberAudit.leftOf({ ...clean, ...findings } as MemberAudit.MemberAudit)).toEqual(
-    remaining
-  )
-})
+] as const)(
+  "a member's audit with the findings %o lists %o as remaining",
+  (findings, remaining) => {
+    expect(MemberAudit.leftOf({ ...clean, ...findings } as MemberAudit.MemberAudit)).toEqual(
+      remaining
+    )
+  }
+)

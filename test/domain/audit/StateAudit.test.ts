@@ -13,7 +13,7 @@ import { SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
 const groupId = 0 as GroupId
 const sealed = (keyId: number) => Buffer.concat([Buffer.of(1, 0, 0, 0, 0, keyId), Buffer.alloc(40)])
 
-it("counts values and results by their headers, and what is damaged apart", () => {
+it("a state audit counts values and results as plaintext, sealed or unreadable", () => {
   const tables = {
     ...{ kv: new SortedTable(), sessions: new SortedTable(), history: new SortedTable() }
   }
