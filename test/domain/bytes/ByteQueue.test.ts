@@ -3,7 +3,7 @@ import { ByteQueue } from "../../../src/domain/bytes/ByteQueue.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 describe("a queue of bytes", () => {
-  it("gives what was put in, in order, whatever the pieces are, and changes nothing given", () => {
+  it("returns the bytes in order for any chunk sizes, and never modifies returned bytes", () => {
     const random = seededNumbers(7)
     for (let round = 0; round < 40; round++) {
       const queue = new ByteQueue()
@@ -26,7 +26,7 @@ describe("a queue of bytes", () => {
     }
   })
 
-  it("keeps few pieces of what comes in small ones, and none that are empty", () => {
+  it("merges small chunks, and drops empty chunks", () => {
     const queue = new ByteQueue()
     for (let at = 0; at < 100_000; at++) {
       queue.push(Buffer.of(at % 256))
@@ -40,7 +40,7 @@ describe("a queue of bytes", () => {
     expect(queue.pieceCount).toBeLessThan(220)
   })
 
-  it("gives a piece that is taken whole as it came", () => {
+  it("returns a whole chunk without copying it", () => {
     const queue = new ByteQueue()
     const piece = Buffer.alloc(5000, 1)
     queue.push(piece)

@@ -42,13 +42,13 @@ describe("ByteReader", () => {
     })
   })
 
-  it("refuses what is left at the end", () => {
+  it("refuses trailing bytes", () => {
     const bytes = reader("0102")
     bytes.u8()
     expect(failureOf(bytes.end(null))).toMatchObject({ reason: "trailingBytes", offset: 1 })
   })
 
-  it("refuses a count that cannot be followed by as many items, before anybody allocates", () => {
+  it("refuses a count of more items than the remaining bytes can hold", () => {
     const bytes = reader("ffffffff 0000")
     expect(bytes.count("u32", 1)).toBe(0)
     expect(failureOf(bytes.end(null))).toMatchObject({ reason: "truncated", offset: 0 })
@@ -64,21 +64,21 @@ describe("ByteReader", () => {
     expect(failureOf(block.end(null))).toMatchObject({ reason: "truncated", offset: 2 })
   })
 
-  it("refuses a choice it does not know, for the reason given, where it stands", () => {
+  it("refuses an unknown choice with the given reason and its offset", () => {
     const bytes = reader("0103")
     expect(bytes.choice(1, 2, "unknownTag")).toBe(1)
     expect(bytes.choice(1, 2, "unknownTag")).toBe(0)
     expect(failureOf(bytes.end(null))).toMatchObject({ reason: "unknownTag", offset: 1 })
   })
 
-  it("never goes backwards", () => {
+  it("refuses a negative length", () => {
     const bytes = reader("010203")
     bytes.u16()
     bytes.bytes(-2)
     expect(failureOf(bytes.end(null))).toMatchObject({ reason: "truncated", offset: 2 })
   })
 
-  it("answers views of its input, also of one that lies inside another buffer", () => {
+  it("returns views of its input, even if the input is part of a larger buffer", () => {
     const input = new Uint8Array([9, 1, 2, 3, 9]).subarray(1, 4)
     const view = new ByteReader("sample", input).bytes(2)
     input[0] = 7

@@ -51,14 +51,14 @@ export function describeTotalDecoder<A, E extends { readonly _tag: string }>(
   }
 
   describe(`decoding a ${name}`, () => {
-    it("reads what is valid", () => {
+    it("accepts valid input", () => {
       for (const bytes of valid) {
         expect(Result.isSuccess(decode(bytes))).toBe(true)
         check(bytes)
       }
     })
 
-    it("refuses every truncation, or reads it as what it is", () => {
+    it("refuses every truncation that is not itself a valid encoding", () => {
       for (const bytes of valid) {
         for (let length = 0; length < bytes.length; length++) {
           const truncated = bytes.subarray(0, length)
@@ -68,7 +68,7 @@ export function describeTotalDecoder<A, E extends { readonly _tag: string }>(
       }
     })
 
-    it("refuses a trailing byte, or reads it as what it is", () => {
+    it("refuses a trailing byte, unless the result is itself a valid encoding", () => {
       for (const bytes of valid) {
         const longer = Uint8Array.from([...bytes, 0])
         check(longer)

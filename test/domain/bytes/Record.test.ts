@@ -44,7 +44,7 @@ describe("Record", () => {
     }
   })
 
-  it("tells a label from one that goes on into the group", () => {
+  it("does not confuse the end of a label with the bytes of the group", () => {
     const groupId = 0x6162 as GroupId
     const record = Record.encode({ label: "a", groupId }, Buffer.from("x"))
     expect(Result.isFailure(Record.decode({ label: "aab", groupId }, record))).toBe(true)
