@@ -53,7 +53,7 @@ describe("the answer to a challenge", () => {
     expect(Result.getOrThrow(CapabilityAnswer.decode(memberBytes))).toEqual(member)
   })
 
-  it("carries an epoch that does not fit in 16 bits, for it to be refused and not cut", () => {
+  it("does not truncate an epoch above 16 bits, so that the leader can refuse it", () => {
     expect(Result.getOrThrow(CapabilityAnswer.decode(memberBytes)).epoch).toBe(65_536)
   })
 

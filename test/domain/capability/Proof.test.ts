@@ -24,7 +24,7 @@ describe("the proof that a node holds a key", () => {
     )
   })
 
-  it("is good for that key, that question and that node, and for nothing else", () => {
+  it("is valid only for its key, its challenge and its node", () => {
     const key = keyOf(0x01020304)
     const proof = Proof.prove(key, subject)
     expect(Proof.isProof(key, subject, proof)).toBe(true)

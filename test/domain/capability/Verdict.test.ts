@@ -42,8 +42,8 @@ const facts: Verdict.Facts = {
 const reasonOf = (answer: Partial<CapabilityAnswer>, known: Partial<Verdict.Facts> = {}) =>
   Verdict.judge(target, { ...able, ...answer }, { ...facts, ...known }).reason
 
-describe("the verdict over a node", () => {
-  it("is good for one that answers everything right", () => {
+describe("the capability check", () => {
+  it("accepts a node whose answer is correct", () => {
     expect(reasonOf({})).toBeUndefined()
     expect(reasonOf({ epoch: 4, epochTakenBy: opening("a") })).toBeUndefined()
     expect(reasonOf({ epoch: 5, epochTakenBy: opening("b") })).toBeUndefined()
@@ -58,7 +58,12 @@ describe("the verdict over a node", () => {
       {},
       { _tag: "WrongIdentity", difference: "cluster" }
     ],
-    ["that is none", { member: undefined }, {}, { _tag: "WrongIdentity", difference: "cluster" }],
+    [
+      "that is not a member",
+      { member: undefined },
+      {},
+      { _tag: "WrongIdentity", difference: "cluster" }
+    ],
     [
       "that is another member",
       { member: { clusterId: cluster("c"), id: MemberId.make(3) } },
@@ -66,13 +71,13 @@ describe("the verdict over a node", () => {
       { _tag: "WrongIdentity", difference: "member" }
     ],
     [
-      "of another name",
+      "with another name",
       { nodeName: NodeName.make("n3") },
       {},
       { _tag: "WrongIdentity", difference: "name" }
     ],
     [
-      "of another directory",
+      "with another data directory",
       { incarnation: Incarnation.make("3".repeat(32)) },
       {},
       { _tag: "WrongIdentity", difference: "incarnation" }
@@ -123,7 +128,7 @@ describe("the verdict over a node", () => {
       { _tag: "EpochBelowRegistry", epoch: 4, registered: 4 }
     ],
     ["that has no epoch left", { epoch: 0xffff }, {}, { _tag: "EpochExhausted", epoch: 65_535 }]
-  ])("is bad for one %s", (_, answer, known, reason) => {
+  ])("refuses a node %s", (_, answer, known, reason) => {
     expect(reasonOf(answer, known)).toEqual(reason)
   })
 
@@ -131,7 +136,7 @@ describe("the verdict over a node", () => {
     expect(reasonOf({ epoch: 0xffff, epochTakenBy: opening("b") })).toBeUndefined()
   })
 
-  it("takes no member for the node that is to become one", () => {
+  it("refuses a joining node that is already a member of a cluster", () => {
     const newcomer = { ...target, member: undefined }
     const answer = { ...able, member: undefined }
     expect(Verdict.judge(newcomer, answer, facts).reason).toBeUndefined()
@@ -148,7 +153,7 @@ describe("the verdict over a node", () => {
   })
 })
 
-it("the version of the snapshot header is the one that is written", () => {
+it("a node advertises the version of the snapshot header that it writes", () => {
   const written = SnapshotHeader.encode({ ceiling: LogIndex.make(2), cutover: LogIndex.make(1) })
   const { version } = Formats.formats.find(({ name }) => name === "snapshot header")!
   expect(written.subarray(0, 8).toString()).toBe(`SEALSNP${version}`)
