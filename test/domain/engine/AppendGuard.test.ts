@@ -21,7 +21,7 @@ const plain = { toBeSealed: false }
 const sealed = { toBeSealed: true }
 
 describe("the append guard (SPEC §10)", () => {
-  it("admits plaintext while no marker counts, and nothing that is to be sealed", () => {
+  it("admits only plaintext entries before there is a marker", () => {
     const guard = new AppendGuard({ isCutOver: false })
     guard.appended([entry(1, rotation), entry(2, Buffer.from([0, 0]))])
     expect([guard.letsIn(plain), guard.letsIn(sealed)]).toEqual([true, false])
@@ -37,7 +37,7 @@ describe("the append guard (SPEC §10)", () => {
     expect([guard.letsIn(plain), guard.letsIn(sealed)]).toEqual([false, true])
   })
 
-  it("a marker that was truncated, or applied as stale, counts no longer", () => {
+  it("admits plaintext again after a marker is truncated, or applied as stale", () => {
     const guard = new AppendGuard({ isCutOver: false })
     guard.appended([entry(4, Buffer.from([0, 0])), entry(5, marker)])
     guard.appended([entry(5, rotation)])
@@ -47,13 +47,13 @@ describe("the append guard (SPEC §10)", () => {
     expect(guard.letsIn(plain)).toBe(true)
   })
 
-  it("only a normal entry is a marker", () => {
+  it("recognises a marker only in a normal entry", () => {
     const guard = new AppendGuard({ isCutOver: false })
     guard.appended([entry(1, marker, "registration"), entry(2, marker, "membership")])
     expect(guard.markerCounts).toBe(false)
   })
 
-  it("agrees with a look at the whole log over random appends, truncations and applications", () => {
+  it("agrees with a scan of the whole log over random appends, truncations and applies", () => {
     const numbers = seededNumbers(5)
     for (let run = 0; run < 50; run++) {
       const guard = new AppendGuard({ isCutOver: false })

@@ -18,7 +18,7 @@ const request = (bytes: number, term = 1): Waiting => ({
 })
 
 describe("group commit (SPEC §9)", () => {
-  it("cuts a batch at its count, its bytes and its term", () => {
+  it("ends a batch at the count limit, at the byte limit, and when the term changes", () => {
     const group = new GroupCommit<Waiting>(limits)
     const all = [5, 5, 5, 5, 16, 5].map((bytes) => request(bytes))
     const other = request(1, 2)
@@ -32,7 +32,7 @@ describe("group commit (SPEC §9)", () => {
     expect([group.count, group.pendingBytes]).toEqual([0, 0])
   })
 
-  it("cuts a batch at what it may answer; a request that may answer more is alone", () => {
+  it("ends a batch at the limit on answer size, and gives a larger request its own batch", () => {
     const group = new GroupCommit<Waiting>(limits)
     const all = [6, 4, 1, 11, 0].map((answerBytesMax) => ({ ...request(1), answerBytesMax }))
     for (const waiting of all) group.add(waiting)
@@ -42,7 +42,7 @@ describe("group commit (SPEC §9)", () => {
     expect(group.takeBatch()).toEqual(all.slice(4))
   })
 
-  it("takes a request larger than a batch, alone", () => {
+  it("gives an oversized request its own batch", () => {
     const group = new GroupCommit<Waiting>(limits)
     const large = request(90)
     group.add(large)
@@ -50,7 +50,7 @@ describe("group commit (SPEC §9)", () => {
     expect(group.takeBatch()).toEqual([large])
   })
 
-  it("cuts before and behind what is an entry of its own", () => {
+  it("never batches a request that needs its own entry", () => {
     const group = new GroupCommit<Waiting>(limits)
     const [first, alone, last] = [request(1), { ...request(1), isAlone: true }, request(1)]
     for (const waiting of [first, alone, { ...alone }, last]) group.add(waiting)
@@ -68,7 +68,7 @@ describe("group commit (SPEC §9)", () => {
     expect(group.hasRoomFor(0)).toBe(false)
   })
 
-  it("gives back only what is in no batch yet, and neither loses nor repeats a request", () => {
+  it("withdraws only requests that are not in a batch yet, and never loses or repeats a request", () => {
     const numbers = seededNumbers(3)
     const group = new GroupCommit<Waiting>({ ...limits, pendingCountMax: 1_000 })
     const waiting: Array<Waiting> = []

@@ -22,7 +22,7 @@ describe("leadership (SPEC §6, §13)", () => {
     expect(leadership.isReady).toBe(false)
   })
 
-  it("names the term it has left: by losing the lead, and by leading another term", () => {
+  it("returns the term that ended when the node steps down or leads a later term", () => {
     const leadership = new Leadership()
     expect(leadership.observe(standing(2, true))).toBeUndefined()
     expect(leadership.observe(standing(2, true))).toBeUndefined()

@@ -52,7 +52,7 @@ describe("pending proposals (SPEC §7)", () => {
     }
   })
 
-  it("hear that their term was left, and may still be applied", () => {
+  it("are notified when their term ends, and may still be applied", () => {
     const { applied, appended, events, pending } = collect()
     appended(3, 2, 7n)
     pending.termLeft(ofTerm(2))
@@ -60,7 +60,7 @@ describe("pending proposals (SPEC §7)", () => {
     expect(events).toEqual(["TermLeft", "Applied"])
   })
 
-  it("are told of the stop", () => {
+  it("are notified when the node stops", () => {
     const { appended, events, pending } = collect()
     appended(3, 2, 7n)
     appended(3, 4, 8n)
@@ -69,7 +69,7 @@ describe("pending proposals (SPEC §7)", () => {
     expect(pending.count).toBe(0)
   })
 
-  it("hear nothing of a later proposal at their index: another member may commit theirs yet", () => {
+  it("stay pending if a later proposal takes their index, since they may still be committed", () => {
     const told: Array<string> = []
     const pending = new PendingProposals()
     const append = (term: number, proposalId: bigint) =>
@@ -88,7 +88,7 @@ describe("pending proposals (SPEC §7)", () => {
     expect(pending.count).toBe(0)
   })
 
-  it("hear that a snapshot has covered their index, which says nothing of their fate", () => {
+  it("are notified when a snapshot covers their index", () => {
     const { appended, events, pending } = collect()
     appended(3, 2, 7n)
     appended(5, 2, 8n)
@@ -97,7 +97,7 @@ describe("pending proposals (SPEC §7)", () => {
     expect(pending.count).toBe(1)
   })
 
-  it("are forgotten one by one", () => {
+  it("can be removed individually, even if they share an index", () => {
     const { appended, events, pending } = collect()
     appended(3, 2, 7n)
     appended(3, 4, 8n)

@@ -46,7 +46,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(reads.count).toBe(0)
   })
 
-  it("that come later have a request of their own: an earlier answer is not theirs", () => {
+  it("are not served by the answer to a request that was sent before they arrived", () => {
     const { ask, reads, request, told } = collect()
     ask("a")
     request()
@@ -61,7 +61,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(told).toEqual(["a at 5", "b at 6"])
   })
 
-  it("are to be asked again when the leader changes, except those that are confirmed", () => {
+  it("fail with NotLeader when the leader changes, unless they are already confirmed", () => {
     const { ask, reads, request, told } = collect()
     ask("confirmed")
     request()
@@ -77,7 +77,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(reads.isAsked).toBe(true)
   })
 
-  it("are to be asked again when nobody has answered in time, and given up if never applied", () => {
+  it("fail with NotLeader if they are not confirmed or applied in time", () => {
     const { ask, reads, request, told, tick } = collect()
     ask("lost")
     request()
@@ -97,7 +97,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(reads.count).toBe(0)
   })
 
-  it("are asked for again while there is time: the request or its answer may be lost", () => {
+  it("resend an unanswered request before they time out", () => {
     const { ask, reads, request, sent, tick, told } = collect()
     ask("a")
     request()
@@ -111,7 +111,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(told).toEqual(["a at 5"])
   })
 
-  it("are refused when there is nobody to ask, when they are too many, and by the stop", () => {
+  it("are refused without a ready leader, above the count limit, and when the node stops", () => {
     const { ask, reads, request, told } = collect({ countMax: 2 })
     ask("a")
     reads.request(() => false)
@@ -132,7 +132,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(reads.count).toBe(0)
   })
 
-  it("number their requests in 64 bits", () => {
+  it("wrap their request ids around at 64 bits", () => {
     const { ask, request, sent } = collect({ firstRequestId: 2n ** 64n - 1n })
     ask("a")
     request()

@@ -19,7 +19,7 @@ function begun() {
 }
 
 describe("a transfer of the leadership (SPEC §15)", () => {
-  it("is done when the member asked for leads, and only then", () => {
+  it("succeeds only when the target member leads", () => {
     const { told, transfer } = begun()
     transfer.leaderIs(undefined)
     expect(told).toEqual([])
@@ -29,7 +29,7 @@ describe("a transfer of the leadership (SPEC §15)", () => {
     expect(transfer.isPending).toBe(false)
   })
 
-  it("fails when another one leads, when its time is over, and by the stop", () => {
+  it("fails when another member leads, when it times out, and when the node stops", () => {
     const another = begun()
     another.transfer.leaderIs(member(3))
     expect(another.told).toEqual(["anotherLeads"])

@@ -14,7 +14,7 @@ const append = (bytes: number): Message => ({
 })
 
 describe("received messages (SPEC §9)", () => {
-  it("wait within a bound, and a lone one always finds room", () => {
+  it("are queued up to a byte limit, but an empty queue accepts any size", () => {
     const received = new ReceivedMessages({ bytesMax: 1_000 })
     const [large, small] = [append(5_000), append(100)]
     expect(received.letIn(large)).toBe(true)

@@ -15,7 +15,7 @@ const budgetOn = (freeBytes: number) => {
 }
 
 describe("users' requests (SPEC §8)", () => {
-  it("are admitted down to the byte that leaves the first mark", () => {
+  it("are admitted exactly as long as they leave freeBytesMin free", () => {
     const { budget, disk } = budgetOn(marks.freeBytesMin + costBytes(1000))
     expect(budget.reserve(1001)).toMatchObject({
       _tag: "SpaceLow",
@@ -28,7 +28,7 @@ describe("users' requests (SPEC §8)", () => {
     expect(budget.reserve(0)).toBeUndefined()
   })
 
-  it("count against each other until they are released, however often the disk is asked", () => {
+  it("reserve disk space until they are released", () => {
     const { budget } = budgetOn(marks.freeBytesMin + 10 * costBytes(100))
     const admitted = Array.from({ length: 20 }, () => budget.reserve(100)).filter(
       (low) => low === undefined
@@ -39,7 +39,7 @@ describe("users' requests (SPEC §8)", () => {
     expect(budget.reserve(100)?._tag).toBe("SpaceLow")
   })
 
-  it("count what a session will record of their answers", () => {
+  it("also reserve space for the results that their session records", () => {
     const { budget } = budgetOn(marks.freeBytesMin + costBytes(10, 1000))
     expect(budget.reserve(10, 1001)?._tag).toBe("SpaceLow")
     expect(budget.reserve(10, 1000)).toBeUndefined()
@@ -54,15 +54,15 @@ describe("users' requests (SPEC §8)", () => {
     expect(budget.reserve(1)).toBeUndefined()
   })
 
-  it("give back only what they were promised", () => {
+  it("cannot release more space than they reserved", () => {
     const { budget } = budgetOn(1024 * Limits.mebibyte)
     budget.reserve(10)
     expect(() => budget.release(11)).toThrow(/released space was reserved earlier/)
   })
 })
 
-describe("below the first mark (SPEC §8)", () => {
-  it("the administration goes on while its largest command leaves the second", () => {
+describe("a disk below freeBytesMin (SPEC §8)", () => {
+  it("accepts admin commands as long as the largest command would leave freeBytesHalt free", () => {
     const needed = marks.freeBytesHalt + costBytes(Limits.entryDataBytesMax)
     const { budget, disk } = budgetOn(needed)
     expect(budget.reserve(0)?._tag).toBe("SpaceLow")
@@ -74,7 +74,7 @@ describe("below the first mark (SPEC §8)", () => {
     })
   })
 
-  it("no commit begins that would leave less than the second", () => {
+  it("refuses a commit that would leave less than freeBytesHalt free", () => {
     const { budget, disk } = budgetOn(marks.freeBytesHalt + 5000)
     expect(budget.shortage(5000)).toBeUndefined()
     expect(budget.shortage(5001)).toMatchObject({
@@ -84,7 +84,7 @@ describe("below the first mark (SPEC §8)", () => {
     })
   })
 
-  it("everything that was promised may still be written", () => {
+  it("never results from writing all requests that reserved space", () => {
     const { budget, disk } = budgetOn(marks.freeBytesMin + 100 * Limits.mebibyte)
     const sizes: Array<number> = []
     for (let size = 1; budget.reserve(size) === undefined; size = (size * 7) % 1_000_003) {
@@ -100,8 +100,8 @@ describe("below the first mark (SPEC §8)", () => {
   })
 })
 
-describe("the marks (SPEC §8)", () => {
-  it("leave room between them for what is behind and the largest command, and below for pages that are copied", () => {
+describe("the free-space marks (SPEC §8)", () => {
+  it("are refused if they are too close together, or if freeBytesHalt is too low", () => {
     const tight = {
       ...marks,
       freeBytesMin:

@@ -35,21 +35,21 @@ const leading = statusOf("Leader", 1)
 const lookAt = (nowMillis: number, memory: Memory = initial, isLow = true) =>
   look(memory, { status: leading, isLow, nowMillis })
 
-describe("a leader without room", () => {
-  it("asks the other voters, the furthest first, and again after a while", () => {
+describe("a leader that is low on disk space", () => {
+  it("asks the other voters for their space, the most up-to-date first, and again after a pause", () => {
     const first = lookAt(1_000)
     expect(first.asked).toEqual([3, 2])
     expect(lookAt(1_000 + askAgainMillis - 1, first.memory).asked).toEqual([])
     expect(lookAt(1_000 + askAgainMillis, first.memory).asked).toEqual([3, 2])
   })
 
-  it("asks nobody for a minute after it has begun to hand over", () => {
+  it("asks no voter for a minute after it has begun a handover", () => {
     const memory = begun(lookAt(1_000).memory, 1_000)
     expect(lookAt(1_000 + pauseMillis - 1, memory).asked).toEqual([])
     expect(lookAt(1_000 + pauseMillis, memory).asked).toEqual([3, 2])
   })
 
-  it("is the only one that asks", () => {
+  it("looks for a successor, unlike a follower or a leader with enough space", () => {
     expect(lookAt(1_000, initial, false).asked).toEqual([])
     const status = statusOf("Follower", 2)
     const followed = look(initial, { status, isLow: true, nowMillis: 1_000 })
@@ -57,11 +57,11 @@ describe("a leader without room", () => {
   })
 })
 
-describe("its successor", () => {
+describe("the successor of a leader that is low on disk space", () => {
   const answers = (...rooms: ReadonlyArray<boolean | undefined>): ReadonlyArray<Answer> =>
     rooms.map((canLead, at) => ({ member: id(at + 2), canLead }))
 
-  it("is the first that has room; who does not say is the last choice, who has none is no choice", () => {
+  it("is the first voter with space, or else a silent voter, but never a voter without space", () => {
     expect(chosen(initial, answers(false, true, true))).toBe(3)
     expect(chosen(initial, answers(undefined, false, true))).toBe(4)
     expect(chosen(initial, answers(false, undefined))).toBe(3)
@@ -69,7 +69,7 @@ describe("its successor", () => {
     expect(chosen(initial, [])).toBeUndefined()
   })
 
-  it("is not whom the leadership came from, unless that one says that it has room by now", () => {
+  it("is not the previous leader, unless that node reports that it has space again", () => {
     const memory = { ...initial, followed: id(2) }
     expect(chosen(memory, answers(undefined, undefined))).toBe(3)
     expect(chosen(memory, answers(undefined, false))).toBeUndefined()

@@ -28,7 +28,7 @@ const written = (commit = 4) => {
 }
 
 describe("a timeline", () => {
-  it("has whole phases that add up to the total, whatever the fractions are", () => {
+  it("rounds its phases to whole numbers that add up to the total", () => {
     const numbers = seededNumbers(1)
     for (let run = 0; run < 1_000; run++) {
       const timeline = new Timeline()
@@ -57,19 +57,19 @@ describe("a timeline", () => {
   })
 })
 
-describe("the rounds of the engine", () => {
-  it("count no commit time for an entry that is committed before it is durable here", () => {
+describe("the timing of an entry across engine rounds", () => {
+  it("counts no commit time for an entry that is committed before it is durable here", () => {
     expect(phasesOf(written(5).timeline, 100)).toEqual([10, 20, 0, 70, 0])
   })
 
-  it("count the entry's own write once", () => {
+  it("counts the entry's own write once", () => {
     const { rounds, timeline } = written()
     rounds.roundEnded(30)
     rounds.roundStarted(hardState(5), 100)
     expect(phasesOf(timeline, 100)).toEqual([10, 20, 70, 0, 0])
   })
 
-  it("count the work of the last round before the commit as sync and apply", () => {
+  it("counts the work of the last round before the commit as sync and apply", () => {
     const { rounds, timeline } = written()
     rounds.roundEnded(30)
     rounds.roundStarted(hardState(4), 35)
@@ -79,22 +79,25 @@ describe("the rounds of the engine", () => {
     expect(phasesOf(timeline, 935)).toEqual([10, 820, 5, 100, 0])
   })
 
-  it.each(["idle", "busy"])("count that work as commit if an %s round follows it", (next) => {
-    const { rounds, timeline } = written()
-    rounds.roundEnded(30)
-    rounds.roundStarted(hardState(4), 30)
-    rounds.synced(830)
-    rounds.roundEnded(830)
-    if (next === "idle") rounds.idled()
-    else {
-      rounds.roundStarted(hardState(4), 830)
+  it.each(["idle", "busy"])(
+    "counts a round's work as commit time if an %s round follows it",
+    (next) => {
+      const { rounds, timeline } = written()
+      rounds.roundEnded(30)
+      rounds.roundStarted(hardState(4), 30)
+      rounds.synced(830)
       rounds.roundEnded(830)
+      if (next === "idle") rounds.idled()
+      else {
+        rounds.roundStarted(hardState(4), 830)
+        rounds.roundEnded(830)
+      }
+      rounds.roundStarted(hardState(5), 900)
+      expect(phasesOf(timeline, 900)).toEqual([10, 20, 870, 0, 0])
     }
-    rounds.roundStarted(hardState(5), 900)
-    expect(phasesOf(timeline, 900)).toEqual([10, 20, 870, 0, 0])
-  })
+  )
 
-  it("do not take the commit index of a later term for the commit of the entry", () => {
+  it("does not mistake the commit index of a later term for the commit of the entry", () => {
     const { rounds, timeline } = written()
     rounds.roundEnded(30)
     rounds.roundStarted(hardState(5, 2), 100)

@@ -20,7 +20,7 @@ const of = ({ clearUntil = 0, files = {}, members = {}, sidecar = {} }) =>
     writtenAnew: () => files
   } as unknown as Unfinished.Facts)
 
-describe("encryption", () => {
+describe("the list of unfinished steps", () => {
   const rewritten = { sidecar: sealed, clearUntil: 12 }
   it.each([
     ["has not begun", {}, []],
@@ -32,12 +32,12 @@ describe("encryption", () => {
     ["has ended", { ...rewritten, files: { log: 9, state: 12 } }, []],
     ["was on from the start", { sidecar: sealed, members: { isSealedFromStart: true } }, []],
     ["would raise the level", { sidecar: sealed, members: { level: Level.rewrite - 1 } }, []]
-  ])("that %s", (_, facts, steps) => {
+  ])("is correct for an encryption that %s", (_, facts, steps) => {
     expect(of(facts).map(({ step }) => step)).toEqual(steps)
   })
 })
 
-it("names the command that replaces each exposed key in use", () => {
+it("the unfinished steps name the command that replaces each exposed key in use", () => {
   const slots = [{ name: "kek", kind: "node", publicKey: Samples.kek.slotKey }] as const
   const commandsWith = (exposed: ReadonlyArray<number>) => {
     const keys = (["storage", "raft", "storage", "raft"] as const).map((purpose, at) => ({
@@ -57,7 +57,7 @@ it("names the command that replaces each exposed key in use", () => {
   ])
 })
 
-it("lists a learner that is to become a voter, and no other learner", () => {
+it("the unfinished steps list only those learners that are to become voters", () => {
   const byId = new Map([
     [2, { nodeName: "n2" }],
     [3, { nodeName: "n3", isJoining: true }]
@@ -67,7 +67,7 @@ it("lists a learner that is to become a voter, and no other learner", () => {
   ])
 })
 
-it("takes the scrubs from every member, and the other steps from the newest list", () => {
+it("a cluster's unfinished steps combine every member's scrubs with the newest member's other steps", () => {
   const step = (step: string, detail = "") => ({ step, detail, command: "" })
   const statuses = [
     { appliedIndex: 3, unfinished: [step("rewrite")] },
