@@ -80,6 +80,7 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   SlotAdd: { slot: { name: "a" as never, kind: "node", publicKey: hex(64) } },
   SlotsRemove: { names: [] },
   ScrubReadiness: undefined,
+  EncryptionPreflight: undefined,
   EncryptionRoom: { memberId: 2 as never },
   ScrubPlan: { again: false },
   ScrubMember: { memberId: 2 as never, again: false },

@@ -214,6 +214,7 @@ export const operations = {
   CheckVerdict: { ...adminQuestion, isBetweenMembers: true },
 
   // Encryption.
+  EncryptionPreflight: adminQuestion,
   EnableStorageEnvelope: administration,
   EnableRaftEnvelope: { ...administration, waitsFor: "election", takes: "cutover" },
   CutoverDryRun: { ...adminQuestion, runs: "leader", waitsFor: "election", takes: "cutover" },

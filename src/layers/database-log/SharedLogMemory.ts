@@ -45,7 +45,7 @@ type Log = SharedLog["Service"]
 
 /** Provides a `SharedLog` in memory, for tests. A call that hits an injected fault fails without a retry. */
 export const layer = (options: Options): Layer.Layer<SharedLog> =>
-  Layer.fresh(Layer.sync(SharedLog, () => SharedLog.of(make(options))))
+  Layer.fresh(Layer.sync(SharedLog, () => SharedLog.of({ ...make(options), isInMemory: true })))
 
 /** The maximum number of entries in a page. */
 const pageEntriesMax = 1_000

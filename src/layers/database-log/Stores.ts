@@ -154,6 +154,7 @@ const open = Effect.fnUntraced(function* (groupId: GroupId) {
   const store = Context.get(context, RaftLogStore)
   const combinedStore = RaftLogStore.of({
     ...store,
+    isInMemory: (yield* SharedLog).isInMemory,
     ...(local.format() === movedFormat && (yield* MovedDirectory.scrubOf(store, local))),
     replaceState: (generation) =>
       Effect.andThen(local.replaceState(generation), store.replaceState(generation))

@@ -80,6 +80,8 @@ const prove = (
     orElse: () => Effect.fail({ message: `no answer within ${SourceProbe.sourceMillisMax} ms` })
   }).pipe(
     Effect.map(evidenceOf),
+    // The exception of a program's own provider could hold a secret, so it is not logged.
+    Effect.catchDefect(() => Effect.fail({ message: "its provider threw an exception" })),
     Effect.tapError(({ message }) =>
       Effect.logWarning(`could not read the KEK source: ${message}`)
     ),

@@ -43,7 +43,7 @@ export const layer = (
             if (disk.opening === opening) disk.isOpen = false
           })
       )
-      return yield* LogEnvironment.make(groupId, logTables(disk, opening))
+      return yield* LogEnvironment.make(groupId, logTables(disk, opening), { isInMemory: true })
     })
   )
 

@@ -30,8 +30,8 @@ export class KekProvider extends Context.Service<
      */
     readonly isFixed?: boolean
     /**
-     * Loads the KEK. The node calls this at start-up, and later only during a change of the cluster's KEKs,
-     * or when it joins a cluster whose KEKs have changed.
+     * Loads the KEK. The node calls this at start-up, and later only before a plaintext store is encrypted,
+     * during a change of the cluster's KEKs, or when it joins a cluster whose KEKs have changed.
      * Returns `undefined` if the node has no KEK. Such a node can work only with unencrypted data.
      */
     readonly load: Effect.Effect<KeyEncryptionKey | undefined, KekUnavailable>

@@ -57,7 +57,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
     ...["CheckHealth", "CheckPage", "CheckScan", "CheckVerdict", "ClusterCheck"],
     ...["Rewrite", "RotateDek"],
     ...["SlotAdd", "SlotsRemove", "SnapshotProve", "UpgradeFinish", "WatchLimit"],
-    ...["EncryptionRoom", "ScrubMember", "ScrubPlan", "ScrubReadiness"],
+    ...["EncryptionPreflight", "EncryptionRoom", "ScrubMember", "ScrubPlan", "ScrubReadiness"],
     // Only the embedder's state machine knows what these requests do.
     ...["ReplicaCloseSession", "ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce"],
     "ReplicaRead",

@@ -26,8 +26,8 @@ describe("the operations of a cluster", () => {
       )
       expect(left.filter((tag) => !/^(Kv|Lease|Purge|Watch)/.test(tag)).toSorted()).toEqual([
         ...["AccessSeen", "AccessUsers", "CheckHealth", "CheckPage", "CheckScan", "CheckVerdict"],
-        // `encryptEverything` asks for this.
-        "EncryptionRoom",
+        // `encryptEverything` asks for these.
+        ...["EncryptionPreflight", "EncryptionRoom"],
         ...["MemberClock", "MemberExpire", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
         ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"]
       ])

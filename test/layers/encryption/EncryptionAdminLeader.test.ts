@@ -60,6 +60,7 @@ class FakeNode {
         } as Partial<RaftEngine["Service"]> as RaftEngine["Service"]),
         Layer.succeed(StateStore, {} as StateStore["Service"]),
         Layer.mock(CapabilityGate, {
+          checkSources: Effect.succeed([]),
           check: Effect.sync(() => {
             this.gateCount += 1
             this.intake = this.intakeAfterGate ?? this.intake

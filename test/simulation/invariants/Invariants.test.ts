@@ -292,6 +292,7 @@ describe("encryption", () => {
       survey: Effect.succeed([]),
       surveyOf: () => Effect.succeed([]),
       check: Effect.void,
+      checkSources: Effect.succeed([]),
       checkNode: () => Effect.void,
       pins: () => Effect.succeed(new Map()),
       pinOf: () => Effect.die("not asked for")

@@ -1,0 +1,75 @@
+/** SPEC §14: `sealog encryption enable` checks every member's KEK before it writes anything. */
+import { copyFileSync, existsSync, rmSync } from "node:fs"
+import { join } from "node:path"
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
+import * as Process from "../support/ProcessSealog.ts"
+
+const enableAt = (place: ProcessCluster.Place, backup: string) =>
+  Process.sealog(
+    "encryption",
+    "enable",
+    "--yes",
+    "--backup",
+    backup,
+    ...ProcessCluster.socketOf(place)
+  )
+
+/** Runs the command at each node, so at the leader and at the followers. */
+const assertRefusedAt = Effect.fnUntraced(function* (
+  places: ReadonlyArray<ProcessCluster.Place>,
+  reason: RegExp
+) {
+  const backup = join(yield* Process.temporaryDirectory, "backup")
+  for (const place of places) {
+    const { code, stderr } = yield* enableAt(place, backup)
+    assert.notStrictEqual(code, 0)
+    assert.match(stderr, reason)
+    assert.isFalse(existsSync(backup))
+  }
+})
+
+describe("sealog encryption enable", () => {
+  it.live("saves no plaintext backup if a node has no KEK", () =>
+    Effect.gen(function* () {
+      const all = yield* ProcessCluster.places(1)
+      yield* ProcessCluster.serveAt(all[0]!)
+      yield* assertRefusedAt(all, /it has no key-encryption key/)
+    })
+  )
+
+  it.live("refuses a replaced KEK file until every member has restarted with it", () =>
+    Effect.gen(function* () {
+      const all = yield* ProcessCluster.places(3)
+      const folder = yield* Process.temporaryDirectory
+      const [oldKek, newKek] = [(yield* Process.fresh).kekFile, (yield* Process.fresh).kekFile]
+      const files = all.map(({ nodeName }) => join(folder, nodeName))
+      const serve = (at: number) =>
+        ProcessCluster.serveAt(all[at]!, [
+          ...ProcessCluster.bootstrapFlags(all),
+          "--kek-file",
+          files[at]!
+        ])
+      for (const file of files) copyFileSync(oldKek, file)
+      const nodes = yield* Effect.forEach([0, 1, 2], serve, { concurrency: "unbounded" })
+      const restart = (at: number) => Effect.andThen(Process.stop(nodes[at]!, "SIGTERM"), serve(at))
+      yield* ProcessCluster.put(all, "k", "v")
+
+      copyFileSync(newKek, files[2]!)
+      yield* assertRefusedAt(all, /\(n3: its KEK source now returns another key[^:]*\)/)
+      // The members that still run can load the new KEK, but would wrap new keys with the old one.
+      for (const file of files) copyFileSync(newKek, file)
+      yield* restart(0)
+      yield* assertRefusedAt(all, /CapabilityCheckFailed/)
+
+      yield* Effect.forEach([1, 2], restart)
+      rmSync(files[1]!)
+      const backup = join(folder, "backup")
+      const { code, stderr } = yield* enableAt(all[0]!, backup)
+      assert.strictEqual(code, 0, stderr)
+      assert.match(stderr, /warning: the KEK source of n2 was not checked/)
+      yield* Process.succeed("snapshot", "verify", backup, "--kek-file", newKek)
+    })
+  )
+})
