@@ -8,13 +8,16 @@ it.each([
   { due: [0], deleted: 0, isGrowing: false, isStalled: true },
   { due: [10], deleted: 10, isGrowing: false, isStalled: true },
   { due: [35, 0, 0], deleted: 10, isGrowing: true, isStalled: true }
-])("an hour of steps: %j", ({ deleted, due, isGrowing, isStalled }) => {
-  const backlog = new Backlog(0)
-  for (let second = 0; second < 3_600; second++) {
-    const millis = 1_000 * second
-    backlog.add(due[second % due.length]!)
-    backlog.remove(deleted, millis)
-    expect(backlog.isStalled(millis)).toBe(isStalled && millis >= stallMillis)
+])(
+  "the expiry backlog reports whether it grows or stalls over an hour: %j",
+  ({ deleted, due, isGrowing, isStalled }) => {
+    const backlog = new Backlog(0)
+    for (let second = 0; second < 3_600; second++) {
+      const millis = 1_000 * second
+      backlog.add(due[second % due.length]!)
+      backlog.remove(deleted, millis)
+      expect(backlog.isStalled(millis)).toBe(isStalled && millis >= stallMillis)
+    }
+    expect(backlog.isGrowing).toBe(isGrowing)
   }
-  expect(backlog.isGrowing).toBe(isGrowing)
-})
+)

@@ -16,10 +16,13 @@ it.each([
   [[0, 0, 9_000, 9_000], 4, [0, 9_000]],
   [[0, 0, 90_000, 90_000], 4, undefined],
   [[0, 10, 20], 3, [10, 10]]
-])("the readings %j of %i voters give %j", (readings, voterCount, expected) => {
-  const vote = ClockVote.of(readings, voterCount)
-  expect(vote && [vote.earliest, vote.latest]).toEqual(expected)
-})
+])(
+  "the clock readings %j of %i voters give the time range %j",
+  (readings, voterCount, expected) => {
+    const vote = ClockVote.of(readings, voterCount)
+    expect(vote && [vote.earliest, vote.latest]).toEqual(expected)
+  }
+)
 
 it("a minority of wrong clocks never moves the time", () => {
   const { below } = seededNumbers(1)

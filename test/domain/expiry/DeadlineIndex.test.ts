@@ -23,7 +23,7 @@ const expiringPut = (name: string, expiresAt: number): Command.Command => ({
   onFailure: []
 })
 
-it("the formats have fixed bytes", () => {
+it("the formats of expiring keys encode to the golden bytes", () => {
   const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex")
   const deadline = { key: text("k"), expiresAt: 0x0102 }
   const [time, one] = ["0000000000000102", "0000000000000001"]
@@ -60,7 +60,7 @@ it("a frame carries a deadline only together with its kind", () => {
   expect(KvFrame.decodeWrites(frame.subarray(0, -1))._tag).toBe("Failure")
 })
 
-it("the index follows a map through puts, deletes, leases and outdated sweeps", () => {
+it("the deadline index agrees with a model through puts, deletes, leases and outdated sweeps", () => {
   const { below } = seededNumbers(7)
   const { contents, store } = stateOnDisk()
   const state = ReplicatedState.initial({ groupId, clusterId })
