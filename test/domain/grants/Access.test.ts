@@ -22,8 +22,8 @@ const give = (access: Access.Access, grant: Access.Grant) =>
 const take = (access: Access.Access, name: string) =>
   Access.apply(access, { _tag: "RevokeAccess", name })
 
-describe("access", () => {
-  it("is as a list without doubles of names or keys says, over 2,000 random commands", () => {
+describe("the table of grants", () => {
+  it("keeps names and keys unique, and agrees with a model over 2,000 random commands", () => {
     const numbers = seededNumbers(21)
     let access = Access.none
     let model: ReadonlyArray<Access.Grant> = []
@@ -49,7 +49,7 @@ describe("access", () => {
     }
   })
 
-  it("has a bound", () => {
+  it("refuses a grant above the maximum number", () => {
     let access = Access.none
     for (let number = 0; number < Limits.grantsMax; number++) {
       access = give(access, grantOf(number)).access
@@ -58,7 +58,7 @@ describe("access", () => {
     expect(access.size).toBe(Limits.grantsMax)
   })
 
-  it("is the golden bytes as a command", () => {
+  it("has commands that encode to the golden bytes", () => {
     const pin = "ab".repeat(32) as Pin
     const grant = grantOf(1, { name: "app", prefix: Buffer.from("o/"), pin })
     const grantBytes = AccessCommand.encode({ _tag: "GrantAccess", grant })
@@ -77,7 +77,7 @@ describe("access", () => {
     })
   })
 
-  it("is refused as a command with a name or role that nobody can have", () => {
+  it("refuses a malformed command, such as one with an invalid name or role", () => {
     for (const hex of [
       "0802026120",
       "080200",

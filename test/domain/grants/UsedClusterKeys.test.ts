@@ -23,8 +23,8 @@ const stateOf = (
   today: number
 ) => UsedClusterKeys.fileStateOf(seen, { current, today })
 
-describe("by which keys a client knows the cluster", () => {
-  it("is known from the access file on, and is written again only when it changes", () => {
+describe("the record of the cluster keys that a client uses", () => {
+  it("starts with the key in the access file, and is written only when it changes", () => {
     const initial = UsedClusterKeys.given(first)
     expect(stateOf(initial, first, 1)).toBe("current")
     const used = withUses(initial, first, [first, 100])
@@ -48,7 +48,7 @@ describe("by which keys a client knows the cluster", () => {
     expect(stateOf(undefined, second, 9_000)).toBe("unknown")
   })
 
-  it("says that both are needed while a client uses two files, with one entry a day", () => {
+  it("says that both keys are needed while a client uses two files, with one write a day", () => {
     let seen = withUses(UsedClusterKeys.given(first), second, [second, 100], [first, 100])
     expect(stateOf(seen, second, 100)).toBe("both")
     let writeCount = 0
