@@ -101,7 +101,7 @@ describe("a rewrite", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), loggers: [lines.logger] })))
   })
 
-  it.effect("goes on after a restart, and begins anew for a key that has become active", () => {
+  it.effect("resumes after a restart, and starts again if the key is rotated", () => {
     const disk = new MemoryDisk()
     const values = Array.from({ length: 3_000 }, (_, at) => [`k${at}`, `value ${at}`] as const)
     return Effect.gen(function* () {
