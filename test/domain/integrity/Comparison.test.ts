@@ -17,7 +17,7 @@ const pagesOf = (rows: ReadonlyArray<Record<string, string>>, written: Array<str
     ])
   )
 
-describe("compare", () => {
+describe("the comparison of members' rows", () => {
   // One letter for each member's row: `-` is no row, and `!` a row that fails its own checks.
   it.each([
     ["aaa", three, ""],
@@ -33,17 +33,20 @@ describe("compare", () => {
     ["aab", electorate(3), "1 differs, 2 differs, 3 differs"],
     ["ab", electorate(1, 1), "1 differs, 2 differs"],
     ["aabbb", three, "3 outvoted, 4 outvoted, 5 outvoted"]
-  ])("%s (case %#)", (letters, voters, expected) => {
-    const rows = [...letters].map((letter) =>
-      letter === "-" ? {} : { k: letter.replace("!", "") }
-    )
-    const { differences } = Comparison.compare(pagesOf(rows), voters)
-    expect(differences.map(({ member, problem }) => `${member} ${problem}`).join(", ")).toBe(
-      expected
-    )
-  })
+  ])(
+    "reports the members that differ, given the rows %s (case %#)",
+    (letters, voters, expected) => {
+      const rows = [...letters].map((letter) =>
+        letter === "-" ? {} : { k: letter.replace("!", "") }
+      )
+      const { differences } = Comparison.compare(pagesOf(rows), voters)
+      expect(differences.map(({ member, problem }) => `${member} ${problem}`).join(", ")).toBe(
+        expected
+      )
+    }
+  )
 
-  it("leaves out written rows, and the rows behind the shortest page", () => {
+  it("skips rows that were written meanwhile, and rows after the end of the shortest page", () => {
     const pages = pagesOf(
       [
         { a: "1", b: "1" },
