@@ -17,7 +17,7 @@ const clientAt = (address: string) =>
   )
 
 describe("the operations of a cluster", () => {
-  it.live("have a method each, unless members alone ask for them or a service has them", () =>
+  it.live("each have a method, except those for members only or in another service", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
       const methods = Object.keys(yield* clientAt(address)).toSorted()
@@ -35,7 +35,7 @@ describe("the operations of a cluster", () => {
     })
   )
 
-  it.live("are done, and refused, as by the command line", () =>
+  it.live("return their results and typed refusals", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
       const cluster = yield* clientAt(address)
