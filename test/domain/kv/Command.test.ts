@@ -144,7 +144,7 @@ describe("KV command", () => {
     ])
   })
 
-  it("refuses the same at the edge and at apply: keys, values, counts, limits", () => {
+  it("enforces the same limits on keys, values and counts when validating and when decoding", () => {
     const long = Buffer.alloc(Limits.keyBytesMax + 1)
     const large = Buffer.alloc(Limits.valueBytesMax + 1)
     const get = (each: Buffer) => ({ _tag: "Get" as const, key: each })
@@ -203,7 +203,7 @@ describe("KV command", () => {
     }
   })
 
-  it("refuses a request above 4 MiB, at the edge and at apply", () => {
+  it("refuses a request above 4 MiB, when validating and when decoding", () => {
     const value = Buffer.alloc(Limits.valueBytesMax)
     const puts = ["a", "b", "c", "d"].map((each) => ({
       _tag: "Put" as const,

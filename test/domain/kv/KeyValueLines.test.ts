@@ -61,7 +61,7 @@ describe("lines of keys and values", () => {
     }
   })
 
-  it("are refused with the line and the place of what is wrong, never with what was given", () => {
+  it("are refused with the line and the field at fault, without quoting the input", () => {
     const secret = "s3cret"
     const cases: ReadonlyArray<readonly [line: string, where: string]> = [
       [secret, "(syntax): not JSON (remove comments"],
@@ -92,7 +92,7 @@ describe("lines of keys and values", () => {
     expect(failureOf(read(latin1))).toMatchObject({ line: 1, reason: "notUtf8" })
   })
 
-  it("hold the largest value however JSON spells it", () => {
+  it("can hold the largest value, however JSON escapes it", () => {
     const value = "\u0000".repeat(Limits.valueBytesMax)
     const valueBase64 = Buffer.from(value).toString("base64")
     const [entry] = Result.getOrThrow(read(JSON.stringify({ key: "a", value, valueBase64 })))

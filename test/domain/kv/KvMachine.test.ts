@@ -93,7 +93,7 @@ const stores = [
 
 for (const { name, plainUntil } of stores) {
   describe(`KvMachine over ${name}`, () => {
-    it("does what a map does: every request, revisions included", () => {
+    it("agrees with a model on the result and revision of every request", () => {
       const seen = new Set<string>()
       for (let seed = 1; seed <= 20; seed++) {
         const numbers = seededNumbers(seed)
@@ -218,7 +218,7 @@ describe("a transaction", () => {
     expect(real.read({ _tag: "Get", key: text("a") })).toEqual({ _tag: "Found", found })
   })
 
-  it("compares a key that is not there: revision 0, and a value that differs from every one", () => {
+  it("treats a missing key as revision 0, with a value that is unequal to every value", () => {
     const real = machine({ plainUntil: never })
     const key = text("nowhere")
     const holds = (compare: Command.Command & { _tag: "Txn" }) => {
@@ -235,7 +235,7 @@ describe("a transaction", () => {
 })
 
 describe("a query", () => {
-  it("that changes something is a bug of the caller", () => {
+  it("throws if it contains a write", () => {
     const { read } = machine({ plainUntil: never })
     const onFailure = { ...txn(), onFailure: [put("a", "1")] }
     for (const command of [put("a", "1"), remove("a"), txn(remove("a")), onFailure]) {
@@ -243,7 +243,7 @@ describe("a query", () => {
     }
   })
 
-  it("that is no request is Malformed", () => {
+  it("fails with Malformed if it cannot be decoded", () => {
     const values = SealedValueStore.reader(stateOnDisk().store.reader, {
       counters: new Counters(),
       groupId,
