@@ -65,7 +65,7 @@ describe("slot add --recovery", () => {
   const line = ["encryption", "slot", "add", "safe", "--recovery"]
   const digits = /^ {2}(\d{6}-){7}\d{6}$/m
 
-  it.live("shows the digits before the slot is there", () =>
+  it.live("prints the recovery key before the slot is added", () =>
     Effect.gen(function* () {
       const address = yield* serve({ addSlot: () => Effect.never })
       const running = yield* CommandInProcess.start([...line, "--endpoint", address])
@@ -75,7 +75,7 @@ describe("slot add --recovery", () => {
     })
   )
 
-  it.live("with --json prints the key too if it ends while the slot may be there", () =>
+  it.live("with --json prints the key too if it ends while the slot may have been added", () =>
     Effect.gen(function* () {
       const asked = yield* Deferred.make<void>()
       const address = yield* serve({
@@ -103,7 +103,7 @@ describe("slot add --recovery", () => {
     })
   )
 
-  it.live("shows no digits for a slot that cannot be made", () =>
+  it.live("prints no recovery key if the slot cannot be added", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
       const run = (...words: ReadonlyArray<string>) =>
