@@ -13,7 +13,7 @@ const running = () => {
   return times
 }
 
-it("ends it after its time, and later if it is kept alive", () => {
+it("a lease expires after its time to live, counted from the last renewal", () => {
   const times = running()
   times.look(51_000)
   times.look(52_000)
@@ -28,7 +28,7 @@ it("ends it after its time, and later if it is kept alive", () => {
   expect(times.isOver(leaseId)).toBe(true)
 })
 
-it("does not count a pause, nor a clock that goes back", () => {
+it("a lease's countdown ignores a long pause of the leader, and a clock that goes back", () => {
   const times = running()
   times.look(51_000)
   // The leader was paused for an hour, so it has not received the holder's renewals yet.
@@ -39,7 +39,7 @@ it("does not count a pause, nor a clock that goes back", () => {
   expect(times.over()).toEqual([])
 })
 
-it("gives each its full time anew to one who leads again", () => {
+it("a lease gets its full time again when a node regains the leadership", () => {
   const times = running()
   times.look(51_000)
   times.look(52_000)
@@ -49,7 +49,7 @@ it("gives each its full time anew to one who leads again", () => {
   expect(times.remainingMillis(leaseId)).toBe(3_000)
 })
 
-it("ends it sooner once its time in the state is shorter, and counts leases by owner", () => {
+it("a lease expires sooner once its stored time is shortened, and leases are counted by owner", () => {
   const times = running()
   times.look(51_000)
   times.know([{ ...lease, ttlMillis: 500 }], Number.POSITIVE_INFINITY)
@@ -64,7 +64,7 @@ it("ends it sooner once its time in the state is shorter, and counts leases by o
   expect(times.countLike(leaseId)).toBe(0)
 })
 
-it("is recorded while its holder is silent, and is not kept before that is taken back", () => {
+it("an idle lease's remaining time is recorded, and a renewal waits until that record is cleared", () => {
   const times = running()
   const next = new LeaseTimes({ stepMillisMax: 1_000 })
   /** Advances a leader's clock until it records a remaining time, and returns that record. */
@@ -94,7 +94,7 @@ it("is recorded while its holder is silent, and is not kept before that is taken
   expect(unheard.keep({ ...lease, remainingMillis: 1_500 }, 0), "before it was read").toBe(false)
 })
 
-it("is not made shorter by a call that was made before the last", () => {
+it("a lease is not shortened by a renewal that arrives out of order", () => {
   const times = running()
   const earlier = times.look(50_500)
   times.keep(lease, times.look(51_000))
