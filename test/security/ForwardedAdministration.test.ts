@@ -40,7 +40,7 @@ it.live(
       })
       const asOperator = { "sealog-caller": "operator" }
       const failure = yield* Effect.flip(
-        rpc!.ask((node) => RpcClient.withHeaders(node.UpgradeFinish(), asOperator))
+        rpc.ask((node) => RpcClient.withHeaders(node.UpgradeFinish(), asOperator))
       )
       assert.strictEqual(failure._tag, "NotLeader")
 

@@ -13,13 +13,12 @@ import * as MemberRequests from "../support/MemberRequests.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
 
-/** Connects to a member as n3 with this key and reads a value. Returns the value, or "refused". */
+/** Connects to a member as n3 with this key and reads a value. */
 const readAs = Effect.fnUntraced(function* (
   identity: MemberRequests.Identity,
   by: Parameters<typeof MemberRequests.connected>[1]
 ) {
   const rpc = yield* MemberRequests.connected(identity, by)
-  if (rpc === undefined) return "refused"
   const addressee = { clusterId: identity.clusterId, memberId: by.toId } as never
   const { found } = yield* rpc.ask((node) =>
     RpcConnection.marked(addressee, node.KvGet({ key: Buffer.from("secret"), stale: true }))
@@ -53,7 +52,7 @@ describe("the data directory of a member, without the KEK", () => {
       assert.strictEqual(yield* ask, "the value")
 
       yield* runOk("encryption", "enable-storage-envelope")
-      assert.strictEqual(yield* ask, "refused")
+      assert.propertyVal(yield* Effect.flip(ask), "reason", "otherKey")
       const sealed = readFileSync(keyFile)
       assert.throws(() => createPrivateKey(sealed))
       assert.isFalse(sealed.includes(NodeKey.seedOf(stolen)))

@@ -16,7 +16,7 @@ const sentences = {
   otherIncarnation: `its data directory has been replaced since the member joined. Replace the member: ${ReplaceMemberAdvice.stepsOfMember}`,
   notReady:
     "the refusing node could not save this peer's boot count; check the disk of the refusing node",
-  diskRolledBack: `its disk was rolled back to an older copy, so it must not vote. Replace the member: ${ReplaceMemberAdvice.stepsOfMember}`,
+  diskRolledBack: `its disk was rolled back to an older copy, or a clone of it has run, so it must not vote. Stop any clone. If half of the voters or more are refused, keep every data directory, and see \`sealog recover\`. Only if the other members still accept writes, replace the member: ${ReplaceMemberAdvice.stepsOfMember}`,
   tooManyStrangers:
     "the refusing node does not know this peer yet, and has no room for more unknown peers. The nodes will keep trying to connect until the refusing node has the current member list",
   otherKey: `its key does not match the key on record for this member. Either another node is at that address, or the member has lost its NODE-KEY file. Restore the file, or replace the member: ${ReplaceMemberAdvice.stepsOfMember}`,
