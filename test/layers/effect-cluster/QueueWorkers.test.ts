@@ -36,7 +36,7 @@ const setUp = Effect.gen(function* () {
 })
 
 it.effect.each(["range", "watch", "grant", "txn", "answer"])(
-  "a worker outlives failures of: %s",
+  "a queue worker survives temporary failures of the call: %s",
   (broken) =>
     Effect.gen(function* () {
       const { context, hooks, offer, program, store } = yield* setUp
