@@ -42,7 +42,7 @@ const reasonOf = ({ outcome }: ReturnType<typeof Members.apply>) =>
   outcome._tag === "Refused" ? outcome.reason : undefined
 
 describe("the level of a cluster", () => {
-  it("is raised by one, with the pins of just its members, once", () => {
+  it("rises by one step at a time, and only with the pins of exactly its members", () => {
     expect(raised(2, 1, 2).outcome).toEqual({ _tag: "Applied" })
     expect([pinned.level, pinned.byId.get(id(2))?.pin]).toEqual([2, pin(2)])
     for (const stale of [raised(3, 1, 2), raised(2, 1), raised(2, 1, 2, 3), raised(2, 1, 3)]) {
@@ -61,14 +61,14 @@ describe("the level of a cluster", () => {
     expect(Members.raised(founded, { ...again, pins: shared }).outcome._tag).toBe("Stale")
   })
 
-  it("below it a description with a pin is none, as for releases that do not know pins", () => {
+  it("decides whether a member may have a pin: level 1 refuses the pin as malformed", () => {
     const change = adding(member(3, { pin: pin(3) }))
     expect(reasonOf(Members.apply(founded, change))).toBe("malformedContext")
     expect(MembersContext.decode(change.context, Level.first)).toBeUndefined()
     expect(Members.apply(pinned, change).members.byId.get(id(3))?.pin).toBe(pin(3))
   })
 
-  it("above it every member has a pin of its own, and keeps it", () => {
+  it("requires a unique and unchanging pin for every member from level 2 on", () => {
     expect(reasonOf(Members.apply(pinned, adding(member(3))))).toBe("memberNotPinned")
     expect(reasonOf(Members.apply(pinned, adding(member(3, { pin: pin(1) }))))).toBe("memberTaken")
     const update = (fields: Partial<Member>) =>
@@ -81,7 +81,7 @@ describe("the level of a cluster", () => {
     expect(moved.byId.get(id(2))?.address).toEqual(address)
   })
 
-  it("is in the records of the members, which are the same bytes as before below it", () => {
+  it("is stored in the member records, which keep their old format at level 1", () => {
     const rowsOf = (members: Members.Members) =>
       MembersRecord.changed(groupId, Members.empty, members).map(({ key, value }) => ({
         key,
@@ -96,7 +96,7 @@ describe("the level of a cluster", () => {
     expect(rowsOf(pinned).map(({ value }) => value[0])).toEqual([2, 2, 2])
   })
 
-  it("says from when on the key of the cluster is another one, and the record has it", () => {
+  it("decides whether the cluster key can be renewed and recorded", () => {
     const keyId = 0x01020304 as KeyId
     for (const level of [Level.clientGrants, Level.clusterKeyRenewal]) {
       const members = { ...pinned, level }
@@ -113,7 +113,7 @@ describe("the level of a cluster", () => {
     expect(Members.renewed(renewed, keyId).outcome._tag).toBe("AlreadySo")
   })
 
-  it("says from when on a cluster stays closed without a grant, until an operator opens it", () => {
+  it("decides whether the cluster stays closed without grants, until an operator opens it", () => {
     const grant = { name: "app", role: "write", prefix: Buffer.alloc(0), pin: pin(7) } as const
     const closedAfter = (members: Members.Members, ...commands: ReadonlyArray<AccessCommand>) => {
       const last = commands.reduce(
@@ -150,7 +150,7 @@ describe("the level of a cluster", () => {
     }
   })
 
-  it("says from when on a grant records by which key its client knows the cluster", () => {
+  it("decides whether a grant records which cluster key its client uses", () => {
     const current = 0x01020304 as KeyId
     const grant = { name: "app", role: "write", prefix: Buffer.alloc(0), pin: pin(7) } as const
     const use = { _tag: "ClusterKeySeen", pin: pin(7), keyId: current, day: 5 } as const
@@ -177,7 +177,7 @@ describe("the level of a cluster", () => {
     }
   })
 
-  it("is an entry of its own, of an unknown kind where a later release raises it further", () => {
+  it("is raised by its own entry, which decodes as UnknownOpcode for a later release's level", () => {
     const command = { _tag: "RaiseLevel", level: 2, pins: pinsOf(2, 1) } as const
     const bytes = Payload.encode(command)
     expect(bytes.subarray(0, 5).toString("hex")).toBe("0701020002")
