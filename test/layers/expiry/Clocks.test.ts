@@ -30,7 +30,7 @@ it.effect.each([
   ["leader", day],
   ["leader", -day],
   ["follower", day]
-] as const)("one wrong clock changes nothing: %j", ([role, offset]) =>
+] as const)("keys expire on time although one member's clock is wrong: %j", ([role, offset]) =>
   Effect.gen(function* () {
     const { faultOf, followers, holders, leader, offsets, on } = yield* setUp()
     const wrong = role === "leader" ? leader : followers[0]
@@ -154,7 +154,7 @@ it.effect("a read waits for the sweep after all clocks jump, and the key never r
   })
 )
 
-it.effect("an agreed time lapses once the clocks have stopped agreeing", () =>
+it.effect("no key expires by an earlier agreed time once the clocks stop agreeing", () =>
   Effect.gen(function* () {
     const { faultOf, followers, holders, leader, offsets, on } = yield* setUp()
     yield* on(leader, Kv.put("token", "v", { ttl: 33_000 }))
@@ -244,7 +244,7 @@ it.effect("a single node logs a jump of its clock, once", () =>
 it.effect.each([
   ["before its deadline", day, 1],
   ["while expiry is off", 1_000, 0]
-] as const)("a member's request deletes no key %s", ([, ttl, expiryKeysMax]) =>
+] as const)("a member's request to expire a key deletes nothing %s", ([, ttl, expiryKeysMax]) =>
   Effect.gen(function* () {
     const { cluster, holders, leader, on } = yield* setUp({ expiryKeysMax })
     yield* on(leader, Kv.put("token", "v", { ttl }))
