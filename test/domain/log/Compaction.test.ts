@@ -21,7 +21,7 @@ describe("Compaction", () => {
     expect(Compaction.through(extent(101, 140), at(130), limits)).toBe(125)
   })
 
-  it("forgets nothing that is not durable, and nothing below the log", () => {
+  it("drops nothing if the durable state is too close to the start of the log", () => {
     expect(Compaction.through(extent(1, 500), at(0), limits)).toBeUndefined()
     expect(Compaction.through(extent(1, 500), at(5), limits)).toBeUndefined()
     expect(Compaction.through(extent(101, 140), at(104), limits)).toBeUndefined()
@@ -34,7 +34,7 @@ describe("Compaction", () => {
     expect(Compaction.through(extent(1, 2, 9_000), at(2), limits)).toBe(2)
   })
 
-  it("never more than is durable or there, over random logs", () => {
+  it("never passes the durable index or the end of the log, over random logs", () => {
     const numbers = seededNumbers(5)
     for (let round = 0; round < 2_000; round++) {
       const first = 1 + numbers.below(50)

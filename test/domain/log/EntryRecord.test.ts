@@ -96,7 +96,7 @@ describe("EntryRecord", () => {
     expect(() => EntryRecord.encode(groupId, { ...entry, term: 0 as Term })).toThrow()
   })
 
-  it("reads data as a view", () => {
+  it("decodes the data without copying it", () => {
     const record = Buffer.from(golden)
     const { data } = Result.getOrThrow(EntryRecord.decode(groupId, index, record))
     expect(data.buffer).toBe(record.buffer)

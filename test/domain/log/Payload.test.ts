@@ -75,7 +75,7 @@ describe("Payload", () => {
     { arbitrary: { runs: 200, seed: 16 } }
   )
 
-  it("says of every opcode it does not know that it is unknown, not malformed", () => {
+  it("reports every unknown opcode as unknown, not as malformed", () => {
     const knownOpcodes = [0x00, 0x01, 0x04, 0x05, 0x06, 0x07, 0x08]
     for (let opcode = 0; opcode < 256; opcode++) {
       const read = Payload.decode(Uint8Array.of(opcode, 0, 0, 0))
@@ -84,7 +84,7 @@ describe("Payload", () => {
     }
   })
 
-  it("says of every sub-tag it does not know that it is unknown, not malformed", () => {
+  it("reports every unknown sub-tag as unknown, not as malformed", () => {
     for (const [opcode, knownSubTags] of [
       [0x05, [1, 2, 3, 4, 5, 6, 7]],
       [0x06, [1, 2]],
@@ -104,7 +104,7 @@ describe("Payload", () => {
     }
   })
 
-  it("refuses a batch of none, and a count that the bytes cannot hold", () => {
+  it("refuses an empty batch, and a count that the bytes cannot hold", () => {
     expect(failureOf(Payload.decode(hex("01 00000000")))).toMatchObject({ reason: "outOfRange" })
     const huge = Payload.decode(hex("01 ffffffff 00000001 00"))
     expect(failureOf(huge)).toMatchObject({ reason: "truncated" })
@@ -118,7 +118,7 @@ describe("Payload", () => {
     expect(failureOf(Payload.decode(bytes))).toMatchObject({ reason: "truncated" })
   })
 
-  it("refuses session commands and markers that are cut short or go on", () => {
+  it("refuses session commands and markers that are truncated or have trailing bytes", () => {
     for (const bytes of [golden.open, golden.expire, golden.marker]) {
       for (let length = 0; length < bytes.length; length++) {
         const cut = Payload.decode(bytes.subarray(0, length))

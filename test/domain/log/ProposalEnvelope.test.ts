@@ -19,7 +19,7 @@ describe("ProposalEnvelope", () => {
   })
 
   it.prop(
-    "round-trips every id, and gives away id and body alone",
+    "round-trips every id, and can read the id or the body separately",
     { proposalId, body: Schema.Uint8Array },
     ({ body, proposalId }) => {
       const data = ProposalEnvelope.encode({ proposalId, body })
@@ -38,7 +38,7 @@ describe("ProposalEnvelope", () => {
     expect(data).toEqual(golden)
   })
 
-  it("answers no id and no body of what is no envelope", () => {
+  it("returns neither id nor body for bytes that are not an envelope", () => {
     for (const data of [hex(""), hex("01 fedcba98765432"), hex("02 fedcba9876543210 00")]) {
       expect(ProposalEnvelope.proposalIdOf(data)).toBeUndefined()
       expect(ProposalEnvelope.bodyOf(data)).toBeUndefined()

@@ -12,8 +12,8 @@ const entriesOf = (from: number, count: number, term: number, bytes = 1): Array<
     data: new Uint8Array(bytes)
   }))
 
-describe("recent entries", () => {
-  it("are what was written last at their place, or unknown", () => {
+describe("the cache of recent entries", () => {
+  it("returns the entry that was written last at an index, or nothing", () => {
     const numbers = seededNumbers(1)
     const recent = new RecentEntries()
     const log = new Map<number, Entry>()
@@ -35,7 +35,7 @@ describe("recent entries", () => {
     }
   })
 
-  it("keep little memory if each is a small view of a large buffer", () => {
+  it("retains little memory if each entry is a small view of a large buffer", () => {
     const recent = new RecentEntries()
     const entries = entriesOf(1, 1_000, 1, 1 << 16)
     recent.written(entries.map((entry) => ({ ...entry, data: entry.data.subarray(0, 50) })))
@@ -43,7 +43,7 @@ describe("recent entries", () => {
     expect(kept.reduce((sum, bytes) => sum + bytes)).toBeLessThanOrEqual(16 << 20)
   })
 
-  it("are as many as there is room for", () => {
+  it("evicts the oldest entries at its count and byte limits", () => {
     const recent = new RecentEntries()
     recent.written(entriesOf(1, 10_000, 1))
     expect(recent.get(10_000 as LogIndex)).toBeDefined()
