@@ -81,7 +81,7 @@ const filled = Effect.fnUntraced(function* (
 
 const aWhile = inTime(Effect.sleep(6_000))
 
-describe("a check", () => {
+describe("the integrity check of a cluster", () => {
   it.effect("compares every row of healthy members", () =>
     Effect.gen(function* () {
       const { check, followers } = yield* filled(true)

@@ -140,26 +140,28 @@ it.live.each<Variant>([
   { isEncrypted: true, level: 12, memberCount: 3 },
   { isEncrypted: false, level: 11, memberCount: 3 },
   { isEncrypted: true, level: 11, memberCount: 3 }
-])("a flip in the key or value of each row, encrypted: $isEncrypted, level $level", (variant) =>
-  Effect.gen(function* () {
-    const { entries, file, rows, sound } = yield* setUp(variant)
-    const { below } = seededNumbers(seed)
-    const wrongs: Array<string> = []
-    for (const row of rows) {
-      const { key, table, value } = row
-      const bits = { key: below(8 * key.length), value: 8 * key.length + below(8 * value.length) }
-      for (const [part, bit] of Object.entries(bits)) {
-        if (!isProtected(variant, row, part)) continue
-        const verdict = yield* replay(flipped(file, row, bit), entries).pipe(
-          Effect.map((replayed) => verdictOf(replayed, sound, table)),
-          Effect.catchCause((cause) => Effect.succeed(`${Cause.squash(cause)}`))
-        )
-        if (verdict !== "same" && verdict !== "reported")
-          wrongs.push(`${table} ${hex(key)}, bit ${bit} (${part}): ${verdict}`)
+])(
+  "a flipped bit in any protected row is harmless or reported, encrypted: $isEncrypted, level $level",
+  (variant) =>
+    Effect.gen(function* () {
+      const { entries, file, rows, sound } = yield* setUp(variant)
+      const { below } = seededNumbers(seed)
+      const wrongs: Array<string> = []
+      for (const row of rows) {
+        const { key, table, value } = row
+        const bits = { key: below(8 * key.length), value: 8 * key.length + below(8 * value.length) }
+        for (const [part, bit] of Object.entries(bits)) {
+          if (!isProtected(variant, row, part)) continue
+          const verdict = yield* replay(flipped(file, row, bit), entries).pipe(
+            Effect.map((replayed) => verdictOf(replayed, sound, table)),
+            Effect.catchCause((cause) => Effect.succeed(`${Cause.squash(cause)}`))
+          )
+          if (verdict !== "same" && verdict !== "reported")
+            wrongs.push(`${table} ${hex(key)}, bit ${bit} (${part}): ${verdict}`)
+        }
       }
-    }
-    expect(wrongs, `DAMAGE_SEED=${seed} npm test -- ${import.meta.filename}`).toEqual([])
-  })
+      expect(wrongs, `DAMAGE_SEED=${seed} npm test -- ${import.meta.filename}`).toEqual([])
+    })
 )
 
 it.live("a page that drops its last rows is reported before a write is refused", () =>
