@@ -86,20 +86,20 @@ const refusal = (decided: Result.Result<unknown, Error & { readonly _tag: string
 }
 
 describe("adding a member", () => {
-  it("lets in, as a learner under a new number, a node that has introduced itself", () => {
+  it("admits a node that has introduced itself, as a learner with a new id", () => {
     const members = voters(1, 2)
     const decided = Administration.add(facts(members), newcomer(3))
     expect(applied(members, decided)).toEqual({ voters: [1, 2], learners: [3] })
   })
 
-  it("is done when that node is a member already, heard of lately or not", () => {
+  it("succeeds without a change if the node is already a member, even a silent member", () => {
     const members = voters(1, 2)
     expect(applied(members, Administration.add(facts(members), newcomer(2)))).toBe("done")
     const silent: Administration.Newcomer = { ...newcomer(2), introduction: undefined }
     expect(applied(members, Administration.add(facts(members), silent))).toBe("done")
   })
 
-  it("refuses a wiped directory under its old name, and says how it comes back", () => {
+  it("refuses a wiped directory under its old name, and explains how to rejoin", () => {
     const wiped = newcomer(2, introduced(2, { incarnation: incarnation(99) }))
     const rejection = refusal(Administration.add(facts(voters(1, 2)), wiped))
     expect(rejection).toMatch(
@@ -118,7 +118,7 @@ describe("adding a member", () => {
     )
   })
 
-  it("refuses a node that nobody has heard of, and one that says it is elsewhere", () => {
+  it("refuses a node that has not introduced itself, or that reports another address", () => {
     const unknown: Administration.Newcomer = { ...newcomer(3), introduction: undefined }
     expect(refusal(Administration.add(facts(voters(1)), unknown))).toMatch(
       /^NodeNotIntroduced: .*serve --name n3 --join/
@@ -129,7 +129,7 @@ describe("adding a member", () => {
     )
   })
 
-  it("refuses a node without a key where the cluster is encrypted", () => {
+  it("refuses a node without a KEK if the cluster is encrypted", () => {
     const encrypted = facts(voters(1), { isEncrypted: true })
     expect(refusal(Administration.add(encrypted, newcomer(3)))).toMatch(
       /^PeerNotEncryptionCapable: .*--kek-file/
@@ -142,7 +142,7 @@ describe("adding a member", () => {
 describe("promoting a learner", () => {
   const members = withLearner(voters(1, 2), 3)
 
-  it("gives it its vote once it lacks little", () => {
+  it("makes it a voter once it has nearly caught up", () => {
     const caughtUp = facts(members, { matches: { 3: 900 } })
     expect(applied(members, Administration.promote(caughtUp, name("n3")))).toEqual({
       voters: [1, 2, 3],
@@ -160,7 +160,7 @@ describe("promoting a learner", () => {
     )
   })
 
-  it("refuses a voter, and a name that nobody has", () => {
+  it("refuses a voter, and an unknown name", () => {
     expect(refusal(Administration.promote(facts(members), name("n2")))).toMatch(/^NotALearner: n2/)
     expect(refusal(Administration.promote(facts(members), name("n9")))).toMatch(
       /^MemberUnknown: .*the members are n1, n2, n3/
@@ -168,11 +168,11 @@ describe("promoting a learner", () => {
   })
 })
 
-describe("promoting who is being added", () => {
+describe("promoting a member that is being added", () => {
   const members = withLearner(voters(1, 2), 3)
   const added = members.byId.get(3 as MemberId)!
 
-  it("is done once somebody else has given it its vote", () => {
+  it("succeeds without a change if the member is already a voter", () => {
     const promoted = Members.apply(members, {
       transition: "auto",
       steps: [{ action: "addVoter", member: added.id }],
@@ -183,7 +183,7 @@ describe("promoting who is being added", () => {
     )
   })
 
-  it("is what it is for an operator as long as it is a learner, or a member no more", () => {
+  it("promotes a learner that has caught up, and refuses a lagging or removed learner", () => {
     const lagging = facts(members, { matches: { 3: 899 } })
     expect(refusal(Administration.promoteAdded(lagging, added))).toMatch(/^LearnerLagging: n3/)
     const removed = facts(voters(1, 2))
@@ -197,7 +197,7 @@ describe("promoting who is being added", () => {
 })
 
 describe("removing a member", () => {
-  it("takes a voter or a learner out", () => {
+  it("removes a voter or a learner", () => {
     const members = withLearner(voters(1, 2), 3)
     const remove = (of: string) => applied(members, Administration.remove(facts(members), name(of)))
     expect(remove("n2")).toEqual({ voters: [1], learners: [3] })
@@ -205,12 +205,12 @@ describe("removing a member", () => {
     expect(remove("n1"), "the leader itself").toEqual({ voters: [2], learners: [3] })
   })
 
-  it("never takes the last voter", () => {
+  it("refuses to remove the last voter", () => {
     const members = withLearner(voters(1), 2)
     expect(refusal(Administration.remove(facts(members), name("n1")))).toMatch(/^LastVoter: n1/)
   })
 
-  it("takes one that is down, and none whose loss would leave no majority in reach", () => {
+  it("removes a member that is down, but refuses a removal that leaves no reachable majority", () => {
     const members = voters(1, 2, 3)
     const oneIsDown = facts(members, { reachable: [2] })
     expect(applied(members, Administration.remove(oneIsDown, name("n3")))).toEqual({

@@ -81,7 +81,7 @@ describe("a founding", () => {
     expect(pinsOf(founded(shown, ofEarlierRelease))).toEqual([undefined, undefined, undefined])
   })
 
-  it("refuses what would be another cluster, or one directory twice, and stays as it was", () => {
+  it("refuses a node with another bootstrap list or a copied directory, and stays unchanged", () => {
     const other = BootstrapList.digestOf(BootstrapList.parse("n2=h:2,n1=h:1,n3=h:3")!)
     expect(answerTo(introductionOf(2))).toBe("Waiting")
     expect(answerTo(introductionOf(2, { listDigest: other }))).toBe("otherBootstrapList")
@@ -95,13 +95,13 @@ describe("a founding", () => {
     expect(answerTo(sameKey, having(introductionOf(2, { pin })))).toBe("directoryCopied")
   })
 
-  it("lets a node wait that joins, and does not found with it", () => {
+  it("makes a joining node wait, and does not count it as a founder", () => {
     const joining = introductionOf(2, { listDigest: undefined })
     expect(answerTo(joining)).toBe("Waiting")
     expect(Founding.missing(having(joining))).toEqual(["n2", "n3"])
   })
 
-  it("of one node needs nobody", () => {
+  it("of a single node waits for no other node", () => {
     const alone = Founding.begin(BootstrapList.parse("n1=h:1")!, founder)
     expect(Founding.voters(alone)).toHaveLength(1)
   })

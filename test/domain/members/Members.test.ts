@@ -51,7 +51,7 @@ describe("the members of a group", () => {
     expect(sum).toBeLessThan(Limits.appendBytesMax / 100)
   })
 
-  it("are learners first, then voters, then gone; their number is never given again", () => {
+  it("are added as learners, promoted and removed, and their ids are never reused", () => {
     const added = Members.apply(founded(1, 2), change("addLearner", 3, [member(3)]))
     expect(added.outcome).toEqual({
       _tag: "Changed",
@@ -67,7 +67,7 @@ describe("the members of a group", () => {
     expect(again.members).toBe(removed)
   })
 
-  it("move, and stay who they are", () => {
+  it("keep their ids when their addresses change", () => {
     const members = founded(1, 2)
     const moved = member(2, { address: address(9999) })
     const { members: after } = Members.apply(members, change("update", 2, [moved]))
@@ -82,7 +82,7 @@ describe("the members of a group", () => {
     }
   })
 
-  it("are refused, and nothing changes, where a change contradicts what is known", () => {
+  it("stay unchanged when an invalid change is refused", () => {
     const members = founded(1, 2)
     const wiped = member(3, { nodeName: "n2" as NodeName })
     const cloned = member(3, { incarnation: member(1).incarnation })

@@ -70,7 +70,7 @@ describe("the table of the members", () => {
     expect(Result.getOrThrow(tableOf([]))).toEqual(empty)
   })
 
-  it("changes by what is different: a member that moved, one that is gone", () => {
+  it("writes only the configuration and the rows of members that moved or were removed", () => {
     const moved = { ...first, address: { host: "127.0.0.1", port: 1 } }
     const after: Members = {
       ...members,
@@ -85,7 +85,7 @@ describe("the table of the members", () => {
     ])
   })
 
-  it("is corrupted without any one of its records, with one under another key, or a flipped bit", () => {
+  it("fails to load with a missing record, swapped records or a flipped bit", () => {
     for (const at of goldenRows.keys()) {
       const result = tableOf(goldenRows.toSpliced(at, 1))
       expect(Result.isFailure(result), String(at)).toBe(true)
@@ -102,8 +102,8 @@ describe("the table of the members", () => {
   })
 })
 
-describe("a member under the key of another", () => {
-  it("is corruption, also if its checksum is right", () => {
+describe("a member's record under the key of another member", () => {
+  it("fails to load, even if its checksum is valid", () => {
     const [configuration, one, two] = goldenRows as [Row, Row, Row]
     const key = hex("01 0000000000000007")
     const label = `members/${key.toString("hex")}`
@@ -113,7 +113,7 @@ describe("a member under the key of another", () => {
   })
 })
 
-describe("the context of a change", () => {
+describe("the context of a membership change", () => {
   const golden = hex(`01 0002 ${firstBytes} ${secondBytes}`)
 
   it("is the golden bytes, whatever the order it is given in", () => {
@@ -123,7 +123,7 @@ describe("the context of a change", () => {
     expect(MembersContext.decode(new Uint8Array(0))).toEqual([])
   })
 
-  it("is in one order and one spelling", () => {
+  it("is refused if its encoding is unsorted, has duplicates or is not canonical", () => {
     for (const bytes of [
       hex(`01 0002 ${secondBytes} ${firstBytes}`),
       hex(`01 0002 ${firstBytes} ${firstBytes}`),
@@ -157,14 +157,14 @@ describe("a joining learner", () => {
   const pin = "ab".repeat(32) as Pin
   const joining: Member = { ...second, pin, isJoining: true }
 
-  it("has version 3 in a context, which no level below 12 reads", () => {
+  it("is encoded as version 3 in a membership change, which needs level 12", () => {
     const bytes = hex(`03 0001 ${secondBytes} ${pin}`)
     expect(MembersContext.encode([joining])).toEqual(bytes)
     expect(MembersContext.decode(bytes, 12)).toEqual([joining])
     expect(MembersContext.decode(bytes, 11)).toBeUndefined()
   })
 
-  it("has version 3 in its record, and is stored again when it loses the mark", () => {
+  it("is stored as version 3, and as version 2 once it has joined", () => {
     const withRow = (row: Member): Members => ({
       ...members,
       level: 12,

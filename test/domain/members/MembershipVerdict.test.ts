@@ -17,7 +17,7 @@ const rows = {
   nextMemberId: 6 as MemberId
 }
 
-it("a member is the node that its row describes, and may have a newer key; a removal is final", () => {
+it("a node is judged as member, removed or unknown by its id, incarnation and key", () => {
   expect(MembershipVerdict.standingOf(rows, subjectOf(4))).toBe("member")
   expect(MembershipVerdict.standingOf(rows, subjectOf(5))).toBe("removed")
   expect(MembershipVerdict.standingOf(rows, subjectOf(6))).toBe("unknown")
@@ -26,7 +26,7 @@ it("a member is the node that its row describes, and may have a newer key; a rem
   expect(MembershipVerdict.standingOf(rows, { ...subjectOf(4), incarnation })).toBe("removed")
 })
 
-it("one member that knows of a removal outweighs all others", () => {
+it("a node counts as removed if any one member reports its removal", () => {
   expect(MembershipVerdict.agreed(["member", "removed", undefined])).toBe("removed")
   expect(MembershipVerdict.agreed(["unknown", "member", undefined])).toBe("member")
   expect(MembershipVerdict.agreed(["unknown", undefined])).toBeUndefined()
