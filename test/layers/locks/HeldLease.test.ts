@@ -32,7 +32,7 @@ const leasesOf = (keepAlive: Leases["Service"]["keepAlive"], calls: Array<string
       )
   })
 
-it.effect("keeps it alive, and revokes it in the end", () => {
+it.effect("a held lease is renewed, and revoked when its scope closes", () => {
   const calls: Array<string> = []
   return Effect.gen(function* () {
     yield* Effect.scoped(
@@ -49,7 +49,7 @@ it.effect("keeps it alive, and revokes it in the end", () => {
   }).pipe(Effect.provide(leasesOf(() => Effect.succeed({ ttlMillis }), calls)))
 })
 
-it.effect("is lost when nobody has answered for its time, counted from the last question", () =>
+it.effect("a held lease is lost after one TTL without an answered renewal", () =>
   Effect.gen(function* () {
     const held = yield* HeldLease.make({ ttlMillis })
     const loss = yield* Effect.forkScoped(held.lost)
@@ -62,7 +62,7 @@ it.effect("is lost when nobody has answered for its time, counted from the last 
   }).pipe(Effect.provide(leasesOf(() => Effect.never)))
 )
 
-it.effect("gets over refusals that pass, and no other", () => {
+it.effect("a held lease survives temporary refusals, but is lost at LeaseUnknown", () => {
   let refusals = 0
   const elections = leasesOf(() =>
     ++refusals % 4 === 0

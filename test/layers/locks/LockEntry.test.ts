@@ -41,7 +41,7 @@ const setUp = Effect.fnUntraced(function* (disturb: (put: Put) => Put) {
   return { enter: withLock("b", () => Effect.void), holding, line }
 })
 
-it.effect("a time-out ends the call, and a place that arrives later is removed", () =>
+it.effect("a lock attempt times out, and its waiter key is removed if it is written late", () =>
   Effect.gen(function* () {
     const { enter, line } = yield* setUp(Effect.delay("30 seconds"))
     const entering = yield* Effect.forkDetach(Effect.flip(Effect.timeout(enter, 500)))

@@ -43,7 +43,7 @@ const reasonOf = (exit: Exit.Exit<unknown, unknown>) =>
   Exit.isFailure(exit) && Cause.squash(exit.cause)
 const lockLost = { _tag: "LockLost", name: "index" }
 
-it.effect("interrupts the taker, with the reason in its exit", () =>
+it.effect("the loss of a lock interrupts its holder, with the reason in the exit", () =>
   Effect.gen(function* () {
     const exit = yield* exitOf(Effect.andThen(take, lose))
     expect(reasonOf(exit)).toMatchObject(lockLost)

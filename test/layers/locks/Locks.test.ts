@@ -27,7 +27,7 @@ const programs = Effect.map(servedNode, ({ address }) => (over = (store: Store) 
 })
 
 describe("a lock", () => {
-  it.live("is held by one at a time, in order of arrival, with greater and greater numbers", () =>
+  it.live("has one holder at a time, in order of arrival, with rising fencing numbers", () =>
     Effect.gen(function* () {
       const another = yield* programs
       const [one, other] = [yield* another(), yield* another()]
@@ -76,7 +76,7 @@ describe("a lock", () => {
     })
   )
 
-  it.live("waits for nobody but those who want it: not for other keys that begin like it", () =>
+  it.live("ignores other keys and locks whose names share its prefix", () =>
     Effect.gen(function* () {
       const context = yield* (yield* programs)()
       const { take, withLock } = yield* Effect.provideContext(Locks, context)
@@ -120,7 +120,7 @@ describe("a lock", () => {
     })
   )
 
-  it.live("is free again when its scope closes, and when whoever waits gives up", () =>
+  it.live("is released when its scope closes, and skips a waiter that has given up", () =>
     Effect.gen(function* () {
       const one = yield* (yield* programs)()
       const { take } = yield* Effect.provideContext(Locks, one)
@@ -136,7 +136,7 @@ describe("a lock", () => {
   )
 
   it.live(
-    "goes on within a program before the cluster has heard of it, and not to another one",
+    "passes on within a program before its release is committed, but not to another program",
     () =>
       Effect.gen(function* () {
         const another = yield* programs
@@ -166,7 +166,7 @@ describe("a lock", () => {
       })
   )
 
-  it.live("is held by one at a time where an answer has room for few of those in line", () =>
+  it.live("has one holder at a time even if its waiters fill several pages", () =>
     Effect.gen(function* () {
       const few = (store: Store): Store => ({
         ...store,
@@ -191,7 +191,7 @@ describe("a lock", () => {
   )
 })
 
-it.live("an election has one leader, whom all can tell", () =>
+it.live("an election has one leader at a time, which every program can observe", () =>
   Effect.gen(function* () {
     const another = yield* programs
     const [one, other] = [yield* another(), yield* another()]

@@ -87,7 +87,7 @@ describe("a key without a lease", () => {
     }
   )
 
-  onNode("counts if the store attaches no waiter to a lease", function* () {
+  onNode("holds a lock if the store attaches no waiter to a lease", function* () {
     const detached = Effect.updateService(KvStore, (store) =>
       KvStore.of({ ...store, put: (key, value) => store.put(key, value) })
     )
@@ -112,7 +112,7 @@ describe("a key without a lease", () => {
     yield* Fiber.join(waiter)
   })
 
-  onNode("gives a remote caller no earlier place", function* () {
+  onNode("does not move a remote caller ahead in the lock's queue", function* () {
     const leaseId = yield* newLease
     const { revision } = yield* Kv.put(`job/${leaseId}`, "")
     const { fencing } = yield* (yield* RemoteLockWaiter.make).take({ name: "job", leaseId })

@@ -28,8 +28,8 @@ const short = 3_000
 const tagOf = <A, E extends { readonly _tag: string }, R>(refused: Effect.Effect<A, E, R>) =>
   Effect.map(Effect.flip(refused), ({ _tag }) => _tag)
 
-describe("a place under a lease", () => {
-  it.live("is kept between two questions, in order of arrival, whoever is asked", () =>
+describe("a remote waiter's place in a lock's queue", () => {
+  it.live("is kept between requests, in order of arrival, whichever instance serves them", () =>
     Effect.gen(function* () {
       const context = yield* services
       yield* Effect.gen(function* () {
@@ -60,7 +60,7 @@ describe("a place under a lease", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("goes with its lease, and shares the line of those who hold the lock otherwise", () =>
+  it.live("ends with its lease, and shares the queue with callers of `withLock`", () =>
     Effect.gen(function* () {
       const context = yield* services
       yield* Effect.gen(function* () {

@@ -40,7 +40,7 @@ const checkLongUse = Effect.fnUntraced(function* <E, R>(
   expect(counts).toEqual([1, 1, 0])
 })
 
-describe("the shared lease is revoked one TTL after", () => {
+describe("the shared lease is revoked one TTL after its last use by", () => {
   it.effect("a long holder of a lock", () =>
     checkLongUse(LocksLive.withLock("a")).pipe(
       Effect.provide(Layer.provideMerge(locks(), quietNode()))
