@@ -117,7 +117,7 @@ describe("the envelopes of a sealed file", () => {
     expect(() => other.withCarriedOf(recordOf(keys))).toThrow(RecordCorrupted)
   })
 
-  it("a plaintext private record is never taken for a sealed one", () => {
+  it("a plaintext private record is never mistaken for a sealed record", () => {
     const index = 1 as LogIndex
     const progress = RewriteRecord.encode(groupId, {
       ...{ keyId: 0x80808080 as KeyId, begunIndex: index, endedIndex: index, clearUntil: index },
@@ -131,7 +131,7 @@ describe("the envelopes of a sealed file", () => {
   })
 })
 
-describe("the carried keys", () => {
+describe("the earlier name keys that a sealed file carries", () => {
   const second = keys.rotated(dataKeyOf(8))
   const third = second.rotated(dataKeyOf(9))
   const newest = NameKeys.make(groupId, head, dataKeyOf(9))

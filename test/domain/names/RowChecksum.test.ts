@@ -37,7 +37,7 @@ describe("a row", () => {
     expect(RowChecksum.verified(table, { ...row, value: stored })).toEqual(row)
   })
 
-  it("shows every flipped bit and every cut, and says whether its head is still sound", () => {
+  it("reveals every flipped bit and truncation, and reports whether its header is intact", () => {
     for (let seed = 0; seed < 24; seed++) {
       const { below } = seededNumbers(seed)
       const random = (length: number) => Buffer.from(Array.from({ length }, () => below(256)))
