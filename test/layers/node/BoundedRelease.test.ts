@@ -8,7 +8,7 @@ import * as BoundedRelease from "../../../src/layers/node/BoundedRelease.ts"
 
 const stuck = Effect.uninterruptible(Effect.never)
 
-it.live("a layer that does not close is left behind, and what it stood on closes", () =>
+it.live("a layer that hangs while closing is abandoned, and its dependencies still close", () =>
   Effect.gen(function* () {
     const closed: Array<string> = []
     const scope = yield* Scope.make()

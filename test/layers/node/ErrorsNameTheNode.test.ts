@@ -15,7 +15,7 @@ const { freeBytesHalt, freeBytesMin } = NodeConfigLive.defaults
 const nodeName = "n7"
 
 describe("an error of a node", () => {
-  it.effect("about its disk names it", () => {
+  it.effect("names the node if it concerns the disk", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -30,7 +30,7 @@ describe("an error of a node", () => {
     }).pipe(Effect.provide(memoryNode({ disk, nodeName })))
   })
 
-  it.effect("about its KEK names it", () => {
+  it.effect("names the node if it concerns the KEK", () => {
     const disk = new MemoryDisk()
     const start = (source: typeof KekProviderNone.layer) =>
       Effect.flip(Effect.provide(Effect.void, memoryNode({ disk, nodeName, kek: source })))
@@ -46,7 +46,7 @@ describe("an error of a node", () => {
     })
   })
 
-  it("is read by clients that do not know of the name, and theirs by those that do", () => {
+  it("is compatible in both directions with releases that lack `nodeName`", () => {
     const fields = { freeBytes: Schema.Int, freeBytesMin: Schema.Int }
     // The error as an earlier release defines it.
     class Released extends Schema.TaggedError<Released>()("SpaceLow", fields) {}

@@ -72,7 +72,7 @@ it.effect("a rewrite goes on after a defect, and the status names it", () =>
 )
 
 it.effect.each([{ sessionId: "short" }, { sessionId: 7 }, { sequence: -1 }, { sequence: 0.5 }])(
-  "a write with the session %j fails alone",
+  "a write with the invalid session %j fails, and the node keeps serving",
   (fields) =>
     Effect.gen(function* () {
       const store = yield* KvStore

@@ -253,7 +253,7 @@ describe("a cluster", () => {
     })
   )
 
-  it.effect("restores both from a snapshot, and after a restart of every member", () =>
+  it.effect("restores the store and the machine from a snapshot, and after restarts", () =>
     Effect.gen(function* () {
       const { at, close, lines, restart } = yield* makeCluster("both", {
         settings,

@@ -119,7 +119,7 @@ describe("a program on three members in memory", () => {
     })
   )
 
-  it.effect("sees who leads, and goes on when that member is cut off and comes back", () =>
+  it.effect("sees leader changes, and keeps working while the old leader is cut off", () =>
     Effect.gen(function* () {
       const { at, cluster, leader, leaderSeenBy } = yield* makeCluster
       const first = leader()!
@@ -143,7 +143,7 @@ describe("a program on three members in memory", () => {
     })
   )
 
-  it.effect("hands over, takes a fourth member in, and lets one go", () =>
+  it.effect("transfers the leadership, adds a fourth member, and removes a member", () =>
     Effect.gen(function* () {
       const { at, cluster, leader, leaderSeenBy, opening } = yield* makeCluster
       const first = leader()!
@@ -169,7 +169,7 @@ describe("a program on three members in memory", () => {
     })
   )
 
-  it.effect("seals its log at one index, live", () =>
+  it.effect("seals its log from the cutover index on, without a restart", () =>
     Effect.gen(function* () {
       const { at, cluster, leader } = yield* makeCluster
       const follower = founders.find((name) => name !== leader())!

@@ -59,7 +59,7 @@ class DyingDatabase extends MemoryDatabase {
 const move = Effect.flatMap(LogMove, (log) => log.move)
 
 describe("a log that moves to a database", () => {
-  it.live("does so at one entry, under writers who notice nothing", () =>
+  it.live("moves under load, and no write fails or is lost", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const directory = yield* TemporaryDirectory.make("movable")
@@ -111,7 +111,7 @@ describe("a log that moves to a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("stays what it is: its keys, its phase, and what was sealed", () =>
+  it.live("keeps its data, its node name and its encryption", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const directory = yield* TemporaryDirectory.make("movable")
@@ -140,7 +140,7 @@ describe("a log that moves to a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("forgets its beginning there too, once a snapshot has it", () =>
+  it.live("is trimmed in the database too, once a snapshot covers its start", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const directory = yield* TemporaryDirectory.make("movable")
@@ -159,7 +159,7 @@ describe("a log that moves to a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("stays where it is if the database has that log, or does not answer", () =>
+  it.live("stays in its directory if the database already has a log of that name", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       yield* Effect.provide(put("a", "of another"), openShared(database))
@@ -177,7 +177,7 @@ describe("a log that moves to a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("is given up by its directory before others may open it", () =>
+  it.live("can no longer be opened from its directory by the time the move completes", () =>
     Effect.gen(function* () {
       const directory = yield* TemporaryDirectory.make("movable")
       const copy = `${yield* TemporaryDirectory.make("copy")}/then`
@@ -197,7 +197,7 @@ describe("a log that moves to a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("is opened in one place only, at whatever step the move ends", () =>
+  it.live("opens in at most one place, at whichever step the move is interrupted", () =>
     Effect.gen(function* () {
       for (let writes = 0; ; writes++) {
         const database = new DyingDatabase(writes)

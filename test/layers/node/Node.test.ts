@@ -83,7 +83,7 @@ describe("a node (SPEC §7, §9, §11)", () => {
     })
   })
 
-  it.effect("a failed write to the log stops the node and answers nobody with success", () => {
+  it.effect("a failed write to the log stops the node, and no call succeeds afterwards", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -120,7 +120,7 @@ describe("the append guard (SPEC §10)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("refuses a sealed proposal while no marker counts, and one of another term", () =>
+  it.effect("refuses a sealed proposal before the cutover, and a proposal of another term", () =>
     Effect.gen(function* () {
       yield* ready
       const engine = yield* RaftEngine

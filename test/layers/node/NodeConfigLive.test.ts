@@ -38,7 +38,7 @@ const read = (settings: NodeSettingsInput) => {
 }
 
 describe("settings", () => {
-  it("take a duration for each time, and a number as before", () => {
+  it("accept a duration or a number of milliseconds", () => {
     expect(read({ proposalTimeoutMillis: 2_000, pendingCountMax: 5 })).toEqual({
       proposalTimeoutMillis: 2_000,
       pendingCountMax: 5
@@ -52,7 +52,7 @@ describe("settings", () => {
     expect(read({ readTimeout: "1500 micros" })).toEqual({ readTimeoutMillis: 2 })
   })
 
-  it("have a duration for each of the defaults that is a time", () => {
+  it("offer a duration form for every setting in milliseconds", () => {
     const times = Object.keys(defaultSettings).filter((name) => name.endsWith("Millis"))
     expect(times.length).toBeGreaterThan(10)
     for (const name of times) {
@@ -67,7 +67,7 @@ describe("settings", () => {
     }
   })
 
-  it("refuse what is no time to wait, by name", () => {
+  it("refuse an infinite, non-positive or invalid duration, and name the setting", () => {
     expect(read({ proposalTimeout: "Infinity" })).toBe("proposalTimeout infinite")
     expect(read({ proposalTimeout: "-2 seconds" })).toBe("proposalTimeout notPositive")
     expect(read({ tick: 0 })).toBe("tick notPositive")
@@ -107,7 +107,7 @@ describe("a node", () => {
       Layer.provide([kek(), quiet])
     )
 
-  it.effect("waits as long as its duration says", () =>
+  it.effect("times out a write after the duration in `proposalTimeout`", () =>
     Effect.gen(function* () {
       const store = yield* KvStore
       yield* store.put(text("key"), text("1"))
@@ -163,7 +163,7 @@ describe("a node", () => {
     })
   })
 
-  it.live("with a machine of its own reads them too", () => {
+  it.live("with its own state machine reads its options from the configuration", () => {
     const directory = mkdtempSync(join(tmpdir(), "sealog-config-"))
     onTestFinished(() => rmSync(directory, { recursive: true }))
     const echo = Layer.succeed(StateMachine, { apply: (bytes) => bytes, read: (bytes) => bytes })

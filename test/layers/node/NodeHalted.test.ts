@@ -84,7 +84,7 @@ describe("a sealed entry that does not open", () => {
   it.live.each([
     ["in memory", damagedDisk],
     ["on LMDB", damagedDirectory]
-  ] as const)("%s reaches whoever catches it by its tag", ([, damaged]) =>
+  ] as const)("%s halts the node with an error that can be caught by its tag", ([, damaged]) =>
     Effect.gen(function* () {
       const { index, node } = yield* damaged
       const expected = { index, reason: "tagMismatch" }
@@ -113,14 +113,14 @@ describe("a sealed entry that does not open", () => {
   )
 })
 
-describe("work on a node", () => {
+describe("untilHalted", () => {
   const failing = Effect.fnUntraced(function* (disk: MemoryDisk) {
     const store = yield* KvStore
     disk.nextLogFault = new Error("EIO")
     yield* store.put(Buffer.from("a"), Buffer.from("1"))
   })
 
-  it.live("that the halt refuses a write fails with the halt, and with exit code 70", () =>
+  it.live("fails with NodeHalted and exit code 70 if a write halts the node", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const program = failing(disk).pipe(untilHalted, Effect.provide(inMemory(disk)))
@@ -131,7 +131,7 @@ describe("work on a node", () => {
     })
   )
 
-  it.live("ends as it does by itself while the node goes on", () =>
+  it.live("returns the work's own result or error while the node runs", () =>
     Effect.gen(function* () {
       const node = inMemory(new MemoryDisk())
       expect(yield* Effect.provide(untilHalted(Effect.succeed("done")), node)).toBe("done")
@@ -145,7 +145,7 @@ describe("work on a node", () => {
 })
 
 describe("the reason of a halt", () => {
-  it("that is no known failure is a bug, with the same sentence", () => {
+  it("is NodeBug for an unknown failure, and keeps its message", () => {
     const halted = new NodeHalted({ cause: new Error("never") })
     expect(halted.reason).toMatchObject({ _tag: "NodeBug", message: "never" })
     expect(halted.message).toBe("the node has halted: never")

@@ -73,11 +73,11 @@ const life = Effect.gen(function* () {
   return (yield* NodeStatus).read()
 })
 
-describe("a node that requires its parts", () => {
+describe("a node whose parts the program provides", () => {
   it.live.each([
     ["in memory", () => NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName })],
     ["on LMDB", () => NodeWithParts.layerKv({ directory: newDirectory(), nodeName })]
-  ] as const)("%s uses each that it is handed", ([, nodeOf]) =>
+  ] as const)("%s uses every provided part", ([, nodeOf]) =>
     Effect.gen(function* () {
       const { layer, uses } = countedParts()
       const node = Layer.provide(nodeOf(), [layer, quiet])
@@ -95,8 +95,8 @@ describe("a node that requires its parts", () => {
   })
 })
 
-describe("the parts that a node has otherwise", () => {
-  it.effect("are read as their services say", () =>
+describe("the default wrap flag and sidecar", () => {
+  it.effect("return their current state, and the sidecar follows exactly one applier", () =>
     Effect.gen(function* () {
       const wrapFlag = yield* WrapFlag
       expect(wrapFlag.isSet()).toBe(false)
@@ -115,7 +115,7 @@ describe("the parts that a node has otherwise", () => {
   )
 })
 
-describe("a wrap flag that says another thing than the log", () => {
+describe("a wrap flag that disagrees with the log", () => {
   const nodeWith = (disk: MemoryDisk, isSet: boolean) => {
     const flag = Layer.sync(WrapFlag, () => ({ isSet: () => isSet, set: () => {} }))
     // A rejected write waits this long. A write that should succeed must finish in time on a busy machine
@@ -133,7 +133,7 @@ describe("a wrap flag that says another thing than the log", () => {
     }).pipe(Effect.provide(nodeWith(new MemoryDisk(), true)))
   )
 
-  it.live("stops writes after it, and lets no plaintext in above the marker", () => {
+  it.live("stops writes after a cutover, and lets no plaintext in above the marker", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* enableStorage
@@ -148,7 +148,7 @@ describe("a wrap flag that says another thing than the log", () => {
   })
 })
 
-describe("a part that belongs to a node", () => {
+describe("a wrap flag or keystore that a node has used", () => {
   const wrapFlag = Layer.succeed(WrapFlag, { isSet: () => false, set: () => {} })
   const withSameFlag = () =>
     NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName }).pipe(
@@ -157,7 +157,7 @@ describe("a part that belongs to a node", () => {
   const problemOf = (exit: Exit.Exit<unknown, unknown>) =>
     Exit.isFailure(exit) ? String(Cause.squash(exit.cause)) : "it has started"
 
-  it.live("is refused to the next opening", () =>
+  it.live("is refused at the next start", () =>
     Effect.gen(function* () {
       yield* Effect.provide(Effect.void, withSameFlag())
       const again = yield* Effect.exit(Effect.provide(Effect.void, withSameFlag()))
@@ -165,7 +165,7 @@ describe("a part that belongs to a node", () => {
     })
   )
 
-  it.live("is refused to a second node of the program, which may build it anew", () =>
+  it.live("is refused for a second node, unless its layer is built again", () =>
     Effect.gen(function* () {
       const open = (own: typeof parts) =>
         NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName }).pipe(

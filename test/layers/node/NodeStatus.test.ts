@@ -38,7 +38,7 @@ const nodeOn = (disk: MemoryDisk) =>
   Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1") }).pipe(Layer.provide(provided))
 
 describe("the status of a node", () => {
-  it.effect("that has halted says so, and that it leads nobody", () => {
+  it.effect("shows a halt, and no longer shows a leader", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const store = yield* KvStore
@@ -62,7 +62,7 @@ describe("the status of a node", () => {
     }).pipe(Effect.provide(nodeOn(disk)))
   })
 
-  it.effect("that is built is of everything that was acknowledged before, in memory", () =>
+  it.effect("includes every acknowledged write right after a start, in memory", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* Effect.provide(cutOver, nodeOn(disk))
@@ -73,7 +73,7 @@ describe("the status of a node", () => {
     })
   )
 
-  it.live("and on LMDB", () =>
+  it.live("includes every acknowledged write right after a start, on LMDB", () =>
     Effect.gen(function* () {
       const directory = mkdtempSync(join(tmpdir(), "sealog-status-"))
       onTestFinished(() => rmSync(directory, { recursive: true }))
@@ -86,7 +86,7 @@ describe("the status of a node", () => {
     })
   )
 
-  it.effect("that may not lead is built, and says so", () =>
+  it.effect("shows the reason if the node starts but may not lead", () =>
     Effect.gen(function* () {
       for (const hasCrashed of [false, true]) {
         const disk = new MemoryDisk()
@@ -111,7 +111,7 @@ describe("the status of a node", () => {
     })
   )
 
-  it.effect("that halts while it replays is built, and says so", () =>
+  it.effect("shows a halt that happens while the log is replayed", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* Effect.provide(cutOver, nodeOn(disk))

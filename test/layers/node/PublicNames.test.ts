@@ -24,8 +24,8 @@ type Same<One, Other> = [One] extends [Other] ? ([Other] extends [One] ? true : 
 /** `together` is internal to nodes and clients, and `raiseRevision` is meant for an import. */
 type Store = Omit<Required<Public.KvStore["Service"]>, "together" | "raiseRevision">
 
-describe("every answer has a name", () => {
-  it("of the key-value store", () => {
+describe("the package exports a named type for", () => {
+  it("every result of the key-value store", () => {
     expectTypeOf<AnswersOf<Store>>().toEqualTypeOf<{
       readonly put: Public.KvPut
       readonly delete: Public.KvDeleted
@@ -38,7 +38,7 @@ describe("every answer has a name", () => {
     }>()
   })
 
-  it("of the administration", () => {
+  it("every result of the administration", () => {
     expectTypeOf<AnswersOf<Public.EncryptionAdmin["Service"]>>().toEqualTypeOf<{
       readonly enableStorageEnvelope: Public.StorageEnvelopeEnabled
       readonly rotateDek: Public.DekRotated
@@ -63,7 +63,7 @@ describe("every answer has a name", () => {
     }>()
   })
 
-  it("down to its parts", () => {
+  it("the nested parts of those results", () => {
     expectTypeOf<Public.KvTxn["results"][number]>().toEqualTypeOf<Public.KvKeyResult>()
     expectTypeOf<Public.KvRangePage["entries"][number]>().toEqualTypeOf<Public.KeyedValue>()
     expectTypeOf<Public.CutoverRehearsal["nodes"][number]>().toEqualTypeOf<Public.Surveyed>()
@@ -74,7 +74,7 @@ describe("every answer has a name", () => {
   })
 })
 
-it("every argument has a name", () => {
+it("the package exports a named type for every argument", () => {
   interface Named {
     readonly put: [key: Uint8Array, value: Uint8Array, options?: Public.KvWriteOptions | undefined]
     readonly delete: [key: Uint8Array, options?: Public.KvWriteOptions | undefined]

@@ -82,8 +82,8 @@ describe("two nodes in one program", () => {
   )
 })
 
-describe("the administration of an embedder", () => {
-  it.effect("may be the first to call, at every start", () => {
+describe("the administration of an embedded node", () => {
+  it.effect("works as the very first call after each start", () => {
     const node = (disk: MemoryDisk) => inMemory("n1", disk).pipe(Layer.provide(kek()))
     const disk = new MemoryDisk()
     const enableStorage = Effect.flatMap(EncryptionAdmin, (admin) => admin.enableStorageEnvelope)
@@ -99,10 +99,10 @@ describe("the administration of an embedder", () => {
   })
 })
 
-describe("the key-value store of an embedder", () => {
+describe("the key-value store of an embedded node", () => {
   const node = (disk: MemoryDisk) => inMemory("n1", disk).pipe(Layer.provide(kek()))
 
-  it.live("takes writes as soon as it is there, and refuses none during a cutover", () => {
+  it.live("accepts writes as soon as it is built, and refuses none during a cutover", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const store = yield* KvStore
@@ -125,7 +125,7 @@ describe("the key-value store of an embedder", () => {
     }).pipe(Effect.provide(node(disk)))
   })
 
-  it.live("is still told what has failed for good", () => {
+  it.live("reports a permanent failure instead of retrying it", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const store = yield* KvStore

@@ -34,7 +34,7 @@ const application = (disk: MemoryDisk) => {
 }
 
 describe("Sealog.launch", () => {
-  it.effect("ends an application whose node has halted, typed, with an exit code of its own", () =>
+  it.effect("fails with NodeHalted and exit code 70 when the node halts", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const { layer, life, serves } = application(disk)
@@ -53,21 +53,23 @@ describe("Sealog.launch", () => {
     })
   )
 
-  it.effect("is interrupted as Layer.launch is, and fails with what fails the start", () =>
-    Effect.gen(function* () {
-      const disk = new MemoryDisk()
-      const { layer, life, serves } = application(disk)
-      const running = yield* Effect.forkChild(Sealog.launch(layer))
-      yield* Deferred.await(serves)
-      const refused = yield* Effect.flip(Sealog.launch(nodeOn(disk)))
-      expect(refused).toMatchObject({ _tag: "DataDirectoryLocked" })
-      yield* Fiber.interrupt(running)
-      expect(life).toEqual(["serves", "released, disk open: true"])
-      expect(disk.isOpen).toBe(false)
-    })
+  it.effect(
+    "releases the application when interrupted, and returns the error of a failed start",
+    () =>
+      Effect.gen(function* () {
+        const disk = new MemoryDisk()
+        const { layer, life, serves } = application(disk)
+        const running = yield* Effect.forkChild(Sealog.launch(layer))
+        yield* Deferred.await(serves)
+        const refused = yield* Effect.flip(Sealog.launch(nodeOn(disk)))
+        expect(refused).toMatchObject({ _tag: "DataDirectoryLocked" })
+        yield* Fiber.interrupt(running)
+        expect(life).toEqual(["serves", "released, disk open: true"])
+        expect(disk.isOpen).toBe(false)
+      })
   )
 
-  it.effect("ends a program that has an end of its own by either of them", () =>
+  it.effect("a race with `Sealog.halted` ends with the program's result or with the halt", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const work = (isFaulty: boolean) =>
@@ -84,7 +86,7 @@ describe("Sealog.launch", () => {
     })
   )
 
-  it("takes only an application that has a node in it", () => {
+  it("does not compile for an application without a node", () => {
     const quiet = Layer.succeed(References.MinimumLogLevel, "None")
     // @ts-expect-error no Replica in it
     const launched = Sealog.launch(quiet)

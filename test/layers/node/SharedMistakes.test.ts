@@ -56,14 +56,16 @@ function setUp() {
   return { addSlot, movable, removeSlot, shared, state }
 }
 
-it.live.each(["begun", "moved"])("a log that was %s there opens with its new KEK at once", (way) =>
-  Effect.gen(function* () {
-    const { addSlot, movable, removeSlot, shared } = setUp()
-    const change = Effect.all([put("a", "1"), addSlot, removeSlot])
-    if (way === "begun") yield* shared()(change)
-    else yield* movable(yield* TemporaryDirectory.make("kek"))(Effect.andThen(move, change))
-    expect(yield* shared()(get("a"))).toBe("1")
-  })
+it.live.each(["begun", "moved"])(
+  "a log in a database (%s there) opens at once after a KEK change",
+  (way) =>
+    Effect.gen(function* () {
+      const { addSlot, movable, removeSlot, shared } = setUp()
+      const change = Effect.all([put("a", "1"), addSlot, removeSlot])
+      if (way === "begun") yield* shared()(change)
+      else yield* movable(yield* TemporaryDirectory.make("kek"))(Effect.andThen(move, change))
+      expect(yield* shared()(get("a"))).toBe("1")
+    })
 )
 
 it.live("the old KEK stays until a snapshot has the new one", () =>

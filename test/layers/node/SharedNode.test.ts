@@ -64,7 +64,7 @@ const seenIn = (database: MemoryDatabase): Buffer => {
 }
 
 describe("a node on a log in a database", () => {
-  it.live("has what was written, wherever it is opened next", () =>
+  it.live("keeps its writes, wherever it is opened next", () =>
     Effect.gen(function* () {
       const open = openerOf(new MemoryDatabase())
       yield* Effect.provide(put("a", "1"), open())
@@ -100,7 +100,7 @@ describe("a node on a log in a database", () => {
       })
   )
 
-  it.live("stops when another process opens the log, and answers for it no more", () =>
+  it.live("stops when another process opens the log, and refuses reads and writes", () =>
     Effect.gen(function* () {
       const open = openerOf(new MemoryDatabase())
       const [first, second] = [yield* Layer.build(open()), yield* Layer.build(open())]
@@ -149,7 +149,7 @@ describe("a node on a log in a database", () => {
     })
   )
 
-  it.live("a write of one that was replaced is refused, and not in the log", () =>
+  it.live("refuses a write after it was replaced, and stores nothing", () =>
     Effect.gen(function* () {
       const open = openerOf(new MemoryDatabase())
       const [first, second] = [yield* Layer.build(open()), yield* Layer.build(open())]
@@ -159,7 +159,7 @@ describe("a node on a log in a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("goes on from a snapshot, once the log has forgotten what is in it", () =>
+  it.live("starts from a snapshot after the log was trimmed", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const open = openerOf(database, { compactionEntries: 40, compactionTailEntries: 10 })
@@ -199,7 +199,7 @@ describe("a node on a log in a database", () => {
     })
   )
 
-  it.live("does a write of a session once, wherever it is repeated, and rotates its keys", () =>
+  it.live("applies a session's write once across a reopening, and rotates its keys", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const open = () =>
@@ -236,7 +236,7 @@ describe("a node on a log in a database", () => {
     })
   )
 
-  it.live("loses nothing by answers and writes that are lost", () =>
+  it.live("loses no data when writes or their answers are lost in transit", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const open = openerOf(database, { compactionEntries: 40, compactionTailEntries: 10 })
@@ -272,7 +272,7 @@ describe("a node on a log in a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("stops where the database has lost what it had confirmed", () =>
+  it.live("halts if the database has lost committed data", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const node = yield* Layer.build(openerOf(database)())
@@ -288,7 +288,7 @@ describe("a node on a log in a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("goes on with the state that a directory has, however far behind", () =>
+  it.live("catches up from the state in a directory, however old it is", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const open = openerOf(database, { compactionEntries: 40, compactionTailEntries: 10 })
@@ -311,7 +311,7 @@ describe("a node on a log in a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("is not opened with a state that has seen what the database has lost", () =>
+  it.live("refuses to start on a state with entries that the database has lost", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const open = openerOf(database)

@@ -87,7 +87,7 @@ if (Postgres.missing === undefined) {
 }
 
 it.live(
-  "a node goes on with the standby that takes over, and has all that it acknowledged",
+  "a node continues after a failover to the standby, and loses no acknowledged write",
   (context) =>
     Effect.gen(function* () {
       context.skip(Postgres.missing !== undefined, Postgres.missing)
