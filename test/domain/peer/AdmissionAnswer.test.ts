@@ -61,7 +61,7 @@ describe("an admission", () => {
     expect(golden).toHaveLength(5 + AdmissionAnswer.reasons.length)
   })
 
-  it("is refused in words that the reference has", () => {
+  it("has only refusal messages that the reference documents", () => {
     const reference = readFileSync("docs/reference/node-errors.md", "utf8").replaceAll("`", "")
     const texts = [
       ...Object.values(AdmissionAnswer.refusals).map((text) => text.split(";")[0]!),
@@ -70,7 +70,7 @@ describe("an admission", () => {
     expect(texts.filter((text) => !reference.includes(text))).toEqual([])
   })
 
-  it("of another version is told from one that is damaged", () => {
+  it("reports an unknown version differently from damage", () => {
     expect(AdmissionAnswer.decode(hex("5345414c4f4741 03 01"))).toMatchObject({
       failure: { reason: "unknownVersion" }
     })

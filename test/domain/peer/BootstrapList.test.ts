@@ -20,7 +20,7 @@ describe("a bootstrap list", () => {
     ])
   })
 
-  it("is nothing else", () => {
+  it("is refused if its syntax is invalid", () => {
     const others = ["", "n1", "n1=", "=h:1", "n1=h", "n1=h:1,", "n 1=h:1", "n1=h:99999", "n1=h:1=2"]
     expect(others.filter((text) => BootstrapList.parse(text) !== undefined)).toEqual([])
   })
@@ -36,7 +36,7 @@ describe("a bootstrap list", () => {
     expect(reasonOf("n1=h:1")).toBeUndefined()
   })
 
-  it("is another one in another order, with another name or address", () => {
+  it("has a different digest if the order, a name or an address differs", () => {
     const digest = BootstrapList.digestOf(parsed("n1=h:1,n2=h:2"))
     expect(digest).toMatch(/^[0-9a-f]{32}$/)
     expect(BootstrapList.digestOf(parsed(" n1=h:1 ,n2=h:2"))).toBe(digest)

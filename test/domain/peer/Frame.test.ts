@@ -54,7 +54,7 @@ describe("frames", () => {
     expect(pushed.success[0]!.body.buffer).toBe(stream.buffer)
   })
 
-  it("are refused by their length before any of it has come", () => {
+  it("are refused for an invalid length before the body arrives", () => {
     const reader = () => new Frame.FrameReader({ bytesMax: 100 })
     expect(read([hex("00000065 04")], reader())).toBe("outOfRange")
     expect(read([hex("ffffffff 04")], reader())).toBe("outOfRange")
@@ -62,7 +62,7 @@ describe("frames", () => {
     expect(read([hex("00000064 04"), Buffer.alloc(99)], reader())).toHaveLength(1)
   })
 
-  it("are refused with a type that nobody knows", () => {
+  it("are refused if their type is unknown", () => {
     expect(read([hex("00000001 00")])).toBe("unknownTag")
     expect(read([hex("00000001 12")])).toBe("unknownTag")
   })

@@ -57,7 +57,7 @@ describe("a greeting", () => {
     expect(golden.length).toBeLessThanOrEqual(Handshake.bytesMax)
   })
 
-  it("with vouchers has them behind the same bytes", () => {
+  it("appends its vouchers to the plain encoding, and is refused with too many", () => {
     const voucher = { by: Buffer.alloc(32, 1), proof: Buffer.alloc(64, 2) }
     const vouched = { ...greeting, vouchers: [voucher] }
     const bytes = Handshake.encode(vouched)
@@ -70,20 +70,20 @@ describe("a greeting", () => {
     expect(Result.isFailure(Handshake.decode(Handshake.encode(many)))).toBe(true)
   })
 
-  it("of another version is told from one that is damaged", () => {
+  it("reports an unknown version differently from damage", () => {
     const later = Buffer.from(golden)
     later[7] = 3
     expect(Handshake.decode(later)).toMatchObject({ failure: { reason: "unknownVersion" } })
     expect(Handshake.decode(hex("47455420 2f"))).toMatchObject({ failure: { _tag: "Malformed" } })
   })
 
-  it("of a member is welcome", () => {
+  it("from a member is accepted", () => {
     expect(refusal({})).toBeUndefined()
     const unknown = { nodeName: node.nodeName, incarnation: undefined }
     expect(refusal({ memberOf: () => unknown })).toBeUndefined()
   })
 
-  it("of a member that was added later is welcome, of this node itself is not", () => {
+  it("from a newer member is accepted, but not from this node's own id", () => {
     const unknown = { memberOf: () => undefined, isNewer: (id: number) => id >= 2 }
     expect(refusal(unknown)).toBeUndefined()
     expect(refusal({ ...unknown, isNewer: (id) => id >= 3 })).toBe("notAMember")
@@ -106,7 +106,7 @@ describe("a greeting", () => {
     expect(refusal(changed)).toBe(reason)
   })
 
-  it("of an older opening, or of a twin of the newest, is a disk that was rolled back", () => {
+  it("is refused as diskRolledBack if its boot count is older, or was used by another start", () => {
     const seen = (bootCount: number, other = openingId) =>
       refusal({ seenOf: () => ({ bootCount, openingId: other }) })
     const twin = OpeningId.make("d".repeat(32))
@@ -116,7 +116,7 @@ describe("a greeting", () => {
 })
 
 describe("a refusal", () => {
-  it("comes back as it was sent, and says what to do", () => {
+  it("round-trips, and has a message that explains it", () => {
     for (const reason of PeerRefused.fields.reason.literals) {
       const refused = new PeerRefused({ reason, peer: "n2", memberId: 2 })
       const back = Result.getOrThrow(Handshake.decodeRefusal(Handshake.encodeRefusal(refused)))

@@ -38,7 +38,7 @@ describe("an introduction", () => {
     expect(Result.getOrThrow(Introduction.decode(bootstrappingBytes))).toEqual(bootstrapping)
   })
 
-  it("of another version is told from one that is damaged", () => {
+  it("reports an unknown version differently from damage", () => {
     const later = Buffer.from(joiningBytes)
     later[7] = 2
     expect(reasonOf(later)).toBe("unknownVersion")
@@ -46,7 +46,7 @@ describe("an introduction", () => {
     expect(reasonOf(Buffer.from("GET / HTTP/1.1\r\n"))).toBe("unknownTag")
   })
 
-  it("has an address that can be dialled, and spells it in one way", () => {
+  it("is refused unless its address can be dialled and is in canonical form", () => {
     for (const address of ["127.0.0.1:0", "127.0.0.1", "127.0.0.1:09", "::1:71", "x"]) {
       const bytes = Buffer.concat([
         joiningBytes.subarray(0, 27),

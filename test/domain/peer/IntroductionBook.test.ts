@@ -48,7 +48,7 @@ describe("the answer to an introduction", () => {
     }
   })
 
-  it("admits a member that has shown its key by that key, and tells it all of them", () => {
+  it("admits a member only with its pinned key, and returns the pins of all members", () => {
     const pins = new Map(members.map(({ id }) => [id, identityOf(id).pin]))
     const pinned = members.map((member) => ({ ...member, pin: pins.get(member.id) }))
     const introductionWithKey = (id: number) => introductionOf(2, { pin: identityOf(id).pin })
@@ -65,7 +65,7 @@ describe("the answer to an introduction", () => {
     expect(answer(introductionOf(4), 0)).toEqual({ _tag: "Waiting", leader: undefined })
   })
 
-  it("refuses another data directory of a member's name, if nobody else may know better", () => {
+  it("refuses a new data directory under a member's name, unless another node leads", () => {
     const wiped = introductionOf(2, { incarnation: incarnationOf(9) })
     expect(answer(wiped, 1)).toBe("nameTaken")
     expect(answer(wiped, 0)).toBe("nameTaken")
@@ -76,7 +76,7 @@ describe("the answer to an introduction", () => {
     expect(answer(introductionOf(4, { incarnation: incarnationOf(2) }), 1)).toBe("directoryCopied")
   })
 
-  it("refuses a node that would have founded the cluster, and was not there", () => {
+  it("refuses a node with a bootstrap list if the cluster was founded without it", () => {
     const late = introductionOf(4, { listDigest: "d".repeat(32) })
     expect(answer(late, 1)).toBe("foundedWithout")
     expect(answer(late, 0, [])).toEqual({ _tag: "Waiting", leader: undefined })
@@ -89,7 +89,7 @@ describe("the answer to an introduction", () => {
 })
 
 describe("the book of introductions", () => {
-  it("has the newest of each name, for a while", () => {
+  it("keeps the newest introduction of each node until it expires", () => {
     const book = new IntroductionBook.IntroductionBook({ countMax: 5, keptMillis: 100 })
     book.keep(introductionOf(4), 10)
     const again = introductionOf(4, { hasKek: true })
@@ -99,7 +99,7 @@ describe("the book of introductions", () => {
     expect(book.newest(NodeName.make("n5"), 20)).toBeUndefined()
   })
 
-  it("is bounded: the oldest gives way", () => {
+  it("evicts the oldest introduction when it is full", () => {
     const book = new IntroductionBook.IntroductionBook({ countMax: 2, keptMillis: 100 })
     for (const id of [1, 2, 1, 3]) book.keep(introductionOf(id), id)
     const kept = [1, 2, 3].filter((id) => book.newest(NodeName.make(`n${id}`), 3) !== undefined)

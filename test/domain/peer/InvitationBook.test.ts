@@ -5,8 +5,8 @@ import { incarnationOf } from "../../support/PeerIdentities.ts"
 const keyOf = (id: number) => Buffer.alloc(32, id)
 const from = (id: number) => ({ incarnation: incarnationOf(id) })
 
-describe("an invitation that was made", () => {
-  it("is for the first directory that comes with it, which may ask again, and for no other", () => {
+describe("an issued invitation", () => {
+  it("can be claimed only by the first data directory that presents it, which may retry", () => {
     const book = new InvitationBook<string>({ countMax: 2, keptMillis: 100 })
     expect(book.keep(keyOf(1), 0, "host")).toBe(true)
     expect(book.claims(keyOf(2), from(4), 1)).toBe(false)
@@ -16,7 +16,7 @@ describe("an invitation that was made", () => {
     expect(book.claims(keyOf(1), from(4), 100)).toBe(false)
   })
 
-  it("lets in once", () => {
+  it("can be used only once", () => {
     const book = new InvitationBook<string>({ countMax: 1, keptMillis: 100 })
     book.keep(keyOf(1), 0, "host")
     expect([book.isOpen(keyOf(1)), book.isOpen(keyOf(2))]).toEqual([true, false])
@@ -26,7 +26,7 @@ describe("an invitation that was made", () => {
     expect(book.keep(keyOf(2), 1, "host"), "a used one takes no room").toBe(true)
   })
 
-  it("is one of a few, and gives way when its time is over", () => {
+  it("counts towards the limit of open invitations until it expires", () => {
     const book = new InvitationBook<string>({ countMax: 2, keptMillis: 100 })
     expect([1, 2, 3].map((id) => book.keep(keyOf(id), id, "host"))).toEqual([true, true, false])
     expect(book.keep(keyOf(3), 101, "host")).toBe(true)

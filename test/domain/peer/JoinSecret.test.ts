@@ -12,8 +12,8 @@ const secretFilledWith = (fill: number) => JoinSecret.make(Buffer.alloc(32, fill
 const publicOf = (key: JoinSecret.JoinKey | undefined) =>
   key === undefined ? undefined : NodeKey.publicOf(key)
 
-describe("a secret", () => {
-  it("comes back from its text as the same key, and leaves no byte behind", () => {
+describe("a join secret", () => {
+  it("parses from its text to the same key, and zeroes its seed", () => {
     const seed = Buffer.alloc(32, 7)
     const { key, text } = JoinSecret.make(seed)
     expect(seed.every((byte) => byte === 0)).toBe(true)
@@ -22,7 +22,7 @@ describe("a secret", () => {
     expect(publicOf(secretFilledWith(8).key)).not.toEqual(publicOf(key))
   })
 
-  it("is refused if a character is missing or another one, and if somebody has thought of it", () => {
+  it("is refused if a character is missing or wrong, or if it is a made-up passphrase", () => {
     const { text } = secretFilledWith(7)
     for (let at = 0; at < text.length; at++) {
       const other = text[at] === "A" ? "B" : "A"
@@ -39,7 +39,7 @@ describe("a secret", () => {
     }
   })
 
-  it("is read from a file as people save it", () => {
+  it("is read from a file despite white space, a byte order mark or UTF-16", () => {
     const { key, text } = secretFilledWith(7)
     const saved = [
       `${text}\n`,
@@ -90,7 +90,7 @@ const place: SignedMessage.Place = {
 const said = Buffer.from("hello")
 
 describe("a proof", () => {
-  it("counts for its connection, direction, node and words only", () => {
+  it("is valid only for its connection, direction, node and message", () => {
     const proven = SignedMessage.by(secretFilledWith(7).key, place, said)
     expect(SignedMessage.isGood(proven, place)).toBe(true)
     const others: ReadonlyArray<Partial<SignedMessage.Place>> = [

@@ -45,8 +45,8 @@ class Keeper {
   }
 }
 
-describe("the openings that are remembered (SPEC §3)", () => {
-  it("are kept of members however many strangers there are, and of no more strangers", () => {
+describe("the recorded boot counts of peers (SPEC §3)", () => {
+  it("always include the members, but only a limited number of unknown nodes", () => {
     const keeper = new Keeper()
     keeper.fill()
     expect(keeper.hear(500, 90)).toBe(false)
@@ -56,7 +56,7 @@ describe("the openings that are remembered (SPEC §3)", () => {
     expect(keeper.openings.size).toBe(Limits.strangersMax + 2)
   })
 
-  it("go up for a stranger that is remembered already, and never down", () => {
+  it("only ever rise for an unknown node that is already recorded", () => {
     const keeper = new Keeper()
     keeper.fill()
     expect(keeper.hear(100, 50, 7)).toBe(true)
@@ -64,7 +64,7 @@ describe("the openings that are remembered (SPEC §3)", () => {
     expect(keeper.openings.get(incarnation(100))).toEqual(openingAt(7))
   })
 
-  it("are forgotten of strangers whose ids were given to others, not of who became a member", () => {
+  it("are dropped for an unknown node whose id went to another node, but kept for a new member", () => {
     const keeper = new Keeper()
     keeper.fill()
     // Ids 50 to 59 are now assigned. Only node 100 became the member that it claimed to be.
@@ -74,7 +74,7 @@ describe("the openings that are remembered (SPEC §3)", () => {
     expect([keeper.has(110), keeper.has(500)]).toEqual([true, true])
   })
 
-  it("are forgotten of members that were removed", () => {
+  it("are dropped for removed members", () => {
     const keeper = new Keeper()
     keeper.hear(1, 1)
     keeper.hear(2, 2)
@@ -83,7 +83,7 @@ describe("the openings that are remembered (SPEC §3)", () => {
     expect([keeper.has(1), keeper.has(2)]).toEqual([true, false])
   })
 
-  it("of an earlier opening of this node give way to strangers that are heard now", () => {
+  it("of unknown nodes from before a restart are evicted for nodes that connect now", () => {
     const keeper = new Keeper()
     keeper.hear(1, 1)
     keeper.fill()

@@ -44,7 +44,7 @@ describe("the key of a node", () => {
     expect(() => NodeKey.pinOf(privateKey)).toThrow(/Ed25519/)
   })
 
-  it("proves itself at both ends of TLS 1.3", async () => {
+  it("authenticates both ends of a TLS 1.3 connection", async () => {
     const [client, server] = duplexPair()
     const optionsOf = (fill: number) => ({
       key: keyOf(fill).export({ format: "pem", type: "pkcs8" }),

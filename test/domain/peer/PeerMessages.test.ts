@@ -113,7 +113,7 @@ describe("PeerMessages", () => {
     }
   )
 
-  it("keeps the order of a frame, and takes the ends from the connection", () => {
+  it("keeps the order of messages, and takes sender and recipient from the connection", () => {
     const messages = samples.map(([message]) => message)
     const bytes = PeerMessages.encode(messages)
     expect(Result.getOrThrow(decode(bytes))).toEqual(messages)
@@ -132,7 +132,7 @@ describe("PeerMessages", () => {
     expect(Result.isFailure(decode(shorter))).toBe(true)
   })
 
-  it("refuses a configuration that breaks a rule of configurations", () => {
+  it("refuses an invalid membership configuration", () => {
     const snapshot = (lists: string) =>
       decode(framed(hex(`09 0000000000000007 0000000000000004 0000000000000064 01 ${lists}`)))
     const [one, two] = ["0000000000000001", "0000000000000002"]

@@ -4,7 +4,7 @@ import { Redial } from "../../../src/domain/peer/Redial.ts"
 const failed = { isWelcomed: false, lastedMillis: 1 }
 const closed = { isWelcomed: true, lastedMillis: 1 }
 
-it("waits twice as long after each failure, and at first again once a connection has worked", () => {
+it("the pause before a redial doubles after each failure, and resets after a working connection", () => {
   const redial = new Redial({ min: 50, max: 300 })
   const pauses = [failed, failed, failed, failed, closed, failed].map((session) =>
     redial.pauseAfter(session)

@@ -11,7 +11,7 @@ const dekOf = (fill: number) =>
 const previous = () => NodeKey.ofSeed(new Uint8Array(32).fill(3))
 const wrapped = new Uint8Array(61).fill(9)
 
-it("has the key of a node and the one before, and shows neither", () => {
+it("a sealed node key restores the current and the previous key, and holds neither in plaintext", () => {
   const sealed = SealedNodeKey.seal(dekOf(1), wrapped, previous())
   const bytes = SealedNodeKey.encode(sealed)
   const read = Result.getOrThrow(SealedNodeKey.decode(bytes))

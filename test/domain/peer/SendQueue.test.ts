@@ -13,8 +13,8 @@ const fill = (queue: SendQueue, count: number) => {
 const numbersOf = (messages: ReturnType<SendQueue["takeFrame"]>) =>
   messages.map((message) => message._tag === "Heartbeat" && message.readPosition)
 
-describe("what waits for a peer", () => {
-  it("leaves in order, in frames of a bounded size", () => {
+describe("the send queue of a peer", () => {
+  it("sends messages in order, in frames of a bounded size", () => {
     const queue = queueOf()
     fill(queue, 6)
     expect(numbersOf(queue.takeFrame())).toEqual([0, 1, 2, 3])
