@@ -88,7 +88,7 @@ it.live("stays unfinished while its closing check finds an unknown file", () =>
   })
 )
 
-it.effect("answers retries during the grace period, is named while unfinished, and resumes", () =>
+it.effect("a purge answers retries in its grace period, shows as unfinished, and resumes", () =>
   Effect.gen(function* () {
     const store = yield* KvStore
     const put = (sequence: number) =>

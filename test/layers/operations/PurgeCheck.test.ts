@@ -28,6 +28,6 @@ it.for<[string, object | undefined]>([
   ["still has its old state", { ...clean, oldest: { ...oldest, stateIndex: 8 } }],
   ["still has revision 5", { ...clean, oldest: { ...oldest, historyRevision: 5 } }],
   ["has state/damaged", { oldest, remains: [{ kind: "otherState", path: "state/damaged" }] }]
-])("fails if a learner %s", ([text, audit]) => {
+])("the final check of a purge fails if a learner %s", ([text, audit]) => {
   expect(problemsOf(audit)).toEqual([expect.stringContaining(`n2 ${text}`)])
 })

@@ -15,7 +15,7 @@ import * as Recovery from "../../../src/layers/operations/Recovery.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { LocalStore } from "../../../src/services/storage/LocalStore.ts"
 
-it.effect("a member that was let in and told nothing yet has nothing to recover", () =>
+it.effect("recovery fails with NeverAMember for an admitted node that has no entries", () =>
   Effect.gen(function* () {
     const local = yield* LocalStore
     yield* local.write({

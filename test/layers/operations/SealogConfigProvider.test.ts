@@ -160,7 +160,7 @@ it.live("warns of a prefix without keys or without its slash, and of a gap in an
   )
 )
 
-it.live("lets no longer name hide a value of the provider behind it", () =>
+it.live("a key such as PORT_ADMIN does not hide PORT in the fallback provider", () =>
   withKeys(
     { PORT_ADMIN: "1" },
     Effect.gen(function* () {
