@@ -10,8 +10,8 @@ const vote = {
   isTransfer: false
 } as const
 
-describe("who may campaign", () => {
-  it("not a learner, and not a node that is no member", () => {
+describe("campaigning", () => {
+  it("is not allowed for a learner or a non-member", () => {
     for (const id of [4, 9]) {
       const node = new Node({ id: member(id), learners: [4] })
       node.raft.campaign()
@@ -20,12 +20,12 @@ describe("who may campaign", () => {
     }
   })
 
-  it("but a learner votes: the candidate may know that it was promoted", () => {
+  it("can win a learner's vote, since the learner may have been promoted", () => {
     const node = new Node({ id: member(4), learners: [4] })
     expect(node.receive(vote)).toMatchObject([{ granted: true }])
   })
 
-  it("not one with a committed change of the membership to apply", () => {
+  it("is not allowed while a committed membership change is unapplied", () => {
     const change = { ...at(1, 1), kind: "membership", data: new Uint8Array(0) } as const
     const node = new Node({
       stored: [change],
@@ -36,7 +36,7 @@ describe("who may campaign", () => {
     expect(node.status.role).toBe("Follower")
   })
 
-  it("not one with more to apply than it can look through in a turn, until it has", () => {
+  it("waits until a large backlog of committed entries is applied", () => {
     const terms = Array.from({ length: 5_000 }, () => 1)
     const node = new Node({
       stored: entriesFrom(1, ...terms),
@@ -49,7 +49,7 @@ describe("who may campaign", () => {
     expect(node.status.role).toBe("Candidate")
   })
 
-  it("not one that has a snapshot to install", () => {
+  it("waits until a pending snapshot is installed", () => {
     const node = new Node()
     const { membership } = node.status
     const snapshot = { ...at(1, 5), membership }

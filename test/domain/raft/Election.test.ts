@@ -56,7 +56,7 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ role: "Candidate", term: 1, vote: 1 })
   })
 
-  it("gives up if a majority would not", () => {
+  it("gives up if a majority refuses", () => {
     const node = new Node(options)
     node.tick(10)
     node.receive(preVoteResponse(2, 0, false))
@@ -64,7 +64,7 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ role: "Follower", term: 0 })
   })
 
-  it("enters a later term that a refusal tells of", () => {
+  it("adopts the later term that a refusal carries", () => {
     const node = new Node(options)
     node.tick(10)
     node.receive(preVoteResponse(2, 7, false))
@@ -89,7 +89,7 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ role: "Follower", term: 1 })
   })
 
-  it("a granted pre-vote binds nobody, and is given to any number of candidates", () => {
+  it("can be granted to several candidates, and changes neither term nor vote", () => {
     const node = new Node(options)
     for (const from of [2, 3]) {
       expect(node.receive(preVote(from, 1))).toMatchObject([{ term: 1, granted: true }])
@@ -148,7 +148,7 @@ describe("pre-vote (§9.6)", () => {
 describe("check-quorum (§6.2)", () => {
   const options = { checkQuorum: true }
 
-  it("a leader that hears a quorum goes on leading", () => {
+  it("a leader keeps leading while a quorum answers", () => {
     const node = new Node(options).lead()
     for (let round = 0; round < 50; round++) {
       node.tick()
@@ -162,13 +162,13 @@ describe("check-quorum (§6.2)", () => {
     expect(node.status.role).toBe("Leader")
   })
 
-  it("a leader that hears none steps down within two election time-outs", () => {
+  it("a leader steps down within two election time-outs if no quorum answers", () => {
     const node = new Node(options).lead()
     node.tick(20)
     expect(node.status).toMatchObject({ role: "Follower", term: 1, leader: undefined })
   })
 
-  it("a learner's answers do not keep a leader", () => {
+  it("a leader steps down if only a learner answers", () => {
     const node = new Node({ ...options, learners: [4] }).lead()
     for (let round = 0; round < 20; round++) {
       node.tick()
@@ -182,7 +182,7 @@ describe("check-quorum (§6.2)", () => {
     expect(node.status.role).toBe("Follower")
   })
 
-  it("whoever hears a leader ignores candidates (§4.2.3)", () => {
+  it("a follower with an active leader ignores candidates (§4.2.3)", () => {
     const node = new Node(options)
     node.receive(heartbeat(2, 1))
     node.tick(9)
@@ -191,14 +191,14 @@ describe("check-quorum (§6.2)", () => {
     expect(node.status).toMatchObject({ term: 1, leader: 2 })
   })
 
-  it("and listens again once the leader has been silent", () => {
+  it("a follower grants votes again once the leader has been silent", () => {
     const node = new Node({ ...options, randomizedElectionTicks: () => 19 })
     node.receive(heartbeat(2, 1))
     node.tick(10)
     expect(node.receive(vote(3, 5))).toMatchObject([{ _tag: "VoteResponse", granted: true }])
   })
 
-  it("a candidate the leader asked for is heard at once (§3.10)", () => {
+  it("a follower votes at once for the target of a leadership transfer (§3.10)", () => {
     const node = new Node(options)
     node.receive(heartbeat(2, 1))
     expect(node.receive(vote(3, 2, at(0, 0), true))).toMatchObject([{ granted: true }])
@@ -229,7 +229,7 @@ describe("a vote", () => {
     expect(node.status.role).toBe("Candidate")
   })
 
-  it("that is refused gives nothing", () => {
+  it("that is refused does not reset the voter's election timer", () => {
     const node = new Node({ hardState: { term: term(1) }, stored: entriesFrom(1, 1) })
     node.tick(9)
     expect(node.receive(vote(2, 1))).toMatchObject([{ granted: false }])
@@ -267,7 +267,7 @@ describe("a joint configuration", () => {
 })
 
 describe("a refused vote", () => {
-  it("brings what the voter knows to be committed, and the candidate learns it", () => {
+  it("carries the voter's commit index, which the candidate adopts", () => {
     const voter = new Node({
       id: member(2),
       stored: entriesFrom(1, 1, 1, 1),
@@ -291,8 +291,8 @@ describe("a refused vote", () => {
   it.each([
     ["is of another term", at(2, 2)],
     ["is beyond its log", at(1, 4)],
-    ["it knows already", at(1, 1)]
-  ])("brings nothing to a candidate if that entry %s", (_, committed) => {
+    ["is already known", at(1, 1)]
+  ])("does not advance the candidate's commit index if the committed entry %s", (_, committed) => {
     const candidate = new Node({
       stored: entriesFrom(1, 1, 1),
       hardState: { term: term(1), commit: index(1) }
@@ -304,7 +304,7 @@ describe("a refused vote", () => {
     expect(candidate.status).toMatchObject({ role: "Candidate", commit: 1 })
   })
 
-  it("brings it to a candidate of a later term too", () => {
+  it("also advances the commit index of a candidate in a later term", () => {
     const voter = new Node({
       id: member(2),
       preVote: true,
@@ -354,7 +354,7 @@ describe("a refused vote", () => {
     }
   )
 
-  it("that comes late brings nothing to a leader, which counts for itself", () => {
+  it("that arrives late does not advance a leader's commit index", () => {
     const leader = new Node({
       stored: entriesFrom(1, 1, 1),
       hardState: { term: term(1), commit: index(1) }

@@ -28,7 +28,7 @@ const termsOf = (entries: ReadonlyArray<Entry> | undefined) =>
 const everything = (log: Log) => log.entriesFrom(log.firstIndex, Number.POSITIVE_INFINITY)
 
 describe("append", () => {
-  it("goes on after the last entry", () => {
+  it("adds entries after the last entry", () => {
     const { log } = logOf(entriesFrom(1, 1, 1), entriesFrom(3, 1))
     log.append(entriesFrom(4, 2))
     expect(termsOf(everything(log))).toEqual([
@@ -43,7 +43,7 @@ describe("append", () => {
     ])
   })
 
-  it("replaces the end of the tail", () => {
+  it("replaces conflicting entries that are not persisted yet", () => {
     const { log } = logOf(entriesFrom(1, 1), entriesFrom(2, 1, 1, 1))
     log.append(entriesFrom(3, 2))
     expect(termsOf(log.toPersist)).toEqual([
@@ -53,7 +53,7 @@ describe("append", () => {
     expect(log.lastIndex).toBe(3)
   })
 
-  it("replaces what is stored", () => {
+  it("replaces conflicting entries that are already stored", () => {
     const { log } = logOf(entriesFrom(1, 1, 1, 1), entriesFrom(4, 1))
     log.append(entriesFrom(2, 3))
     expect(termsOf(everything(log))).toEqual([
@@ -85,13 +85,13 @@ describe("appendAfter", () => {
     ])
   })
 
-  it("takes what is new", () => {
+  it("appends new entries", () => {
     const log = start()
     expect(log.appendAfter(at(3, 3), entriesFrom(4, 4, 4))).toBe(5)
     expect(log.lastIndex).toBe(5)
   })
 
-  it("keeps what follows entries that it has already", () => {
+  it("does not truncate the log when it receives entries that it already has", () => {
     const log = start()
     expect(log.appendAfter(at(1, 1), entriesFrom(2, 2))).toBe(2)
     expect(log.lastIndex).toBe(3)
@@ -108,7 +108,7 @@ describe("appendAfter", () => {
     ])
   })
 
-  it("holds a conflict with a committed entry for the end of the world", () => {
+  it("throws on a conflict with a committed entry", () => {
     const log = start()
     log.commitThrough(index(3))
     expect(() => log.appendAfter(at(1, 1), entriesFrom(2, 4))).toThrow("never replaced")
@@ -120,7 +120,7 @@ describe("appendAfter", () => {
 })
 
 describe("term", () => {
-  it("knows the entry before the first one, and nothing outside of the log", () => {
+  it("is known for the last compacted entry, and undefined outside the log", () => {
     const { log, store } = logOf(entriesFrom(1, 1, 2, 3), entriesFrom(4, 4))
     store.compactThrough(index(2))
     expect([0, 1, 2, 3, 4, 5].map((each) => log.term(index(each)))).toEqual([
@@ -133,7 +133,7 @@ describe("term", () => {
     ])
   })
 
-  it("is the snapshot's where a snapshot is to be installed", () => {
+  it("comes from the snapshot while a snapshot waits to be installed", () => {
     const { log } = logOf(entriesFrom(1, 1, 1))
     log.restore(snapshotAt(5, 10))
     expect([1, 9, 10, 11].map((each) => log.term(index(each)))).toEqual([
@@ -155,7 +155,7 @@ describe("isUpToDate", () => {
     [at(3, 2), false],
     [at(3, 3), true],
     [at(3, 4), true]
-  ])("%o: %s", (last, expected) => {
+  ])("for a log that ends at %o returns %s", (last, expected) => {
     expect(log.isUpToDate(last)).toBe(expected)
   })
 })
@@ -169,7 +169,7 @@ describe("lastAgreement", () => {
     [at(1, 6), at(1, 2)],
     [at(0, 6), at(0, 0)],
     [at(4, 9), at(0, 9)]
-  ])("of %o is %o", (other, expected) => {
+  ])("for the position %o returns %o", (other, expected) => {
     expect(log.lastAgreement(other)).toEqual(expected)
   })
 
@@ -288,7 +288,7 @@ describe("the cursors", () => {
 })
 
 describe("a store that fails", () => {
-  it("is heard, and leaves the log as it was", () => {
+  it("passes its error to the caller, and leaves the log unchanged", () => {
     const { log, store } = logOf(entriesFrom(1, 1, 1), entriesFrom(3, 1))
     const failure = new Error("corrupt")
     store.term = () => {

@@ -65,7 +65,7 @@ const rolesOf = ({ learners, voters }: Membership.Membership) =>
 const byId = (roles: ReadonlyMap<MemberId, string>) => [...roles].sort(([a], [b]) => a - b)
 
 describe("a change through a joint configuration", () => {
-  it("ends where its steps lead, and keeps every rule on the way", () => {
+  it("ends in the configuration that its steps describe, and is valid at each stage", () => {
     for (let seed = 0; seed < 2000; seed++) {
       const random = Random.make(seed)
       const before = randomMembership(random)
@@ -87,7 +87,7 @@ describe("a change through a joint configuration", () => {
 })
 
 describe("a simple change", () => {
-  it("is what a joint one would end in, if it changes at most one voter", () => {
+  it("has the same result as a joint change, if it changes at most one voter", () => {
     for (let seed = 0; seed < 2000; seed++) {
       const random = Random.make(seed)
       const before = randomMembership(random)
@@ -112,7 +112,7 @@ describe("a simple change", () => {
     }
   })
 
-  it("keeps a majority in common with the configuration before it", () => {
+  it("is refused if it changes two voters", () => {
     const before = Membership.make(members(1, 2, 3))
     const two = [step("remove", 1), step("addVoter", 4)]
     expect(MembershipChange.simple(before, two)).toMatchObject({ reason: "tooManyVotersChanged" })
@@ -142,7 +142,7 @@ describe("apply", () => {
     })
   })
 
-  it("leaves a joint configuration, and only that", () => {
+  it("allows only leaving while the configuration is joint, and refuses leaving otherwise", () => {
     const joint = changed(apply("explicit", step("remove", 3)))
     const left = MembershipChange.apply(joint, MembershipChange.leaving)
     expect(changed(left)).toEqual(Membership.make(members(1, 2)))
@@ -151,26 +151,26 @@ describe("apply", () => {
     expect(MembershipChange.apply(joint, again)).toMatchObject({ reason: "alreadyJoint" })
   })
 
-  it("turns a voter into a learner only when the half that counts it is left", () => {
+  it("demotes a voter to a learner only when the joint configuration ends", () => {
     const joint = changed(apply("explicit", step("addLearner", 3)))
     expect(joint).toMatchObject({ voters: [1, 2], learners: [], learnersNext: [3] })
     const left = MembershipChange.apply(joint, MembershipChange.leaving)
     expect(changed(left)).toMatchObject({ voters: [1, 2], learners: [3], learnersNext: [] })
   })
 
-  it("forgets what was known of a member that is removed and added", () => {
+  it("treats a member as new if a simple change removes it and adds it again", () => {
     const again = [step("remove", 3), step("addVoter", 3)]
     expect(MembershipChange.simple(before, again)).toMatchObject({ joined: [3] })
     const joint = MembershipChange.enterJoint(before, again, { autoLeave: true })
     expect(joint).toMatchObject({ joined: [] })
   })
 
-  it("passes over a step that was struck out", () => {
+  it("skips a step whose member id is 0", () => {
     expect(changed(apply("auto", step("remove", 0)))).toEqual(before)
   })
 })
 
-describe("the entry", () => {
+describe("the entry of a membership change", () => {
   it("is decoded to what was encoded", () => {
     for (let seed = 0; seed < 200; seed++) {
       const random = Random.make(seed)
@@ -202,7 +202,7 @@ describe("the entry", () => {
     )
   })
 
-  it("is refused if it is cut off, of another version, or names what there is not", () => {
+  it("is refused if it is truncated, has another version, or has an invalid field", () => {
     const good = MembershipChange.encode({
       transition: "auto",
       steps: [step("addVoter", 1)],

@@ -51,15 +51,20 @@ const confirmation = (readPosition: number): Incoming => ({
   readPosition
 })
 
-describe("a message that no correct member can have sent", () => {
+describe("the plausibility check of Raft messages", () => {
   const refused: ReadonlyArray<[string, Implausible, () => Node, Incoming]> = [
     ["from this member itself", "misaddressed", follower, append(1, 2)],
     ["to another member", "misaddressed", follower, { ...append(2, 2), to: member(3) }],
     ["of an absurd term", "termTooLarge", follower, append(2, Limits.termMax + 1)],
     ["that claims the term this member leads", "twoLeaders", leader, append(2, 1)],
-    ["that says so by a heartbeat", "twoLeaders", leader, heartbeat(1, 1)],
+    ["that claims this leader's term in a heartbeat", "twoLeaders", leader, heartbeat(1, 1)],
     ["with a commit index beyond the log", "commitBeyondLog", follower, heartbeat(2, 4)],
-    ["with one of a later leader", "commitBeyondLog", follower, heartbeat(3, 4)],
+    [
+      "from a later leader with a commit index beyond the log",
+      "commitBeyondLog",
+      follower,
+      heartbeat(3, 4)
+    ],
     [
       "with entries whose terms fall",
       "termsOutOfOrder",
@@ -78,27 +83,37 @@ describe("a message that no correct member can have sent", () => {
       follower,
       append(2, 2, { previous: at(2, 3), entries: [entry(3, 4)] })
     ],
-    ["that holds what was never made", "acknowledgesBeyondLog", leader, acknowledgement(1, 4)],
-    ["that confirms reads nobody asked", "confirmsBeyondReads", leader, confirmation(1)]
+    [
+      "that acknowledges entries that do not exist",
+      "acknowledgesBeyondLog",
+      leader,
+      acknowledgement(1, 4)
+    ],
+    [
+      "that confirms reads that were never requested",
+      "confirmsBeyondReads",
+      leader,
+      confirmation(1)
+    ]
   ]
-  it.each(refused)("%s is %s", (_, problem, node, message) => {
+  it.each(refused)("refuses a message %s as %s", (_, problem, node, message) => {
     expect(problemOf(node(), message)).toBe(problem)
   })
 
   const accepted: ReadonlyArray<[string, () => Node, Incoming]> = [
     ["an old heartbeat", follower, heartbeat(1, 9)],
-    ["a heartbeat that commits all there is", follower, heartbeat(2, 3)],
+    ["a heartbeat that commits the whole log", follower, heartbeat(2, 3)],
     ["an append that does not fit", follower, append(2, 2, { previous: at(2, 9) })],
     ["an append of a later leader to a leader", leader, append(2, 2)],
-    ["an acknowledgement of all there is", leader, acknowledgement(1, 3)],
+    ["an acknowledgement of the whole log", leader, acknowledgement(1, 3)],
     ["an acknowledgement for an earlier leader", leader, acknowledgement(0, 9)],
     ["a late answer to a heartbeat", leader, confirmation(0)]
   ]
-  it.each(accepted)("is not %s", (_, node, message) => {
+  it.each(accepted)("accepts %s", (_, node, message) => {
     expect(problemOf(node(), message)).toBeUndefined()
   })
 
-  it("would stop the core: each of these breaks an invariant when it is stepped all the same", () => {
+  it("refuses messages that would break an invariant of the core", () => {
     for (const [, problem, node, message] of refused) {
       if (problem !== "twoLeaders" && problem !== "commitBeyondLog") continue
       expect(() => node().receive(message)).toThrow()

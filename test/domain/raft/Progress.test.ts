@@ -37,7 +37,7 @@ describe("Progress, probing", () => {
 })
 
 describe("Progress, replicating", () => {
-  it("runs ahead of the answers, as far as the window reaches", () => {
+  it("sends appends without waiting for answers, until the window is full", () => {
     const progress = progressAt(4, 9)
     progress.becomeReplicate()
     expect(progress.next).toBe(5)
@@ -62,7 +62,7 @@ describe("Progress, replicating", () => {
     expect(progress.isPaused).toBe(true)
   })
 
-  it("counts bytes as well, one message too many", () => {
+  it("pauses after the message that exceeds the byte limit", () => {
     const progress = progressAt(0, 1, { messagesMax: 9, bytesMax: 100 })
     progress.becomeReplicate()
     progress.appendSent({ count: 1, bytes: 60 })
@@ -90,7 +90,7 @@ describe("Progress, awaiting a snapshot", () => {
     expect(() => progress.appendSent({ count: 1, bytes: 1 })).toThrow("snapshot is awaited")
   })
 
-  it("probes behind the snapshot when it was delivered", () => {
+  it("probes after the snapshot's index if the snapshot was delivered", () => {
     const progress = progressAt(1, 5)
     progress.becomeSnapshot(index(20))
     progress.snapshotReported(true)
@@ -98,7 +98,7 @@ describe("Progress, awaiting a snapshot", () => {
     expect(progress.flow._tag).toBe("Probe")
   })
 
-  it("probes where it was when it was not", () => {
+  it("probes after the last match if the snapshot was not delivered", () => {
     const progress = progressAt(1, 5)
     progress.becomeSnapshot(index(20))
     progress.snapshotReported(false)
@@ -107,7 +107,7 @@ describe("Progress, awaiting a snapshot", () => {
 })
 
 describe("Progress", () => {
-  it("takes an acknowledgement once", () => {
+  it("ignores a repeated or older acknowledgement", () => {
     const progress = progressAt(3, 5)
     expect(progress.matched(index(3))).toBe(false)
     expect(progress.matched(index(2))).toBe(false)
@@ -115,7 +115,7 @@ describe("Progress", () => {
     expect(progress).toMatchObject({ match: 7, next: 8 })
   })
 
-  it("tells a commit index once, and only as far as the member may have the log", () => {
+  it("sends a commit index once, and only as far as the member's log may reach", () => {
     const progress = progressAt(4, 5)
     expect(progress.canLearnCommit(index(3))).toBe(true)
     progress.commitIndexSent(index(3))
@@ -127,7 +127,7 @@ describe("Progress", () => {
     expect(progress.canLearnCommit(index(10))).toBe(false)
   })
 
-  it("takes a commit index for lost with the appends that carried it", () => {
+  it("sends the commit index again if the appends that carried it were lost", () => {
     const progress = progressAt(4, 9)
     progress.commitIndexSent(index(8))
     expect(progress.canLearnCommit(index(9))).toBe(false)

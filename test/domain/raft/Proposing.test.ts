@@ -31,7 +31,7 @@ function expectRejected(node: Node, drafts: ReadonlyArray<Draft>, rejection: Rej
 }
 
 describe("a proposal that is accepted", () => {
-  it("says which entries it became", () => {
+  it("returns the term and indexes of its entries", () => {
     const node = new Node().lead()
     expect(node.raft.propose([draft("a"), draft("b")])).toEqual({
       _tag: "Appended",
@@ -42,7 +42,7 @@ describe("a proposal that is accepted", () => {
     expect(node.entries().map(text)).toEqual(["", "a", "b"])
   })
 
-  it("makes the data when term and index are final, once and in order", () => {
+  it("calls each data function once and in order, with the final term and index", () => {
     const node = new Node().lead()
     const positions: Array<Position> = []
     const seal = (position: Position) => {
@@ -77,7 +77,7 @@ describe("a proposal that is refused leaves no trace", () => {
     expectRejected(node, [draft("a")], { _tag: "NotLeader", leader: member(2) })
   })
 
-  it("NotLeader: a candidate knows none", () => {
+  it("NotLeader: a candidate names no leader", () => {
     const node = new Node()
     node.raft.campaign()
     node.work()
@@ -92,14 +92,14 @@ describe("a proposal that is refused leaves no trace", () => {
     expectRejected(node, [draft("a")], { _tag: "NotMember" })
   })
 
-  it("TransferInProgress", () => {
+  it("TransferInProgress: a leader that is handing over", () => {
     const node = new Node().lead()
     node.raft.transferLeadership(member(2))
     node.work()
     expectRejected(node, [draft("a")], { _tag: "TransferInProgress", transferee: member(2) })
   })
 
-  it("UncommittedTooLarge: and data that a function makes is not made", () => {
+  it("UncommittedTooLarge: the data function is not called", () => {
     const node = new Node({ uncommittedBytesMax: 10 }).lead()
     expect(node.raft.propose([draft("x".repeat(12))])._tag).toBe("Appended")
     node.work()
@@ -119,7 +119,7 @@ describe("a proposal that is refused leaves no trace", () => {
     expect(node.raft.propose([draft("y")])._tag).toBe("Appended")
   })
 
-  it("a function that throws", () => {
+  it("if its data function throws", () => {
     const node = new Node().lead()
     const before = observe(node)
     const failure = new Error("the nonce is used up")
@@ -161,7 +161,7 @@ describe("a change of the membership is refused", () => {
     expect(node.raft.propose([change("auto", ["addVoter", 4])])._tag).toBe("Appended")
   })
 
-  it("if it could not be made: what is accepted never fails when it is applied", () => {
+  it("if applying it would fail", () => {
     const node = new Node().lead()
     const broken: Draft = { kind: "membership", data: Uint8Array.of(9, 9, 9, 9) }
     expectRejected(node, [broken], refused("malformed"))

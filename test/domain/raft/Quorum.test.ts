@@ -57,7 +57,7 @@ function randomCase(seed: number) {
 }
 
 describe("Quorum", () => {
-  it("commits what some majority of each half holds, and no more", () => {
+  it("commits the highest index that a majority of both the old and the new voters holds", () => {
     for (let seed = 0; seed < 3000; seed++) {
       const { indexes, joint } = randomCase(seed)
       const expected = Math.min(
@@ -68,7 +68,7 @@ describe("Quorum", () => {
     }
   })
 
-  it("decides an election exactly when the silent can no longer change it", () => {
+  it("decides an election exactly when the missing votes can no longer change the result", () => {
     for (let seed = 0; seed < 3000; seed++) {
       const { joint, votes } = randomCase(seed)
       expect(Quorum.voteResult(joint, votes), `seed ${seed}`).toBe(modelVote(joint, votes))

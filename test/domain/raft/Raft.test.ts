@@ -40,7 +40,7 @@ const installSnapshot = (from: number, inTerm: number, indexOf: number) =>
   }) as const
 
 describe("Ready", () => {
-  it("is there exactly when there is something to do", () => {
+  it("is available exactly when there is work to do", () => {
     const node = new Node()
     expect(node.raft.hasReady()).toBe(false)
     node.raft.campaign()
@@ -52,7 +52,7 @@ describe("Ready", () => {
     expect(node.raft.hasReady()).toBe(false)
   })
 
-  it("is advanced past before the next one, and no other is", () => {
+  it("must be passed to advance exactly once before the next Ready", () => {
     const node = new Node({ voters: [1] })
     node.raft.campaign()
     const ready = node.raft.ready()
@@ -78,7 +78,7 @@ describe("Ready", () => {
     expect(node.readies.map(({ committedEntries }) => committedEntries.length)).toEqual([1, 1, 1])
   })
 
-  it("tells role and leader when they change", () => {
+  it("reports the role and the leader when they change", () => {
     const node = new Node().lead()
     expect(node.readies.flatMap(({ softState }) => softState ?? [])).toEqual([
       { role: "Candidate", leader: undefined },
@@ -86,7 +86,7 @@ describe("Ready", () => {
     ])
   })
 
-  it("is what it was, whatever happens to the core later", () => {
+  it("is not modified by later steps of the core", () => {
     const node = new Node()
     node.raft.step({ ...append(2, 1, { entries: entriesFrom(1, 1, 1) }), to: node.id } as Message)
     const ready = node.raft.ready()
@@ -138,7 +138,7 @@ describe("what comes between ready and advance", () => {
 })
 
 describe("a restart", () => {
-  it("goes on from the disk: term, vote, log, commit, and only what is not applied yet", () => {
+  it("restores term, vote, log and commit index, and applies only unapplied entries", () => {
     const node = new Node({
       stored: entriesFrom(1, 1, 2, 2),
       hardState: { term: term(3), vote: member(2), commit: index(2) },
@@ -149,7 +149,7 @@ describe("a restart", () => {
     expect(node.applied.map((each) => each.index)).toEqual([2])
   })
 
-  it("what was applied was committed, even if the commit index was lost", () => {
+  it("treats applied entries as committed, even if the commit index was lost", () => {
     const node = new Node({
       stored: entriesFrom(1, 1, 1),
       hardState: { term: term(1), commit: index(0) },
@@ -203,7 +203,7 @@ describe("transitions", () => {
     )
   }
 
-  it("a follower does not become leader, and a pre-candidate neither", () => {
+  it("neither a follower nor a pre-candidate can become leader directly", () => {
     const follower = state()
     expect(() => becomeLeader(follower)).toThrow("only a candidate")
     becomePreCandidate(follower)
@@ -224,7 +224,7 @@ describe("transitions", () => {
     expect(() => becomeFollower(follower, term(4), undefined)).toThrow("never decreases")
   })
 
-  it("a pre-candidate keeps term, vote and clock; a candidate starts anew", () => {
+  it("a pre-candidate keeps its term, vote and timer, while a candidate replaces all three", () => {
     const node = state()
     becomeFollower(node, term(5), member(2))
     node.vote = member(2)
@@ -263,7 +263,7 @@ describe("messages that come late", () => {
     expect(node.status).toMatchObject({ role: "Candidate", term: 2 })
   })
 
-  it("an answer of somebody who is no member is refused", () => {
+  it("an answer from a non-member is refused", () => {
     const node = new Node().lead()
     const answer = {
       _tag: "HeartbeatResponse",
@@ -317,7 +317,7 @@ describe("renounceCandidacy", () => {
     expect(node.applied.map(text)).toEqual(["", ""])
   })
 
-  it("may be taken back: the next election time-out finds a candidate", () => {
+  it("can be undone, so that the node campaigns at the next election time-out", () => {
     const node = new Node({ checkQuorum: true }).lead()
     node.raft.renounceCandidacy()
     node.tick(40)
@@ -330,7 +330,7 @@ describe("renounceCandidacy", () => {
 })
 
 describe("a store that fails", () => {
-  it("is heard by the driver, and the proposal is not half made", () => {
+  it("passes its error to the driver, and nothing is appended or acknowledged", () => {
     const node = new Node().lead()
     const failure = new Error("corrupt")
     const before = node.status

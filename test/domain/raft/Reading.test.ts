@@ -27,7 +27,7 @@ describe("readIndex", () => {
     expect(answers(node)).toEqual([{ requestId: 7n, index: 1 }])
   })
 
-  it("is confirmed by a later round too, any number at once, and never by an earlier one", () => {
+  it("is confirmed by its own or a later heartbeat round, but never by an earlier round", () => {
     const node = new Node().lead()
     for (const requestId of [1n, 2n, 3n]) node.raft.readIndex(requestId)
     node.work()
@@ -50,7 +50,7 @@ describe("readIndex", () => {
     expect(only("Heartbeat", node.tick()).map((each) => each.readPosition)).toEqual([0, 0])
   })
 
-  it("is not confirmed by answers that carry nothing", () => {
+  it("is not confirmed by a heartbeat answer without a read position", () => {
     const node = new Node().lead()
     node.raft.readIndex(1n)
     node.work()
@@ -90,7 +90,7 @@ describe("readIndex", () => {
     expect(answers(node)).toEqual([{ requestId: 1n, index: 2 }])
   })
 
-  it("a single voter answers at once, but also not before it has committed in its term", () => {
+  it("is answered at once by a single voter, but only after it has committed in its term", () => {
     const node = new Node({
       voters: [1],
       stored: entriesFrom(1, 1, 1),
@@ -107,14 +107,14 @@ describe("readIndex", () => {
     expect(answers(node)).toHaveLength(2)
   })
 
-  it("a single voter does not trouble its learners with it", () => {
+  it("on a single voter sends no heartbeat to the learners", () => {
     const node = new Node({ voters: [1], learners: [2] }).lead()
     node.raft.readIndex(1n)
     expect(only("Heartbeat", node.work())).toEqual([])
     expect(answers(node)).toHaveLength(1)
   })
 
-  it("is asked of the leader by any member, learners included", () => {
+  it("can be requested through any member, including a learner", () => {
     const nodes = [...cluster(3, { learners: [4] }), new Node({ id: member(4), learners: [4] })]
     nodes[0]!.raft.campaign()
     settle(nodes)
@@ -140,7 +140,7 @@ describe("readIndex", () => {
     expect(only("ReadIndexResponse", sent)).toMatchObject([{ to: 2, index: 1, requestId: 1n }])
   })
 
-  it("needs others if those two are not a quorum, or the one that asks is no voter", () => {
+  it("needs a heartbeat round if leader and requester are not a quorum of voters", () => {
     const five = new Node({ voters: [1, 2, 3, 4, 5] }).lead()
     const learner = new Node({ voters: [1, 2, 3], learners: [4] }).lead()
     for (const [node, from] of [
@@ -153,7 +153,7 @@ describe("readIndex", () => {
     }
   })
 
-  it("confirms no other read that waits, which may have been asked later", () => {
+  it("from a follower does not confirm other pending reads", () => {
     const node = new Node().lead()
     node.raft.readIndex(7n)
     node.work()
@@ -161,7 +161,7 @@ describe("readIndex", () => {
     expect(answers(node)).toEqual([])
   })
 
-  it("asks nobody where no leader is known", () => {
+  it("is refused while no leader is known", () => {
     const node = new Node()
     expect(node.raft.readIndex(1n)).toBe(false)
     node.raft.campaign()
@@ -182,7 +182,7 @@ describe("readIndex", () => {
     expect(answers(old)).toEqual([])
   })
 
-  it("the planted bug answers without asking", () => {
+  it("is answered without a quorum under the planted bug readsWithoutQuorum", () => {
     const node = new Node({ plantedBug: "readsWithoutQuorum" }).lead()
     node.raft.readIndex(1n)
     node.work()
@@ -190,7 +190,7 @@ describe("readIndex", () => {
   })
 })
 
-it("tells which members have answered since a moment, until the term ends", () => {
+it("answersFromNow reports which members have answered since the call, until the term ends", () => {
   const node = new Node().lead()
   node.raft.readIndex(1n)
   const hasAnswered = node.raft.answersFromNow()

@@ -25,8 +25,8 @@ const change = (node: Node, transition: MembershipChange.Transition, ...steps: S
 
 const leading = (start: Start = {}) => new Node(start).lead()
 
-describe("a change", () => {
-  it("counts when it is applied, not before", () => {
+describe("a membership change", () => {
+  it("takes effect when it is applied, not before", () => {
     const node = leading()
     propose(node, "auto", ["addVoter", 4])
     node.work()
@@ -44,7 +44,7 @@ describe("a change", () => {
     expect(node.status.progress.get(member(4))).toMatchObject({ match: 0, isRecentlyActive: true })
   })
 
-  it("raises what a majority is", () => {
+  it("that adds a voter raises the quorum", () => {
     const node = leading()
     change(node, "auto", ["addVoter", 4])
     node.propose("a")
@@ -54,7 +54,7 @@ describe("a change", () => {
     expect(node.status.commit).toBe(3)
   })
 
-  it("lowers it, and commits at once what the smaller majority holds", () => {
+  it("that removes a voter commits at once what the smaller quorum holds", () => {
     const node = leading({ voters: [1, 2] })
     propose(node, "auto", ["remove", 2])
     node.work()
@@ -64,7 +64,7 @@ describe("a change", () => {
     expect(node.status).toMatchObject({ commit: 3, membership: { voters: [1] } })
   })
 
-  it("tells the others what it has committed thereby", () => {
+  it("that advances the commit index sends the new index to the followers", () => {
     const node = leading({ voters: [1, 2, 3, 4] })
     propose(node, "auto", ["remove", 4])
     node.work()
@@ -75,7 +75,7 @@ describe("a change", () => {
     expect(sent.filter(({ commit }) => commit === 3).map(({ to }) => to)).toEqual([2, 3])
   })
 
-  it("does not count a learner, but feeds it", () => {
+  it("that adds a learner replicates to it, but does not count it in the quorum", () => {
     const node = leading({ voters: [1, 2, 3] })
     change(node, "auto", ["addLearner", 4])
     node.acknowledge(4, 2)
@@ -86,7 +86,7 @@ describe("a change", () => {
     expect(node.status.commit).toBe(2)
   })
 
-  it("promotes a learner with what is known of it", () => {
+  it("keeps a learner's replication progress when it promotes the learner", () => {
     const node = leading()
     change(node, "auto", ["addLearner", 4])
     node.acknowledge(4, 2)
@@ -174,7 +174,7 @@ describe("a joint configuration", () => {
     expect(Membership.isJoint(node.status.membership)).toBe(false)
   })
 
-  it("is left after a transfer that came to nothing", () => {
+  it("is left after a leadership transfer that timed out", () => {
     const node = leading()
     propose(node, "implicit", ["addVoter", 4])
     node.work()
@@ -200,7 +200,7 @@ describe("a leader that is removed", () => {
     return node
   }
 
-  it("steps down when it applies that, having told the others that it is committed", () => {
+  it("steps down when it applies its removal, after sending the commit index to the others", () => {
     const node = removed(true)
     expect(node.status).toMatchObject({ role: "Follower", leader: undefined, commit: 2 })
     expect(only("Append", node.sent).filter(({ commit }) => commit === 2)).not.toEqual([])
@@ -208,7 +208,7 @@ describe("a leader that is removed", () => {
     expect(node.status.role).toBe("Follower")
   })
 
-  it("or leads on without counting itself, if it is told to", () => {
+  it("keeps leading without counting itself if stepDownOnRemoval is off", () => {
     const node = removed(false)
     expect(node.status).toMatchObject({ role: "Leader", commit: 2 })
     node.acknowledge(2, 3)

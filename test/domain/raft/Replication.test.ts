@@ -71,7 +71,7 @@ describe("a probed member", () => {
     expect(appends.flatMap(({ entries }) => entries.map((each) => each.index))).toEqual([2, 3])
   })
 
-  it("that lacks much is sent a burst for each answer, until it has all", () => {
+  it("that is far behind receives a bounded burst for each answer, until it has caught up", () => {
     const content = "x".repeat(kibibyte)
     const stored = Array.from({ length: 12 * 1024 }, (_, offset) => entry(1, offset + 1, content))
     const node = elected({ stored, hardState: { term: term(1) }, messageBytesMax: mebibyte })
@@ -100,7 +100,7 @@ describe("a probed member", () => {
     expect(probe?.previous).toEqual(at(1, 1))
   })
 
-  it("names a hint that skips whole terms of its own", () => {
+  it("refuses an append with a hint that skips whole terms of its log", () => {
     const stored = entriesFrom(1, 1, 3, 3, 4, 4, 5, 5, 5, 6)
     const node = new Node({ stored, hardState: { term: term(6) } })
     const [answer] = node.receive(append(2, 7, { previous: at(3, 8) }))
@@ -174,7 +174,7 @@ describe("a replicating member", () => {
     expect(flowOf(other, 2)).toMatchObject({ flow: "Probe", match: 1, next: 2, isPaused: true })
   })
 
-  it("is not troubled by a refusal that comes late", () => {
+  it("keeps its progress when an outdated refusal arrives", () => {
     const node = replicating()
     node.propose("a")
     node.acknowledge(2, 2)
@@ -182,7 +182,7 @@ describe("a replicating member", () => {
     expect(flowOf(node, 2)).toMatchObject({ flow: "Replicate", match: 2, next: 3 })
   })
 
-  it("is never told a commit index beyond what it is known to hold by a heartbeat", () => {
+  it("never receives a heartbeat with a commit index beyond its acknowledged entries", () => {
     const node = elected()
     node.acknowledge(2, 1)
     const heartbeats = only("Heartbeat", node.tick())
@@ -193,7 +193,7 @@ describe("a replicating member", () => {
   })
 })
 
-describe("a member that needs entries that are gone", () => {
+describe("a member that needs compacted entries", () => {
   const compacted = () => {
     const node = new Node({ inflightMessagesMax: 3 }).lead()
     for (const content of ["a", "b", "c"]) node.propose(content)
@@ -213,21 +213,21 @@ describe("a member that needs entries that are gone", () => {
     expect(only("Append", node.receive(heartbeatResponse(3)))).toEqual([])
   })
 
-  it("is sent none while it is silent, or while there is none", () => {
+  it("stays in probing while the leader has no snapshot to send", () => {
     const { node } = compacted()
     node.log.snapshotToSend = () => undefined
     expect(only("InstallSnapshot", node.receive(reject(3, 2, at(0, 0))))).toEqual([])
     expect(flowOf(node, 3)).toMatchObject({ flow: "Probe", next: 2, match: 1 })
   })
 
-  it("is replicated to as soon as it has reached the log, by whatever way", () => {
+  it("receives appends again as soon as it has caught up to the start of the log", () => {
     const { node } = compacted()
     node.receive(reject(3, 2, at(0, 0)))
     node.acknowledge(3, 3)
     expect(flowOf(node, 3)).toMatchObject({ flow: "Replicate", match: 3 })
   })
 
-  it("is probed behind the snapshot when it was delivered, and before it when not", () => {
+  it("is probed after the snapshot if it was delivered, and after its last match if not", () => {
     for (const [outcome, next] of [
       ["delivered", 5],
       ["failed", 2]
@@ -266,13 +266,13 @@ describe("a member that is sent a snapshot", () => {
     expect(node.status.membership).toEqual(membership)
   })
 
-  it("ignores one that is old, and says how far it is", () => {
+  it("ignores an old snapshot, and answers with its commit index", () => {
     const node = new Node({ stored: entriesFrom(1, 1, 1, 1), hardState: { commit: index(3) } })
     expect(node.receive(install(3))).toMatchObject([{ index: 3 }])
     expect(node.readies.flatMap(({ snapshot }) => snapshot ?? [])).toEqual([])
   })
 
-  it("only commits where its log has all of it already", () => {
+  it("only advances its commit index if its log already covers the snapshot", () => {
     const node = new Node({ stored: entriesFrom(1, 1, 1, 1) })
     expect(node.receive(install(2))).toMatchObject([{ index: 2 }])
     expect(node.status).toMatchObject({
@@ -282,13 +282,13 @@ describe("a member that is sent a snapshot", () => {
     })
   })
 
-  it("ignores one of a configuration it has no place in", () => {
+  it("ignores a snapshot whose configuration does not include it", () => {
     const node = new Node({ stored: entriesFrom(1, 1) })
     node.receive(install(5, 1, Membership.make(members(2, 3))))
     expect(node.status).toMatchObject({ commit: 0, lastIndex: 1 })
   })
 
-  it("goes on with the log behind it", () => {
+  it("then receives the entries after the snapshot", () => {
     const leader = elected()
     for (const content of ["a", "b"]) leader.propose(content)
     leader.acknowledgeAll(2)

@@ -29,24 +29,27 @@ function runSeed(plan: Plan): Outcome {
 const sum = (outcomes: ReadonlyArray<Outcome>, of: keyof Omit<Outcome, "trace">): number =>
   outcomes.reduce((total, outcome) => total + outcome[of], 0)
 
-describe("a simulated cluster is safe after every step, and recovers", () => {
+describe("a simulated Raft cluster", () => {
   const groups = [
     { voters: 1, spares: 0, seeds: 40, steps: 1500 },
     { voters: 3, spares: 0, seeds: 120, steps: 2500 },
     { voters: 5, spares: 0, seeds: 80, steps: 4000 },
     { voters: 3, spares: 3, seeds: 150, steps: 3000 }
   ]
-  it.each(groups)("$voters voters, $spares spares", ({ seeds, spares, steps, voters }) => {
-    const outcomes = seedsUntil(seeds).map((seed) => runSeed({ seed, voters, spares, steps }))
-    if (onlySeed !== undefined) return
-    expect(sum(outcomes, "committed")).toBeGreaterThan(10 * seeds)
-    expect(sum(outcomes, "elections")).toBeGreaterThan(voters === 1 ? seeds : 2 * seeds)
-    if (voters > 1) expect(sum(outcomes, "snapshots")).toBeGreaterThan(seeds / 4)
-    expect(sum(outcomes, "reads")).toBeGreaterThan(seeds)
-    if (spares > 0) expect(sum(outcomes, "membershipChanges")).toBeGreaterThan(seeds)
-  })
+  it.each(groups)(
+    "is safe after every step, and recovers: $voters voters, $spares spares",
+    ({ seeds, spares, steps, voters }) => {
+      const outcomes = seedsUntil(seeds).map((seed) => runSeed({ seed, voters, spares, steps }))
+      if (onlySeed !== undefined) return
+      expect(sum(outcomes, "committed")).toBeGreaterThan(10 * seeds)
+      expect(sum(outcomes, "elections")).toBeGreaterThan(voters === 1 ? seeds : 2 * seeds)
+      if (voters > 1) expect(sum(outcomes, "snapshots")).toBeGreaterThan(seeds / 4)
+      expect(sum(outcomes, "reads")).toBeGreaterThan(seeds)
+      if (spares > 0) expect(sum(outcomes, "membershipChanges")).toBeGreaterThan(seeds)
+    }
+  )
 
-  it("is a function of its seed", () => {
+  it("runs identically for the same seed", () => {
     const plan = { seed: 7, voters: 3, spares: 2, steps: 2000 }
     expect(run(plan)).toEqual(run(plan))
   })

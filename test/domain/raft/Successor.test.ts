@@ -28,13 +28,13 @@ const successor = (peers: Readonly<Record<number, PeerStatus>>, learners: Array<
   })
 
 describe("the successor of a leader that stops", () => {
-  it("is the voter that is furthest, of those that were heard lately", () => {
+  it("is the most up-to-date voter among those that answered recently", () => {
     expect(successor({ 1: peer(9), 2: peer(7), 3: peer(8) })).toBe(3)
     expect(successor({ 1: peer(9), 2: peer(7), 3: peer(8, false) })).toBe(2)
     expect(successor({ 1: peer(9), 2: peer(7), 3: peer(9) }, [3])).toBe(2)
   })
 
-  it("is nobody where nobody can take over", () => {
+  it("is undefined if no other voter is active", () => {
     expect(successor({})).toBeUndefined()
     expect(successor({ 1: peer(9) })).toBeUndefined()
     expect(successor({ 1: peer(9), 2: peer(9, false), 3: peer(9, false) })).toBeUndefined()

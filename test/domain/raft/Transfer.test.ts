@@ -11,7 +11,7 @@ const ledCluster = (options = {}) => {
 
 describe("transferLeadership", () => {
   it.each([{}, { checkQuorum: true, preVote: true }])(
-    "reaches a voter at once, with %o",
+    "makes an up-to-date voter the leader at once, with %o",
     (options) => {
       const nodes = ledCluster(options)
       nodes[0].raft.transferLeadership(member(2))
@@ -61,7 +61,7 @@ describe("transferLeadership", () => {
     expect(node.raft.propose([draft("a")])._tag).toBe("Appended")
   })
 
-  it("is replaced by a later one, and not started twice", () => {
+  it("switches to a new target, and ignores a repeated request for the same target", () => {
     const node = new Node().lead()
     node.raft.transferLeadership(member(2))
     expect(only("TimeoutNow", node.work())).toHaveLength(1)
@@ -72,14 +72,14 @@ describe("transferLeadership", () => {
     expect(node.status.transferee).toBe(3)
   })
 
-  it("to the leader itself ends an earlier one", () => {
+  it("to the leader itself cancels a pending transfer", () => {
     const node = new Node().lead()
     node.raft.transferLeadership(member(2))
     node.raft.transferLeadership(member(1))
     expect(node.status.transferee).toBeUndefined()
   })
 
-  it.each([4, 9])("goes to voters only: not to %i", (to) => {
+  it.each([4, 9])("is ignored for node %i, which is not a voter", (to) => {
     const node = new Node({ learners: [4] }).lead()
     node.raft.transferLeadership(member(to))
     expect(node.work()).toEqual([])

@@ -32,7 +32,7 @@ describe("§3.5 log replication", () => {
     expect(node.status.commit).toBe(1)
   })
 
-  it("an entry that is safely replicated is committed, applied, and told to the others", () => {
+  it("a safely replicated entry is committed and applied, and the followers learn of the commit", () => {
     const node = new Node().lead()
     node.propose("some")
     const after = node.acknowledge(2, 2)
@@ -53,12 +53,15 @@ describe("§3.5 log replication", () => {
     [5, [2, 3], true],
     [5, [2, 3, 4, 5], true]
   ]
-  it.each(acknowledgements)("of %i, acknowledged by %j: committed is %s", (count, by, expected) => {
-    const node = new Node({ voters: voters(count) }).lead()
-    node.propose("some")
-    if (by.length > 0) node.acknowledgeAll(...by)
-    expect(node.status.commit === 2).toBe(expected)
-  })
+  it.each(acknowledgements)(
+    "with %i voters and acknowledgements from %j, an entry is committed: %s",
+    (count, by, expected) => {
+      const node = new Node({ voters: voters(count) }).lead()
+      node.propose("some")
+      if (by.length > 0) node.acknowledgeAll(...by)
+      expect(node.status.commit === 2).toBe(expected)
+    }
+  )
 
   it.each([[[]], [[2]], [[1, 2]], [[1]]])(
     "committing an entry commits all before it, also those of earlier leaders: %j",
@@ -109,12 +112,17 @@ describe("§3.5 log replication", () => {
     [at(0, 0), [1], [1, 2], []],
     [at(0, 0), [3], [3], [3]]
   ]
-  it.each(conflicts)("an append after %o of terms %j", (previous, terms, log, written) => {
-    const node = new Node({ stored, hardState: { term: term(2) } })
-    node.receive(append(2, 5, { previous, entries: entriesFrom(previous.index + 1, ...terms) }))
-    expect(node.log.all().map((each) => each.term)).toEqual(log)
-    expect(node.readies.flatMap((ready) => ready.entries).map((each) => each.term)).toEqual(written)
-  })
+  it.each(conflicts)(
+    "a follower merges an append after %o with the terms %j, and writes only new entries",
+    (previous, terms, log, written) => {
+      const node = new Node({ stored, hardState: { term: term(2) } })
+      node.receive(append(2, 5, { previous, entries: entriesFrom(previous.index + 1, ...terms) }))
+      expect(node.log.all().map((each) => each.term)).toEqual(log)
+      expect(node.readies.flatMap((ready) => ready.entries).map((each) => each.term)).toEqual(
+        written
+      )
+    }
+  )
 
   const leaderLog = entriesFrom(1, 1, 1, 1, 4, 4, 5, 5, 6, 6, 6)
   it.each([

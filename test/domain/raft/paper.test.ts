@@ -91,7 +91,7 @@ describe("§3.4 leader election", () => {
   it.each([
     ["follower", () => following(2, 1)],
     ["candidate", () => campaigning()]
-  ])("a %s that hears nobody enters the next term and asks all for their votes", (_, make) => {
+  ])("a %s whose election timer expires enters the next term and requests votes", (_, make) => {
     const node = make()
     expect(node.tick(9)).toEqual([])
     const requests = only("Vote", node.tick())
@@ -150,11 +150,14 @@ describe("§3.4 leader election", () => {
     }
   )
 
-  it.each([1, 2])("a candidate that hears a leader of term %i gives up", (inTerm) => {
-    const node = campaigning()
-    node.receive(append(2, inTerm))
-    expect(node.status).toMatchObject({ role: "Follower", leader: 2, term: inTerm })
-  })
+  it.each([1, 2])(
+    "a candidate becomes a follower on a message from a leader of term %i",
+    (inTerm) => {
+      const node = campaigning()
+      node.receive(append(2, inTerm))
+      expect(node.status).toMatchObject({ role: "Follower", leader: 2, term: inTerm })
+    }
+  )
 
   it.each([
     ["followers", (node: Node) => following(2, 1, { id: node.id, ...jittered(node.id) })],
@@ -174,7 +177,7 @@ describe("§3.4 leader election", () => {
     expect([...seen].sort((a, b) => a - b)).toEqual(voters(10).map((each) => each + 9))
   })
 
-  it("so a split vote is rare: mostly one server times out first", () => {
+  it("a split vote is rare, because usually one server times out first", () => {
     const nodes = voters(5).map((id) => new Node({ id: member(id), ...jittered(id) }))
     let conflicts = 0
     for (let round = 0; round < 500; round++) {
@@ -201,7 +204,7 @@ describe("§3.6.1 election restriction", () => {
   it.each([
     [[1], 2],
     [[1, 2], 3]
-  ])("a request for a vote tells where the log ends: %j", (terms, nextTerm) => {
+  ])("a vote request carries the position of the last entry: %j", (terms, nextTerm) => {
     const node = new Node()
     node.receive(append(2, nextTerm - 1, { entries: entriesFrom(1, ...terms) }))
     const requests = only("Vote", node.tick(10))
@@ -248,7 +251,7 @@ describe("§3.6.2 committing entries from previous terms", () => {
     }
   )
 
-  it("the planted bug counts them", () => {
+  it("the planted bug commitsEarlierTerms commits an entry of an earlier term", () => {
     const node = elected({ plantedBug: "commitsEarlierTerms" })
     node.acknowledge(2, 2)
     expect(node.status.commit).toBe(2)
@@ -256,7 +259,7 @@ describe("§3.6.2 committing entries from previous terms", () => {
 })
 
 describe("§3.8 persisted state", () => {
-  it("a vote leaves with the write that makes it durable, and not before", () => {
+  it("a vote is in the same Ready as the synced write that stores it", () => {
     const node = new Node()
     node.raft.step({ ...requestVote(2, 1), to: node.id })
     const ready = node.raft.ready()
@@ -267,7 +270,7 @@ describe("§3.8 persisted state", () => {
     })
   })
 
-  it("an acknowledgement leaves with the entries it vouches for", () => {
+  it("an acknowledgement is in the same Ready as the synced write of its entries", () => {
     const node = following(2, 1)
     const entries = entriesFrom(1, 1, 1)
     node.raft.step({ ...append(2, 1, { entries }), to: node.id } as Message)
@@ -311,7 +314,7 @@ describe("§10.2.1 writing to the leader's disk in parallel", () => {
   })
 })
 
-describe("§3.3 the whole", () => {
+describe("§3.3 a whole cluster", () => {
   it.each([1, 3, 5])("%i servers elect a leader and replicate through it", (count) => {
     const nodes = cluster(count)
     nodes[0]!.raft.campaign()

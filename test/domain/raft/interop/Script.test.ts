@@ -16,7 +16,7 @@ const only = (text: string) => {
 const right = "committed cfg=(1,2,3) idx=(10,20,_)\n----\n10\n"
 const wrong = "committed cfg=(1,2,3) idx=(10,20,_)\n----\n20\n"
 
-describe("a script of etcd's", () => {
+describe("the runner of etcd's test scripts", () => {
   it("passes where the result is the expected one, and fails where it is not", () => {
     expect(verdicts(`# a comment\n${right}\n${wrong}\n${right}`)).toEqual([
       "passed",
@@ -38,7 +38,7 @@ describe("a script of etcd's", () => {
     expect(verdicts(script[1]!)).toEqual(["failed"])
   })
 
-  it("compares interactions without log lines, and everything else", () => {
+  it("ignores log lines when it compares output, and nothing else", () => {
     const add = "add-nodes 1 voters=(1) index=2\n----\nINFO any wording\n"
     const log = (is: string) => `raft-log 1\n----\n${is}\n`
     const empty = "log is empty: first index=3, last index=2"
@@ -46,7 +46,7 @@ describe("a script of etcd's", () => {
     expect(verdicts(`${add}\n${log(`${empty} or so`)}`)).toEqual(["passed", "failed"])
   })
 
-  it("fails at what nobody knows", () => {
+  it("fails on an unknown command, node or argument", () => {
     expect(only("dance 1\n----\nok\n")).toMatchObject({ verdict: "failed", command: "dance" })
     expect(verdicts(`${right}\ndance 1\n----\nok\n`)).toEqual(["passed", "failed"])
     expect(only("raft-log 7\n----\nok\n").reason).toContain("a node that is not there")
@@ -66,7 +66,7 @@ describe("a script of etcd's", () => {
     expect(verdicts(`${framed}\n${right}`)).toEqual(["passed", "passed"])
   })
 
-  it("skips what is left out on purpose, and what comes after it in the file", () => {
+  it("skips a deliberately unsupported feature, and the rest of its file", () => {
     const async = "add-nodes 1 voters=(1) async-storage-writes=true\n----\nok\n"
     const stanzas = Script.run(`${async}\nraft-log 1\n----\nok\n`)
     expect(stanzas.map(({ verdict }) => verdict)).toEqual(["skipped", "skipped"])
@@ -85,7 +85,7 @@ describe("npm run interop", () => {
     return { code: ended.status, last: ended.stdout.trimEnd().split("\n").at(-1) }
   }
 
-  it("exits 0 only if all that was there has passed", () => {
+  it("exits 0 only if every stanza passes", () => {
     expect(run({ "a.txt": right, "more/b.txt": `${right}\n${right}` })).toEqual({
       code: 0,
       last: "files 2 passed, stanzas 3 passed, 0 failed, 0 skipped"

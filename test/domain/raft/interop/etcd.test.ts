@@ -17,7 +17,7 @@ describe("etcd's scripts", () => {
     expect(files, `the scripts in ${folder}`).not.toEqual([])
   })
 
-  it.for(files)("$name", (file) => {
+  it.for(files)("$name passes", (file) => {
     const stanzas = Folder.run(file)
     expect(stanzas.length).toBeGreaterThan(0)
     for (const { line, reason, verdict } of stanzas) {
