@@ -48,7 +48,7 @@ const dialledWith = (knownPins: ReadonlyArray<string>) =>
     return { exit: exit._tag, attempts: presentedKeys.length }
   }).pipe(Effect.scoped)
 
-it.live("shows its other key, and the first again, if it is refused for its key", () =>
+it.live("a node whose key is refused tries its other key, then the first again", () =>
   Effect.gen(function* () {
     const [old, now] = [before.pin, renewed.pin]
     assert.deepStrictEqual(yield* dialledWith([now]), { exit: "Success", attempts: 1 })

@@ -61,7 +61,7 @@ const makeIdentity = Effect.fnUntraced(function* (
 })
 
 describe("PeerIdentity", () => {
-  it.effect("lets in one of two copies of a disk that come at once, and the kept one again", () =>
+  it.effect("accepts only the first of two concurrent copies of a disk, also later", () =>
     Effect.gen(function* () {
       const disk = yield* Latch.make(false)
       const { judge } = yield* makeIdentity(disk.await)

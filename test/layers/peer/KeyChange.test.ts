@@ -106,7 +106,7 @@ it.live("the holder of the old key alone loses both connections", () =>
   })
 )
 
-it.live("a proof from another connection keeps no connection", () =>
+it.live("a key proof from another connection does not keep a connection open", () =>
   Effect.gen(function* () {
     const one = yield* openMember(1, { keyOf: 1 })
     const two = { id: 2, address: { port: 1 } } as Member
@@ -122,7 +122,7 @@ it.live("a proof from another connection keeps no connection", () =>
   })
 )
 
-it("a proof counts for one key and one binding", () => {
+it("a key proof is valid only for its key and its TLS connection", () => {
   const [binding, another] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)]
   const bytes = KeyProof.encode(newKey.privateKey, binding)
   const proof = Result.getOrThrow(KeyProof.decode(bytes))

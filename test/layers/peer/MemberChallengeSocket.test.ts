@@ -69,8 +69,8 @@ const challengeNode = (behave: (socket: Socket) => void) =>
     return yield* ask({ ...node, address: { host: "127.0.0.1", port: port.port } }, challenge)
   }).pipe(Effect.provide(MemberChallengeSocket.layer), Effect.scoped)
 
-describe("asking a node what it can do", () => {
-  it.live("takes the answer to this question, and passes over those to others", () =>
+describe("a capability challenge over a socket", () => {
+  it.live("uses the answer to its own request, and skips other answers", () =>
     Effect.gen(function* () {
       const answer = yield* challengeNode((socket) => {
         socket.write(answerTo(4n, 1))
@@ -80,7 +80,7 @@ describe("asking a node what it can do", () => {
     })
   )
 
-  it.live("has no answer if only old ones come", () =>
+  it.live("fails as `silent` if only answers to earlier requests arrive", () =>
     Effect.gen(function* () {
       const detail = yield* Effect.flip(challengeNode((socket) => socket.end(answerTo(4n, 1))))
       assert.strictEqual(detail, "silent")
@@ -98,7 +98,7 @@ describe("asking a node what it can do", () => {
     })
   )
 
-  it.live("tells a node that hangs up, and one whose answer cannot be read", () =>
+  it.live("distinguishes a closed connection from an unreadable answer", () =>
     Effect.gen(function* () {
       assert.strictEqual(yield* Effect.flip(challengeNode((socket) => socket.end())), "silent")
       const garbled = Buffer.concat([Frame.header("capability", 3), Buffer.from("abc")])

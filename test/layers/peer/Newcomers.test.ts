@@ -61,7 +61,7 @@ const run = (name: string, body: (peers: FakePeers) => Effect.Effect<void, unkno
     return Effect.provide(body(peers), peers.layer)
   })
 
-run("a removal outweighs what others say, and is final", (peers) =>
+run("one member's report of a newcomer's removal overrides the others, and is final", (peers) =>
   Effect.gen(function* () {
     const { decide, unanswered } = yield* Newcomers
     peers.answers = [Effect.succeed("member"), Effect.succeed("removed")]
@@ -97,25 +97,23 @@ run(
     })
 )
 
-run(
-  "a confirmation counts for a minute, and a newcomer that greets later is asked about again",
-  (peers) =>
-    Effect.gen(function* () {
-      const { decide } = yield* Newcomers
-      peers.answers = [Effect.succeed("member")]
-      decide(newcomerOf(4), known)
-      yield* soon
-      peers.answers = [Effect.succeed("removed")]
-      yield* TestClock.adjust(59_000)
-      expect(decide(newcomerOf(4), known)).toBe("member")
-      yield* TestClock.adjust(1_000)
-      expect(decide(newcomerOf(4), known)).toBe("asking")
-      yield* soon
-      expect(decide(newcomerOf(4), known)).toBe("removed")
-    })
+run("a newcomer's confirmation lasts a minute, after which the members are asked again", (peers) =>
+  Effect.gen(function* () {
+    const { decide } = yield* Newcomers
+    peers.answers = [Effect.succeed("member")]
+    decide(newcomerOf(4), known)
+    yield* soon
+    peers.answers = [Effect.succeed("removed")]
+    yield* TestClock.adjust(59_000)
+    expect(decide(newcomerOf(4), known)).toBe("member")
+    yield* TestClock.adjust(1_000)
+    expect(decide(newcomerOf(4), known)).toBe("asking")
+    yield* soon
+    expect(decide(newcomerOf(4), known)).toBe("removed")
+  })
 )
 
-run("an operator accepts the one that is meant, durably", (peers) =>
+run("an operator accepts a newcomer by name and id, and its pin is stored", (peers) =>
   Effect.gen(function* () {
     const { accept, decide, forgetBelow, unanswered } = yield* Newcomers
     const name = "n5" as NodeName
@@ -134,7 +132,7 @@ run("an operator accepts the one that is meant, durably", (peers) =>
   })
 )
 
-run("a node that has gone is not offered for long", () =>
+run("an unconfirmed newcomer is no longer listed 30 seconds after it has left", () =>
   Effect.gen(function* () {
     const { decide, unanswered } = yield* Newcomers
     decide(newcomerOf(4), known)

@@ -26,8 +26,8 @@ const openApart = Effect.fnUntraced(function* (settings: { readonly peerStallMil
   return { one, two, toOne, toTwo, isUp, beats }
 })
 
-describe("a path between members", () => {
-  it.live("that has died is left, both ways, and dialled anew", () =>
+describe("a connection between members", () => {
+  it.live("is closed at both ends and dialled again if the network freezes", () =>
     Effect.scoped(
       Effect.gen(function* () {
         const { beats, isUp, one, toOne, toTwo, two } = yield* openApart({ peerStallMillis: 200 })
@@ -50,7 +50,7 @@ describe("a path between members", () => {
     )
   )
 
-  it.live("on which nobody has anything to say is kept", () =>
+  it.live("stays open while it is idle", () =>
     Effect.scoped(
       Effect.gen(function* () {
         const { beats, one, toOne, toTwo, two } = yield* openApart({ peerStallMillis: 500 })
@@ -62,7 +62,7 @@ describe("a path between members", () => {
     )
   )
 
-  it.live("to a release that says nothing by itself is kept as well", () =>
+  it.live("stays open to an earlier release that sends no keep-alives", () =>
     Effect.scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1, { settings: { peerStallMillis: 50 } })

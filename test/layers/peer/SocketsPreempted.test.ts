@@ -42,18 +42,18 @@ const nobodyThere = { host: "127.0.0.1", port: 1 }
 const operations = Array.from({ length: 24 }, (_, at) => at + 4)
 const stoppedAfter = (count: number) => Effect.provideService(Scheduler.MaxOpsBeforeYield, count)
 
-it.live.each(operations)(
-  "a snapshot arrives when fibres are stopped after %i operations",
-  (count) =>
-    Effect.gen(function* () {
-      const taken = yield* transfer(40)
-      expect(taken).toBe(40 * piece.length)
-    }).pipe(stoppedAfter(count))
+it.live.each(operations)("a snapshot arrives if fibers yield after %i operations", (count) =>
+  Effect.gen(function* () {
+    const taken = yield* transfer(40)
+    expect(taken).toBe(40 * piece.length)
+  }).pipe(stoppedAfter(count))
 )
 
-it.live.each(operations)("and who cannot be dialled is an error, after %i too", (count) =>
-  Effect.gen(function* () {
-    const refused = yield* Effect.flip(Effect.scoped(PeerDial.dialled(nobodyThere)))
-    expect(refused).toMatchObject({ _tag: "PeerConnectionFailure", operation: "connect" })
-  }).pipe(stoppedAfter(count))
+it.live.each(operations)(
+  "a failed dial returns its error if fibers yield after %i operations",
+  (count) =>
+    Effect.gen(function* () {
+      const refused = yield* Effect.flip(Effect.scoped(PeerDial.dialled(nobodyThere)))
+      expect(refused).toMatchObject({ _tag: "PeerConnectionFailure", operation: "connect" })
+    }).pipe(stoppedAfter(count))
 )

@@ -79,7 +79,7 @@ const reach = (from: Member, to: Member) =>
   )
 
 describe("members with pins", () => {
-  live("let nobody read who they are, which others without pins do", () =>
+  live("encrypt their handshake, unlike members without pins", () =>
     Effect.gen(function* () {
       for (const [peer, isClear] of [
         [pinned, false],
@@ -116,7 +116,7 @@ describe("members with pins", () => {
     })
   )
 
-  live("hang up on who says to be one of them in clear", () =>
+  live("disconnect a peer that claims to be a member over plaintext", () =>
     Effect.gen(function* () {
       const one = yield* keyed(1)
       one.post.transport.setPeers([pinned(2, 1)], allKnown)
@@ -127,7 +127,7 @@ describe("members with pins", () => {
     })
   )
 
-  live("hang up at once on who has no key of a node, or speaks something else behind it", () =>
+  live("disconnect a peer without a node key, or with another protocol or TLS version", () =>
     Effect.gen(function* () {
       const patient = { peerConnectTimeoutMillis: 60_000 }
       const one = yield* openMember(1, { keyOf: 1, settings: patient })
@@ -143,7 +143,7 @@ describe("members with pins", () => {
     })
   )
 
-  live("are asked what they can do behind their keys, and nobody in their place", () =>
+  live("are challenged over TLS, and a node with another key is refused", () =>
     Effect.gen(function* () {
       const { ask } = yield* MemberChallenge
       const challengeWithKey = Effect.fnUntraced(function* (keyOf: number) {
@@ -164,7 +164,7 @@ describe("members with pins", () => {
     )
   )
 
-  live("talk with one that has yet to learn of the pins, behind its key", () =>
+  live("exchange messages with a member that has not applied the pins yet", () =>
     Effect.gen(function* () {
       const [one, lagging] = [yield* keyed(1), yield* keyed(2)]
       lagging.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
@@ -180,7 +180,7 @@ describe("members with pins", () => {
     })
   )
 
-  live("hear nobody from another address, and say where it is once the old one is left", () =>
+  live("refuse a member at a new address, and report it once the old address is dead", () =>
     Effect.gen(function* () {
       const one = yield* openMember(1, { keyOf: 1, settings: { peerStallMillis: 500 } })
       const two = yield* keyed(2)
@@ -202,7 +202,7 @@ describe("members with pins", () => {
     })
   )
 
-  live("judge a connection again once its member gets a pin", () =>
+  live("check an open connection again once its member gets a pin", () =>
     Effect.gen(function* () {
       const [one, impostor] = [yield* keyed(1), yield* keyed(2, 3)]
       one.post.transport.setPeers([peerOf(2, impostor.address.port)], allKnown)

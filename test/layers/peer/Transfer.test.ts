@@ -22,8 +22,8 @@ const message = installSnapshot(1, 2)
 const endless = Stream.forever(Stream.make(Buffer.alloc(Limits.mebibyte)))
 const silent = Stream.fromEffect(Effect.never)
 
-describe("a sender", () => {
-  live("gives up on a receiver that takes nothing and says nothing", () =>
+describe("the sender of a snapshot", () => {
+  live("gives up on a receiver that neither reads nor answers", () =>
     Effect.gen(function* () {
       const { farSocket, near } = yield* peerSockets
       farSocket.pause()
@@ -32,7 +32,7 @@ describe("a sender", () => {
     })
   )
 
-  live("waits for one that is slow and says that it is alive", () =>
+  live("waits for a slow receiver that sends keep-alives", () =>
     Effect.gen(function* () {
       const { far, near } = yield* peerSockets
       const install = yield* Deferred.make<void>()
@@ -49,7 +49,7 @@ describe("a sender", () => {
     })
   )
 
-  live("takes another answer than the outcome for a failure", () =>
+  live("treats an unknown outcome as a failure of the receiver", () =>
     Effect.gen(function* () {
       const { far, near } = yield* peerSockets
       far.onFrame = () => far.send("outcome", Buffer.from([7]))
@@ -59,7 +59,7 @@ describe("a sender", () => {
   )
 })
 
-describe("a receiver", () => {
+describe("the receiver of a snapshot", () => {
   /** Returns the outcome for the receiver when the far end behaves like `send`. */
   const receiving = Effect.fnUntraced(function* (send: (far: PeerSocket) => void) {
     const { far, near } = yield* peerSockets
@@ -94,10 +94,10 @@ describe("a receiver", () => {
   )
 
   it.live.each<readonly [string, (far: PeerSocket) => void]>([
-    ["no snapshot", (far) => far.send("messages", PeerMessages.encode([numbered(1, 2, 1)]))],
-    ["two", (far) => far.send("messages", PeerMessages.encode([message, message]))],
+    ["another message", (far) => far.send("messages", PeerMessages.encode([numbered(1, 2, 1)]))],
+    ["two snapshots", (far) => far.send("messages", PeerMessages.encode([message, message]))],
     ["bytes before their message", (far) => far.send("chunk", Buffer.from("some"))]
-  ])("begins with one snapshot, and not with %s", ([, send]) =>
+  ])("refuses a transfer that begins with %s", ([, send]) =>
     Effect.scoped(
       Effect.gen(function* () {
         const { outcome } = yield* receiving(send)
@@ -109,10 +109,10 @@ describe("a receiver", () => {
   )
 
   it.live.each<readonly [string, (far: PeerSocket) => void]>([
-    ["a frame that is larger than any", (far) => far.send("chunk", Buffer.alloc(Limits.mebibyte))],
-    ["another frame", (far) => far.send("hello", Buffer.from("?"))],
+    ["an oversized frame", (far) => far.send("chunk", Buffer.alloc(Limits.mebibyte))],
+    ["a frame of the wrong type", (far) => far.send("hello", Buffer.from("?"))],
     [
-      "an end and more",
+      "data after the end",
       (far) => [far.send("end", Buffer.alloc(0)), far.send("chunk", Buffer.alloc(1))]
     ]
   ])("hangs up on %s", ([, send]) =>

@@ -51,7 +51,7 @@ const scoped = <A, E>(body: Effect.Effect<A, E, import("effect/Scope").Scope>) =
   Effect.scoped(body)
 
 describe("members that dial each other (SPEC §3, §9)", () => {
-  live("keep each other's openings, and learn where clients are served", () =>
+  live("record each other's boot count and client endpoint", () =>
     scoped(
       Effect.gen(function* () {
         const [one, two] = [yield* openMember(1), yield* openMember(2)]
@@ -81,7 +81,7 @@ describe("members that dial each other (SPEC §3, §9)", () => {
     )
   )
 
-  live("are metrics, each while it is a peer", () =>
+  live("export metrics for each peer, until that peer is removed", () =>
     scoped(
       Effect.gen(function* () {
         const [one, two] = [yield* openMember(1), yield* openMember(2)]
@@ -113,7 +113,7 @@ describe("members that dial each other (SPEC §3, §9)", () => {
     ["otherGroup", { groupId: 3 as never }],
     ["otherName", { nodeName: "other" as never }],
     ["otherIncarnation", { incarnation: incarnationOf(7) }]
-  ])("refuse each other as %s, say so once, and carry nothing", ([reason, opening]) =>
+  ])("refuse each other as %s, log it once, and deliver no message", ([reason, opening]) =>
     scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1)
@@ -131,7 +131,7 @@ describe("members that dial each other (SPEC §3, §9)", () => {
     )
   )
 
-  live("refuse a disk that was rolled back, and its twin", () =>
+  live("refuse a copied or rolled-back disk, until its boot count is higher", () =>
     scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1)
@@ -189,7 +189,7 @@ const welcomeAndStop = (socket: Socket) => {
 }
 
 describe("a peer that is slow, dead or hostile", () => {
-  live("that takes nothing costs bounded memory, and no other peer notices", () =>
+  live("costs bounded memory if it stops reading, and delays no other peer", () =>
     scoped(
       Effect.gen(function* () {
         const settings = { peerQueueBytesMax: 1 << 20, peerQueueCountMax: 1000 }
@@ -217,7 +217,7 @@ describe("a peer that is slow, dead or hostile", () => {
     )
   )
 
-  live("that takes nothing for too long is dialled anew", () =>
+  live("is dialled again if it stops reading for too long", () =>
     scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1, { settings: { peerStallMillis: 30 } })
@@ -258,7 +258,7 @@ describe("a peer that is slow, dead or hostile", () => {
       socket.on("close", () => resume(Effect.succeed(Buffer.concat(chunks))))
     })
 
-  live("that speaks another language is told nothing, one of another version is told so", () =>
+  live("gets no reply to another protocol, and a refusal for another version", () =>
     scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1, { settings: { peerConnectTimeoutMillis: 200 } })
@@ -292,7 +292,7 @@ describe("a peer that is slow, dead or hostile", () => {
     )
   )
 
-  live("a thousand times, and says nothing, keeps no member out", () =>
+  live("cannot keep a member out with a thousand silent connections", () =>
     scoped(
       Effect.gen(function* () {
         const patient = { peerConnectionsMax: 8, peerConnectTimeoutMillis: 60_000 }
@@ -331,7 +331,7 @@ describe("a peer that is slow, dead or hostile", () => {
   )
 
   it.live.each<readonly [string, Buffer]>([
-    ["what cannot be read", Buffer.from("???")],
+    ["a malformed message", Buffer.from("???")],
     ["a snapshot without its bytes", PeerMessages.encode([installSnapshot(2, 1)])]
   ])("that sends %s after its greeting is hung up on", ([, body]) =>
     scoped(

@@ -77,8 +77,8 @@ const speaks = (from: Member, to: Member) =>
     () => from.post.transport.send([numbered(from.id, to.id, 1)])
   )
 
-describe("a member that came later than this node knows", () => {
-  live("is heard if a member that this node knows has signed for it, though that one is gone", () =>
+describe("a member that joined after this node's last known configuration", () => {
+  live("is accepted with a voucher from a known member, even one that is down", () =>
     Effect.gen(function* () {
       const one = yield* lagging()
       const four = yield* newer(one, keysOf(new Map(), [voucherOf(4, 9), voucherOf(4, 2)]))
@@ -87,7 +87,7 @@ describe("a member that came later than this node knows", () => {
     })
   )
 
-  live("is not heard without that, nor with what was signed for another, or by a stranger", () =>
+  live("is refused without a voucher, or with one for another node or from a stranger", () =>
     Effect.gen(function* () {
       const one = yield* lagging()
       const wrong: ReadonlyArray<readonly [PeerKeys["Service"] | undefined, number]> = [
@@ -127,7 +127,7 @@ describe("a member that came later than this node knows", () => {
     })
   )
 
-  live("speaks for the next one while it is heard itself", () =>
+  live("can vouch for a later member while it is accepted itself", () =>
     Effect.gen(function* () {
       const one = yield* lagging()
       const four = yield* newer(one, keysOf(new Map(), [voucherOf(4, 2)]))
@@ -138,7 +138,7 @@ describe("a member that came later than this node knows", () => {
     })
   )
 
-  live("is heard by the key that this node was told when it was let in", () =>
+  live("is accepted by the pin that this node received at its own admission", () =>
     Effect.gen(function* () {
       const admissionPins = new Map([[member(4), identityOf(4).pin]])
       const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
@@ -151,8 +151,8 @@ describe("a member that came later than this node knows", () => {
   )
 })
 
-describe("whom others speak for", () => {
-  live("is heard no more once they are removed, and nobody signs for it meanwhile", () =>
+describe("a newcomer that is known only by a voucher", () => {
+  live("gets no further voucher, and is refused once its signer is removed", () =>
     Effect.gen(function* () {
       const one = yield* lagging()
       const keys = keysOf(new Map(), [voucherOf(4, 2)])
@@ -167,7 +167,7 @@ describe("whom others speak for", () => {
     })
   )
 
-  live("is signed for once its row is there", () =>
+  live("gets a voucher from this node once its member row is applied", () =>
     Effect.gen(function* () {
       const one = yield* lagging()
       const keys = keysOf(new Map(), [voucherOf(4, 2)])
@@ -180,7 +180,7 @@ describe("whom others speak for", () => {
     })
   )
 
-  live("is signed for by nobody while members have no pins", () =>
+  live("gets no voucher while the members have no pins", () =>
     Effect.gen(function* () {
       const one = yield* openMember(1, { keyOf: 1, keys: keysOf() })
       one.post.transport.setPeers([], { nextMemberId: member(2) })
@@ -191,23 +191,21 @@ describe("whom others speak for", () => {
   )
 })
 
-live(
-  "a node that was told of keys does not hear who was removed before, in the log that it replays",
-  () =>
-    Effect.gen(function* () {
-      const admissionPins = new Map([[member(3), identityOf(3).pin]])
-      const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
-      const removed = yield* openMember(2, { keyOf: 9 })
-      const row = peerOf(2, removed.address.port)
-      one.post.transport.setPeers([row], { nextMemberId: member(4) })
-      removed.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
-      yield* until(() => reasons(removed).length > 0)
-      expect(reasons(removed)).toEqual(["notAMember"])
-      expect(one.post.transport.connections()).toEqual([])
-    })
+live("a joining node refuses a removed member that its replayed log still lists", () =>
+  Effect.gen(function* () {
+    const admissionPins = new Map([[member(3), identityOf(3).pin]])
+    const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
+    const removed = yield* openMember(2, { keyOf: 9 })
+    const row = peerOf(2, removed.address.port)
+    one.post.transport.setPeers([row], { nextMemberId: member(4) })
+    removed.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
+    yield* until(() => reasons(removed).length > 0)
+    expect(reasons(removed)).toEqual(["notAMember"])
+    expect(one.post.transport.connections()).toEqual([])
+  })
 )
 
-live("a member says what it can do to members only", () =>
+live("a member answers capability challenges only from members", () =>
   Effect.gen(function* () {
     let questionCount = 0
     const capability: Capability["Service"] = {
@@ -236,7 +234,7 @@ live("a member says what it can do to members only", () =>
   })
 )
 
-live("members give each other vouchers, and keep those for themselves", () =>
+live("members exchange vouchers, and each stores the voucher for its own key", () =>
   Effect.gen(function* () {
     const keys = [keysOf(), keysOf()] as const
     const [one, two] = [
@@ -288,7 +286,7 @@ live("a node keeps no voucher for another key, and at most two from a welcome", 
   })
 )
 
-live("a row without a pin yet is judged by the one that this node was told", () =>
+live("a member whose row has no pin yet must match the pin received at admission", () =>
   Effect.gen(function* () {
     const admissionPins = new Map([[member(2), identityOf(2).pin]])
     const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
