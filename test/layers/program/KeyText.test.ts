@@ -15,7 +15,7 @@ describe("KeyText", () => {
     }
   })
 
-  it("refuses half a character, which would be the same key as another half", () => {
+  it("refuses a lone surrogate, which would collide with other keys", () => {
     expect(Result.isFailure(keys.encode("\ud83d"))).toBe(true)
     expect(() => KeyText.make("\udd11")).toThrow(Schema.SchemaError)
   })

@@ -62,7 +62,7 @@ describe("KvValues", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("refuses what is none of its schema, on the way in and on the way out", () =>
+  it.effect("refuses values that do not match its schema, on writes and on reads", () =>
     Effect.gen(function* () {
       const store = yield* users
       const kv = yield* KvStore

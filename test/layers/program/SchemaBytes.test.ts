@@ -29,7 +29,7 @@ describe("SchemaBytes", () => {
   })
 
   it.prop(
-    "gives back every value",
+    "decodes every encoded value unchanged",
     [Schema.Struct({ a: Schema.String, b: Schema.Number })],
     ([value]) => {
       const bytes = SchemaBytes.make(Schema.Struct({ a: Schema.String, b: Schema.Number }), "pair")
@@ -40,7 +40,7 @@ describe("SchemaBytes", () => {
     { arbitrary: { seed: 1 } }
   )
 
-  it("says Malformed of bytes that are none of the schema, and shows nothing of them", () => {
+  it("fails with Malformed for bytes that do not match, and does not show them", () => {
     const bad = [
       "",
       "secret",
@@ -81,7 +81,7 @@ describe("SchemaBytes", () => {
     expect(orders.encodeChecked(order)).toEqual(Result.succeed(orders.encode(order)))
   })
 
-  it("refuses what comes from outside and could not be read back", () => {
+  it("refuses in `encodeChecked` a value that could not be decoded again", () => {
     const oneWay = Schema.String.check(Schema.isMaxLength(3)).pipe(
       Schema.decodeTo(Schema.String, {
         decode: SchemaGetter.transform((short: string) => short),

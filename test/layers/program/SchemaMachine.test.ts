@@ -54,7 +54,7 @@ const nodeOn = (disk: MemoryDisk, machine: Layer.Layer<StateMachine> = layer) =>
 const ofSession = { sessionId: SessionId.make("ab".repeat(16)), sequence: 1 }
 
 describe("SchemaMachine", () => {
-  it.effect("takes and gives values, a repeated write of a session among them", () =>
+  it.effect("proposes and reads typed values, and applies a session's retry once", () =>
     Effect.gen(function* () {
       const { propose, proposeOnce, read } = yield* counter.replica
       expect(yield* propose({ add: 2 })).toEqual({ sum: 2 })
@@ -85,7 +85,7 @@ describe("SchemaMachine", () => {
     }).pipe(Effect.provide(nodeOn(disk)))
   })
 
-  it.effect("says Malformed of a query, and proposes no request, that are none of its own", () =>
+  it.effect("fails a foreign query with Malformed, and does not propose a foreign request", () =>
     Effect.gen(function* () {
       const replica = yield* Replica
       const alien = Buffer.from("not JSON")
@@ -95,7 +95,7 @@ describe("SchemaMachine", () => {
     }).pipe(Effect.provide(nodeOn(new MemoryDisk())))
   )
 
-  it.effect("dies of a result that it does not read, and the request is applied", () =>
+  it.effect("dies if it cannot decode a result, although the request is applied", () =>
     Effect.gen(function* () {
       const other = SchemaMachine.make({ ...schemas, result: Schema.String, answer: Schema.String })
       const { propose, read } = yield* other.replica
@@ -107,7 +107,7 @@ describe("SchemaMachine", () => {
     }).pipe(Effect.provide(nodeOn(new MemoryDisk())))
   )
 
-  it.effect("fails with a refusal, of which every replica keeps the bytes", () => {
+  it.effect("fails with the machine's typed refusal, and returns it again for a retry", () => {
     class Full extends Schema.TaggedError<Full>()("Full", { room: Schema.Int }) {}
     const bounded = SchemaMachine.make({ ...schemas, refusal: Full })
     const machine = bounded.layer({
@@ -141,7 +141,7 @@ describe("SchemaMachine", () => {
   })
 })
 
-it("without refusals the compiler knows of none", () => {
+it("has no refusal in its error type if the machine declares none", () => {
   type Replica = Effect.Success<typeof counter.replica>
   expectTypeOf<
     Extract<Effect.Error<ReturnType<Replica["propose"]>>, { _tag: "Full" }>

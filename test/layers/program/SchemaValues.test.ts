@@ -47,7 +47,7 @@ const node = () =>
 
 describe("SchemaValues", () => {
   it.effect.each([0, 1, 99, 100, 101, 250])(
-    "finds each of %i once, and none beside them",
+    "lists each of %i values once, and no others",
     (count) =>
       Effect.gen(function* () {
         const { propose, read } = yield* machine.replica
@@ -58,7 +58,7 @@ describe("SchemaValues", () => {
       }).pipe(Effect.provide(node()))
   )
 
-  it.effect("says whether there was one to remove", () =>
+  it.effect("reports whether a removed key existed", () =>
     Effect.gen(function* () {
       const { propose, read } = yield* machine.replica
       expect(yield* propose({ put: ["", "é"], remove: ["é", "é"] })).toEqual([true, false])
@@ -67,7 +67,7 @@ describe("SchemaValues", () => {
     }).pipe(Effect.provide(node()))
   )
 
-  it.effect("halts the node at what cannot be a key", () =>
+  it.effect("halts the node if the machine writes an invalid key", () =>
     Effect.gen(function* () {
       const { propose } = yield* machine.replica
       expect(yield* Effect.flip(propose({ put: ["\ud83d"], remove: [] }))).toMatchObject({
@@ -80,7 +80,7 @@ describe("SchemaValues", () => {
     }).pipe(Effect.provide(node()))
   )
 
-  it("stores no value that it could not read, since no release could mend that", () => {
+  it("refuses to store a value that it could not read back", () => {
     const narrow = Schema.String.pipe(
       Schema.decodeTo(Schema.String.check(Schema.isMinLength(4)), {
         decode: SchemaGetter.transform((stored: string) => stored.slice(0, 2)),
@@ -107,7 +107,7 @@ describe("SchemaValues", () => {
     }
   })
 
-  it("says what can be a key, so that a request is held to it", () => {
+  it("exposes a schema that accepts only valid keys", () => {
     const isKey = Schema.is(numbers.key)
     const isBareKey = Schema.is(SchemaValues.make({ prefix: "", value: Schema.Int }).key)
     expect(["", "a", "é".repeat(511)].map(isKey)).toEqual([true, true, true])

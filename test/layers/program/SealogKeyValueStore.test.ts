@@ -53,7 +53,7 @@ const stolen = (disk: MemoryDisk) =>
   ]).toString("latin1")
 
 describe("SealogKeyValueStore", () => {
-  it.effect("does what Effect says of a key-value store", () =>
+  it.effect("implements the operations of Effect's KeyValueStore", () =>
     Effect.gen(function* () {
       const store = yield* KeyValueStore.KeyValueStore
       const bytes = new Uint8Array([0, 255, 128])
@@ -103,7 +103,7 @@ describe("SealogKeyValueStore", () => {
     }).pipe(Effect.provide(storeOn(new MemoryDisk())))
   )
 
-  it.effect("counts large values, of which a page has few", () =>
+  it.effect("counts and clears large values that span several pages", () =>
     Effect.gen(function* () {
       const store = yield* KeyValueStore.KeyValueStore
       const large = "x".repeat(1024 * 1024)
@@ -116,7 +116,7 @@ describe("SealogKeyValueStore", () => {
     }).pipe(Effect.provide(storeOn(new MemoryDisk())))
   )
 
-  it.effect("loses no change of callers who modify one value at a time", () => {
+  it.effect("loses no change when callers modify one value concurrently", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const store = yield* KeyValueStore.KeyValueStore
@@ -130,7 +130,7 @@ describe("SealogKeyValueStore", () => {
     }).pipe(Effect.provide(storeOn(disk)))
   })
 
-  it.effect("refuses what would come back as something else, and names no key", () =>
+  it.effect("refuses data that would not read back unchanged, and names no key", () =>
     Effect.gen(function* () {
       const store = yield* KeyValueStore.KeyValueStore
       yield* store.set("bytes", new Uint8Array([255]))
@@ -149,7 +149,7 @@ describe("SealogKeyValueStore", () => {
     }).pipe(Effect.provide(storeOn(new MemoryDisk())))
   )
 
-  it.effect("refuses the empty key where there is no prefix, and says when a write is open", () => {
+  it.effect("refuses an empty key without a prefix, and reports an unknown outcome", () => {
     const disk = new MemoryDisk()
     const bare = SealogKeyValueStore.layer({ prefix: "" }).pipe(Layer.provide(nodeOn(disk)))
     return Effect.gen(function* () {
@@ -163,7 +163,7 @@ describe("SealogKeyValueStore", () => {
   })
 })
 
-it.effect("one layer over two nodes is a store of each", () => {
+it.effect("builds a separate store for each of two nodes from one layer", () => {
   const cache = SealogKeyValueStore.layer({ prefix: "cache/" })
   const [one, other] = [new MemoryDisk(), new MemoryDisk()].map((disk) =>
     Layer.provide(cache, nodeOn(disk))
@@ -185,7 +185,7 @@ class UserById extends Persistable.Class<{ readonly payload: { readonly id: stri
   { primaryKey: ({ id }) => id, success: User, error: Schema.String }
 ) {}
 
-describe("what Effect builds on it", () => {
+describe("Effect's modules on SealogKeyValueStore", () => {
   const expectSealed = (disk: MemoryDisk) => {
     expect(stolen(disk).length).toBeGreaterThan(500)
     expect(canaries(stolen(disk), { name: text(ada.name) })).toEqual([])

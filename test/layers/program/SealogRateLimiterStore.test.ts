@@ -70,20 +70,22 @@ it.effect.each(algorithms)(
     })
 )
 
-it.effect.each(algorithms)("lets a fast clock gain its lead only once: %s", (algorithm) =>
-  Effect.gen(function* () {
-    const { programAt } = yield* setUp
-    const programs = [yield* programAt(0), yield* programAt(30_000)]
-    let passedCount = 0
-    for (let second = 0; second < 12; second++) {
-      for (const program of programs) {
-        while ((yield* consume(program, { algorithm })).endsWith("left")) passedCount += 1
-        yield* program.adjust(1_000)
+it.effect.each(algorithms)(
+  "gives a program with a fast clock extra tokens only once: %s",
+  (algorithm) =>
+    Effect.gen(function* () {
+      const { programAt } = yield* setUp
+      const programs = [yield* programAt(0), yield* programAt(30_000)]
+      let passedCount = 0
+      for (let second = 0; second < 12; second++) {
+        for (const program of programs) {
+          while ((yield* consume(program, { algorithm })).endsWith("left")) passedCount += 1
+          yield* program.adjust(1_000)
+        }
       }
-    }
-    // With equal clocks, the counts would be 12 and 14.
-    expect(passedCount).toBe(3 + (algorithm === "fixed-window" ? 12 : 14))
-  })
+      // With equal clocks, the counts would be 12 and 14.
+      expect(passedCount).toBe(3 + (algorithm === "fixed-window" ? 12 : 14))
+    })
 )
 
 it.effect("does not let a slow clock turn back the time of a key", () =>
