@@ -15,7 +15,7 @@ describe("idle sessions", () => {
     return idle.among(sessions)
   }
 
-  it("may end once their last entry has been applied for their time, the oldest first", () => {
+  it("may expire once the idle time has passed since their last entry, the oldest first", () => {
     const idle = new IdleSessions({ idleMillis: 100 })
     expect(look(idle, 6, 1_000)).toEqual([])
     expect(look(idle, 6, 1_099)).toEqual([])
@@ -24,7 +24,7 @@ describe("idle sessions", () => {
     expect(look(idle, 9, 1_200)).toEqual([at(2, 5), at(1, 7)])
   })
 
-  it("count again from the start after `forget`", () => {
+  it("restart their idle time after `forget`", () => {
     const idle = new IdleSessions({ idleMillis: 100 })
     look(idle, 5, 900)
     look(idle, 7, 1_000)

@@ -34,7 +34,7 @@ describe("ResultEnvelope", () => {
     expect(Result.getOrThrow(open({}))).toEqual(result)
   })
 
-  it("opens whatever its nonce was made of", () => {
+  it("opens an envelope whose nonce came from a counter", () => {
     expect(Result.getOrThrow(open({}, goldenCounted))).toEqual(result)
   })
 
@@ -44,7 +44,7 @@ describe("ResultEnvelope", () => {
     { position: 4 },
     { sequence: 0x0102030404 },
     { sessionId: SessionId.make("d0d1d2d3d4d5d6d7d8d9dadbdcdddede") }
-  ])("does not open elsewhere: %j", (changed) => {
+  ])("does not open in another context: %j", (changed) => {
     expect(open(changed)).toMatchObject({ failure: { reason: "tagMismatch" } })
   })
 

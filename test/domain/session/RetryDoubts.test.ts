@@ -21,26 +21,26 @@ function replay(hasLostRows = false) {
   return { doubts, write }
 }
 
-it("applies a write once, also if its entry is rolled back and applied again", () => {
+it("a replay with damaged sessions applies a write once, even if its entry is rolled back and repeated", () => {
   const { doubts, write } = replay()
   for (let attempt = 0; attempt < 2; attempt++)
     expect([write(5, 1), write(6, 2), write(7, 1)]).toEqual(["applied", "applied", "Repeated"])
   expect([5, 7].map((index) => doubts.countThrough(index as LogIndex))).toEqual([1, 2])
 })
 
-it("does not believe an absence after it has passed the opening of the session", () => {
+it("a replay applies the write of an unknown session if damage made it skip the session's opening", () => {
   const { doubts, write } = replay()
   expect(write(4, 1, unknown)).toBe("Refused")
   doubts.around({ _tag: "OpenSession", sessionId }, 5 as LogIndex, damageIn("sessions"))
   expect(write(6, 1, unknown)).toBe("applied")
 })
 
-it("believes no absence in a table that has lost rows", () => {
+it("a replay applies the write of an unknown session if the session table has lost rows", () => {
   const { write } = replay(true)
   expect([write(4, 1, () => ({ _tag: "New" })), write(5, 2, unknown)]).toEqual(["New", "applied"])
 })
 
-it("applies a sequence number again after the session has ended", () => {
+it("a replay applies a sequence number again after the session has ended", () => {
   const { doubts, write } = replay()
   write(5, 1)
   const sessions = [{ sessionId, lastIndex: 5 as LogIndex }]
@@ -48,7 +48,7 @@ it("applies a sequence number again after the session has ended", () => {
   expect([write(8, 1), write(9, 1)]).toEqual(["applied", "Repeated"])
 })
 
-it("does not pass damage to another table", () => {
+it("a replay that tolerates damaged sessions still throws on damage in another table", () => {
   const step = { _tag: "Reseal", keyId: 1 as never, rowsMax: 1, bytesMax: 1 } as const
   expect(() => replay().doubts.around(step, 5 as LogIndex, damageIn("kv"))).toThrow("is damaged")
 })

@@ -36,7 +36,7 @@ describe("SessionRecord", () => {
     expect(Result.getOrThrow(SessionRecord.decodeCount(groupId, count))).toBe(3)
   })
 
-  it("is corruption with a flipped bit, under another key, or in another group", () => {
+  it("is refused with a flipped bit, under another key, or in another group", () => {
     for (const { changed: value } of flippedBits(result.value)) {
       const decoded = SessionRecord.decodeResult(groupId, { key: result.key, value })
       expect(failureOf(decoded)).toMatchObject({ _tag: "RecordCorrupted" })

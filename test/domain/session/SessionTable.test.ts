@@ -107,7 +107,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(b, 2)._tag).toBe("New")
   })
 
-  it("have the records of their last entry, whatever is given up before they are written", () => {
+  it("keep the results of earlier entries when a later transaction is abandoned", () => {
     const { disk, store } = stateOnDisk()
     const context = { groupId, keys: allKeys, sidecar: sealing, gathers: true }
     const writes = new SessionWrites()
@@ -144,7 +144,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(a, 1)._tag).toBe("New")
   })
 
-  it("that were used since somebody looked are not expired", () => {
+  it("do not expire if they were used after they were found idle", () => {
     const table = tableOn()
     table.open(a, 4)
     table.write(a, 1, text("one"), 9)
@@ -155,7 +155,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(a, 1)).toMatchObject(refused("SessionUnknown"))
   })
 
-  it("forget the oldest results beyond the count, and refuse what they forget", () => {
+  it("drop the oldest results above the count limit, and refuse retries of those writes", () => {
     const table = tableOn()
     table.open(a)
     const { sessionResultsMax } = Limits
@@ -170,7 +170,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.rows()).toHaveLength(2 + sessionResultsMax)
   })
 
-  it("forget by bytes too, but never the newest result", () => {
+  it("drop results above the byte limit, but never the newest result", () => {
     const table = tableOn()
     table.open(a)
     const large = Buffer.alloc(Limits.sessionResultBytesMax)
@@ -183,7 +183,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(a, 3)).toEqual(repeated("three"))
   })
 
-  it("forget as a model does that looks at every result", () => {
+  it("drop the same results as a simple model", () => {
     const numbers = seededNumbers(9)
     const { sessionResultBytesMax, sessionResultsMax } = Limits
     for (const resultBytesMax of [20, 20_000]) {
@@ -216,7 +216,7 @@ describe("client sessions (SPEC §7)", () => {
     }
   })
 
-  it("forget thousands in one transaction without going through what they have forgotten", () => {
+  it("drop many results in one transaction without scanning the rows already dropped", () => {
     const { store } = stateOnDisk()
     const context = { groupId, keys: allKeys, sidecar: plain, gathers: false }
     const writes = new SessionWrites()
@@ -271,7 +271,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.list(firstPage[1]!.sessionId).map(({ sessionId }) => sessionId)).toEqual([b])
   })
 
-  it("keep results in clear only until the storage envelope is enabled", () => {
+  it("store plaintext results only until the storage envelope is enabled", () => {
     const table = tableOn(sealing)
     table.open(a)
     table.write(a, 1, text("of before"), 10)
@@ -285,7 +285,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(a, 2)).toEqual(repeated("a secret value"))
   })
 
-  it("take a result in clear that should be sealed, or was moved, for corruption", () => {
+  it("report corruption for a result that was moved, or is plaintext but should be sealed", () => {
     const table = tableOn(sealing)
     table.open(a)
     for (const sequence of [1, 2, 3]) table.write(a, sequence, text("one"), 11)
@@ -339,7 +339,7 @@ describe("client sessions (SPEC §7)", () => {
     }
   )
 
-  it("have the same rows whatever is remembered, and however small the commits are", () => {
+  it("write the same rows regardless of the cache and the size of the commits", () => {
     const numbers = seededNumbers(11)
     for (let round = 0; round < 12; round++) {
       const [one, other] = [tableOn(sealing), tableOn(sealing)]
@@ -361,7 +361,7 @@ describe("client sessions (SPEC §7)", () => {
     }
   })
 
-  it("answer from gathered results what was recorded, and take others for corruption", () => {
+  it("answer retries from a packed row of results, and report an invalid row as corruption", () => {
     const table = tableOn(sealing, true)
     table.open(a)
     table.write(a, 1, text("in clear"), 10)
