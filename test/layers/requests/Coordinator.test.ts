@@ -93,8 +93,8 @@ describe("group commit (SPEC §9)", () => {
   })
 })
 
-describe("a caller that goes away (SPEC §9)", () => {
-  it.effect("before its request is in a batch proposes nothing and is counted no more", () => {
+describe("a request whose caller is interrupted (SPEC §9)", () => {
+  it.effect("is withdrawn and no longer counted if it is not in a batch yet", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       const first = yield* start(propose("a"))
@@ -114,7 +114,7 @@ describe("a caller that goes away (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine)))
   })
 
-  it.effect("the only one that waited: no empty batch is proposed, and the next is served", () => {
+  it.effect("leaves no empty batch if it was the only request, and the next is served", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       const gone = yield* start(propose("gone"))
@@ -132,7 +132,7 @@ describe("a caller that goes away (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine)))
   })
 
-  it.effect("after its batch was cut stays counted until the entry is applied", () => {
+  it.effect("counts as in flight until it is applied, if it is already in a batch", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       const gone = yield* start(propose("a"))
@@ -148,7 +148,7 @@ describe("a caller that goes away (SPEC §9)", () => {
   })
 })
 
-describe("admission (SPEC §9, §13)", () => {
+describe("the intake of requests (SPEC §9, §13)", () => {
   it.effect("is bounded by count: one more is TooManyProposals and is not counted", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
@@ -191,7 +191,7 @@ describe("admission (SPEC §9, §13)", () => {
     new NotLeader({ leader: undefined }),
     new LeaderNotReady({ awaits: "noop" }),
     new NodeStopped({ reason: "it is shutting down" })
-  ])("is shut while the engine's intake is: %s", (reason) => {
+  ])("refuses all requests while the engine's intake is shut: %s", (reason) => {
     const engine = new HeldEngine()
     engine.intake = { _tag: "Shut", reason }
     return Effect.gen(function* () {
@@ -271,7 +271,7 @@ describe("the in-flight count comes back to 0 (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine)))
   })
 
-  it.effect("of a newer term is not touched by what an older one settles", () => {
+  it.effect("in a new term, unaffected by requests of an older term that settle", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       yield* start(propose("a"))
@@ -290,7 +290,7 @@ describe("the in-flight count comes back to 0 (SPEC §9)", () => {
   })
 })
 
-describe("the time-out (SPEC §9)", () => {
+describe("the time-out of a proposal (SPEC §9)", () => {
   it.effect("ends the wait, not the write, which stays counted until it is applied", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
@@ -308,7 +308,7 @@ describe("the time-out (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine, { proposalTimeoutMillis: 50 })))
   })
 
-  it.effect("before the request is in a batch takes it back", () => {
+  it.effect("withdraws a request that is not in a batch yet", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       yield* start(Effect.flip(propose("a")))
@@ -337,7 +337,7 @@ describe("the time-out (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine, { proposalTimeoutMillis: 50 })))
   })
 
-  it.effect("tells once what became of a command, also when its caller has gone", () => {
+  it.effect("an admin command releases its hold when it settles, even without its caller", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       const { administer } = yield* Coordinator
@@ -369,7 +369,7 @@ describe("the time-out (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine)))
   })
 
-  it.effect("of a node whose disk is slow: the write is applied after all", () => {
+  it.effect("does not stop a write on a slow disk from being applied later", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready

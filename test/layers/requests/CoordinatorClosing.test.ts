@@ -16,7 +16,7 @@ import {
 } from "../../support/HeldEngine.ts"
 
 describe("a coordinator that closes", () => {
-  it.effect("leaves nobody to a time-out: what is on its way is seen through", () => {
+  it.effect("fails queued requests at once, and finishes the batch in flight", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       const scope = yield* Scope.make()

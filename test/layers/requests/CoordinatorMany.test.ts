@@ -23,7 +23,7 @@ const proposeAll = (...texts: ReadonlyArray<string>) =>
     )
   )
 
-describe("many requests in one go", () => {
+describe("the requests of one `proposeAll`", () => {
   it.effect("are one batch, and are answered together", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
@@ -54,7 +54,7 @@ describe("many requests in one go", () => {
     }).pipe(Effect.provide(coordinatorOver(engine)))
   })
 
-  it.effect("that have no room are refused alone", () => {
+  it.effect("are refused individually if the queue is full", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       yield* start(propose("first"))
@@ -67,7 +67,7 @@ describe("many requests in one go", () => {
     }).pipe(Effect.provide(coordinatorOver(engine, { settings: { pendingCountMax: 2 } })))
   })
 
-  it.effect("are told apart when their time is over", () => {
+  it.effect("time out individually, and those already applied keep their results", () => {
     const engine = new HeldEngine()
     const settings = { batchCountMax: 1, proposalTimeoutMillis: 1_000 }
     return Effect.gen(function* () {
@@ -82,7 +82,7 @@ describe("many requests in one go", () => {
     }).pipe(Effect.provide(coordinatorOver(engine, { settings })))
   })
 
-  it.effect("whose caller goes away are taken back, if they are in no batch", () => {
+  it.effect("are withdrawn if their caller is interrupted before they join a batch", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       const all = yield* start(proposeAll("a", "b", "c"))

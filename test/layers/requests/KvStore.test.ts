@@ -43,7 +43,7 @@ describeKvStore(
 )
 
 describe("KvStore (SPEC §7)", () => {
-  it.effect("proposes nothing for what can only read", () =>
+  it.effect("proposes no entry for a range or a read-only transaction", () =>
     Effect.gen(function* () {
       yield* ready
       yield* put("a", "1")

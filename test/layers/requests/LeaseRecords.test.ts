@@ -105,7 +105,7 @@ const deposedAndBack = Effect.fnUntraced(function* (options: {
 })
 
 describe("a lease whose time was recorded", () => {
-  it.effect("is kept alive on a disk that is full for users", () => {
+  it.effect("can be renewed while the disk is too full for user writes", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -117,7 +117,7 @@ describe("a lease whose time was recorded", () => {
     }).pipe(Effect.provide(memoryNode({ disk })), timed)
   })
 
-  it.effect("has its full time after a grant that was not answered, and was asked for again", () =>
+  it.effect("gets its full TTL when a grant that timed out is retried", () =>
     Effect.gen(function* () {
       const { cluster, leader } = yield* founded
       const granting = cluster.on(leader, grant(1, 5_000))
@@ -140,7 +140,7 @@ describe("a lease whose time was recorded", () => {
     }).pipe(timed)
   )
 
-  it.effect("is not ended by a call that an earlier term of its leader has left", () =>
+  it.effect("is not ended by a call left over from its leader's earlier term", () =>
     timed(
       deposedAndBack({
         ttlMillis: 8_000,

@@ -28,7 +28,7 @@ const pass = Effect.fnUntraced(function* (millis: number) {
 const isThere = (key: string) => Effect.map(get(key), (found) => found !== undefined)
 
 describe("a lease (SPEC §23)", () => {
-  it.effect("takes its keys with it when its time is over, in one entry", () =>
+  it.effect("deletes its keys in one entry when it expires", () =>
     Effect.gen(function* () {
       yield* ready
       const { grant, list } = yield* Leases
@@ -47,7 +47,7 @@ describe("a lease (SPEC §23)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("lives as long as it is kept alive, for which nothing is written", () =>
+  it.effect("lives as long as it is renewed, and renewals write no entry", () =>
     Effect.gen(function* () {
       yield* ready
       const { grant, keepAlive, list } = yield* Leases
@@ -65,7 +65,7 @@ describe("a lease (SPEC §23)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("is one of so many that one client may have, however many it asks for at once", () =>
+  it.effect("is refused beyond a client's share, even for concurrent grants", () =>
     Effect.gen(function* () {
       yield* ready
       const { grant, revoke } = yield* Leases
@@ -113,7 +113,7 @@ describe("a lease (SPEC §23)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("has its full time again under another leader", () => {
+  it.effect("gets its full TTL again under a new leader", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* Effect.gen(function* () {
@@ -133,7 +133,7 @@ describe("a lease (SPEC §23)", () => {
     })
   })
 
-  it.effect("ends however often the leader changes, and not before its holder was told", () => {
+  it.effect("expires despite frequent leader changes, but never before its promised TTL", () => {
     const disk = new MemoryDisk()
     const termMillis = 2_000
     /** One node that leads for a while, as often as that is asked for. */
@@ -174,7 +174,7 @@ describe("a lease (SPEC §23)", () => {
     })
   })
 
-  it.effect("is another one if it is granted again when its time is over", () =>
+  it.effect("gets a full TTL if it is granted again just as it expires", () =>
     Effect.gen(function* () {
       yield* ready
       const { grant, list } = yield* Leases

@@ -19,7 +19,7 @@ import { put } from "../../support/NodeCalls.ts"
 const highest = 2 ** 47
 const raise = (atLeast: number) => KvStore.use((store) => store.raiseRevision!(atLeast))
 
-it("the command has fixed bytes", () => {
+it("RaiseRevision has a stable encoding, and rejects a revision out of range", () => {
   const command = { _tag: "RaiseRevision", atLeast: highest as Revision } as const
   const decode = (hex: string) => Result.merge(Payload.decode(Buffer.from(hex, "hex")))
   expect(Payload.encode(command).toString("hex")).toBe("0e010000800000000000")

@@ -67,7 +67,7 @@ describe("Replica (SPEC §7, §9)", () => {
     }).pipe(Effect.provide(node()))
   )
 
-  it.effect("a stale read asks nobody, and sees everything once the node has caught up", () => {
+  it.effect("a stale read answers locally, and sees everything once the node has caught up", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* propose("kept").pipe(Effect.provide(node(disk)))
@@ -96,39 +96,36 @@ describe("Replica (SPEC §7, §9)", () => {
     }
   )
 
-  it.effect(
-    "a write of a session is done once, however often and over whatever it is repeated",
-    () => {
-      const disk = new MemoryDisk()
-      const sessionId = SessionId.make("0".repeat(31).concat("7"))
-      const write = (request: string, sequence: number) =>
-        Effect.flatMap(Replica, (replica) =>
-          replica.proposeOnce(text(request), { sessionId, sequence })
-        ).pipe(Effect.map((answer) => Buffer.from(answer).toString()))
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          expect(yield* Effect.flip(write("a", 1))).toMatchObject({ _tag: "SessionUnknown" })
-          yield* Effect.flatMap(Replica, (replica) => replica.openSession(sessionId))
-          expect(yield* write("a", 1)).toBe("a")
-          expect(yield* write("b", 2)).toBe("ab")
-          expect(yield* write("b", 2)).toBe("ab")
-        }).pipe(Effect.provide(node(disk)))
-        disk.crash({ keptCommits: 0 })
-        yield* Effect.gen(function* () {
-          expect(yield* write("b", 2)).toBe("ab")
-          expect(yield* write("c", 3)).toBe("abc")
-          expect(
-            yield* Effect.flip(write("x".repeat(Limits.requestBytesMax + 1), 4))
-          ).toMatchObject({ _tag: "RequestTooLarge" })
-          expect(yield* read("?")).toBe("abc")
-          const closed = Effect.flatMap(Replica, (replica) => replica.closeSession(sessionId))
-          yield* closed
-          expect(yield* Effect.flip(write("d", 4))).toMatchObject({ _tag: "SessionUnknown" })
-          yield* closed
-        }).pipe(Effect.provide(node(disk)))
-      })
-    }
-  )
+  it.effect("applies a session's write once, even if it is retried after a crash", () => {
+    const disk = new MemoryDisk()
+    const sessionId = SessionId.make("0".repeat(31).concat("7"))
+    const write = (request: string, sequence: number) =>
+      Effect.flatMap(Replica, (replica) =>
+        replica.proposeOnce(text(request), { sessionId, sequence })
+      ).pipe(Effect.map((answer) => Buffer.from(answer).toString()))
+    return Effect.gen(function* () {
+      yield* Effect.gen(function* () {
+        expect(yield* Effect.flip(write("a", 1))).toMatchObject({ _tag: "SessionUnknown" })
+        yield* Effect.flatMap(Replica, (replica) => replica.openSession(sessionId))
+        expect(yield* write("a", 1)).toBe("a")
+        expect(yield* write("b", 2)).toBe("ab")
+        expect(yield* write("b", 2)).toBe("ab")
+      }).pipe(Effect.provide(node(disk)))
+      disk.crash({ keptCommits: 0 })
+      yield* Effect.gen(function* () {
+        expect(yield* write("b", 2)).toBe("ab")
+        expect(yield* write("c", 3)).toBe("abc")
+        expect(yield* Effect.flip(write("x".repeat(Limits.requestBytesMax + 1), 4))).toMatchObject({
+          _tag: "RequestTooLarge"
+        })
+        expect(yield* read("?")).toBe("abc")
+        const closed = Effect.flatMap(Replica, (replica) => replica.closeSession(sessionId))
+        yield* closed
+        expect(yield* Effect.flip(write("d", 4))).toMatchObject({ _tag: "SessionUnknown" })
+        yield* closed
+      }).pipe(Effect.provide(node(disk)))
+    })
+  })
 
   it.effect("a request waits at a closed barrier and goes on when it opens", () =>
     Effect.gen(function* () {
@@ -144,7 +141,7 @@ describe("Replica (SPEC §7, §9)", () => {
     }).pipe(Effect.provide(node()))
   )
 
-  it.effect("without patience a closed barrier is a refusal", () =>
+  it.effect("fails with CutoverInFlight at a closed barrier without the retry layer", () =>
     Effect.gen(function* () {
       yield* propose("a")
       const impatient = yield* ReplicaLive.make
@@ -170,7 +167,7 @@ describe("Replica (SPEC §7, §9)", () => {
     }).pipe(Effect.provide(node()))
   )
 
-  it.effect("a damaged value or a query that is none fails the read; another throw is a bug", () =>
+  it.effect("a damaged value or malformed query fails a read, and other throws are defects", () =>
     Effect.gen(function* () {
       yield* propose("a")
       expect(yield* Effect.flip(read("!"))).toBeInstanceOf(ValueCorrupted)
@@ -181,7 +178,7 @@ describe("Replica (SPEC §7, §9)", () => {
     }).pipe(Effect.provide(node()))
   )
 
-  it.effect("tells when the node has halted, and refuses from then on", () => {
+  it.effect("reports a halt of the node, and refuses all later calls", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* propose("a")

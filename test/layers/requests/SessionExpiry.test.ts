@@ -33,7 +33,7 @@ const write = (sessionId: SessionId, sequence: number) =>
   )
 
 describe("the housekeeping of sessions (SPEC §7)", () => {
-  it.effect("ends those that nobody uses, and no other", () => {
+  it.effect("ends only idle sessions", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -52,7 +52,7 @@ describe("the housekeeping of sessions (SPEC §7)", () => {
     }).pipe(Effect.provide(memoryNode({ disk, settings })))
   })
 
-  it.effect("ends many in entries of a few sessions each", () =>
+  it.effect("ends many sessions in several entries of a bounded size", () =>
     Effect.gen(function* () {
       yield* ready
       const count = 2 * entrySessionsMax + 1
@@ -75,7 +75,7 @@ describe("the housekeeping of sessions (SPEC §7)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), settings })))
   )
 
-  it.effect("does not take a clock that is set forward for time that has passed", () =>
+  it.effect("ends no session when the wall clock jumps forward", () =>
     Effect.gen(function* () {
       const clock = yield* Clock.Clock
       let aheadMillis = 0
@@ -98,7 +98,7 @@ describe("the housekeeping of sessions (SPEC §7)", () => {
     })
   )
 
-  it.effect("keeps a session over a restart, and counts its time anew", () => {
+  it.effect("keeps a session across a restart, and restarts its idle time", () => {
     const disk = new MemoryDisk()
     const life = (millis: number) =>
       Effect.gen(function* () {

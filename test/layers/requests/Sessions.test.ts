@@ -49,7 +49,7 @@ describe("a write of a session", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("is unknown once its client has closed the session, which makes room for another", () =>
+  it.effect("fails with SessionUnknown once its session is closed and its rows are freed", () =>
     Effect.gen(function* () {
       yield* ready
       const { closeSession } = yield* KvStore
@@ -66,7 +66,7 @@ describe("a write of a session", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("whose answer was lost in a crash is answered by the next opening", () => {
+  it.effect("returns its recorded result after a crash has lost the answer", () => {
     const disk = new MemoryDisk()
     const gate = new Gate()
     return Effect.gen(function* () {
@@ -124,7 +124,7 @@ describe("a write of a session", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("crosses the cutover, and what is recorded of it is sealed as values are", () => {
+  it.effect("can be retried after the cutover, and its recorded result is sealed", () => {
     const disk = new MemoryDisk()
     const secret = "a value that nobody may read"
     const read = { _tag: "Get", key: text("k") } as const

@@ -96,18 +96,20 @@ const makeCluster = Effect.fnUntraced(function* (settings: Partial<NodeSettings>
 })
 
 describe("the event of a slow write", () => {
-  it.effect.each(["sync", "commit", "apply"] as const)("counts a held %s there", (phase) =>
-    Effect.gen(function* () {
-      const { events, hold, release, write } = yield* makeCluster()
-      hold[phase]()
-      const fiber = yield* start(write)
-      yield* pass(700)
-      yield* release
-      yield* Fiber.join(fiber)
-      expect(events()).toMatchObject([
-        { ...applied, totalMillis: 700, [`${phase}Millis`]: 700, unreportedCount: 0 }
-      ])
-    })
+  it.effect.each(["sync", "commit", "apply"] as const)(
+    "attributes a delayed %s to that phase",
+    (phase) =>
+      Effect.gen(function* () {
+        const { events, hold, release, write } = yield* makeCluster()
+        hold[phase]()
+        const fiber = yield* start(write)
+        yield* pass(700)
+        yield* release
+        yield* Fiber.join(fiber)
+        expect(events()).toMatchObject([
+          { ...applied, totalMillis: 700, [`${phase}Millis`]: 700, unreportedCount: 0 }
+        ])
+      })
   )
 
   it.effect("counts the wait for a busy engine as queue time", () =>

@@ -26,7 +26,7 @@ describeWatch(
   })
 )
 
-it.live("a limit goes through the log even if this node believes that it is set", () =>
+it.live("a history limit goes through the log even if this node believes that it is set", () =>
   Effect.gen(function* () {
     const { node } = yield* servedNode
     const { watch } = servicesOf(node)
@@ -41,7 +41,7 @@ it.live("a limit goes through the log even if this node believes that it is set"
   })
 )
 
-it.live("many who watch leave the thread to others between them", () =>
+it.live("many watchers yield the thread to other work while they are notified", () =>
   Effect.gen(function* () {
     const { node } = yield* servedNode
     const { store, watch } = servicesOf(node)

@@ -10,7 +10,7 @@ import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { ready } from "../../support/NodeCalls.ts"
 
-it.effect("is reached for an operator, and a program; a client is told what is missing", () =>
+it.effect("a watch raises the level for a program, but a client gets UpgradeUnfinished", () =>
   Effect.gen(function* () {
     yield* ready
     const applied = yield* AppliedState
