@@ -21,8 +21,8 @@ class Takers {
   }
 }
 
-describe("the budget of answers", () => {
-  it("lets a connection wait that has taken its part, and no other", () => {
+describe("the byte budget for answers", () => {
+  it("blocks only the connection that has used up its share", () => {
     const takers = new Takers()
     takers.take(0, 8, "first")
     takers.take(0, 8, "second")
@@ -34,7 +34,7 @@ describe("the budget of answers", () => {
     expect(takers.granted).toEqual(["first", "other", "second"])
   })
 
-  it("is shared in turns when the node has no more, whoever asked for much", () => {
+  it("serves waiting connections in turn when the node's limit is reached", () => {
     const takers = new Takers()
     for (const at of [0, 1]) takers.take(at, 10)
     takers.take(2, 5, "full")
@@ -47,7 +47,7 @@ describe("the budget of answers", () => {
     expect(takers.granted.slice(5)).toEqual(["2b"])
   })
 
-  it("is not taken past who waits for much of the node", () => {
+  it("does not let a small request overtake a large request that waits", () => {
     const takers = new Takers()
     for (const at of [0, 1]) takers.take(at, 10)
     takers.take(2, 10, "much")
@@ -57,7 +57,7 @@ describe("the budget of answers", () => {
     expect(takers.granted).toEqual(["0", "1", "much", "little"])
   })
 
-  it("goes on to the next when who waited has gone", () => {
+  it("serves the next request when a waiting request is withdrawn", () => {
     const takers = new Takers()
     for (const at of [0, 1]) takers.take(at, 10)
     const gone = { bytes: 10, granted: () => expect.unreachable() }
@@ -67,7 +67,7 @@ describe("the budget of answers", () => {
     expect(takers.granted).toEqual(["0", "1", "next"])
   })
 
-  it("lets a client wait that has taken its part on several connections, and no other", () => {
+  it("blocks only the client that has used up its share across several connections", () => {
     const budget = new ByteBudget({ connection: 10, node: 80 })
     const [own, other] = ["aa".repeat(32) as Pin, "bb".repeat(32) as Pin]
     const connections = [own, own, own, other].map((client) => new ConnectionBudget(client))
@@ -82,7 +82,7 @@ describe("the budget of answers", () => {
     expect(granted).toEqual([0, 1, 3, 2])
   })
 
-  it("never has more taken than there is, and ends with nothing taken and nobody waiting", () => {
+  it("never exceeds its limits, and eventually grants every request", () => {
     const random = seededNumbers(7)
     const budget = new ByteBudget(limits)
     const connections = Array.from({ length: 5 }, () => new ConnectionBudget())

@@ -16,7 +16,7 @@ const max = {
 } as const
 const kinds = Object.keys(max) as ReadonlyArray<Resource>
 
-describe("what clients hold", () => {
+describe("the resource use of clients", () => {
   it("stays within the limit of each kind, and within the share of each client", () => {
     const random = seededNumbers(11)
     const shares = new Quotas(max)
@@ -57,7 +57,7 @@ describe("what clients hold", () => {
     expect(() => shares.give({ requests: 1 }, undefined)).toThrow(/only a counted load is released/)
   })
 
-  it("is the size of writes, and nothing for a question that shows whether a node is there", () => {
+  it("counts the bytes of a write, one request for a get, and nothing for a status call", () => {
     const [key, value] = [new Uint8Array(10), new Uint8Array(100)]
     expect(Operations.loadOf("KvPut", { key, value }).bytes).toBe(110 + 1024)
     const put = { _tag: "Put", key, value } as const
