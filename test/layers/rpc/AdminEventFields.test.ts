@@ -5,7 +5,7 @@ import type { NodeName } from "../../../src/domain/Ids.ts"
 import { LastVoter } from "../../../src/domain/members/Errors.ts"
 import * as AdminEventFields from "../../../src/layers/rpc/AdminEventFields.ts"
 
-it("names the member, client or key of a request, and nothing else of it", () => {
+it("an admin event names only the member, client or key of its request", () => {
   const reports = [
     { nodeName: "n4", address: "h:1" },
     { name: "app", pin: "ab" },
@@ -19,7 +19,7 @@ it("names the member, client or key of a request, and nothing else of it", () =>
   expect(reports).toEqual(["n4", "app", "paper", "old,older", "raft", "7", undefined, undefined])
 })
 
-it("tells a change from one that was made already, or refused", () => {
+it("an admin event distinguishes a change that is done, already done or refused", () => {
   const reports = [
     Exit.succeed(undefined),
     Exit.succeed({ id: 3, wasAlready: false }),

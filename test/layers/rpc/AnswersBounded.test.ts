@@ -35,8 +35,8 @@ const filled = Effect.gen(function* () {
   for (const key of large) yield* store.put(key, Buffer.alloc(Limits.valueBytesMax))
 })
 
-describe("what transactions read", () => {
-  it.effect("closes a batch before it passes what one may answer", () =>
+describe("the data that transactions read", () => {
+  it.effect("ends a batch before its results exceed the limit", () =>
     Effect.gen(function* () {
       yield* filled
       const before = (yield* entriesOf).length
@@ -55,7 +55,7 @@ describe("what transactions read", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("counts as space that is promised, where it is recorded", () => {
+  it.effect("reserves disk space only if a session records the result", () => {
     const disk = new MemoryDisk()
     const { freeBytesMin } = NodeConfigLive.defaults
     const sessionId = SessionId.make("0".repeat(32))

@@ -11,7 +11,7 @@ import * as RpcConnection from "../../../src/layers/wire/Connection.ts"
 import { serve } from "../../support/StubNode.ts"
 
 describe("a request for an audit", () => {
-  it.live("lasts longer than a member may be silent", () =>
+  it.live("may last longer than the time-out for a silent connection", () =>
     Effect.gen(function* () {
       const pingMillis = 100
       const lastingMillis = 3 * IdleTimeout.beats * pingMillis

@@ -21,7 +21,7 @@ const closed: Access = new Map([
 ])
 
 describe("access that changes while a request is served", () => {
-  it.live("keeps what was read from whoever may not read it any more", () =>
+  it.live("withholds the result of a read from a caller that has lost its access", () =>
     Effect.gen(function* () {
       let access = none
       const beforeRead = Effect.sync(() => {
@@ -35,7 +35,7 @@ describe("access that changes while a request is served", () => {
     })
   )
 
-  it.live("ends a write that waits before its next attempt", () =>
+  it.live("refuses a waiting write before its next attempt", () =>
     Effect.gen(function* () {
       let access = none
       let attempts = 0

@@ -45,7 +45,7 @@ const serve = Effect.fnUntraced(function* (settings: Partial<NodeSettings>) {
 })
 
 describe("a client", () => {
-  it.live("that says nothing, or half of something, is hung up on", () =>
+  it.live("is disconnected if it sends nothing, or only part of a message", () =>
     Effect.gen(function* () {
       const { clientHangUps, to } = yield* serve({ clientSilenceMillis: 100 })
       const silent = yield* Sockets.connecting(to)
@@ -58,7 +58,7 @@ describe("a client", () => {
     })
   )
 
-  it.live("that does not take its answers is hung up on, though it goes on asking", () =>
+  it.live("is disconnected if it reads no responses, even while it keeps sending", () =>
     Effect.gen(function* () {
       const { clientHangUps, to } = yield* serve({ clientStallMillis: 200 })
       const client = yield* PlainClient.connect(to)
@@ -73,7 +73,7 @@ describe("a client", () => {
     })
   )
 
-  it.live("that has not said who it is makes room for the next one", () =>
+  it.live("is disconnected to make room if it has not identified itself", () =>
     Effect.gen(function* () {
       const { clientHangUps, to } = yield* serve({ clientConnectionsMax: 8 })
       const silent = yield* Effect.forEach(Array(20).keys(), () => Sockets.connecting(to))
@@ -87,7 +87,7 @@ describe("a client", () => {
     })
   )
 
-  it.live("beyond their number is counted, and told of once in a while", () =>
+  it.live("beyond the connection limit is disconnected and counted, with one event", () =>
     Effect.gen(function* () {
       const { clientHangUps, events, to } = yield* serve({ clientConnectionsMax: 1 })
       const client = yield* PlainClient.connect(to)

@@ -123,7 +123,7 @@ const services = Layer.mergeAll(
   QuiescenceBarrierLive.layer
 )
 
-it.live("each failure has one meaning, whoever meets it", () =>
+it.live("the retry policies treat each failure as its declared meaning requires", () =>
   Effect.gen(function* () {
     const node = serve({ beforeWrite: Effect.void })
     const endpoints = yield* RpcEndpoints.make([yield* node, yield* node])

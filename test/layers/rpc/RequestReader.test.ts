@@ -34,8 +34,8 @@ const serve = (settings: Partial<NodeSettings>) =>
 /** The length of a frame of 8 MiB less one byte, as LEB128, and a first byte. */
 const frameStart = Buffer.from([0xff, 0xff, 0xff, 0x03, 0x01])
 
-describe("requests that never end", () => {
-  it.live("make room once others wait, and small requests need none", () =>
+describe("large requests that never finish arriving", () => {
+  it.live("are disconnected once others wait for memory, and delay no small request", () =>
     Effect.gen(function* () {
       const to = yield* serve({ clientStallMillis: 1_000 })
       const held = yield* Effect.forEach(Array(16).keys(), () => Sockets.connecting(to))
@@ -53,7 +53,7 @@ describe("requests that never end", () => {
     })
   )
 
-  it.live("stay as long as they like while nobody waits", () =>
+  it.live("stay connected while no other request waits for memory", () =>
     Effect.gen(function* () {
       const to = yield* serve({ clientStallMillis: 200, clientSilenceMillis: 60_000 })
       const slow = yield* Sockets.connecting(to)

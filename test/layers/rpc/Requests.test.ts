@@ -10,7 +10,7 @@ import * as Requests from "../../../src/layers/rpc/Requests.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 
-it.effect("a removal applies to the very next request", () => {
+it.effect("a node that was removed refuses the very next request", () => {
   let isRemoved = false
   const status = NodeStatus.of({
     read: () => ({ clusterId: "c".repeat(32), memberId: 1, nodeName: "n1" }) as never,

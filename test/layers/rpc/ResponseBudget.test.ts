@@ -17,7 +17,7 @@ const serve = Effect.map(servedNode, ({ endpoint, node }) => ({
 }))
 
 describe("the answers to a client that does not read", () => {
-  it.live("take no more than its part, hold up nobody else, and are given up with it", () =>
+  it.live("stay within its share, delay no other client, and are freed when it leaves", () =>
     Effect.gen(function* () {
       const { depths, to } = yield* serve
       const client = yield* PlainClient.connect(to)

@@ -45,7 +45,7 @@ const serve = (script: Stub.Script, proposalTimeoutMillis = 2_000) =>
   )
 
 describe("the connections of clients", () => {
-  it.live("are bounded: one too many is hung up on, and taken when another has gone", () =>
+  it.live("are bounded: an extra client is refused until another has left", () =>
     Effect.gen(function* () {
       const context = yield* Layer.build(
         RpcServerSocket.layer(anyPort).pipe(
@@ -111,7 +111,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
     })
   )
 
-  it.live("shows a pause, not an error, for a refusal that passes", () =>
+  it.live("retries a temporary refusal, so the caller sees no error", () =>
     Effect.gen(function* () {
       let refusals = 3
       const beforeWrite = Effect.suspend(() => {
@@ -123,7 +123,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
     })
   )
 
-  it.live("carries a refusal that stays", () =>
+  it.live("returns a refusal that outlasts the time-out", () =>
     Effect.gen(function* () {
       const beforeWrite = Effect.fail(new CutoverInFlight({}))
       const client = yield* PlainClient.connect(yield* serve({ beforeWrite }, 100))
@@ -183,7 +183,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
     })
   )
 
-  it.live("something else that listens there is no node, and nothing was sent", () =>
+  it.live("reports EndpointUnreachable if the listener is not a node", () =>
     Effect.gen(function* () {
       const other = net.createServer((socket) => {
         socket.on("error", () => {})

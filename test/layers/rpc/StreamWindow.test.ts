@@ -52,7 +52,7 @@ const serving = Effect.fnUntraced(function* (sizes: ReadonlyArray<number>) {
 })
 
 describe("answers of a stream", () => {
-  it.effect("are so many ahead of their client, and a large one alone", () =>
+  it.effect("run ahead of the client by a bounded count, and none follows a large answer", () =>
     Effect.gen(function* () {
       const numbers = seededNumbers(11)
       const large = StreamWindow.smallBytesMax + 1
@@ -72,7 +72,7 @@ describe("answers of a stream", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.effect("wait for a client that confirms none, and one that has left is forgotten", () =>
+  it.effect("pause for a client that acknowledges none, and its disconnect is passed on", () =>
     Effect.gen(function* () {
       const { disconnects, protocol, sendAll, underWay } = yield* serving(Array(50).fill(10))
       yield* sendAll

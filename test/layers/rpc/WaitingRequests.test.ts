@@ -30,8 +30,8 @@ const serve = (script: Stub.Script, settings: Partial<NodeConfig["Service"]> = {
     })
   )
 
-describe("writes that wait", () => {
-  it.live("hold so many bytes at most; what comes beyond them is refused", () =>
+describe("pending requests of clients", () => {
+  it.live("are refused beyond the limit on the bytes of writes", () =>
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
       const client = yield* PlainClient.connect(
@@ -60,7 +60,7 @@ describe("writes that wait", () => {
     })
   )
 
-  it.live("may be more than wait for the log: what is on its way there has left that queue", () =>
+  it.live("may hold more bytes than the queue of the log allows", () =>
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
       const client = yield* PlainClient.connect(yield* serve({ beforeWrite: Deferred.await(gate) }))
@@ -76,7 +76,7 @@ describe("writes that wait", () => {
     })
   )
 
-  it.live("are so many at most, reads and questions too", () =>
+  it.live("are refused beyond the limit on their count, reads included", () =>
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
       const at = yield* serve(
