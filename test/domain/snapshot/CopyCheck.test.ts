@@ -10,7 +10,8 @@ function walk(pages: Array<string>, count: number) {
   ]
 }
 
-it("accepts a whole table", () => expect(walk(["ab", "c"], 3).flat()).toHaveLength(3))
+it("the check of a copy accepts an intact table", () =>
+  expect(walk(["ab", "c"], 3).flat()).toHaveLength(3))
 
 it("refuses a key out of order, also between pages", () => {
   expect(() => walk(["acb"], 3)).toThrow("out of order")

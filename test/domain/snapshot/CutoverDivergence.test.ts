@@ -12,7 +12,7 @@ const problemOf = (snapshot: readonly [number, number], sidecar: readonly [numbe
   })
 
 describe("snapshot and sidecar (SPEC §17)", () => {
-  it("names both when they name different cutovers", () => {
+  it("are refused with both cutover indexes if these differ", () => {
     expect(problemOf([9, 3], [4, 10])).toMatchObject({
       _tag: "EnvelopeCutoverDivergence",
       snapshotIndex: 9,
@@ -35,8 +35,8 @@ describe("snapshot and sidecar (SPEC §17)", () => {
   it.each([
     ["the header misses the marker at its own index", [5, 0], [5, 9]],
     ["the header misses a marker before", [5, 0], [1, 9]],
-    ["the state has just applied the header's marker and does not know", [5, 4], [0, 4]],
-    ["the state is far beyond it and does not know", [5, 4], [0, 9]]
+    ["the state has just applied the header's marker, but has no cutover", [5, 4], [0, 4]],
+    ["the state is far beyond the header's marker, but has no cutover", [5, 4], [0, 9]]
   ] as const)("disagree when %s", (_, snapshot, sidecar) => {
     expect(problemOf(snapshot, sidecar)?._tag).toBe("EnvelopeCutoverDivergence")
   })

@@ -26,14 +26,14 @@ const reasonOf = (
 }
 
 describe("SnapshotCheck", () => {
-  it("takes a state that is what the header says, and gives what is in it", () => {
+  it("accepts a state that matches the header, and returns it", () => {
     const { reader } = saved()
     const checked = Result.getOrThrow(SnapshotCheck.check(reader, { ...identity, of }))
     expect(checked.applied).toMatchObject({ index: 9, term: 3 })
     expect(checked.members.configuration.voters).toEqual([1, 2, 3])
   })
 
-  it("refuses one that is not, by what differs", () => {
+  it("refuses a state that differs from the header, and names the difference", () => {
     const { reader } = saved()
     const other = ClusterId.make("ff".repeat(16))
     expect(reasonOf(reader, { of: { ...of, ceiling: 10 as LogIndex } })).toBe("appliedIndex")
@@ -43,7 +43,7 @@ describe("SnapshotCheck", () => {
     expect(reasonOf(stateOnDisk().store.reader, {})).toBe("empty")
   })
 
-  it("refuses one whose records do not load", () => {
+  it("refuses a state with a corrupted record", () => {
     const store = saved()
     store.transact((transaction) => transaction.put("sidecar", Buffer.of(0), Buffer.from("x")))
     expect(reasonOf(store.reader, {})).toBe("RecordCorrupted")
@@ -51,7 +51,7 @@ describe("SnapshotCheck", () => {
 })
 
 describe("DurableSnapshot", () => {
-  it("is the position and the configuration of the state; none before the first entry", () => {
+  it("returns the state's position and configuration, or nothing before the first entry", () => {
     const { groupId } = identity
     expect(DurableSnapshot.read(saved().reader, groupId)).toMatchObject({
       index: 9,

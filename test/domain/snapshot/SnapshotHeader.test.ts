@@ -40,7 +40,7 @@ describe("SnapshotHeader", () => {
     expect(decode(longest).bodyFrom).toBe(SnapshotHeader.bytesMax)
   })
 
-  it("refuses every other version, and everything that is no snapshot", () => {
+  it("refuses every other version, and bytes that are not a snapshot", () => {
     for (let version = 0; version < 256; version++) {
       const bytes = Buffer.from(v2)
       bytes[7] = version
@@ -65,7 +65,7 @@ describe("SnapshotHeader", () => {
     expect(failureOf(SnapshotHeader.decode(short))).toMatchObject({ reason: "truncated" })
   })
 
-  it("refuses indexes that cannot be, and a v2 without a cutover", () => {
+  it("refuses impossible indexes, and a v2 without a cutover", () => {
     const refused = (digits: string) => failureOf(SnapshotHeader.decode(hex(digits)))
     const v2Of = (ceiling: string, cutover: string) =>
       refused(`5345414c534e5032 0010 ${ceiling} ${cutover}`)

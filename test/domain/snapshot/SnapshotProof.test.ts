@@ -98,7 +98,7 @@ describe("the proof of a snapshot file", () => {
     }
   })
 
-  it("has a signature that names its key, and no other bytes are one", () => {
+  it("has a signature that identifies its key, and is invalid if any byte changes", () => {
     const signature = SnapshotProof.sign(clusterKey, provable(unproven))
     // Check by hand, with Node's Ed25519 and the fingerprint that clients hold for this key.
     expect(signature.subarray(0, 32).equals(NodeKey.publicOf(clusterKey))).toBe(true)
@@ -115,7 +115,7 @@ describe("the proof of a snapshot file", () => {
     expect(signedBy(new Uint8Array(96))).toBeUndefined()
   })
 
-  it("does not carry over to frames of another key", () => {
+  it("is not valid for frames that were encrypted with another key", () => {
     const head = { ...unproven, origin: { proofs: [prove(unproven)] } }
     const forged = new SnapshotFileWriter(head, keyOf(2))
     const reader = new SnapshotFileReader()

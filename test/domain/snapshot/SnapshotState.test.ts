@@ -26,7 +26,7 @@ const member = {
   pin: "ab".repeat(32) as Pin
 }
 
-it("has its keys and how far it was, and nobody of it", () => {
+it("a restored cluster keeps the old cluster's data keys and progress, but none of its members", () => {
   const old = stateAt(9, 2)
   const keys = [keyOf(5, "storage", clusterId), keyOf(6, "raft", clusterId)]
   const active = { storage: 5 as KeyId, raft: 6 as KeyId }
@@ -58,32 +58,38 @@ it("has its keys and how far it was, and nobody of it", () => {
   expect(rows[0]?.table).toBe("applied")
 })
 
-it.each([true, false])("is closed if the old cluster was (keepsAccess: %s)", (keepsAccess) => {
-  const grant = { name: "app", role: "read", prefix: new Uint8Array(), pin: member.pin } as const
-  const access = new Map([["app", grant]])
-  const life = { clusterId: other, member, keys: undefined, level: Level.newest, keepsAccess }
-  const old = stateAt(9, 2)
-  const { members } = old
-  const isClosedAfter = (change: Partial<typeof members>): boolean => {
-    old.members = { ...members, ...change }
-    return SnapshotState.begun(old, life).members.isClosed
+it.each([true, false])(
+  "a restored cluster requires access files if the old cluster did (keepsAccess: %s)",
+  (keepsAccess) => {
+    const grant = { name: "app", role: "read", prefix: new Uint8Array(), pin: member.pin } as const
+    const access = new Map([["app", grant]])
+    const life = { clusterId: other, member, keys: undefined, level: Level.newest, keepsAccess }
+    const old = stateAt(9, 2)
+    const { members } = old
+    const isClosedAfter = (change: Partial<typeof members>): boolean => {
+      old.members = { ...members, ...change }
+      return SnapshotState.begun(old, life).members.isClosed
+    }
+    for (let level = Level.clientGrants; level <= Level.newest; level++) {
+      expect(isClosedAfter({ level, access })).toBe(true)
+      expect(isClosedAfter({ level })).toBe(false)
+    }
+    expect(isClosedAfter({ level: Level.accessStaysClosed, isClosed: true })).toBe(true)
   }
-  for (let level = Level.clientGrants; level <= Level.newest; level++) {
-    expect(isClosedAfter({ level, access })).toBe(true)
-    expect(isClosedAfter({ level })).toBe(false)
-  }
-  expect(isClosedAfter({ level: Level.accessStaysClosed, isClosed: true })).toBe(true)
-})
+)
 
-it.each([true, false])("inherits `isSealedFromStart`: %s", (isSealedFromStart) => {
-  const old = stateAt(9, 2)
-  old.members = { ...old.members, level: Level.accessStaysClosed, isSealedFromStart }
-  const life = {
-    clusterId: other,
-    member,
-    keys: undefined,
-    level: Level.newest,
-    keepsAccess: false
+it.each([true, false])(
+  "a restored cluster inherits `isSealedFromStart`: %s",
+  (isSealedFromStart) => {
+    const old = stateAt(9, 2)
+    old.members = { ...old.members, level: Level.accessStaysClosed, isSealedFromStart }
+    const life = {
+      clusterId: other,
+      member,
+      keys: undefined,
+      level: Level.newest,
+      keepsAccess: false
+    }
+    expect(SnapshotState.begun(old, life).members).toMatchObject({ isSealedFromStart })
   }
-  expect(SnapshotState.begun(old, life).members).toMatchObject({ isSealedFromStart })
-})
+)

@@ -109,7 +109,7 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     }
   })
 
-  it("with a flipped bit is refused, or waits for what will never come", () => {
+  it("with a flipped bit is refused or stays incomplete", () => {
     for (let bit = 0; bit < 8 * golden.length; bit++) {
       const damaged = Buffer.from(golden)
       damaged[bit >>> 3]! ^= 1 << (bit & 7)
@@ -139,7 +139,7 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     expect(read(encoded([row("kv", "a", ""), row("applied", "a", "")]))).toBe("notCanonical")
   })
 
-  it("has as many rows in a chunk as its bytes allow, more than a call has arguments", () => {
+  it("handles a chunk with more rows than a function call can take as arguments", () => {
     const [header] = encoded([])
     const count = 300_000
     const payload = Buffer.alloc(8 + 10 * count)
@@ -159,14 +159,14 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     expect(read(pieces)).toMatchObject({ isComplete: false, rows: { length: count } })
   })
 
-  it("of an unknown version, or that is none, is refused", () => {
+  it("is refused if its version is unknown, or if it is not a snapshot", () => {
     const later = Buffer.from(golden)
     later[7] = 0x33
     expect(read([later])).toBe("SnapshotVersionUnknown")
     expect(read([Buffer.from("not a snapshot at all, only text")])).toBe("notASnapshot")
   })
 
-  it("that announces a chunk beyond all bounds is refused before it is kept", () => {
+  it("is refused if it announces an oversized chunk, before the chunk is buffered", () => {
     const [header] = encoded(two)
     expect(read([header!, hex("7fffffff 00000000")])).toBe("outOfRange")
   })

@@ -38,7 +38,7 @@ const make = () => {
 }
 
 describe("StateCopy", () => {
-  it("notes what changes behind it, and meets the rest", () => {
+  it("copies a row again only if it changed after it was copied", () => {
     const { commit, copied, copy, reader, take } = make()
     commit([
       ["kv", "a", "1"],
@@ -62,7 +62,7 @@ describe("StateCopy", () => {
     expect(copy.next()).toEqual([])
   })
 
-  it("is the state in the end, whatever is committed between its pages", () => {
+  it("equals the state in the end, whatever is committed between its pages", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const numbers = seededNumbers(seed)
       const { commit, copied, copy, reader, take } = make()
