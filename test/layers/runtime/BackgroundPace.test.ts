@@ -70,7 +70,7 @@ it.effect.each([
   [100, {}, 0.1],
   [5_000, { factorMax: 1 }, 0.5]
 ] as const)(
-  "a job's share follows the rate, however long a step takes: %j",
+  "a background job's share of time follows the request rate, for any step length: %j",
   ([rate, options, share]) =>
     Effect.gen(function* () {
       for (const stepMillis of [20, 100]) {

@@ -9,7 +9,7 @@ import * as OutageRetry from "../../../src/layers/runtime/OutageRetry.ts"
 
 const notLeader = new NotLeader({ leader: undefined, detail: "nobody leads" })
 
-it.effect("asks until it is answered, and says once a minute why it has to", () => {
+it.effect("retries during an outage until it succeeds, and reports the cause once a minute", () => {
   const told: Array<string> = []
   return Effect.gen(function* () {
     let isOver = false
@@ -28,7 +28,7 @@ it.effect("asks until it is answered, and says once a minute why it has to", () 
   )
 })
 
-it.effect("outlasts a node that was stopped in good order", () =>
+it.effect("keeps retrying while a node is shut down", () =>
   Effect.gen(function* () {
     const stopped = new NodeStopped({ reason: "it is shutting down", nodeName: "n1" as never })
     const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(Effect.fail(stopped)))
@@ -41,13 +41,13 @@ it.effect("outlasts a node that was stopped in good order", () =>
 it.effect.each([
   new NodeStopped({ reason: "a bug" }),
   new LeaseUnknown({ leaseId: "ab".repeat(16) as never })
-])("fails where waiting is no help: $_tag", (failure) =>
+])("does not retry a permanent failure: $_tag", (failure) =>
   Effect.gen(function* () {
     expect(yield* Effect.flip(OutageRetry.retryDuringOutage(Effect.fail(failure)))).toBe(failure)
   })
 )
 
-it.effect("fails at once before anything has begun", () =>
+it.effect("does not retry if the caller's work has not begun yet", () =>
   Effect.gen(function* () {
     const asked = OutageRetry.retryDuringOutage(Effect.fail(notLeader), () => false)
     expect(yield* Effect.flip(asked)).toBe(notLeader)

@@ -28,7 +28,7 @@ import { servedNode } from "../../support/ServedNode.ts"
 
 const temporaryDirectory = TemporaryDirectory.make("path-text")
 
-it("describes a key in every encoding", () => {
+it("hides a key that was passed as a path, in every encoding", () => {
   for (let seed = 0; seed < 1_000; seed++) {
     const key = createHash("sha256").update(`${seed}`).digest()
     const encodings = ["hex", "base64", "base64url", "utf8"] as const
@@ -54,7 +54,9 @@ it.each([
   "/run/secrets/q3ZxT9bKfW2mLp8RvYc1Hd",
   "/Qx7/bKfW2mLp8/RvYc1HdTz",
   "x.".repeat(200)
-])("describes content %#", (text) => expect(PathText.of(text)).toBe(PathText.description))
+])("hides content that was passed as a path, case %#", (text) =>
+  expect(PathText.of(text)).toBe(PathText.description)
+)
 
 it.each([
   "kek",

@@ -20,8 +20,8 @@ const slowClock = Clock.clockWith((clock) => {
   })
 })
 
-describe("long work", () => {
-  it.live("of many leaves the thread to the others again and again", () =>
+describe("a shared time slice", () => {
+  it.live("yields to the event loop between the turns of many workers", () =>
     Effect.gen(function* () {
       const thread = yield* Effect.provideServiceEffect(
         SharedTimeSlice.make,
@@ -55,7 +55,7 @@ describe("long work", () => {
     })
   )
 
-  it.live("that fails gives its turn to the next", () =>
+  it.live("passes to the next worker after a failure", () =>
     Effect.gen(function* () {
       const thread = yield* SharedTimeSlice.make
       expect(yield* Effect.flip(thread.run(() => Effect.fail("no")))).toBe("no")

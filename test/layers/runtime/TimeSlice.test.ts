@@ -42,7 +42,7 @@ const givesWay = (effect: Effect.Effect<void>) =>
   })
 
 describe("work in portions", () => {
-  it.effect("pauses when it has held the thread for long enough, and then counts anew", () =>
+  it.effect("pauses once it has used its time slice, and then starts a new slice", () =>
     Effect.gen(function* () {
       const { clock, slow } = yield* slowClock
       slow.millisPerLook = TimeSlice.workMillisMax / 2
@@ -66,7 +66,7 @@ describe("work in portions", () => {
     })
   )
 
-  it.effect("a node that has much to apply when it is opened does other things meanwhile", () => {
+  it.effect("a node yields to other work while it replays a long log at its start", () => {
     const disk = new MemoryDisk()
     const filled = Effect.gen(function* () {
       yield* ready
