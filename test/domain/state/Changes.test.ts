@@ -88,7 +88,7 @@ describe("Changes", () => {
     expect(changes.bytes).toBe(2)
   })
 
-  it("never makes a late value that is replaced", () => {
+  it("never computes a lazy value that is replaced", () => {
     const changes = new Changes()
     const key = Buffer.of(1)
     const late = (made: () => Uint8Array) => new LateChange(key, 3, made)
@@ -109,7 +109,7 @@ describe("Changes", () => {
     expect(() => late(() => Buffer.of(1)).value).toThrow("length")
   })
 
-  it("a reader over them agrees with a map to which they were made", () => {
+  it("an overlay reader agrees with a map that received the same changes", () => {
     const numbers = seededNumbers(5)
     for (let round = 0; round < 300; round++) {
       const base = new Map<number, number>()
@@ -145,7 +145,7 @@ describe("Changes", () => {
     }
   })
 
-  it("a range finds what was changed since the one before it", () => {
+  it("a range sees the changes made since the previous range", () => {
     const numbers = seededNumbers(6)
     for (let round = 0; round < 50; round++) {
       const changes = new Changes()
@@ -163,7 +163,7 @@ describe("Changes", () => {
     }
   })
 
-  it("answers bytes that are the caller's", () => {
+  it("returns copies that the caller may modify", () => {
     const changes = new Changes()
     change(changes, 1, 2)
     const overlay = readerOver(readerOf(new Map()), () => [changes])
@@ -175,29 +175,29 @@ describe("Changes", () => {
     expect(overlay.range("kv", {})).toEqual([{ key: keyOf(1), value: valueOf(2) }])
   })
 
-  describe("a range over pending changes copies no more of the base than it answers", () => {
-    it("removals behind the answer cost no row", () => {
+  describe("a range over pending changes", () => {
+    it("reads no extra rows for removals after its result", () => {
       const { base, read } = countingBase(1)
       const overlay = readerOver(base, () => [removals(1000, 2000)])
       expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([0, 1, 2, 3])
       expect(read.rows).toBeLessThanOrEqual(8)
     })
 
-    it("nor do removals on both sides of it, in several layers", () => {
+    it("reads few extra rows for removals on both sides of its result, in several layers", () => {
       const { base, read } = countingBase(1)
       const overlay = readerOver(base, () => [removals(0, 2), removals(1000, 2000), removals(1, 3)])
       expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([3, 4, 5, 6])
       expect(read.rows).toBeLessThanOrEqual(16)
     })
 
-    it("rows hidden before it are read, and few behind them", () => {
+    it("reads the removed rows before its result, and a bounded number after it", () => {
       const { base, read } = countingBase(1)
       const overlay = readerOver(base, () => [removals(0, 500)])
       expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([500, 501, 502, 503])
       expect(read.rows).toBeLessThanOrEqual(2 * 504)
     })
 
-    it("large rows are copied until their bytes are enough", () => {
+    it("stops copying large rows near its byte limit", () => {
       const { base, read } = countingBase(8 * kibibyte)
       const overlay = readerOver(base, () => [removals(1000, 2000)])
       const bytesMax = 64 * kibibyte
@@ -205,7 +205,7 @@ describe("Changes", () => {
       expect(read.bytes).toBeLessThanOrEqual(2 * bytesMax)
     })
 
-    it("large rows that are hidden are copied page by page", () => {
+    it("skips large removed rows in bounded pages", () => {
       const { base, read } = countingBase(8 * kibibyte)
       const overlay = readerOver(base, () => [removals(0, 2), removals(3, 1000)])
       expect(numbersOf(overlay.range("kv", { limit: 1 }))).toEqual([2])
@@ -215,7 +215,7 @@ describe("Changes", () => {
       expect(read.bytes).toBeLessThanOrEqual(1001 * (8 * kibibyte + 2) + 257 * kibibyte)
     })
 
-    it("a page begins at the very next key behind the one before", () => {
+    it("skips no key between two pages", () => {
       const disk = new SortedTable()
       const changes = new Changes()
       for (let length = 1; length <= 20; length++) {
@@ -235,7 +235,7 @@ describe("Changes", () => {
       }
     })
 
-    it("all of a base of many pages is found, and none twice", () => {
+    it("returns every remaining row exactly once across many pages", () => {
       const { base } = countingBase(1 * kibibyte)
       const overlay = readerOver(base, () => [removals(700, 900), removals(1999, 2000)])
       const rows = numbersOf(overlay.range("kv", {}))

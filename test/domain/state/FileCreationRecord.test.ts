@@ -11,8 +11,8 @@ const golden = {
   state: hex("01 0000000000001122 33741cbd")
 }
 
-describe("WrittenAnew", () => {
-  it("is the golden bytes, and those of one environment are none of the other", () => {
+describe("FileCreationRecord", () => {
+  it("encodes to the golden bytes, which differ for the log and the state", () => {
     for (const environment of ["log", "state"] as const) {
       const record = FileCreationRecord.encode(environment, groupId, 0x1122 as LogIndex)
       expect(record).toEqual(golden[environment])
@@ -32,7 +32,7 @@ describe("WrittenAnew", () => {
   )
 })
 
-describeTotalDecoder("written anew", {
+describeTotalDecoder("file creation record", {
   decode: (bytes) => FileCreationRecord.decode("log", groupId, bytes),
   encode: (index) => FileCreationRecord.encode("log", groupId, index),
   valid: [golden.log],

@@ -49,11 +49,11 @@ describe("file systems (SPEC §17)", () => {
     expect(FileSystem.problemOf({ type: 0, mount: wsl1 })).toContain("a Windows drive")
   })
 
-  it("local files that gVisor passes on as 9P are not", () => {
+  it("local files that gVisor presents as 9P are accepted", () => {
     expect(FileSystem.problemOf({ type: plan9, mount: gvisor })).toBeUndefined()
   })
 
-  it.each([ext4, overlay, tmpfs, 0])("of type %i nothing speaks against it", (type) => {
+  it.each([ext4, overlay, tmpfs, 0])("type %i is accepted", (type) => {
     expect(FileSystem.problemOf({ type, mount: undefined })).toBeUndefined()
     expect(
       FileSystem.problemOf({ type, mount: mount("rw,relatime,barrier=1,fsync=strict") })
@@ -87,7 +87,7 @@ describe("the mount of a path", () => {
     ["/mnt/data/node", "/mnt/data", "ext3"],
     ["/mnt/data/with blank/node", "/mnt/data/with blank", "overlay"],
     ["/mnt/over/node", "/mnt/over", "xfs"]
-  ])("%s is in %s, %s", (path, mountPoint, type) => {
+  ])("%s has the mount point %s and the type %s", (path, mountPoint, type) => {
     expect(of(path)).toEqual([mountPoint, type])
   })
 
@@ -96,7 +96,7 @@ describe("the mount of a path", () => {
     expect(options).toEqual(["rw", "rw", "lowerdir=/l", "volatile"])
   })
 
-  it("is nothing where nothing is known", () => {
+  it("is undefined if the mount table is empty", () => {
     expect(FileSystem.mountOf("", "/data")).toBeUndefined()
   })
 })

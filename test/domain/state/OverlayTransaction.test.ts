@@ -2,7 +2,7 @@ import { expect, it } from "vitest"
 import { keyText } from "../../../src/domain/state/Changes.ts"
 import { OverlayTransaction } from "../../../src/domain/state/OverlayTransaction.ts"
 
-it("a key that waits to be written does not keep the entry in memory that it was cut from", () => {
+it("a pending key does not keep the buffer of its log entry in memory", () => {
   const entry = Buffer.alloc(1 << 20, 7)
   const transaction = new OverlayTransaction({ get: () => undefined, range: () => [] }, [])
   const [put, removed] = [entry.subarray(0, 5), entry.subarray(0, 6)]
