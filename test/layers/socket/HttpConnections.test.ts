@@ -63,7 +63,7 @@ const firstBytes = (socket: Socket) =>
   )
 
 describe("the connections of an HTTP server", () => {
-  it.live("make room for the next one, the longest idle first", () =>
+  it.live("are closed at the limit to make room, the longest idle first", () =>
     Effect.gen(function* () {
       const { ask, held, hold, open } = yield* served(false)
       const busy = yield* hold
@@ -80,22 +80,24 @@ describe("the connections of an HTTP server", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("stay while all have requests under way, unless none should take time", () =>
-    Effect.gen(function* () {
-      const patient = yield* served(false)
-      const holding = yield* Effect.replicateEffect(patient.hold, countMax)
-      yield* closed(yield* patient.open())
-      patient.held[0]!.end("late")
-      assert.match(yield* firstBytes(holding[0]!), /late/)
+  it.live(
+    "stay open at the limit if all are busy, unless the server expects only quick requests",
+    () =>
+      Effect.gen(function* () {
+        const patient = yield* served(false)
+        const holding = yield* Effect.replicateEffect(patient.hold, countMax)
+        yield* closed(yield* patient.open())
+        patient.held[0]!.end("late")
+        assert.match(yield* firstBytes(holding[0]!), /late/)
 
-      const quick = yield* served(true)
-      const [first] = yield* Effect.replicateEffect(quick.hold, countMax)
-      assert.strictEqual(yield* quick.ask, "now")
-      yield* closed(first!)
-    }).pipe(Effect.scoped)
+        const quick = yield* served(true)
+        const [first] = yield* Effect.replicateEffect(quick.hold, countMax)
+        assert.strictEqual(yield* quick.ask, "now")
+        yield* closed(first!)
+      }).pipe(Effect.scoped)
   )
 
-  it.live("are closed when a request does not come to its end", () =>
+  it.live("are closed if a request is not completed in time", () =>
     Effect.gen(function* () {
       const { ask, open } = yield* served(false, 100)
       const post = "POST /held HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n1"

@@ -15,8 +15,8 @@ const listening = (heard: () => number | undefined) =>
     })
   )
 
-describe("a silence", () => {
-  it.effect("is four beats in a row without a word", () =>
+describe("the idle time-out", () => {
+  it.effect("fires after four intervals in a row without data", () =>
     Effect.gen(function* () {
       let heard = 7
       const { isOver, silence } = yield* listening(() => heard)
@@ -33,7 +33,7 @@ describe("a silence", () => {
     })
   )
 
-  it.effect("is none where nothing is expected", () =>
+  it.effect("does not fire while no data is expected", () =>
     Effect.gen(function* () {
       let heard: number | undefined
       const { isOver, silence } = yield* listening(() => heard)

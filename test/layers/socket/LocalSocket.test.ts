@@ -34,7 +34,7 @@ describe("a socket in a directory", () => {
     ["a short path", "data"],
     ["a path longer than a socket may have", "d".repeat(150)]
   ] as const) {
-    it.effect(`is its owner's, in place of what a killed node has left, at ${what}`, () =>
+    it.effect(`replaces a leftover file, and has mode 0600, at ${what}`, () =>
       Effect.gen(function* () {
         const parent = join(yield* directory, name)
         mkdirSync(parent)
@@ -47,7 +47,7 @@ describe("a socket in a directory", () => {
     )
   }
 
-  it.effect("is no reason to throw where it cannot be made, or is not there", () =>
+  it.effect("fails with an error, not a defect, if it cannot be created or is missing", () =>
     Effect.gen(function* () {
       const nowhere = join(yield* directory, "no", "d".repeat(150), LocalSocket.fileName)
       const failure = yield* Effect.flip(LocalSocket.listening(nowhere, greeting))

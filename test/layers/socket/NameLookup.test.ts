@@ -35,7 +35,7 @@ const codeOf = (failure: ListenFailure) => {
   return code
 }
 
-it.effect("waits for the resolver, and takes no other failure for that", () =>
+it.effect("retries a temporary DNS failure for a limited time, and no other failure", () =>
   Effect.gen(function* () {
     let tries = 0
     const listening = Effect.suspend(() => (++tries < 5 ? Effect.fail(forNow) : Effect.succeed(7)))

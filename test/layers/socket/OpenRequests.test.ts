@@ -15,7 +15,7 @@ const retiredWith = Effect.fnUntraced(function* (handler: Effect.Effect<void>) {
   return { requests, end }
 })
 
-it.effect("ends after the last answer", () =>
+it.effect("a retired connection ends after its last answer", () =>
   Effect.gen(function* () {
     const { end } = yield* retiredWith(Effect.sleep(11_000))
     yield* TestClock.adjust(5_000)
@@ -23,7 +23,7 @@ it.effect("ends after the last answer", () =>
   })
 )
 
-it.effect("ends although a request is never answered", () =>
+it.effect("a retired connection ends even if a request is never answered", () =>
   Effect.gen(function* () {
     const { end } = yield* retiredWith(Effect.never)
     yield* TestClock.adjust(OpenRequests.answersMillisMax)
@@ -40,7 +40,7 @@ it.effect("runs no request of the old key once the member has proven its new key
   })
 )
 
-it.effect("does not run a late request", () =>
+it.effect("a retired connection does not run a late request", () =>
   Effect.gen(function* () {
     const { end, requests } = yield* retiredWith(Effect.never)
     const late = yield* Effect.forkChild(requests.track(Effect.void), { startImmediately: true })

@@ -36,7 +36,7 @@ describe("SocketWriter", () => {
     })
   )
 
-  it.live("waits for an end that does not read, and for no longer than it is there", () =>
+  it.live("waits for a peer that does not read, and fails once that peer disconnects", () =>
     Effect.gen(function* () {
       const { far, near } = yield* connected
       far.socket.pause()
@@ -55,7 +55,7 @@ describe("SocketWriter", () => {
     })
   )
 
-  it.live("fails at once on a connection that has closed, where nothing interrupts it", () =>
+  it.live("fails at once on a closed connection, even if it is uninterruptible", () =>
     Effect.gen(function* () {
       const { far, near } = yield* connected
       far.socket.resetAndDestroy()
@@ -65,7 +65,7 @@ describe("SocketWriter", () => {
     })
   )
 
-  it.live("hangs up on an end that does not take the last bytes", () =>
+  it.live("closes the connection even if the peer does not read the last bytes", () =>
     Effect.gen(function* () {
       const { far, near } = yield* connected
       far.socket.pause()
