@@ -2,7 +2,7 @@ import { expect, it } from "vitest"
 import { EventLoopStalls, StallReports } from "../../../src/domain/telemetry/EventLoopStalls.ts"
 import { reportMillisMin } from "../../../src/domain/telemetry/LogThrottle.ts"
 
-it("sums up by how much a timer was late, and what it is late already", () => {
+it("the total stall time adds up a timer's delays, including a stall in progress", () => {
   const held = new EventLoopStalls({ intervalMillis: 100, startedAt: 1_000 })
   expect(held.totalAt(1_100)).toBe(0)
   expect(held.fired(1_100)).toBeUndefined()
@@ -13,7 +13,7 @@ it("sums up by how much a timer was late, and what it is late already", () => {
   expect(held.totalAt(2_430)).toBe(1_030)
 })
 
-it("reports once in a while, with the number of those between", () => {
+it("stall reports are rate-limited, and count the stalls that were not reported", () => {
   const held = new EventLoopStalls({ intervalMillis: 100, startedAt: 0 })
   expect(held.fired(600)).toEqual({ millis: 500, unreportedCount: 0 })
   expect(held.fired(1_200)).toBeUndefined()

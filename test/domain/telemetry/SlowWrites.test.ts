@@ -2,7 +2,7 @@ import { expect, it } from "vitest"
 import { reportMillisMin } from "../../../src/domain/telemetry/LogThrottle.ts"
 import { SlowWrites, slowMillisMin } from "../../../src/domain/telemetry/SlowWrites.ts"
 
-it("reports the first slow write, then one in a while with the number of those between", () => {
+it("reports the first slow write, then limits the reports and counts the omitted writes", () => {
   const writes = new SlowWrites()
   const at = (endedAt: number, millis = slowMillisMin) => writes.toReport({ endedAt, millis })
   expect(at(0, slowMillisMin - 1), "fast enough").toBeUndefined()
