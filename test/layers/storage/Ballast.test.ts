@@ -56,7 +56,7 @@ const keeping = (options: {
 }
 
 describe("the ballast file", () => {
-  it.live("has its size, is the owner's alone, and is completed by a later start", () =>
+  it.live("has its full size and mode 0600, and a later start completes a short file", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const path = join(directory, Ballast.fileName)
@@ -74,7 +74,7 @@ describe("the ballast file", () => {
     })
   )
 
-  it.live("takes nothing from what requests must leave", () =>
+  it.live("never takes the free space below `freeBytesMin`", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const freeBytes = freeBytesMin + 2 * mebibyte
@@ -88,7 +88,7 @@ describe("the ballast file", () => {
     })
   )
 
-  it.live("is not made if none is wanted", () =>
+  it.live("is not created if its size is 0", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       yield* keeping({ directory, bytes: 0, freeBytes: 2 * freeBytesMin, holds: () => true })
@@ -96,7 +96,7 @@ describe("the ballast file", () => {
     })
   )
 
-  it.live("that cannot be made is a warning, and stops nothing", () =>
+  it.live("causes only a warning if it cannot be created", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       mkdirSync(join(directory, Ballast.fileName))

@@ -181,7 +181,7 @@ describe("a start", () => {
 })
 
 it.live.each([9, 150, 255])(
-  "a walk does not take the damaged page of row %i for the table's end",
+  "a walk does not mistake the damaged page of row %i for the table's end",
   (at) =>
     Effect.gen(function* () {
       const { file, open } = yield* setUp

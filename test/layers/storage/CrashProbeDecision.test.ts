@@ -41,12 +41,12 @@ it.each<[string, Partial<Facts>, string]>([
   ["lost rows at a member", { ...crashed, state: "incomplete" }, "try state, count 3, mark"],
   ["a signal at the only node", { ...sole, state: "SIGBUS" }, "try state, count 3, mark, proven"],
   [
-    "its second trial",
+    "the only node's second trial",
     { ...sole, uncleanCount: 3, state: "SIGBUS" },
     "try state, count 4, mark, proven"
   ],
   [
-    "its two failed trials",
+    "two failed trials of the only node",
     { ...sole, uncleanCount: 4, state: "SIGBUS" },
     "refuse state, count 2, mark"
   ],
@@ -76,8 +76,16 @@ it.each<[string, Partial<Facts>, string]>([
     { isForced: true, state: "unknown" },
     "open both, count 1"
   ],
-  ["the same after a crash", { isForced: true, uncleanCount: 1, state: "unknown" }, refusedState],
-  ["the same with a short file", { isForced: true, isShort: true, state: "unknown" }, refusedState]
-])("decides after %s", (_name, facts, expected) => {
+  [
+    "a forced rebuild without a finding, and a crash",
+    { isForced: true, uncleanCount: 1, state: "unknown" },
+    refusedState
+  ],
+  [
+    "a forced rebuild without a finding, and a short file",
+    { isForced: true, isShort: true, state: "unknown" },
+    refusedState
+  ]
+])("the crash probe makes the expected decision at a start after %s", (_name, facts, expected) => {
   expect(summaryOf(facts)).toBe(expected)
 })

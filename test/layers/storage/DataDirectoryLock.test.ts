@@ -66,7 +66,7 @@ describe("DataDirectoryLock", () => {
     })
   )
 
-  it.live("takes every file of a node's own from others, as a copy may have left it", () =>
+  it.live("resets the node's files to mode 0600 if a copy has left them readable", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const own = ["BALLAST", "LOCK", "NODE-KEY", "PEER-KEYS"].map((name) => join(directory, name))
@@ -118,7 +118,7 @@ describe("DataDirectoryLock", () => {
     })
   )
 
-  it.live("a process that is killed holds nothing any more", () =>
+  it.live("is released when its process is killed", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const first = yield* holder(directory)
@@ -141,7 +141,7 @@ describe("DataDirectoryLock", () => {
   )
 
   // This runs in another process, because a call that hangs here could not be interrupted.
-  it.live("fails where the file system takes no directory and says that there is none", (context) =>
+  it.live("fails if the file system answers ENOENT to creating the directory", (context) =>
     Effect.gen(function* () {
       context.skip(!existsSync("/proc/self"), "there is no /proc that takes no directory")
       for (const directory of ["/proc/no-such", "/proc/no-such/data"]) {

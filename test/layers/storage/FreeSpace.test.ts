@@ -45,8 +45,8 @@ const hasRoomForTwo = Effect.gen(function* () {
   for (let count = 0; count < 2; count++) release(1)
 })
 
-describe("a request's promise of room", () => {
-  it.effect("lasts until it is applied, and a third one is refused meanwhile", () => {
+describe("a request's reservation of disk space", () => {
+  it.effect("lasts until the request is applied, and can refuse other requests meanwhile", () => {
     const [engine, disk] = [new HeldEngine(), new MemoryDisk()]
     return Effect.gen(function* () {
       const first = yield* start(propose("a"))
@@ -68,7 +68,7 @@ describe("a request's promise of room", () => {
   })
 
   it.effect(
-    "ends with a refusal at append, a replaced entry, a stop, or a caller that goes",
+    "ends with a refused append, a replaced entry, a stop, or an interrupted caller",
     () => {
       const [engine, disk] = [new HeldEngine(), new MemoryDisk()]
       return Effect.gen(function* () {
@@ -95,7 +95,7 @@ describe("a request's promise of room", () => {
     }
   )
 
-  it.effect("outlives a caller whose time is up, as the entry does", () => {
+  it.effect("outlasts its caller's time-out, until the entry is applied", () => {
     const [engine, disk] = [new HeldEngine(), new MemoryDisk()]
     return Effect.gen(function* () {
       const caller = yield* start(Effect.flip(propose("a")))
@@ -123,7 +123,7 @@ describe("a request's promise of room", () => {
 })
 
 describe("a node on a disk that fills up", () => {
-  it.effect("refuses writes, reads, encrypts still, and writes again when there is room", () => {
+  it.effect("refuses writes until there is space, but still reads and enables encryption", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -141,7 +141,7 @@ describe("a node on a disk that fills up", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("refuses the administration too when that would come near the last bytes", () => {
+  it.effect("refuses the administration too at `freeBytesHalt`", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -151,7 +151,7 @@ describe("a node on a disk that fills up", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("does not start on one that is full", () => {
+  it.effect("does not start below `freeBytesHalt`", () => {
     const disk = new MemoryDisk()
     disk.freeBytes = freeBytesHalt - 1
     return Effect.gen(function* () {
@@ -167,7 +167,7 @@ const temporaryDirectory = Effect.acquireRelease(
   (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
 )
 
-describe("a commit that would leave too little (SPEC §8)", () => {
+describe("a commit that would leave too little disk space (SPEC §8)", () => {
   /** Returns the stores over a directory. `disk` sets the free space. */
   const stores = (directory: string, disk: { freeBytes: number }) => {
     const budget = new SpaceBudget(NodeConfigLive.defaults, () => disk.freeBytes)
@@ -238,44 +238,41 @@ describe("a commit that would leave too little (SPEC §8)", () => {
 })
 
 describe("FreeSpaceStatfs", () => {
-  it.live(
-    "reads once for the requests of a turn; anew after it, after a release, for a commit",
-    () => {
-      let reads = 0
-      let free = 2 * freeBytesMin
-      const read = () => {
-        reads += 1
-        return free
-      }
-      return Effect.gen(function* () {
-        const space = yield* FreeSpaceStatfs.make(FreeSpaceStatfs.readingOfTurn(read))
-        const { freeBytes, release, reserve, shortage } = space
-        const readsOf = (ask: () => void) => {
-          const before = reads
-          ask()
-          return reads - before
-        }
-        const tenRequests = () => {
-          for (let count = 0; count < 10; count++) expect(reserve(1)).toBeUndefined()
-        }
-        yield* Effect.promise(() => setImmediate())
-        expect(readsOf(tenRequests)).toBe(1)
-        expect(readsOf(tenRequests)).toBe(0)
-        free = freeBytesMin
-        yield* Effect.promise(() => setImmediate())
-        expect(reserve(1)?._tag, "an idle node has no reading").toBe("SpaceLow")
-        free = 2 * freeBytesMin
-        for (let count = 0; count < 20; count++) release(1)
-        expect(readsOf(tenRequests)).toBe(1)
-        free = 0
-        expect(shortage(0)?._tag).toBe("DiskFullFailure")
-        free = freeBytesMin
-        expect(freeBytes()).toBe(freeBytesMin)
-      }).pipe(Effect.provide(NodeConfigLive.layer()))
+  it.live("measures once per turn, and again after a release or for a commit", () => {
+    let reads = 0
+    let free = 2 * freeBytesMin
+    const read = () => {
+      reads += 1
+      return free
     }
-  )
+    return Effect.gen(function* () {
+      const space = yield* FreeSpaceStatfs.make(FreeSpaceStatfs.readingOfTurn(read))
+      const { freeBytes, release, reserve, shortage } = space
+      const readsOf = (ask: () => void) => {
+        const before = reads
+        ask()
+        return reads - before
+      }
+      const tenRequests = () => {
+        for (let count = 0; count < 10; count++) expect(reserve(1)).toBeUndefined()
+      }
+      yield* Effect.promise(() => setImmediate())
+      expect(readsOf(tenRequests)).toBe(1)
+      expect(readsOf(tenRequests)).toBe(0)
+      free = freeBytesMin
+      yield* Effect.promise(() => setImmediate())
+      expect(reserve(1)?._tag, "an idle node has no reading").toBe("SpaceLow")
+      free = 2 * freeBytesMin
+      for (let count = 0; count < 20; count++) release(1)
+      expect(readsOf(tenRequests)).toBe(1)
+      free = 0
+      expect(shortage(0)?._tag).toBe("DiskFullFailure")
+      free = freeBytesMin
+      expect(freeBytes()).toBe(freeBytesMin)
+    }).pipe(Effect.provide(NodeConfigLive.layer()))
+  })
 
-  it.live("keeps a reading of a disk with much room, though never for long", () =>
+  it.live("caches its measurement briefly if the disk has plenty of space", () =>
     Effect.gen(function* () {
       let reads = 0
       let free = 100 * freeBytesMin + 2 ** 33
@@ -298,7 +295,7 @@ describe("FreeSpaceStatfs", () => {
     }).pipe(Effect.provide(NodeConfigLive.layer()))
   )
 
-  it.live("says what the file system says, and that one that does not answer is full", () =>
+  it.live("reports the file system's free space, and 0 if it cannot be read", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       for (const name of ["log", "state"]) mkdirSync(join(directory, name))
@@ -314,7 +311,7 @@ describe("FreeSpaceStatfs", () => {
     })
   )
 
-  it.live("of several disks means the fullest, wherever it is", (context) =>
+  it.live("reports the fullest disk if the log or the state is on another disk", (context) =>
     Effect.gen(function* () {
       const small = yield* Mount.tmpfs({ sizeMebibytes: 48 })
       if (typeof small === "string") return context.skip(`no tmpfs here, reason: ${small}`)

@@ -14,7 +14,7 @@ import { put, ready } from "../../support/NodeCalls.ts"
 
 const remains = Effect.flatMap(LeftoverFiles, ({ read }) => read)
 
-it.live("names what a crash or an operator has left, and nothing that the node keeps", () => {
+it.live("lists the files that a crash or an operator has left, and none that the node uses", () => {
   const directory = mkdtempSync(join(tmpdir(), "sealog-remains-"))
   const leave = (path: string) => {
     mkdirSync(dirname(join(directory, path)), { recursive: true })

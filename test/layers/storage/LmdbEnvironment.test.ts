@@ -43,7 +43,7 @@ const read = (directory: string) =>
   using(directory, async (table) => Buffer.from(table.get(key) ?? "").toString())
 
 describe("an LMDB environment (SPEC §8, §17)", () => {
-  it.live("is there after its first opening, under its own name alone", () =>
+  it.live("is created at its first opening, and leaves no temporary folder", () =>
     Effect.gen(function* () {
       const directory = fresh()
       yield* write(directory)
@@ -60,7 +60,7 @@ describe("an LMDB environment (SPEC §8, §17)", () => {
     expect(reference.deref() === undefined).toBe(true)
   })
 
-  it.live("is made anew when a power loss cut its making off", () =>
+  it.live("is created again if a power loss interrupted its creation", () =>
     Effect.gen(function* () {
       const directory = fresh()
       mkdirSync(join(directory, "log.unfinished"))
@@ -75,7 +75,7 @@ describe("an LMDB environment (SPEC §8, §17)", () => {
     ["has lost its first pages", (file) => writeFileSync(file, Buffer.alloc(32_768))],
     ["is empty", (file) => truncateSync(file, 0)],
     ["is gone", (file) => rmSync(file)]
-  ])("is refused, and neither opened nor made anew, when its file %s", ([_what, damage]) =>
+  ])("is refused, and neither opened nor recreated, if its file %s", ([_what, damage]) =>
     Effect.gen(function* () {
       const directory = fresh()
       yield* write(directory)

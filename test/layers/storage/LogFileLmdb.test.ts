@@ -22,7 +22,7 @@ const isInFile = (directory: string) =>
   )
 
 describe("the file of a log", () => {
-  it.live("keeps what is forgotten, until it is written anew", () => {
+  it.live("holds the bytes of compacted entries until the log is copied to a new file", () => {
     const directory = join(root, "forgotten")
     return Effect.gen(function* () {
       const log = yield* RaftLogStore
@@ -42,7 +42,7 @@ describe("the file of a log", () => {
     }).pipe(Effect.provide(storesIn(directory)))
   })
 
-  it.live("that a crash has left half made is removed at the next opening", () => {
+  it.live("is removed at the next start if a crash has left it half written", () => {
     const directory = join(root, "half-made")
     const open = <A, E>(body: Effect.Effect<A, E, RaftLogStore>) =>
       Effect.provide(body, storesIn(directory))

@@ -26,30 +26,27 @@ class WatchedDisk extends MemoryDisk {
   }
 }
 
-it.live(
-  "large entries go a few at a time: forgotten, contradicted or covered by a snapshot",
-  () => {
-    const disk = new WatchedDisk()
-    const entries = Array.from({ length: 40 }, (_, offset) => ({
-      ...{ index: at(offset + 1), term: 1 as Term, kind: "normal" as const },
-      data: Buffer.alloc(Limits.mebibyte)
-    }))
-    return Effect.gen(function* () {
-      const log = yield* RaftLogStore
-      yield* log.persist({ entries, hardState: undefined })
-      yield* log.compact({ through: at(12), cutover: at(0) })
-      const position = { index: at(30), term: 2 as Term, cutover: at(0) }
-      yield* log.install({ ...position, generation: 1 as StateGeneration })
-      expect([log.reader.firstIndex(), log.reader.lastIndex()]).toEqual([31, 30])
-      expect(disk.entries.size).toBe(0)
-      expect(disk.removed.reduce((sum, count) => sum + count, 0)).toBe(40)
-      // The limit is 8 MiB. With the overhead of their records, only 7 entries fit.
-      expect(Math.max(...disk.removed)).toBe(7)
-    }).pipe(Effect.provide(LogEnvironmentMemory.layer({ disk, groupId: 0 as GroupId })))
-  }
-)
+it.live("large entries are removed a few at a time, by a compaction or a snapshot", () => {
+  const disk = new WatchedDisk()
+  const entries = Array.from({ length: 40 }, (_, offset) => ({
+    ...{ index: at(offset + 1), term: 1 as Term, kind: "normal" as const },
+    data: Buffer.alloc(Limits.mebibyte)
+  }))
+  return Effect.gen(function* () {
+    const log = yield* RaftLogStore
+    yield* log.persist({ entries, hardState: undefined })
+    yield* log.compact({ through: at(12), cutover: at(0) })
+    const position = { index: at(30), term: 2 as Term, cutover: at(0) }
+    yield* log.install({ ...position, generation: 1 as StateGeneration })
+    expect([log.reader.firstIndex(), log.reader.lastIndex()]).toEqual([31, 30])
+    expect(disk.entries.size).toBe(0)
+    expect(disk.removed.reduce((sum, count) => sum + count, 0)).toBe(40)
+    // The limit is 8 MiB. With the overhead of their records, only 7 entries fit.
+    expect(Math.max(...disk.removed)).toBe(7)
+  }).pipe(Effect.provide(LogEnvironmentMemory.layer({ disk, groupId: 0 as GroupId })))
+})
 
-describe("large entries among many small ones go a few at a time on LMDB", () => {
+describe("large entries among many small ones are removed a few at a time on LMDB", () => {
   const largeCount = 24
   const smallCount = 2_000
   const entries = Array.from({ length: largeCount + smallCount }, (_, offset) => ({

@@ -66,7 +66,7 @@ const rowsIn = async (directory: string) => {
 const piecesOf = (bytes: number) => Math.ceil(bytes / pieceBytes) - 1
 
 describe("LogRowsLmdb", () => {
-  it.live("cuts large entries from its format on, and reads whole and cut ones", () => {
+  it.live("splits large entries once its format allows it, and reads both forms", () => {
     const directory = join(root, "cut")
     return Effect.gen(function* () {
       yield* persist(written).pipe(Effect.provide(layerOf(directory)))
@@ -83,7 +83,7 @@ describe("LogRowsLmdb", () => {
     })
   })
 
-  it.live("leaves no piece of an entry that is replaced, forgotten or cut off", () => {
+  it.live("leaves no piece of an entry that is replaced, compacted or truncated", () => {
     const directory = join(root, "gone")
     return Effect.gen(function* () {
       yield* Effect.gen(function* () {
@@ -98,7 +98,7 @@ describe("LogRowsLmdb", () => {
     })
   })
 
-  it.live("writes every piece, also before one that should not be there", () => {
+  it.live("writes every piece, even if the table has a stray piece with a higher key", () => {
     const directory = join(root, "stray")
     const stray = async () => {
       const binary = { encoding: "binary", keyEncoding: "binary" } as const
@@ -116,7 +116,7 @@ describe("LogRowsLmdb", () => {
     })
   })
 
-  it.live("keeps its pieces in a file that is written anew", () => {
+  it.live("keeps its pieces when the log is copied to a new file", () => {
     const directory = join(root, "anew")
     return Effect.gen(function* () {
       yield* Effect.gen(function* () {

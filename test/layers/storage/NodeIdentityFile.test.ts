@@ -41,7 +41,7 @@ it.effect("the key of a node is made once, for its owner only", () =>
   })
 )
 
-it.effect("a damaged one is refused, and not made anew", () =>
+it.effect("a damaged node key is refused, and not replaced", () =>
   Effect.gen(function* () {
     const path = yield* directory
     writeFileSync(join(path, NodeIdentityFile.fileName), "damaged")
@@ -52,7 +52,7 @@ it.effect("a damaged one is refused, and not made anew", () =>
   })
 )
 
-it.effect("a key that is not in the row yet stays, also if a KEK is removed", () =>
+it.effect("a new node key is kept until its pin is recorded, even if a KEK is removed", () =>
   Effect.gen(function* () {
     const clusterId = "ab".repeat(16) as ClusterId
     const slotOf = (name: string, fill: number): KeySlot => {

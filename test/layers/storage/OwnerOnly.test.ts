@@ -62,7 +62,7 @@ const ownModes = {
 }
 
 describe("a data directory", () => {
-  it.live("is its owner's alone, new and at each start, in one that others may list", () =>
+  it.live("has owner-only files after each start, even if others may list the directory", () =>
     Effect.gen(function* () {
       const launch = { wrapper: ["sh", "-c", 'umask 0; exec "$0" "$@"'] }
       const options = { ...(yield* Process.fresh), ballastBytes: 4096, launch }
@@ -87,7 +87,7 @@ describe("a data directory", () => {
     })
   )
 
-  it.live("that is another user's is told of only where others can really read", (context) =>
+  it.live("of another user is reported only if others can really read its files", (context) =>
     Effect.gen(function* () {
       if (process.getuid?.() !== 0) return context.skip("only root can give files to others")
       const directory = yield* temporaryDirectory

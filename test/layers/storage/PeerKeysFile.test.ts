@@ -18,7 +18,7 @@ const directory = Effect.acquireRelease(
 const opened = (path: string) =>
   Effect.provide(PeerKeys, Layer.fresh(PeerKeysFile.layer({ directory: path })))
 
-it.effect("what a node knows of keys is there after a restart, for its owner only", () =>
+it.effect("a node's pins and vouchers survive a restart, in a file of mode 0600", () =>
   Effect.gen(function* () {
     const path = yield* directory
     const file = join(path, PeerKeysFile.fileName)
@@ -35,7 +35,7 @@ it.effect("what a node knows of keys is there after a restart, for its owner onl
   })
 )
 
-it.effect("a damaged file is refused, and not taken for none", () =>
+it.effect("a damaged PEER-KEYS file is refused, and not treated as empty", () =>
   Effect.gen(function* () {
     const path = yield* directory
     writeFileSync(join(path, PeerKeysFile.fileName), "damaged")

@@ -29,7 +29,7 @@ const mebibytes = (count: number) =>
   }))
 
 describe("a state that is staged", () => {
-  it.live("is refused where a user's request would be, and the node goes on", () => {
+  it.live("fails with SpaceLow if it cannot reserve space, and the store keeps working", () => {
     const directory = join(root, "space")
     let reserved = 0
     let freeBytes = 20 << 20
@@ -66,7 +66,7 @@ describe("a state that is staged", () => {
     }).pipe(Effect.provide(stores))
   })
 
-  it.live("takes the place of the old one, which is removed once nobody reads it", () => {
+  it.live("replaces the old state, which is removed after its last reader", () => {
     const directory = join(root, "removed")
     return Effect.gen(function* () {
       const store = yield* StateStore
@@ -103,7 +103,7 @@ describe("a state that is staged", () => {
     }).pipe(Effect.scoped, Effect.provide(storesIn(directory)))
   })
 
-  it.live("a store that is closed while its old state is still read removes that too", () => {
+  it.live("closing the store removes the old state, even while a reader holds it", () => {
     const directory = join(root, "closed")
     return Effect.gen(function* () {
       const reading = yield* Scope.make()

@@ -45,7 +45,7 @@ beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout"] }))
 afterEach(() => void vi.useRealTimers())
 
 describe("a commit of the state", () => {
-  it.live("that is small waits, until somebody waits for it", () =>
+  it.live("is not written until a flush if it is small", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       yield* Effect.gen(function* () {
@@ -63,8 +63,8 @@ describe("a commit of the state", () => {
   it.live.each([
     ["has many bytes", "kv", 5, Limits.mebibyte],
     ["has many keys", "sessions", Limits.stateWaitingCountMax / 2, 1],
-    ["is of the members", "members", 1, 1]
-  ] as const)("does not wait if it %s", ([, table, count, bytes]) =>
+    ["changes the members", "members", 1, 1]
+  ] as const)("is written at once if it %s", ([, table, count, bytes]) =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       yield* Effect.gen(function* () {
@@ -74,7 +74,7 @@ describe("a commit of the state", () => {
     })
   )
 
-  it.live("does not wait if somebody waits for its room, however small that is", () =>
+  it.live("is written at once, however small, if a caller waits for buffer space", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       yield* Effect.gen(function* () {
@@ -85,7 +85,7 @@ describe("a commit of the state", () => {
     })
   )
 
-  it.live("does not wait either if it comes while another one is written", () =>
+  it.live("of the writers is written without a flush, even during another write", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       yield* Effect.gen(function* () {
