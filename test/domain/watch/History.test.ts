@@ -13,7 +13,7 @@ const costOf = (rows: ReadonlyArray<{ readonly key: Uint8Array; readonly value: 
   rows.reduce((sum, row) => sum + HistoryRecord.costOf(HistoryRecord.keyOf(row), row.value), 0)
 
 describe("the history (SPEC §22)", () => {
-  it("has every change since its beginning, whole requests, within its bytes", () => {
+  it("holds every change since its first revision, in whole requests, within its byte limit", () => {
     const numbers = seededNumbers(41)
     for (const isSealed of [false, true]) {
       const bytesMax = 4_000
@@ -55,7 +55,7 @@ describe("the history (SPEC §22)", () => {
     expect(watched.read(2).found[0]?.changes).toHaveLength(2)
   })
 
-  it("counts a value the same whether it is sealed or not: else replicas would forget apart", () => {
+  it("counts the same size for a sealed and a plaintext value, so that all replicas trim alike", () => {
     const header = { revision: 3 as Revision, createRevision: 1 as Revision }
     const key = Buffer.from("k")
     const plain = Value.encode({ ...header, isSealed: false, bytes: Buffer.alloc(10) })
@@ -63,7 +63,7 @@ describe("the history (SPEC §22)", () => {
     expect(HistoryRecord.costOf(key, sealed)).toBe(HistoryRecord.costOf(key, plain))
   })
 
-  it("ends, is forgotten little by little, and begins anew behind the gap", () => {
+  it("is deleted gradually when turned off, and restarts at the next revision when turned on", () => {
     const watched = watchedStore({ bytesMax: 10_000_000 })
     const at = (revision: number) => ({ index: 9 as LogIndex, revision: revision as Revision })
     for (let round = 0; round < 5_000; round++) watched.request([[`k${round}`, "v"]])
@@ -84,14 +84,14 @@ describe("the history (SPEC §22)", () => {
   })
 })
 
-describe("its record and its rows", () => {
+describe("the record and the row keys of the history", () => {
   const groupId = 0 as GroupId
   const history = {
     ...{ oldest: 3 as Revision, since: 5 as Revision },
     ...{ bytes: 70, bytesMax: 900, askedIndex: 11 as LogIndex }
   }
 
-  it("come back as they were, and not with a changed bit", () => {
+  it("round-trip, and the record is refused with a flipped bit", () => {
     const record = HistoryRecord.encode(groupId, history)
     expect(record.toString("hex", 0, 41)).toBe(
       "01" +

@@ -85,7 +85,7 @@ describe("the intervals that contain a key", () => {
     }
   })
 
-  it("stay as they were for whoever searches while others are removed", () => {
+  it("can still be iterated while intervals are removed", () => {
     const intervals = Array.from({ length: 100 }, (_, at) => ({ from: name(at), until: undefined }))
     let tree = addAll(intervals)
     const matches = []
