@@ -8,7 +8,7 @@ import type { NodeEvent } from "../../../src/domain/telemetry/NodeEvent.ts"
 import * as Descriptors from "../../../src/layers/telemetry/Descriptors.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 
-describe("descriptors", () => {
+describe("file descriptors", () => {
   it("are counted", (context) => {
     const read = Descriptors.reader()
     const before = read()
@@ -20,7 +20,7 @@ describe("descriptors", () => {
     expect(before!.countMax).toBeGreaterThan(before!.openCount)
   })
 
-  it.effect("are told of when they run out, once, and when there are enough again", () =>
+  it.effect("cause one event when they run low, and one when there are enough again", () =>
     Effect.gen(function* () {
       const events: Array<NodeEvent> = []
       const report = (event: NodeEvent) => void events.push(event)

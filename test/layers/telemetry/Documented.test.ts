@@ -48,7 +48,7 @@ const certificate: Certificate = {
 /** Every series has these labels, or they belong to the format. */
 const commonLabels = ["node", "group", "le"]
 
-it.effect("the generated parts are up to date", (context) =>
+it.effect("the generated parts of the reference are up to date", (context) =>
   withRegistry(
     Effect.gen(function* () {
       const ofNode = Array.from((yield* scrape).values(), (family) => {
@@ -80,7 +80,7 @@ it("every event is in the table of events", () => {
   expect(named("events", "event")).toEqual([...eventTags].sort())
 })
 
-it("what the tables of errors name is what a command prints", () => {
+it("every name in the manual's tables of errors exists in the sources", () => {
   const names = Array.from(errors.matchAll(/^\| `[^|]*/gm), ([cell]) => cell).flatMap((cell) =>
     Array.from(cell.matchAll(/`(\w+)`/g), ([, name]) => name!)
   )
@@ -88,7 +88,7 @@ it("what the tables of errors name is what a command prints", () => {
   expect(names.filter((name) => !sources.includes(`"${name}"`))).toEqual([])
 })
 
-it("the tables of errors have every answer, with what it means for a write", () => {
+it("the manual lists every failure of a request, with its meaning for a write", () => {
   const lines = errors.split("\n")
   const rows = lines.filter((line) => line.startsWith("| `")).map((line) => line.split("|"))
   const words = {
@@ -105,7 +105,7 @@ it("the tables of errors have every answer, with what it means for a write", () 
   }
 })
 
-it("an error has one row, or one for each of its reasons", () => {
+it("the manual has one row for each error, or for each of its reasons", () => {
   const cells = Array.from(errors.matchAll(/^\| (`[^|]*)/gm), ([, cell]) => cell!)
   const names = cells
     .filter((cell) => !cell.includes("reason"))

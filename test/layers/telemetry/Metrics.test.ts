@@ -121,7 +121,7 @@ describe("a program that embeds a node", () => {
   )
 })
 
-describe("each number moves when what it counts happens", () => {
+describe("the metrics follow what the node does", () => {
   type Series = Parameters<typeof growth>[0][number]
   interface Case {
     readonly name: string
@@ -273,7 +273,7 @@ describe("each number moves when what it counts happens", () => {
     )
   )
 
-  it.effect("what waits is seen while it waits", () => {
+  it.effect("the gauges show pending requests, and return to 0 afterwards", () => {
     const gate = new Gate()
     const disk = new MemoryDisk()
     return withRegistry(
@@ -298,7 +298,7 @@ describe("each number moves when what it counts happens", () => {
     )
   })
 
-  it.effect("the flushed index is that of what is durable, and may lag", () => {
+  it.effect("the flushed index shows the durable state, and may lag the applied index", () => {
     const disk = new MemoryDisk()
     return onNode(
       Effect.gen(function* () {
@@ -315,7 +315,7 @@ describe("each number moves when what it counts happens", () => {
     )
   })
 
-  it.effect("low space is seen, with its marks, and in the refusals", () => {
+  it.effect("low disk space shows in the free bytes, the marks and the refusals", () => {
     const disk = new MemoryDisk()
     return onNode(
       Effect.gen(function* () {

@@ -16,7 +16,7 @@ import { enter, growth, onNode, scrape, sealingReady, valueOf } from "../../supp
 
 const groupId = 0 as GroupId
 
-describe("a number that must stay zero", () => {
+describe("a metric of failures", () => {
   /** A node that has cut over and sealed one value, then lost its applied state above the marker. */
   const laggingDisk = Effect.gen(function* () {
     const disk = new MemoryDisk()
@@ -69,7 +69,7 @@ describe("a number that must stay zero", () => {
   })
 
   it.effect.each(["LocalEpochRollback", "LocalEpochExhausted"] as const)(
-    "is 1 for %s, which status says too",
+    "shows a candidacy that was renounced for %s, as the status does",
     (reason) =>
       Effect.gen(function* () {
         const disk = new MemoryDisk()

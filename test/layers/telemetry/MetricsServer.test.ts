@@ -89,7 +89,7 @@ const heldConnections = ({ address }: MetricsServer.MetricsServer) =>
   )
 
 describe("/healthz", () => {
-  it.live("is 200 while the node runs, also while requests had better go elsewhere", () =>
+  it.live("is 200 while the node runs, even if it is not ready", () =>
     Effect.gen(function* () {
       let unready: Unready | undefined
       const server = yield* served(node(() => unready))
@@ -134,7 +134,7 @@ describe("the socket of the metrics", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("answers requests for metrics by address, and none by the name of a web page", () =>
+  it.live("serves metrics for an IP address or localhost, but not for another host name", () =>
     Effect.gen(function* () {
       const server = yield* served(node(() => ({ reason: "NoLeader", detail: "nobody leads" })))
       for (const host of ["localhost:9464", "127.0.0.1:9464", "10.0.0.1:9090", "[::1]:9464"]) {
@@ -156,7 +156,7 @@ describe("the socket of the metrics", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("says which methods there are", () =>
+  it.live("answers a POST with 405 and an Allow header, and an unknown path with 404", () =>
     Effect.gen(function* () {
       const server = yield* served(node())
       for (const path of ["/metrics", "/healthz", "/readyz"]) {

@@ -33,8 +33,8 @@ const logged = <A, E, R extends NodeServices>(
   )
 }
 
-describe("the log of a node", () => {
-  it.effect("tells its life, each thing once and in order", () =>
+describe("the event log of a node", () => {
+  it.effect("reports each step from start to stop once, in order", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const lines = yield* logged(
@@ -87,7 +87,7 @@ describe("the log of a node", () => {
     })
   )
 
-  it.effect("says why a cutover was refused, and how one ended that went wrong", () =>
+  it.effect("says why a cutover was refused, and how a failed cutover ended", () =>
     Effect.gen(function* () {
       const lines = yield* logged(
         Effect.gen(function* () {
@@ -135,7 +135,7 @@ describe("the log of a node", () => {
     })
   )
 
-  it.effect("says why this opening will not lead, and that it has ceased to", () =>
+  it.effect("says why the node may not lead, and that it has lost the leadership", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* logged(enter(1), { disk })
@@ -160,7 +160,7 @@ describe("the log of a node", () => {
     })
   )
 
-  it.effect("tells of slow writes once in a while, not each time", () =>
+  it.effect("reports slow syncs at intervals, not each time", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const lines = yield* logged(
@@ -187,7 +187,7 @@ describe("the log of a node", () => {
     })
   )
 
-  it.effect("does not blame the disk for a write whose end waited for the thread", () =>
+  it.effect("blames a blocked thread, not the disk, for a write that the thread delayed", () =>
     Effect.gen(function* () {
       const clock = yield* Clock.Clock
       let heldNanos = 0n
@@ -241,7 +241,7 @@ describe("the log of a node", () => {
     })
   )
 
-  it.effect("goes on without a logger that throws", () => {
+  it.effect("does not stop the node if a logger throws", () => {
     const broken = Logger.make(() => {
       throw new Error("disk full")
     })

@@ -11,7 +11,7 @@ const statusOf = (unready: () => Unready | undefined): NodeStatus["Service"] => 
 const textsOf = (health: NodeHealth) => [health.health().text, health.readiness().text]
 
 describe("the health of a served node", () => {
-  it("is well from the beginning, and ready once clients are served", () => {
+  it("is good from the start, and ready once clients are served", () => {
     const health = new NodeHealth()
     expect(textsOf(health)).toEqual(["ok", "starting"])
     health.waiting("n1 knows this node")
@@ -26,7 +26,7 @@ describe("the health of a served node", () => {
     expect(health.readiness().isGood).toBe(false)
   })
 
-  it("says what the node's status says against it", () => {
+  it("reports the reason from the status if the node is removed or halted", () => {
     const health = new NodeHealth()
     let unready: Unready | undefined = { reason: "Removed", detail: "stop it" }
     health.opened(statusOf(() => unready))
