@@ -30,75 +30,80 @@ const socketOf = ({ directory }: { readonly directory: string }) => [
 ]
 
 describe("clients with access files", () => {
-  live("do what their roles say, on keys of their prefix, until their access is taken", () =>
-    Effect.gen(function* () {
-      const all = yield* places(3)
-      const [one, two, three] = all as unknown as readonly [
-        ProcessCluster.Place,
-        ProcessCluster.Place,
-        ProcessCluster.Place
-      ]
-      const { kekFile } = yield* fresh
-      const { nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
-      const directory = yield* temporaryDirectory
-      const [appFile, opsFile] = [join(directory, "app"), join(directory, "ops")]
-      const app = ["add", "app", "--role", "write", "--prefix", "orders/", "--out", appFile]
-      assertRefused(yield* sealog("access", ...app, ...socketOf(one)), /`sealog encryption enable`/)
-      yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
-      yield* done("kv", "put", "other", "1", "--endpoint", two.listen)
+  live(
+    "are limited to their role and key prefix, and are refused once their access is removed",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* places(3)
+        const [one, two, three] = all as unknown as readonly [
+          ProcessCluster.Place,
+          ProcessCluster.Place,
+          ProcessCluster.Place
+        ]
+        const { kekFile } = yield* fresh
+        const { nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
+        const directory = yield* temporaryDirectory
+        const [appFile, opsFile] = [join(directory, "app"), join(directory, "ops")]
+        const app = ["add", "app", "--role", "write", "--prefix", "orders/", "--out", appFile]
+        assertRefused(
+          yield* sealog("access", ...app, ...socketOf(one)),
+          /`sealog encryption enable`/
+        )
+        yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
+        yield* done("kv", "put", "other", "1", "--endpoint", two.listen)
 
-      // A node learns the client endpoint of a peer once the two have been connected.
-      yield* Effect.repeat(done("member", "list", "--json", ...socketOf(one)), {
-        until: (members) => members.split('"endpoint"').length === 4
+        // A node learns the client endpoint of a peer once the two have been connected.
+        yield* Effect.repeat(done("member", "list", "--json", ...socketOf(one)), {
+          until: (members) => members.split('"endpoint"').length === 4
+        })
+        yield* done("access", ...app, ...socketOf(one))
+        expect(statSync(appFile).mode & 0o777).toBe(0o600)
+        const file = AccessFile.parse(readFileSync(appFile))!
+        expect(file.endpoints).toHaveLength(3)
+        // From now on, every client needs an access file, except the operator at the node's `SOCKET`.
+        const stranger = yield* sealog("kv", "get", "other", "--endpoint", two.listen)
+        assertRefused(stranger, /--access.*SOCKET/)
+        expect(yield* done("kv", "get", "other", ...socketOf(three))).toBe("1")
+
+        const asApp = ["--access", appFile]
+        yield* done("kv", "put", "orders/1", "book", ...asApp)
+        expect(yield* done("kv", "get", "orders/1", ...asApp)).toBe("book")
+        const outside = /app may use only keys that begin with "orders\/" \(AccessDenied\)/
+        assertRefused(yield* sealog("kv", "get", "other", ...asApp), outside)
+        assertRefused(yield* sealog("kv", "range", ...asApp), outside)
+        const member = yield* sealog("member", "remove", "n3", ...asApp)
+        assertRefused(member, /access denied for app: this request requires the role admin/)
+
+        yield* done("access", "add", "ops", "--role", "admin", "--out", opsFile, ...socketOf(two))
+        const asOps = ["--access", opsFile]
+        const clients = json(yield* sealog("access", "list", "--json", ...asOps))
+        expect(clients).toMatchObject({
+          clients: [{ name: "app", prefix: "orders/" }, { name: "ops" }]
+        })
+
+        const clientsOfApp = yield* Effect.forEach(file.endpoints, (endpoint) =>
+          PlainClient.connect(endpoint, { credentials: file })
+        )
+        for (const client of clientsOfApp) yield* client.put("orders/2", "pen")
+        yield* done("access", "remove", "app", ...asOps, "--endpoint", two.listen)
+        for (const client of clientsOfApp) {
+          const refused = yield* Effect.flip(client.put("orders/2", "ink"))
+          expect(refused).toMatchObject({ _tag: "AccessDenied", reason: "unknown" })
+        }
+        expect(yield* done("kv", "get", "orders/2", ...asOps)).toBe("pen")
+        const again = yield* sealog("access", "remove", "app", ...asOps)
+        expect([again.code, again.stdout]).toEqual([
+          1,
+          "no client is called app; see sealog access list\n"
+        ])
+
+        const log = yield* nodes[1]!.said(/request=AccessRemove caller=ops outcome=done/)
+        expect(log).toMatch(/event=RequestDenied request=KvGet caller=/)
+        expect(log).not.toContain("orders/")
       })
-      yield* done("access", ...app, ...socketOf(one))
-      expect(statSync(appFile).mode & 0o777).toBe(0o600)
-      const file = AccessFile.parse(readFileSync(appFile))!
-      expect(file.endpoints).toHaveLength(3)
-      // From now on, every client needs an access file, except the operator at the node's `SOCKET`.
-      const stranger = yield* sealog("kv", "get", "other", "--endpoint", two.listen)
-      assertRefused(stranger, /--access.*SOCKET/)
-      expect(yield* done("kv", "get", "other", ...socketOf(three))).toBe("1")
-
-      const asApp = ["--access", appFile]
-      yield* done("kv", "put", "orders/1", "book", ...asApp)
-      expect(yield* done("kv", "get", "orders/1", ...asApp)).toBe("book")
-      const outside = /app may use only keys that begin with "orders\/" \(AccessDenied\)/
-      assertRefused(yield* sealog("kv", "get", "other", ...asApp), outside)
-      assertRefused(yield* sealog("kv", "range", ...asApp), outside)
-      const member = yield* sealog("member", "remove", "n3", ...asApp)
-      assertRefused(member, /access denied for app: this request requires the role admin/)
-
-      yield* done("access", "add", "ops", "--role", "admin", "--out", opsFile, ...socketOf(two))
-      const asOps = ["--access", opsFile]
-      const clients = json(yield* sealog("access", "list", "--json", ...asOps))
-      expect(clients).toMatchObject({
-        clients: [{ name: "app", prefix: "orders/" }, { name: "ops" }]
-      })
-
-      const clientsOfApp = yield* Effect.forEach(file.endpoints, (endpoint) =>
-        PlainClient.connect(endpoint, { credentials: file })
-      )
-      for (const client of clientsOfApp) yield* client.put("orders/2", "pen")
-      yield* done("access", "remove", "app", ...asOps, "--endpoint", two.listen)
-      for (const client of clientsOfApp) {
-        const refused = yield* Effect.flip(client.put("orders/2", "ink"))
-        expect(refused).toMatchObject({ _tag: "AccessDenied", reason: "unknown" })
-      }
-      expect(yield* done("kv", "get", "orders/2", ...asOps)).toBe("pen")
-      const again = yield* sealog("access", "remove", "app", ...asOps)
-      expect([again.code, again.stdout]).toEqual([
-        1,
-        "no client is called app; see sealog access list\n"
-      ])
-
-      const log = yield* nodes[1]!.said(/request=AccessRemove caller=ops outcome=done/)
-      expect(log).toMatch(/event=RequestDenied request=KvGet caller=/)
-      expect(log).not.toContain("orders/")
-    })
   )
 
-  live("are served at any address, and nobody there in clear", () =>
+  live("are served on a public address, which refuses plaintext connections", () =>
     Effect.gen(function* () {
       const [place] = (yield* places(1)) as [ProcessCluster.Place]
       const { kekFile } = yield* fresh
@@ -122,7 +127,7 @@ describe("clients with access files", () => {
     })
   )
 
-  live("know their cluster: another one at its address learns nothing from them", () =>
+  live("refuse a cluster whose fingerprint does not match the file", () =>
     Effect.gen(function* () {
       const out = join(yield* temporaryDirectory, "app")
       const [own, other] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
@@ -137,7 +142,7 @@ describe("clients with access files", () => {
     })
   )
 
-  live("let nobody in by an invitation once they may not add members any more", () =>
+  live("lose their open invitations when their access is removed", () =>
     Effect.gen(function* () {
       const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
       const { kekFile } = yield* fresh

@@ -148,7 +148,7 @@ describe("sealog status, encryption, log dump and sidecar dump", () => {
     })
   )
 
-  it.live("show the log for what it is although the state lags behind it, as after a crash", () =>
+  it.live("dump the same log even if the state lags behind it, as after a crash", () =>
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const { directory } = options

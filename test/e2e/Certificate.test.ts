@@ -51,8 +51,8 @@ const requestHttps = (port: number, path: string, { ca, own, servername }: TlsOp
 const done = (...line: ReadonlyArray<string>) =>
   Effect.map(sealog(...line), (ended) => assert.strictEqual(ended.code, 0, ended.stderr))
 
-describe("a node that is watched from another machine", () => {
-  it.live("tells strangers whether it is well, and metrics to whom may read them", () =>
+describe("a node that is monitored from another machine", () => {
+  it.live("serves its health to any caller, and its metrics only to clients with access", () =>
     Effect.gen(function* () {
       const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
       const [metricsPort] = (yield* keptPorts(1)) as [number]
@@ -105,7 +105,7 @@ describe("a node that is watched from another machine", () => {
     })
   )
 
-  it.live("is not started with a certificate that it could not show", () =>
+  it.live("refuses to start with an unusable certificate or key file", () =>
     Effect.gen(function* () {
       const { directory, nodeName } = yield* fresh
       const files = yield* temporaryDirectory

@@ -59,7 +59,7 @@ const single = Effect.gen(function* () {
   return { node: yield* ProcessCluster.serveAt(place), place, recover }
 })
 
-it.live("a damaged key of a single node: delete it", () =>
+it.live("`check` advises deleting a damaged key of a single node, and the advice works", () =>
   Effect.gen(function* () {
     const { place } = yield* single
     yield* fill([place])
@@ -72,47 +72,51 @@ it.live("a damaged key of a single node: delete it", () =>
   })
 )
 
-it.live("a damaged history of a single node: recover", () =>
-  Effect.gen(function* () {
-    const { node, place, recover } = yield* single
-    yield* run(place, "kv", "history")
-    yield* ProcessCluster.put([place], "key-b", "earlier")
-    yield* fill([place])
-    flip(place, "earlier", -1)
-    const advice = yield* adviceAt(place)
-    expect(advice).toMatch(/table history.*sealog recover/s)
-    expect(advice).not.toContain("key-b")
-    yield* recover(node)
-    yield* expectClean(place)
-  })
+it.live(
+  "`check` advises `recover` for a damaged history of a single node, and the advice works",
+  () =>
+    Effect.gen(function* () {
+      const { node, place, recover } = yield* single
+      yield* run(place, "kv", "history")
+      yield* ProcessCluster.put([place], "key-b", "earlier")
+      yield* fill([place])
+      flip(place, "earlier", -1)
+      const advice = yield* adviceAt(place)
+      expect(advice).toMatch(/table history.*sealog recover/s)
+      expect(advice).not.toContain("key-b")
+      yield* recover(node)
+      yield* expectClean(place)
+    })
 )
 
-it.live("a single node that has halted, and still starts: recover", () =>
-  Effect.gen(function* () {
-    const { node, place, recover } = yield* single
-    yield* fill([place])
-    flip(place, "key-b")
-    const halt = node.said(/event=Halted.*sealog recover/)
-    yield* Effect.raceFirst(
-      Effect.andThen(run(place, "kv", "put", "key-b", "1"), Effect.never),
-      halt
-    )
-    yield* Process.stop(node, "SIGTERM")
-    const again = yield* ProcessCluster.serveAt(place, ["--metrics-listen", "127.0.0.1:0"])
-    const { metrics } = JSON.parse(yield* again.firstLine) as { readonly metrics: string }
-    for (const [path, isGood] of [
-      ["healthz", true],
-      ["readyz", false]
-    ])
-      expect((yield* Effect.promise(() => fetch(`http://${metrics}/${path}`))).ok).toBe(isGood)
-    expect((yield* run(place, "kv", "get", "key-a", "--stale")).stdout).toContain("value")
-    expect(yield* adviceAt(place)).toContain("sealog recover")
-    yield* recover(again)
-    yield* expectClean(place, ["key-a", "key-c"])
-  })
+it.live(
+  "`check` advises `recover` for a halted single node that still starts, and the advice works",
+  () =>
+    Effect.gen(function* () {
+      const { node, place, recover } = yield* single
+      yield* fill([place])
+      flip(place, "key-b")
+      const halt = node.said(/event=Halted.*sealog recover/)
+      yield* Effect.raceFirst(
+        Effect.andThen(run(place, "kv", "put", "key-b", "1"), Effect.never),
+        halt
+      )
+      yield* Process.stop(node, "SIGTERM")
+      const again = yield* ProcessCluster.serveAt(place, ["--metrics-listen", "127.0.0.1:0"])
+      const { metrics } = JSON.parse(yield* again.firstLine) as { readonly metrics: string }
+      for (const [path, isGood] of [
+        ["healthz", true],
+        ["readyz", false]
+      ])
+        expect((yield* Effect.promise(() => fetch(`http://${metrics}/${path}`))).ok).toBe(isGood)
+      expect((yield* run(place, "kv", "get", "key-a", "--stale")).stdout).toContain("value")
+      expect(yield* adviceAt(place)).toContain("sealog recover")
+      yield* recover(again)
+      yield* expectClean(place, ["key-a", "key-c"])
+    })
 )
 
-it.live("one damaged member: wait. All damaged: export", () =>
+it.live("`check` advises waiting if one member is damaged, and an export if all are", () =>
   Effect.gen(function* () {
     const [next, ...places] = (yield* ProcessCluster.places(4)) as [Place, Place, Place, Place]
     const nodes = yield* ProcessCluster.bootstrap(places)
@@ -133,18 +137,20 @@ it.live("one damaged member: wait. All damaged: export", () =>
   })
 )
 
-it.live("two members whose histories differ: rebuild the wrong member", () =>
-  Effect.gen(function* () {
-    const places = (yield* ProcessCluster.places(2)) as [Place, Place]
-    const launch = atLevel(Level.rowChecksums - 1)
-    const nodes = yield* ProcessCluster.bootstrap(places, launch)
-    yield* run(places[0], "kv", "history")
-    yield* ProcessCluster.put(places, "key-b", "earlier")
-    yield* fill(places)
-    flip(places[1], "earlier", -1)
-    expect(yield* adviceAt(places[0])).toContain("Restart each wrong member with --rebuild-state")
-    yield* Process.stop(nodes[1]!, "SIGTERM")
-    yield* ProcessCluster.serveAt(places[1], ["--rebuild-state"], launch)
-    yield* expectClean(places[1])
-  })
+it.live(
+  "`check` advises rebuilding the wrong member if two histories differ, and the advice works",
+  () =>
+    Effect.gen(function* () {
+      const places = (yield* ProcessCluster.places(2)) as [Place, Place]
+      const launch = atLevel(Level.rowChecksums - 1)
+      const nodes = yield* ProcessCluster.bootstrap(places, launch)
+      yield* run(places[0], "kv", "history")
+      yield* ProcessCluster.put(places, "key-b", "earlier")
+      yield* fill(places)
+      flip(places[1], "earlier", -1)
+      expect(yield* adviceAt(places[0])).toContain("Restart each wrong member with --rebuild-state")
+      yield* Process.stop(nodes[1]!, "SIGTERM")
+      yield* ProcessCluster.serveAt(places[1], ["--rebuild-state"], launch)
+      yield* expectClean(places[1])
+    })
 )

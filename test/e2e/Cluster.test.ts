@@ -24,7 +24,7 @@ const leaderOf = Effect.fnUntraced(function* (nodes: ReadonlyArray<ProcessCluste
 })
 
 describe("a cluster of three processes", () => {
-  live("forms, serves through every node, survives kill -9 of its leader, and takes it back", () =>
+  live("forms, serves through every node, and survives a kill -9 and restart of its leader", () =>
     Effect.gen(function* () {
       const all = yield* places(3)
       const nodes = yield* bootstrap(all)

@@ -7,8 +7,8 @@ import * as Effect from "effect/Effect"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-describe("an answer that cannot be written", () => {
-  it.live("is a failure, and said", () =>
+describe("a command that cannot write to stdout", () => {
+  it.live("exits with 1, and reports the failure on stderr", () =>
     Effect.gen(function* () {
       const out = join(yield* Process.temporaryDirectory, "kek")
       const full = openSync("/dev/full", "w")

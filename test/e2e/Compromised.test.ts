@@ -22,7 +22,7 @@ interface Removed {
   readonly clients: ReadonlyArray<string>
 }
 
-it.live("the keys of a member that was stolen are replaced, and clients go on", () =>
+it.live("removing a compromised member replaces its keys, and clients keep working", () =>
   Effect.gen(function* () {
     const all = yield* ProcessCluster.places(3)
     const { kekFile } = yield* fresh

@@ -20,38 +20,43 @@ const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope
   it.live(name, () => Effect.scoped(body()))
 
 describe("a configuration file", () => {
-  live("says what flags say, is overridden by them, and changes the log on SIGHUP", () =>
-    Effect.gen(function* () {
-      const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-      const path = join(yield* temporaryDirectory, "sealog.env")
-      const lines = [
-        "# of this node",
-        `SEALOG_DATA_DIR="${place.directory}"`,
-        "SEALOG_NAME=another",
-        `SEALOG_LISTEN=${place.listen}`,
-        `SEALOG_ENDPOINT=${place.listen}`,
-        "SEALOG_BALLAST_BYTES=0"
-      ]
-      const write = (level: string) =>
-        writeFileSync(path, `\u{feff}${[...lines, `SEALOG_LOG_LEVEL=${level}`, ""].join("\r\n")}`)
-      write("none")
-      const flags = ["--config", path, "--name", place.nodeName]
-      const node = yield* Effect.flatMap(NodeProcess.start(["serve", ...flags]), NodeProcess.ready)
-      expect(json(yield* sealog("status", "--json", "--config", path))).toMatchObject({
-        nodeName: place.nodeName
+  live(
+    "sets the same options as flags, is overridden by flags, and reloads the log level on SIGHUP",
+    () =>
+      Effect.gen(function* () {
+        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+        const path = join(yield* temporaryDirectory, "sealog.env")
+        const lines = [
+          "# of this node",
+          `SEALOG_DATA_DIR="${place.directory}"`,
+          "SEALOG_NAME=another",
+          `SEALOG_LISTEN=${place.listen}`,
+          `SEALOG_ENDPOINT=${place.listen}`,
+          "SEALOG_BALLAST_BYTES=0"
+        ]
+        const write = (level: string) =>
+          writeFileSync(path, `\u{feff}${[...lines, `SEALOG_LOG_LEVEL=${level}`, ""].join("\r\n")}`)
+        write("none")
+        const flags = ["--config", path, "--name", place.nodeName]
+        const node = yield* Effect.flatMap(
+          NodeProcess.start(["serve", ...flags]),
+          NodeProcess.ready
+        )
+        expect(json(yield* sealog("status", "--json", "--config", path))).toMatchObject({
+          nodeName: place.nodeName
+        })
+        const finish = ["upgrade", "finish", "--config", path]
+        assert.strictEqual((yield* sealog(...finish)).code, 0)
+        write("info")
+        node.kill("SIGHUP")
+        // The node handles the signal asynchronously, so repeat the command until it is logged.
+        const repeatCommand = Effect.forever(sealog(...finish))
+        const log = yield* Effect.raceFirst(node.said(/event=Administered/), repeatCommand)
+        expect(log).not.toMatch(/event=Opened/)
       })
-      const finish = ["upgrade", "finish", "--config", path]
-      assert.strictEqual((yield* sealog(...finish)).code, 0)
-      write("info")
-      node.kill("SIGHUP")
-      // The node handles the signal asynchronously, so repeat the command until it is logged.
-      const repeatCommand = Effect.forever(sealog(...finish))
-      const log = yield* Effect.raceFirst(node.said(/event=Administered/), repeatCommand)
-      expect(log).not.toMatch(/event=Opened/)
-    })
   )
 
-  live("is not needed to outlive SIGHUP, unless the terminal of the node has closed", () =>
+  live("is not needed to survive SIGHUP, which stops a node only if its terminal has closed", () =>
     Effect.gen(function* () {
       const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
       const service = yield* ProcessCluster.serveAt(place)
@@ -74,30 +79,32 @@ describe("a configuration file", () => {
     })
   )
 
-  live("in the environment has no name that is none, unless the node has its data already", () =>
-    Effect.gen(function* () {
-      const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-      const typo = { environment: { SEALOG_BOOTSTRP: "n1=127.0.0.1:7171,n2=127.0.0.1:7172" } }
-      const refused = yield* ProcessCluster.startAt(place, [], typo)
-      assertRefused(yield* refused.end, /there is no setting SEALOG_BOOTSTRP.*\(SettingUnknown\)/)
-      assert.isFalse(existsSync(place.directory))
+  live(
+    "or the environment: an unknown SEALOG_ variable stops only a node that has no data yet",
+    () =>
+      Effect.gen(function* () {
+        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+        const typo = { environment: { SEALOG_BOOTSTRP: "n1=127.0.0.1:7171,n2=127.0.0.1:7172" } }
+        const refused = yield* ProcessCluster.startAt(place, [], typo)
+        assertRefused(yield* refused.end, /there is no setting SEALOG_BOOTSTRP.*\(SettingUnknown\)/)
+        assert.isFalse(existsSync(place.directory))
 
-      const others = {
-        ...{ SEALOG_FENCING: "3", SEALOG_SECRET_KEK: Buffer.alloc(32, 7).toString("base64") },
-        // Kubernetes sets these variables for the services `sealog` and `sealog-peers`.
-        ...{ SEALOG_SERVICE_HOST: "10.0.0.1", SEALOG_SERVICE_PORT_CLIENTS: "7070" },
-        ...{ SEALOG_PORT: "tcp://10.0.0.1:7070", SEALOG_PEERS_PORT_7170_TCP_ADDR: "10.0.0.2" }
-      }
-      const kek = ["--kek-env", "SEALOG_SECRET_KEK"]
-      const first = yield* ProcessCluster.serveAt(place, kek, { environment: others })
-      yield* stop(first, "SIGTERM")
-      const environment = { ...others, ...typo.environment }
-      const again = yield* ProcessCluster.serveAt(place, kek, { environment })
-      yield* again.said(/level=WARN.*there is no setting SEALOG_BOOTSTRP.*ignores it/)
-    })
+        const others = {
+          ...{ SEALOG_FENCING: "3", SEALOG_SECRET_KEK: Buffer.alloc(32, 7).toString("base64") },
+          // Kubernetes sets these variables for the services `sealog` and `sealog-peers`.
+          ...{ SEALOG_SERVICE_HOST: "10.0.0.1", SEALOG_SERVICE_PORT_CLIENTS: "7070" },
+          ...{ SEALOG_PORT: "tcp://10.0.0.1:7070", SEALOG_PEERS_PORT_7170_TCP_ADDR: "10.0.0.2" }
+        }
+        const kek = ["--kek-env", "SEALOG_SECRET_KEK"]
+        const first = yield* ProcessCluster.serveAt(place, kek, { environment: others })
+        yield* stop(first, "SIGTERM")
+        const environment = { ...others, ...typo.environment }
+        const again = yield* ProcessCluster.serveAt(place, kek, { environment })
+        yield* again.said(/level=WARN.*there is no setting SEALOG_BOOTSTRP.*ignores it/)
+      })
   )
 
-  live("may have a slip only once the node is a member", () =>
+  live("with a malformed line is refused, unless the node is already a member", () =>
     Effect.gen(function* () {
       const [place, other] = (yield* ProcessCluster.places(2)) as [
         ProcessCluster.Place,
@@ -143,7 +150,7 @@ describe("a configuration file", () => {
     })
   )
 
-  live("is refused with a name that is none, or when it is not there", () =>
+  live("is refused if it is missing or names an unknown setting", () =>
     Effect.gen(function* () {
       const path = join(yield* temporaryDirectory, "sealog.env")
       assertRefused(yield* sealog("status", "--config", path), /ENOENT/)

@@ -34,7 +34,7 @@ const killedInMidCutover = Effect.gen(function* () {
 })
 
 describe("a client that is killed in the middle of a cutover", () => {
-  it.live("is not needed: the node ends it alone, and says so to the next one", () =>
+  it.live("does not stop the cutover: the node finishes it, and a retry reports it as active", () =>
     Effect.gen(function* () {
       const { at, client, node } = yield* killedInMidCutover
       const putting = yield* Effect.forkChild(client.put("k", "during"), {
@@ -65,21 +65,19 @@ describe("a client that is killed in the middle of a cutover", () => {
     })
   )
 
-  it.live(
-    "together with the node: after the restart nothing has happened, and a retry does it",
-    () =>
-      Effect.gen(function* () {
-        const { node, options } = yield* killedInMidCutover
-        yield* stop(node, "SIGKILL")
-        const again = yield* serve(options)
-        const client = yield* PlainClient.connect(again.endpoint)
-        const entry = yield* client.get("k")
-        assert.strictEqual(Buffer.from(entry!.value).toString(), "before")
-        assert.include(yield* client.encryptionStatus, { phase: 1, isBarrierClosed: false })
-        const at = ["--endpoint", Endpoint.format(again.endpoint), "--json"]
-        const retried = json(yield* sealog("encryption", "enable-raft-envelope", ...at))
-        assert.include(retried as object, { wasAlreadyActive: false })
-        assert.include(yield* client.encryptionStatus, { phase: 2, isBarrierClosed: false })
-      })
+  it.live("together with the node leaves phase 1 after the restart, and a retry cuts over", () =>
+    Effect.gen(function* () {
+      const { node, options } = yield* killedInMidCutover
+      yield* stop(node, "SIGKILL")
+      const again = yield* serve(options)
+      const client = yield* PlainClient.connect(again.endpoint)
+      const entry = yield* client.get("k")
+      assert.strictEqual(Buffer.from(entry!.value).toString(), "before")
+      assert.include(yield* client.encryptionStatus, { phase: 1, isBarrierClosed: false })
+      const at = ["--endpoint", Endpoint.format(again.endpoint), "--json"]
+      const retried = json(yield* sealog("encryption", "enable-raft-envelope", ...at))
+      assert.include(retried as object, { wasAlreadyActive: false })
+      assert.include(yield* client.encryptionStatus, { phase: 2, isBarrierClosed: false })
+    })
   )
 })

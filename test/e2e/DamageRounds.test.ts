@@ -3,7 +3,7 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DamageRounds from "../damage-rounds/DamageRounds.ts"
 
-it.live("a changed value in a file without checksums makes the round wrong", () =>
+it.live("a damage round fails on a planted change to a value in a file without checksums", () =>
   Effect.map(DamageRounds.run({ seed: 1, roundCount: 1, isPlanted: true }), (rounds) => {
     expect(rounds).toMatchObject([{ outcome: "wrong", text: expect.stringContaining("valuE") }])
   })

@@ -16,7 +16,7 @@ const dropping = [
 const cluster = fileURLToPath(new URL("../support/ProcessDroppedPackets.ts", import.meta.url))
 
 describe("a path between members that has dropped every packet", () => {
-  it("has a leader across it again before TCP has sent again what was lost", async (context) => {
+  it("carries an election again once it is restored, without waiting for TCP retransmission", async (context) => {
     const { error, status, stderr } = spawnSync("unshare", ["--net", "sh", "-c", dropping])
     if (status !== 0) {
       return context.skip(`no packets are dropped here, reason: ${error?.message ?? stderr}`)

@@ -99,7 +99,7 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
     })
   )
 
-  it.live("is refused as a writer if only its epochs are old, steps down and leads no more", () =>
+  it.live("steps down and renounces its candidacy if only its local epochs are old", () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek()
       yield* cluster.cutOver

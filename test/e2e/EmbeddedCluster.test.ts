@@ -36,7 +36,7 @@ const storeGet = (key: string) =>
   )
 
 describe("a member inside a program", () => {
-  live("founds a cluster with nodes of the command line, and is one of them", () =>
+  live("founds a cluster together with `sealog serve` nodes, and shares their data", () =>
     Effect.gen(function* () {
       const all = yield* places(4)
       const [one, two, three, four] = all as [
@@ -94,7 +94,7 @@ describe("a member inside a program", () => {
     })
   )
 
-  live("with a machine of its own has no key-value store for clients", () =>
+  live("with its own state machine refuses key-value requests from clients", () =>
     Effect.gen(function* () {
       const [one] = (yield* places(1)) as [ProcessCluster.Place]
       const member = Member.layer({

@@ -9,7 +9,7 @@ import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 
 const program = BuiltPrograms.pathOf("test/support/ProcessEmbedded.ts")
 
-it("ends with exit code 70 and says where, at every start, when the node halts", () => {
+it("a program whose embedded node halts exits with 70 and names the entry, at every start", () => {
   const directory = mkdtempSync(join(tmpdir(), "sealog-embedded-halt-"))
   try {
     for (const openings of [1, 2]) {

@@ -123,73 +123,69 @@ const onDisk = Effect.fnUntraced(function* (sizeMebibytes: number) {
 })
 
 describe("sealog serve on a disk that fills up", () => {
-  it.live(
-    "refuses writes and goes on reading, down to the last byte, until there is room",
-    (context) =>
-      Effect.gen(function* () {
-        const disk = yield* onDisk(512)
-        if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
-        const { options, path } = disk
-        const node = yield* serve(options)
-        const client = yield* PlainClient.connect(node.endpoint)
-        const writers = new Writers({ valueBytes: 5000 })
+  it.live("refuses writes but keeps serving reads, until there is space again", (context) =>
+    Effect.gen(function* () {
+      const disk = yield* onDisk(512)
+      if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
+      const { options, path } = disk
+      const node = yield* serve(options)
+      const client = yield* PlainClient.connect(node.endpoint)
+      const writers = new Writers({ valueBytes: 5000 })
 
-        const running = yield* writers.run(client, { count: 16, atLeast: 200 })
-        yield* running.enough
-        fillTo(path, freeBytesMin - Limits.mebibyte)
-        assert.deepStrictEqual(tagsOf(yield* running.ended), ["SpaceLow"])
-        yield* writers.readBack(client)
+      const running = yield* writers.run(client, { count: 16, atLeast: 200 })
+      yield* running.enough
+      fillTo(path, freeBytesMin - Limits.mebibyte)
+      assert.deepStrictEqual(tagsOf(yield* running.ended), ["SpaceLow"])
+      yield* writers.readBack(client)
 
-        // Between the two free-space limits, admin requests still work. Below both, they are refused too.
-        yield* client.enableStorageEnvelope
-        yield* client.enableRaftEnvelope
-        // The node then gets a new key, which it must announce in an entry that no client waits for.
-        const keyFile = join(options.directory, "NODE-KEY")
-        yield* answered(
-          Effect.sync(() =>
-            readFileSync(keyFile, "latin1").startsWith("-----") ? undefined : true
-          )
-        )
-        fillTo(path, 0)
-        assert.isBelow(freeBytes(path), Limits.mebibyte)
-        const refused = yield* Effect.flip(client.put("k", "v"))
-        assert.strictEqual(refused._tag, "SpaceLow")
-        assert.match(refused.message, /not enough disk space on node a: .*free some disk space/)
-        // The node checks for the new key once a second.
-        yield* Effect.repeat(writers.readBack(client), { times: 40 })
-        assert.strictEqual((yield* client.status).role, "Leader")
+      // Between the two free-space limits, admin requests still work. Below both, they are refused too.
+      yield* client.enableStorageEnvelope
+      yield* client.enableRaftEnvelope
+      // The node then gets a new key, which it must announce in an entry that no client waits for.
+      const keyFile = join(options.directory, "NODE-KEY")
+      yield* answered(
+        Effect.sync(() => (readFileSync(keyFile, "latin1").startsWith("-----") ? undefined : true))
+      )
+      fillTo(path, 0)
+      assert.isBelow(freeBytes(path), Limits.mebibyte)
+      const refused = yield* Effect.flip(client.put("k", "v"))
+      assert.strictEqual(refused._tag, "SpaceLow")
+      assert.match(refused.message, /not enough disk space on node a: .*free some disk space/)
+      // The node checks for the new key once a second.
+      yield* Effect.repeat(writers.readBack(client), { times: 40 })
+      assert.strictEqual((yield* client.status).role, "Leader")
 
-        // A node that restarts on the full disk is refused before it writes, and the dumps still work.
-        unfill(path)
-        yield* client.put("after", "there is room")
-        yield* writers.readBack(client)
-        assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
-        fillTo(path, freeBytesHalt - Limits.mebibyte)
-        const { directory, kekFile, nodeName } = options
-        const start = ["serve", "--data-dir", directory, "--listen", "127.0.0.1:0"]
-        assertRefused(
-          yield* Process.sealogProcess(...start, "--name", nodeName, "--kek-file", kekFile),
-          /only \d+ bytes are free on the disk of the data directory.*free some space/
-        )
-        fillTo(path, Limits.mebibyte)
-        const dump = yield* Process.sealogProcess(
-          "sidecar",
-          "dump",
-          "--data-dir",
-          directory,
-          "--json"
-        )
-        assert.strictEqual(dump.code, 0, dump.stderr)
+      // A node that restarts on the full disk is refused before it writes, and the dumps still work.
+      unfill(path)
+      yield* client.put("after", "there is room")
+      yield* writers.readBack(client)
+      assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
+      fillTo(path, freeBytesHalt - Limits.mebibyte)
+      const { directory, kekFile, nodeName } = options
+      const start = ["serve", "--data-dir", directory, "--listen", "127.0.0.1:0"]
+      assertRefused(
+        yield* Process.sealogProcess(...start, "--name", nodeName, "--kek-file", kekFile),
+        /only \d+ bytes are free on the disk of the data directory.*free some space/
+      )
+      fillTo(path, Limits.mebibyte)
+      const dump = yield* Process.sealogProcess(
+        "sidecar",
+        "dump",
+        "--data-dir",
+        directory,
+        "--json"
+      )
+      assert.strictEqual(dump.code, 0, dump.stderr)
 
-        unfill(path)
-        const again = yield* serve(options)
-        const reader = yield* PlainClient.connect(again.endpoint)
-        yield* writers.readBack(reader)
-        assert.strictEqual((yield* stop(again, "SIGTERM")).code, 0)
-      })
+      unfill(path)
+      const again = yield* serve(options)
+      const reader = yield* PlainClient.connect(again.endpoint)
+      yield* writers.readBack(reader)
+      assert.strictEqual((yield* stop(again, "SIGTERM")).code, 0)
+    })
   )
 
-  it.live("is never filled by its own writers beyond the mark", (context) =>
+  it.live("refuses writes before they fill the disk beyond the free-space mark", (context) =>
     Effect.gen(function* () {
       const disk = yield* onDisk(320)
       if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
@@ -212,74 +208,78 @@ describe("sealog serve on a disk that fills up", () => {
     })
   )
 
-  it.live("that is full to the last byte is read again once its ballast is deleted", (context) =>
-    Effect.gen(function* () {
-      const disk = yield* onDisk(384)
-      if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
-      const { options, path } = disk
-      const ballast = join(options.directory, "BALLAST")
-      const ballastBytes = 64 * Limits.mebibyte
-      const node = yield* serve({ ...options, ballastBytes })
-      const client = yield* PlainClient.connect(node.endpoint)
-      yield* client.put("k", "v")
-      const isWhole = () => existsSync(ballast) && statSync(ballast).size === ballastBytes
-      while (!isWhole()) yield* nextTurn
-      assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
+  it.live(
+    "starts and serves reads on a completely full disk once its ballast is deleted",
+    (context) =>
+      Effect.gen(function* () {
+        const disk = yield* onDisk(384)
+        if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
+        const { options, path } = disk
+        const ballast = join(options.directory, "BALLAST")
+        const ballastBytes = 64 * Limits.mebibyte
+        const node = yield* serve({ ...options, ballastBytes })
+        const client = yield* PlainClient.connect(node.endpoint)
+        yield* client.put("k", "v")
+        const isWhole = () => existsSync(ballast) && statSync(ballast).size === ballastBytes
+        while (!isWhole()) yield* nextTurn
+        assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
 
-      fillTo(path, 0)
-      const refused = yield* Process.sealogProcess(...serveArguments(options))
-      assertRefused(refused, /data directory \S+ cannot be used .*full/)
-      rmSync(ballast)
-      const again = yield* serve(options)
-      const reader = yield* PlainClient.connect(again.endpoint)
-      assert.strictEqual(Buffer.from((yield* reader.get("k"))!.value).toString(), "v")
-      assert.strictEqual((yield* Effect.flip(reader.put("k", "w")))._tag, "SpaceLow")
-      unfill(path)
-      yield* reader.put("k", "w")
-      assert.strictEqual((yield* stop(again, "SIGTERM")).code, 0)
-    })
+        fillTo(path, 0)
+        const refused = yield* Process.sealogProcess(...serveArguments(options))
+        assertRefused(refused, /data directory \S+ cannot be used .*full/)
+        rmSync(ballast)
+        const again = yield* serve(options)
+        const reader = yield* PlainClient.connect(again.endpoint)
+        assert.strictEqual(Buffer.from((yield* reader.get("k"))!.value).toString(), "v")
+        assert.strictEqual((yield* Effect.flip(reader.put("k", "w")))._tag, "SpaceLow")
+        unfill(path)
+        yield* reader.put("k", "w")
+        assert.strictEqual((yield* stop(again, "SIGTERM")).code, 0)
+      })
   )
 
-  it.live("that is full at once, in the middle of writes, ends it with 70 at worst", (context) =>
-    Effect.gen(function* () {
-      const disk = yield* onDisk(512)
-      if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
-      const { options } = disk
-      const writers = new Writers({ valueBytes: 64 * Limits.kibibyte })
-      for (let round = 0; round < 2; round++) {
+  it.live(
+    "at worst halts with exit code 70, and loses no write, if the disk is suddenly full",
+    (context) =>
+      Effect.gen(function* () {
+        const disk = yield* onDisk(512)
+        if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
+        const { options } = disk
+        const writers = new Writers({ valueBytes: 64 * Limits.kibibyte })
+        for (let round = 0; round < 2; round++) {
+          const node = yield* serve(options)
+          const client = yield* PlainClient.connect(node.endpoint)
+          const atLeast = writers.acknowledged.size + 100
+          const running = yield* writers.run(client, { count: 64, atLeast })
+          yield* running.enough
+          yield* shrink(disk)
+          const tags = tagsOf(yield* running.ended)
+          if (tags.includes("SpaceLow") && tags.length === 1) {
+            // Every admitted write had already reached the disk, so the node survives.
+            assert.strictEqual((yield* client.status).role, "Leader")
+            yield* stop(node, "SIGTERM")
+          } else {
+            const ended = yield* node.end
+            assert.strictEqual(ended.signal, null, "LMDB has met a full disk")
+            assert.strictEqual(ended.code, 70, ended.stderr)
+            assert.match(
+              ended.stderr,
+              /halted: the (log|state) could not be written .*only \d+ bytes/
+            )
+          }
+          assert.isUndefined(yield* disk.remount("size=512m"))
+        }
         const node = yield* serve(options)
         const client = yield* PlainClient.connect(node.endpoint)
-        const atLeast = writers.acknowledged.size + 100
-        const running = yield* writers.run(client, { count: 64, atLeast })
-        yield* running.enough
-        yield* shrink(disk)
-        const tags = tagsOf(yield* running.ended)
-        if (tags.includes("SpaceLow") && tags.length === 1) {
-          // Every admitted write had already reached the disk, so the node survives.
-          assert.strictEqual((yield* client.status).role, "Leader")
-          yield* stop(node, "SIGTERM")
-        } else {
-          const ended = yield* node.end
-          assert.strictEqual(ended.signal, null, "LMDB has met a full disk")
-          assert.strictEqual(ended.code, 70, ended.stderr)
-          assert.match(
-            ended.stderr,
-            /halted: the (log|state) could not be written .*only \d+ bytes/
-          )
-        }
-        assert.isUndefined(yield* disk.remount("size=512m"))
-      }
-      const node = yield* serve(options)
-      const client = yield* PlainClient.connect(node.endpoint)
-      yield* client.put("k", "room again")
-      yield* writers.readBack(client)
-      assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
-    })
+        yield* client.put("k", "room again")
+        yield* writers.readBack(client)
+        assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
+      })
   )
 })
 
 describe("a cluster whose leader's disk fills up", () => {
-  it.live("has another leader soon, and takes writes at every node", (context) =>
+  it.live("hands the leadership over, and accepts writes through every node", (context) =>
     Effect.gen(function* () {
       const places = yield* ProcessCluster.places(3)
       for (const { directory } of places) {

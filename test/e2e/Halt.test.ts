@@ -111,7 +111,7 @@ const falsified: ReadonlyArray<Falsified> = [
     says: /\(tagMismatch\)/
   },
   {
-    what: "cut short",
+    what: "that is truncated",
     edit: ([first, second]) => [{ ...first, data: first.data.subarray(0, 9 + 33) }, second],
     haltsAt: 0,
     says: /\(truncated\)/
@@ -123,7 +123,7 @@ const falsified: ReadonlyArray<Falsified> = [
     says: /\(badVersion\)/
   },
   {
-    what: "with an opcode of a later release, rightly sealed",
+    what: "that is correctly sealed but has a later release's opcode",
     edit: ([first, second], { key }) => {
       const { index, term } = second
       const body = Buffer.from("7f01", "hex")
@@ -133,7 +133,7 @@ const falsified: ReadonlyArray<Falsified> = [
     says: /cannot be applied \(unknownOpcode\): .*opcode 127.* \(ApplyFailed\)$/
   },
   {
-    what: "with the opcode of the keys and a sub-tag of a later release, rightly sealed",
+    what: "that is correctly sealed but has a later release's encryption sub-tag",
     edit: ([first, second], { key }) => {
       const { index, term } = first
       const body = Buffer.from("05ff", "hex")
@@ -193,51 +193,55 @@ const assertContinues = Effect.fnUntraced(function* (options: Node, at: Pick<Ent
 })
 
 layer(Crashed.layer, { excludeTestServices: true })(
-  "sealog serve, SPEC §11, over an entry",
+  "sealog serve with a bad log entry (SPEC §11)",
   (it) => {
-    it.effect.each(falsified)("$what halts, again after a restart, until mended", (row) =>
-      Effect.gen(function* () {
-        const node = yield* crashed
-        const dek = yield* StoppedDirectory.raftDek(node.directory, node.kekFile)
-        let halting: Entry | undefined
-        yield* StoppedDirectory.rewriteLastEntries(node.directory, 2, (entries) => {
-          assert.deepStrictEqual(
-            entries.map(({ kind }) => kind),
-            ["normal", "normal"]
-          )
-          halting = entries[row.haltsAt]
-          return Effect.succeed(row.edit(entries as unknown as readonly [Entry, Entry], dek))
+    it.effect.each(falsified)(
+      "halts at an entry $what, at every start until the log is repaired",
+      (row) =>
+        Effect.gen(function* () {
+          const node = yield* crashed
+          const dek = yield* StoppedDirectory.raftDek(node.directory, node.kekFile)
+          let halting: Entry | undefined
+          yield* StoppedDirectory.rewriteLastEntries(node.directory, 2, (entries) => {
+            assert.deepStrictEqual(
+              entries.map(({ kind }) => kind),
+              ["normal", "normal"]
+            )
+            halting = entries[row.haltsAt]
+            return Effect.succeed(row.edit(entries as unknown as readonly [Entry, Entry], dek))
+          })
+          yield* assertHalts(node, halting!, row.says)
+          yield* replace(environments(node.directory).log, environments(node.whole).log)
+          yield* assertContinues(node, halting!)
         })
-        yield* assertHalts(node, halting!, row.says)
-        yield* replace(environments(node.directory).log, environments(node.whole).log)
-        yield* assertContinues(node, halting!)
-      })
     )
 
-    it.effect("sealed under another DEK than the sidecar's halts until the sidecar is mended", () =>
-      Effect.gen(function* () {
-        const node = yield* crashed
-        const { kek, row } = yield* StoppedDirectory.raftDek(node.directory, node.kekFile)
-        const other = new DataKey(row, Buffer.alloc(32, 9))
-        const wrapped = WrappedDek.wrap(kek, other)
-        yield* StoppedDirectory.rewriteReplicatedState(node.directory, (state) => {
-          const keys = state.sidecar.keys.map((key) =>
-            key.id === row.id ? { ...key, wrapped } : key
-          )
-          state.sidecar = { ...state.sidecar, keys }
+    it.effect(
+      "halts if the sidecar has the wrong DEK for the entry, until the sidecar is repaired",
+      () =>
+        Effect.gen(function* () {
+          const node = yield* crashed
+          const { kek, row } = yield* StoppedDirectory.raftDek(node.directory, node.kekFile)
+          const other = new DataKey(row, Buffer.alloc(32, 9))
+          const wrapped = WrappedDek.wrap(kek, other)
+          yield* StoppedDirectory.rewriteReplicatedState(node.directory, (state) => {
+            const keys = state.sidecar.keys.map((key) =>
+              key.id === row.id ? { ...key, wrapped } : key
+            )
+            state.sidecar = { ...state.sidecar, keys }
+          })
+          let first: Entry | undefined
+          yield* StoppedDirectory.rewriteLastEntries(node.directory, 2, (entries) => {
+            first = entries[0]
+            return Effect.succeed(entries)
+          })
+          yield* assertHalts(node, first!, new RegExp(`under key ${row.id} \\(tagMismatch\\)`))
+          yield* replace(environments(node.directory).state, environments(node.whole).state)
+          yield* assertContinues(node, first!)
         })
-        let first: Entry | undefined
-        yield* StoppedDirectory.rewriteLastEntries(node.directory, 2, (entries) => {
-          first = entries[0]
-          return Effect.succeed(entries)
-        })
-        yield* assertHalts(node, first!, new RegExp(`under key ${row.id} \\(tagMismatch\\)`))
-        yield* replace(environments(node.directory).state, environments(node.whole).state)
-        yield* assertContinues(node, first!)
-      })
     )
 
-    it.effect("whose DEKs do not unwrap halts under another KEK and under none", () =>
+    it.effect("halts if it cannot unwrap the entry's DEKs, with a wrong KEK or no KEK", () =>
       Effect.gen(function* () {
         const node = yield* crashed
         const { directory, nodeName } = node

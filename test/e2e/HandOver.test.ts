@@ -22,7 +22,7 @@ describe("a leader that is told to stop", () => {
     })
   )
 
-  it.live("stops all the same where nobody takes over", () =>
+  it.live("still stops if no member can take over", () =>
     Effect.gen(function* () {
       const { names, ...cluster } = yield* ProcessCluster.start()
       const name = yield* cluster.leader

@@ -107,7 +107,7 @@ const sizesOf = ({ node }: Lone): Sizes => ({
 })
 
 describe("the peer port", () => {
-  live("hangs up on garbage, cut, oversize, silent and slow connections, and serves on", () =>
+  live("closes garbage, truncated, oversized, silent and slow connections, and keeps serving", () =>
     Effect.gen(function* () {
       const one = yield* lone()
       const { clusterId, peer } = one
@@ -140,7 +140,7 @@ describe("the peer port", () => {
     })
   )
 
-  live("hangs up on a stranger that it hears and that then sends what is no message", () =>
+  live("disconnects an accepted unknown node that then sends invalid frames", () =>
     Effect.gen(function* () {
       const one = yield* lone(hearing)
       const before = sizesOf(one)
@@ -168,7 +168,7 @@ describe("the peer port", () => {
     })
   )
 
-  live("remembers only so many strangers, and tells the others so", () =>
+  live("accepts a limited number of unknown nodes, and refuses the rest with a reason", () =>
     Effect.gen(function* () {
       const one = yield* lone(hearing)
       const before = sizesOf(one)
@@ -191,7 +191,7 @@ describe("the peer port", () => {
 })
 
 describe("the client port", () => {
-  live("outlives garbage, cut, oversize, silent and slow connections, and serves on", () =>
+  live("keeps serving after garbage, truncated, oversized, silent and slow connections", () =>
     Effect.gen(function* () {
       const one = yield* lone()
       const { client } = one

@@ -50,7 +50,7 @@ const sharedGateway = SharedNode.make(
 )
 
 describe("sealog http", () => {
-  it.live("does what the page of operators shows, in curl's own words", () =>
+  it.live("answers the manual's curl examples as printed", () =>
     Effect.gen(function* () {
       // The page shows the revisions of an empty store, so this test starts its own node.
       const { url } = yield* served
@@ -71,7 +71,7 @@ describe("sealog http", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("lets nobody in without a token, and lets readers read", () =>
+  it.live("refuses a wrong token, and lets a read-only token read but not write", () =>
     Effect.gen(function* () {
       const { ask, prefix } = yield* sharedGateway
       const put = { method: "PUT", body: JSON.stringify({ value: "x" }) }
@@ -84,7 +84,7 @@ describe("sealog http", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("tells what is changed, and goes on behind the last event that somebody had", () =>
+  it.live("streams changes, and resumes after Last-Event-ID", () =>
     Effect.gen(function* () {
       const { ask, prefix, url } = yield* sharedGateway
       /** Yields the events of a watch, with `last` as its `Last-Event-ID` header. */
@@ -124,28 +124,33 @@ describe("sealog http", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("refuses by the status whoever comes too late, and marks how far others have come", () =>
-    Effect.gen(function* () {
-      const { ask, prefix, url } = yield* sharedGateway
-      const headers = { authorization: `Bearer ${reading}` }
-      // The node keeps changes only from the first watch on, not from before it.
-      yield* ask(`/v1/keys/${prefix}early`, { method: "PUT", body: JSON.stringify({ value: "x" }) })
-      const { body } = yield* Effect.promise(() =>
-        fetch(`${url}/v1/watch?key=${prefix}seldom`, { headers })
-      )
-      const events = body!.pipeThrough(new TextDecoderStream())[Symbol.asyncIterator]()
-      const first = yield* Effect.promise(() => events.next())
-      const [, id] = /^id: (\d+)\nevent: mark\ndata: {"revision":\d+,"changes":\[\]}\n\n$/.exec(
-        first.value!
-      )!
-      yield* Effect.promise(() => events.return!())
-      const late = yield* ask("/v1/watch", { headers: { ...headers, "last-event-id": "0" } })
-      assert.deepStrictEqual([late.status, late.body.error], [410, "Compacted"])
-      assert.isAbove(Number(id), 0)
-    }).pipe(Effect.scoped)
+  it.live(
+    "answers 410 to a watch from a compacted revision, and sends marks to other watchers",
+    () =>
+      Effect.gen(function* () {
+        const { ask, prefix, url } = yield* sharedGateway
+        const headers = { authorization: `Bearer ${reading}` }
+        // The node keeps changes only from the first watch on, not from before it.
+        yield* ask(`/v1/keys/${prefix}early`, {
+          method: "PUT",
+          body: JSON.stringify({ value: "x" })
+        })
+        const { body } = yield* Effect.promise(() =>
+          fetch(`${url}/v1/watch?key=${prefix}seldom`, { headers })
+        )
+        const events = body!.pipeThrough(new TextDecoderStream())[Symbol.asyncIterator]()
+        const first = yield* Effect.promise(() => events.next())
+        const [, id] = /^id: (\d+)\nevent: mark\ndata: {"revision":\d+,"changes":\[\]}\n\n$/.exec(
+          first.value!
+        )!
+        yield* Effect.promise(() => events.return!())
+        const late = yield* ask("/v1/watch", { headers: { ...headers, "last-event-id": "0" } })
+        assert.deepStrictEqual([late.status, late.body.error], [410, "Compacted"])
+        assert.isAbove(Number(id), 0)
+      }).pipe(Effect.scoped)
   )
 
-  it.live("keeps keys for as long as a lease is kept, and tells an old lease", () =>
+  it.live("deletes a lease's keys when it is revoked, and answers 404 to a later renewal", () =>
     Effect.gen(function* () {
       const { ask, prefix } = yield* sharedGateway
       const { body } = yield* ask("/v1/leases", { method: "POST", body: '{"seconds":600}' })
@@ -205,7 +210,7 @@ describe("sealog http", () => {
 })
 
 describe("sealog http, on a node of its own", () => {
-  it.live("takes any bytes, and says what is wrong without repeating it", () =>
+  it.live("accepts binary keys and values, and refuses a bad body without quoting it", () =>
     Effect.gen(function* () {
       const { ask } = yield* served
       const put = (body: string, path = "/v1/keys/AP8%3D?base64=true") =>
@@ -231,7 +236,7 @@ describe("sealog http, on a node of its own", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("says 503 while nobody leads, and listens on this machine alone", () =>
+  it.live("answers 503 while its node is down, and listens only on loopback", () =>
     Effect.gen(function* () {
       const { ask, at, node, tokens } = yield* served
       const beyond = ["http", ...at.slice(0, 2), "--listen", "0.0.0.0:0", "--tokens", tokens]

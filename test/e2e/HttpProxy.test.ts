@@ -51,117 +51,124 @@ const proxied = Effect.fnUntraced(function* (servers: ReadonlyArray<string>) {
   return ports
 })
 
-it.live("the manual's nginx block keeps keys and tags, which a path and gzip change", (context) =>
-  Effect.gen(function* () {
-    context.skip(!hasNginx, "there is no nginx here; install nginx")
-    const { address } = yield* servedNode
-    const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
-    const { ask, url } = yield* Effect.provideContext(servedGateway(), client)
-    const manual = readFileSync(join(import.meta.dirname, "../../docs/operate/http.md"), "utf8")
-    const block = /```nginx\n([^`]+)```/.exec(manual)![1]!.replace("http://127.0.0.1:7080", url)
-    const gzip = "gzip on; gzip_types application/json;"
-    const ports = yield* proxied([`${gzip} ${block}`, `${gzip} location / { proxy_pass ${url}/; }`])
-    const value = { value: "long enough to be compressed" }
-    const writeBack = async (port: number, prefix: string) => {
-      const path = `/v1/keys/${prefix}%2F%2Fb`
-      await askAt(port)(`PUT ${path}`, value)
-      const { headers } = await askAt(port)(`HEAD ${path}`, undefined, {
-        "accept-encoding": "gzip"
-      })
-      const { body, status } = await askAt(port)(`PUT ${path}`, value, {
-        "if-match": headers.etag!
-      })
-      const [{ key }] = (await ask(`GET /v1/keys?prefix=${prefix}`)).body.entries
-      return [key, headers["cache-control"], status, body.message]
-    }
-    const outcomes = Promise.all([writeBack(ports[0]!, "a"), writeBack(ports[1]!, "c")])
-    expect(yield* Effect.promise(() => outcomes)).toEqual([
-      ["a//b", "no-store", 200, undefined],
-      ["c/b", "no-store", 412, expect.stringContaining("weak tag")]
-    ])
-  })
+it.live(
+  "the manual's nginx block preserves keys and ETags, unlike a block with a path and gzip",
+  (context) =>
+    Effect.gen(function* () {
+      context.skip(!hasNginx, "there is no nginx here; install nginx")
+      const { address } = yield* servedNode
+      const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
+      const { ask, url } = yield* Effect.provideContext(servedGateway(), client)
+      const manual = readFileSync(join(import.meta.dirname, "../../docs/operate/http.md"), "utf8")
+      const block = /```nginx\n([^`]+)```/.exec(manual)![1]!.replace("http://127.0.0.1:7080", url)
+      const gzip = "gzip on; gzip_types application/json;"
+      const ports = yield* proxied([
+        `${gzip} ${block}`,
+        `${gzip} location / { proxy_pass ${url}/; }`
+      ])
+      const value = { value: "long enough to be compressed" }
+      const writeBack = async (port: number, prefix: string) => {
+        const path = `/v1/keys/${prefix}%2F%2Fb`
+        await askAt(port)(`PUT ${path}`, value)
+        const { headers } = await askAt(port)(`HEAD ${path}`, undefined, {
+          "accept-encoding": "gzip"
+        })
+        const { body, status } = await askAt(port)(`PUT ${path}`, value, {
+          "if-match": headers.etag!
+        })
+        const [{ key }] = (await ask(`GET /v1/keys?prefix=${prefix}`)).body.entries
+        return [key, headers["cache-control"], status, body.message]
+      }
+      const outcomes = Promise.all([writeBack(ports[0]!, "a"), writeBack(ports[1]!, "c")])
+      expect(yield* Effect.promise(() => outcomes)).toEqual([
+        ["a//b", "no-store", 200, undefined],
+        ["c/b", "no-store", 412, expect.stringContaining("weak tag")]
+      ])
+    })
 )
 
-it.live("a browser watches through nginx, by a ticket, and no change waits there", (context) =>
-  Effect.gen(function* () {
-    context.skip(missing !== undefined, missing)
-    const node = yield* Process.serve(yield* Process.fresh)
-    const at = ["--endpoint", node.address]
-    const flags = [
-      "--listen",
-      "127.0.0.1:0",
-      "--host-name",
-      hostName,
-      "--tickets-need-scope",
-      "--json"
-    ]
-    const gateway = yield* Process.start(["http", ...at, ...flags])
-    const { token, url } = JSON.parse(yield* gateway.firstLine) as { token: string; url: string }
-    const ports = yield* proxied([
-      `location / { proxy_pass ${url}; }`,
-      `location / { proxy_set_header Host $host; proxy_pass ${url}; }`
-    ])
-    const [plain, named] = [urlOf(ports[0]!), urlOf(ports[1]!)]
-    const authorization = `Bearer ${token}`
-    const ask = (from: string, path: string, init: RequestInit = {}) =>
-      Effect.promise(() => fetch(`${from}${path}`, { headers: { authorization }, ...init }))
-
-    const issued = yield* ask(plain, "/v1/tickets", { method: "POST", body: '{"prefix":"a/"}' })
-    const { seconds, ticket } = (yield* Effect.promise(() => issued.json())) as {
-      seconds: number
-      ticket: string
-    }
-    expect(seconds).toBe(60)
-    const elsewhere = yield* ask(url, `/v1/keys/a?ticket=${ticket}`, { headers: {} })
-    assert.strictEqual(elsewhere.status, 401, "a ticket is for watching alone")
-
-    const page = yield* Browser.open({ width: 400, height: 300 })
-    yield* Effect.promise(() => page.goto(`${plain}/openapi.json`))
-    // The first event is a mark, which shows that the watch has started.
-    yield* Effect.promise(() =>
-      page.evaluate(
-        (path) =>
-          new Promise<void>((resolve) => {
-            const source = new EventSource(path)
-            const events: Array<string> = []
-            Object.assign(globalThis, { told: events })
-            source.addEventListener("mark", () => resolve())
-            source.addEventListener("message", ({ data }) => events.push(data))
-          }),
-        `/v1/watch?prefix=a/&ticket=${ticket}`
-      )
-    )
-    const put = { method: "PUT", body: '{"value":"x"}' }
-    const headers = { authorization, "content-type": "application/json" }
-    // The slash in the key may be escaped or not.
-    for (const path of ["/v1/keys/a/b", "/v1/keys/a%2Fb"]) {
-      assert.strictEqual((yield* ask(plain, path, { ...put, headers })).status, 200)
-    }
-    const events = yield* answered(
-      Effect.promise(() =>
-        page.evaluate(() => {
-          const { told: events } = globalThis as unknown as { told: ReadonlyArray<string> }
-          return events.length === 2
-            ? events.map((data) => JSON.parse(data).changes[0].key)
-            : undefined
-        })
-      )
-    )
-    expect(events).toEqual(["a/b", "a/b"])
-
-    const statusOf = (host: string) => {
-      const headerFlags = ["-H", `Host: ${host}`, "--oauth2-bearer", token]
-      const line = [
-        "-s",
-        "-o",
-        "/dev/null",
-        "-w",
-        "%{http_code}",
-        ...headerFlags,
-        `${named}/v1/keys/a/b`
+it.live(
+  "a browser with a ticket watches through nginx, which does not buffer the changes",
+  (context) =>
+    Effect.gen(function* () {
+      context.skip(missing !== undefined, missing)
+      const node = yield* Process.serve(yield* Process.fresh)
+      const at = ["--endpoint", node.address]
+      const flags = [
+        "--listen",
+        "127.0.0.1:0",
+        "--host-name",
+        hostName,
+        "--tickets-need-scope",
+        "--json"
       ]
-      return spawnSync("curl", line, { encoding: "utf8" }).stdout
-    }
-    expect([hostName, "elsewhere.example"].map(statusOf)).toEqual(["200", "421"])
-  })
+      const gateway = yield* Process.start(["http", ...at, ...flags])
+      const { token, url } = JSON.parse(yield* gateway.firstLine) as { token: string; url: string }
+      const ports = yield* proxied([
+        `location / { proxy_pass ${url}; }`,
+        `location / { proxy_set_header Host $host; proxy_pass ${url}; }`
+      ])
+      const [plain, named] = [urlOf(ports[0]!), urlOf(ports[1]!)]
+      const authorization = `Bearer ${token}`
+      const ask = (from: string, path: string, init: RequestInit = {}) =>
+        Effect.promise(() => fetch(`${from}${path}`, { headers: { authorization }, ...init }))
+
+      const issued = yield* ask(plain, "/v1/tickets", { method: "POST", body: '{"prefix":"a/"}' })
+      const { seconds, ticket } = (yield* Effect.promise(() => issued.json())) as {
+        seconds: number
+        ticket: string
+      }
+      expect(seconds).toBe(60)
+      const elsewhere = yield* ask(url, `/v1/keys/a?ticket=${ticket}`, { headers: {} })
+      assert.strictEqual(elsewhere.status, 401, "a ticket is for watching alone")
+
+      const page = yield* Browser.open({ width: 400, height: 300 })
+      yield* Effect.promise(() => page.goto(`${plain}/openapi.json`))
+      // The first event is a mark, which shows that the watch has started.
+      yield* Effect.promise(() =>
+        page.evaluate(
+          (path) =>
+            new Promise<void>((resolve) => {
+              const source = new EventSource(path)
+              const events: Array<string> = []
+              Object.assign(globalThis, { told: events })
+              source.addEventListener("mark", () => resolve())
+              source.addEventListener("message", ({ data }) => events.push(data))
+            }),
+          `/v1/watch?prefix=a/&ticket=${ticket}`
+        )
+      )
+      const put = { method: "PUT", body: '{"value":"x"}' }
+      const headers = { authorization, "content-type": "application/json" }
+      // The slash in the key may be escaped or not.
+      for (const path of ["/v1/keys/a/b", "/v1/keys/a%2Fb"]) {
+        assert.strictEqual((yield* ask(plain, path, { ...put, headers })).status, 200)
+      }
+      const events = yield* answered(
+        Effect.promise(() =>
+          page.evaluate(() => {
+            const { told: events } = globalThis as unknown as { told: ReadonlyArray<string> }
+            return events.length === 2
+              ? events.map((data) => JSON.parse(data).changes[0].key)
+              : undefined
+          })
+        )
+      )
+      expect(events).toEqual(["a/b", "a/b"])
+
+      const statusOf = (host: string) => {
+        const headerFlags = ["-H", `Host: ${host}`, "--oauth2-bearer", token]
+        const line = [
+          "-s",
+          "-o",
+          "/dev/null",
+          "-w",
+          "%{http_code}",
+          ...headerFlags,
+          `${named}/v1/keys/a/b`
+        ]
+        return spawnSync("curl", line, { encoding: "utf8" }).stdout
+      }
+      expect([hostName, "elsewhere.example"].map(statusOf)).toEqual(["200", "421"])
+    })
 )

@@ -95,7 +95,7 @@ describe("a command in the process of a test", () => {
     })
   )
 
-  it.live("sees nothing of others that run at the same time, and leaves nothing behind", () =>
+  it.live("is isolated from concurrent commands, and leaks no variable or socket", () =>
     Effect.gen(function* () {
       const directory = yield* Process.temporaryDirectory
       const node = yield* Process.serve({ directory: join(directory, "data"), nodeName: "a" })

@@ -15,7 +15,7 @@ const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope
   it.live(name, () => Effect.scoped(body()))
 
 describe("a cluster that was founded by a secret", () => {
-  live("has keys from its first entry on, and lets in one node by one invitation", () =>
+  live("has node keys from its first entry on, and admits one node per invitation", () =>
     Effect.gen(function* () {
       const all = yield* places(5)
       const [one, two, , four, five] = all as ReadonlyArray<ProcessCluster.Place> as [
@@ -64,22 +64,20 @@ describe("a cluster that was founded by a secret", () => {
     })
   )
 
-  live(
-    "needs the secret once: a node without the file is refused before, and starts after it",
-    () =>
-      Effect.gen(function* () {
-        const all = yield* places(1)
-        const flags = [...ProcessCluster.bootstrapFlags(all), "--bootstrap-secret", "/nowhere"]
-        const refused = yield* (yield* startAt(all[0]!, flags)).end
-        assert.strictEqual(refused.code, 1)
-        expect(refused.stderr).toMatch(/--bootstrap-secret \/nowhere .*there is no such file/)
-        const { nodes } = yield* ProcessCluster.founded(all)
-        yield* stop(nodes[0]!, "SIGTERM")
-        yield* serveAt(all[0]!, flags)
-      })
+  live("needs the secret file only for the founding, not for later starts", () =>
+    Effect.gen(function* () {
+      const all = yield* places(1)
+      const flags = [...ProcessCluster.bootstrapFlags(all), "--bootstrap-secret", "/nowhere"]
+      const refused = yield* (yield* startAt(all[0]!, flags)).end
+      assert.strictEqual(refused.code, 1)
+      expect(refused.stderr).toMatch(/--bootstrap-secret \/nowhere .*there is no such file/)
+      const { nodes } = yield* ProcessCluster.founded(all)
+      yield* stop(nodes[0]!, "SIGTERM")
+      yield* serveAt(all[0]!, flags)
+    })
   )
 
-  live("lets in nobody while its members have no keys", () =>
+  live("refuses `member invite` while its members have no node keys", () =>
     Effect.gen(function* () {
       const [one] = (yield* places(1)) as [ProcessCluster.Place]
       const first = yield* serveAt(one, ["--peer-listen", one.peer], atLevel(Level.first))

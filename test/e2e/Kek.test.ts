@@ -10,7 +10,7 @@ import * as Process from "../support/ProcessSealog.ts"
 const { assertRefused, json, sealog } = Process
 
 describe("sealog kek generate", () => {
-  it.live("creates 32 bytes for the owner only, once, and says why it cannot", () =>
+  it.live("writes 32 bytes with mode 0600, never overwrites a file, and explains a failure", () =>
     Effect.gen(function* () {
       const out = join(yield* Process.temporaryDirectory, "kek")
       const generate = sealog("kek", "generate", "--out", out, "--json")
@@ -46,7 +46,7 @@ describe("sealog kek generate", () => {
     })
   )
 
-  it.live("leaves nothing behind that would be in the way once there is room", () =>
+  it.live("leaves no partial file when the write fails, so that a retry succeeds", () =>
     Effect.gen(function* () {
       const out = join(yield* Process.temporaryDirectory, "kek")
       const program = BuiltPrograms.pathOf("src/main.ts")

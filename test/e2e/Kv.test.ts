@@ -7,7 +7,7 @@ import * as Process from "../support/ProcessSealog.ts"
 const { assertRefused, json, sealog } = Process
 
 describe("sealog kv", () => {
-  it.live("puts, gets and deletes; a missing key is said and exits with 1", () =>
+  it.live("puts, gets and deletes; reports a missing key and exits with 1", () =>
     Effect.gen(function* () {
       const directory = yield* Process.temporaryDirectory
       const node = yield* Process.serve({ directory, nodeName: "a" })
@@ -90,7 +90,7 @@ describe("sealog kv", () => {
     [["encryption", "disable", "--endpoint", "127.0.0.1:1"], /cannot be turned off.*kv export/]
   ]
 
-  it.live("answers a line that cannot be carried out with one sentence on stderr", () =>
+  it.live("refuses an invalid command line with one sentence on stderr", () =>
     Effect.forEach(
       badLines,
       ([line, sentence]) =>

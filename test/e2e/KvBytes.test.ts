@@ -26,7 +26,7 @@ const shell = (command: string) => ["bash", "-c", command, "bash"]
 
 describe("sealog kv", () => {
   it.live(
-    "carries any bytes: from and to files and pipes, at the endpoint of the environment",
+    "transfers binary data through files and pipes, with the endpoint from the environment",
     () =>
       Effect.gen(function* () {
         const directory = yield* Process.temporaryDirectory

@@ -14,7 +14,7 @@ const sharedNode = SharedNode.make(SharedNode.plaintext)
 const base64 = (text: string) => Buffer.from(text).toString("base64")
 
 describe("sealog kv range", () => {
-  it.live("prints pages of a prefix or of bounds, and how to go on", () =>
+  it.live("prints a page of a prefix or of a range, and the continuation for the next page", () =>
     Effect.gen(function* () {
       // Ranges without bounds need an empty store, so this test starts its own node.
       const directory = yield* Process.temporaryDirectory
@@ -77,7 +77,7 @@ describe("sealog kv range", () => {
 })
 
 describe("sealog kv txn", () => {
-  it.live("reads a description from stdin or a file, and exits with 1 if it does not hold", () =>
+  it.live("reads a description from stdin or a file, and exits with 1 if a compare fails", () =>
     Effect.gen(function* () {
       const directory = yield* Process.temporaryDirectory
       const { address, endpoint, prefix } = yield* sharedNode
@@ -134,7 +134,7 @@ describe("sealog kv txn", () => {
     [`"${"x".repeat(9_000_000)}"`, /exceeds the limit of 8388608 bytes/]
   ]
 
-  it.live("refuses what is no description, with its path, before it looks for a node", () =>
+  it.live("refuses an invalid description, naming the field, before it connects", () =>
     Effect.forEach(
       refused,
       ([description, sentence]) =>
@@ -145,7 +145,7 @@ describe("sealog kv txn", () => {
     )
   )
 
-  it.live("refuses what is beyond the limits, and bad lines", () =>
+  it.live("refuses requests beyond the limits, and invalid command lines", () =>
     Effect.gen(function* () {
       const directory = yield* Process.temporaryDirectory
       // Every request is refused, so this test needs no key prefix.

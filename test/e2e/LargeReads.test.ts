@@ -44,7 +44,7 @@ const collectingPromptly = {
 
 const connect = ({ listen }: ProcessCluster.Place) => PlainClient.connect(Endpoint.parse(listen)!)
 
-describe("a node that is asked for much at once", () => {
+describe("a node under many large reads", () => {
   it.live("answers one client 600 values of 1 MiB, in bounded memory", () =>
     Effect.gen(function* () {
       const node = yield* Process.serve({ ...(yield* Process.fresh), launch: collectingPromptly })
@@ -70,7 +70,7 @@ describe("a node that is asked for much at once", () => {
     })
   )
 
-  it.live("leads on while forty clients read pages of 4 MiB", () =>
+  it.live("keeps its leadership while forty clients read pages of 4 MiB", () =>
     Effect.gen(function* () {
       const places = yield* ProcessCluster.places(3)
       yield* ProcessCluster.bootstrap(places)

@@ -15,34 +15,40 @@ const setUp = Effect.gen(function* () {
   return { directory, options, runToEnd: Effect.flatMap(start, ({ end }) => end) }
 })
 
-it.live("a scan kills the node only once, and the node keeps serving", () =>
-  Effect.gen(function* () {
-    const { directory, options } = yield* setUp
-    FileDamage.zero(SingleRounds.fileOf(directory, "state"), "leaf of history", 3)
-    const first = yield* Process.serve(options)
-    yield* Effect.raceFirst(first.end, Process.sealog("check", "--endpoint", first.address))
-    expect((yield* first.end).signal).toBe("SIGABRT")
-    for (let starts = 0; starts < 2; starts++) {
-      const node = yield* Process.serve(options)
-      const at = ["--endpoint", node.address]
-      expect((yield* Process.sealog("check", ...at)).stdout).toContain("sealog recover")
-      expect(yield* Process.succeed("kv", "range", "--count", ...at)).toContain("600")
-      expect((yield* Process.stop(node, "SIGTERM")).code).toBe(0)
-    }
-  })
+it.live(
+  "a scan of a damaged page crashes a single node only once, and the node then keeps serving",
+  () =>
+    Effect.gen(function* () {
+      const { directory, options } = yield* setUp
+      FileDamage.zero(SingleRounds.fileOf(directory, "state"), "leaf of history", 3)
+      const first = yield* Process.serve(options)
+      yield* Effect.raceFirst(first.end, Process.sealog("check", "--endpoint", first.address))
+      expect((yield* first.end).signal).toBe("SIGABRT")
+      for (let starts = 0; starts < 2; starts++) {
+        const node = yield* Process.serve(options)
+        const at = ["--endpoint", node.address]
+        expect((yield* Process.sealog("check", ...at)).stdout).toContain("sealog recover")
+        expect(yield* Process.succeed("kv", "range", "--count", ...at)).toContain("600")
+        expect((yield* Process.stop(node, "SIGTERM")).code).toBe(0)
+      }
+    })
 )
 
-it.live("a page that kills the start's look at the values does not lock the other keys", () =>
-  Effect.gen(function* () {
-    const { directory, options, runToEnd } = yield* setUp
-    FileDamage.zero(SingleRounds.fileOf(directory, "state"), "leaf of kv", 3)
-    for (let starts = 0; starts < 2; starts++) expect((yield* runToEnd).signal).toBe("SIGABRT")
-    const { address } = yield* Process.serve(options)
-    expect(yield* Process.succeed("kv", "get", "k/1500", "--endpoint", address)).toContain("k/1500")
-  })
+it.live(
+  "a damaged page that crashes the start-up check does not block the other keys for good",
+  () =>
+    Effect.gen(function* () {
+      const { directory, options, runToEnd } = yield* setUp
+      FileDamage.zero(SingleRounds.fileOf(directory, "state"), "leaf of kv", 3)
+      for (let starts = 0; starts < 2; starts++) expect((yield* runToEnd).signal).toBe("SIGABRT")
+      const { address } = yield* Process.serve(options)
+      expect(yield* Process.succeed("kv", "get", "k/1500", "--endpoint", address)).toContain(
+        "k/1500"
+      )
+    })
 )
 
-it.live("a lost first page of the values does not refuse the start", () =>
+it.live("a single node starts even if the first page of its values is lost", () =>
   Effect.gen(function* () {
     const { directory, options } = yield* setUp
     FileDamage.zero(SingleRounds.fileOf(directory, "state"), "leaf of kv", 0)
@@ -51,7 +57,7 @@ it.live("a lost first page of the values does not refuse the start", () =>
   })
 )
 
-it.live("a cut log ends the first start with advice", () =>
+it.live("a single node with a truncated log refuses its first start, and gives advice", () =>
   Effect.gen(function* () {
     const { directory, runToEnd } = yield* setUp
     const file = SingleRounds.fileOf(directory, "log")

@@ -58,63 +58,63 @@ describe("leases", () => {
     })
   )
 
-  it.live(
-    "outlive a leader that is paused, and one that is killed; and end when nobody keeps them",
-    () =>
-      Effect.gen(function* () {
-        const directory = yield* TemporaryDirectory.make("leases")
-        const cluster = yield* Cluster.start({ directory, names })
-        const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
-        const client = yield* Layer.build(SealogClient.layer({ endpoints }))
-        const store = Context.get(client, KvStore)
-        const key = Buffer.from("k")
-        const isThere = Effect.map(store.get(key), (entry) => entry !== undefined)
-        yield* Effect.scoped(
-          Effect.gen(function* () {
-            const held = yield* Effect.provideContext(HeldLease.make({ ttlMillis: 8_000 }), client)
-            yield* store.put(key, key, { lease: held.leaseId })
-            const paused = yield* cluster.leader
-            cluster.nodes.get(paused)!.kill("SIGSTOP")
-            yield* Cluster.until(
-              "another leader",
-              Effect.map(isThere, (isPresent) => {
-                expect(isPresent).toBe(true)
-                return isPresent
-              })
-            )
-            cluster.nodes.get(paused)!.kill("SIGCONT")
-            yield* cluster.kill(yield* cluster.leader)
-            expect(yield* isThere).toBe(true)
-            expect(held.isLost()).toBe(false)
-          })
-        )
-        expect(yield* isThere).toBe(false)
-      })
+  it.live("survive a paused and a killed leader, and expire once they are no longer renewed", () =>
+    Effect.gen(function* () {
+      const directory = yield* TemporaryDirectory.make("leases")
+      const cluster = yield* Cluster.start({ directory, names })
+      const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
+      const client = yield* Layer.build(SealogClient.layer({ endpoints }))
+      const store = Context.get(client, KvStore)
+      const key = Buffer.from("k")
+      const isThere = Effect.map(store.get(key), (entry) => entry !== undefined)
+      yield* Effect.scoped(
+        Effect.gen(function* () {
+          const held = yield* Effect.provideContext(HeldLease.make({ ttlMillis: 8_000 }), client)
+          yield* store.put(key, key, { lease: held.leaseId })
+          const paused = yield* cluster.leader
+          cluster.nodes.get(paused)!.kill("SIGSTOP")
+          yield* Cluster.until(
+            "another leader",
+            Effect.map(isThere, (isPresent) => {
+              expect(isPresent).toBe(true)
+              return isPresent
+            })
+          )
+          cluster.nodes.get(paused)!.kill("SIGCONT")
+          yield* cluster.kill(yield* cluster.leader)
+          expect(yield* isThere).toBe(true)
+          expect(held.isLost()).toBe(false)
+        })
+      )
+      expect(yield* isThere).toBe(false)
+    })
   )
 })
 
-it.live("sealog lock runs one command at a time, tells its number, and ends as it has", () =>
-  Effect.gen(function* () {
-    const directory = yield* Process.temporaryDirectory
-    const { address, prefix } = yield* sharedNode
-    const lock = (line: string) =>
-      sealogProcess("lock", `${prefix}job`, "--endpoint", address, "--", "sh", "-c", line)
-    // If two commands ran at the same time, one of them would fail because the folder exists.
-    const alone = `mkdir ${directory}/alone && sleep 0.1 && rmdir ${directory}/alone && echo $SEALOG_FENCING`
-    const ended = yield* Effect.all([lock(alone), lock(alone), lock(alone)], { concurrency: 3 })
-    const numbers = ended.map(({ code, stderr, stdout }) => {
-      expect([code, stderr]).toEqual([0, ""])
-      return Number(stdout)
+it.live(
+  "sealog lock runs one command at a time, passes its fencing number, and returns its exit code",
+  () =>
+    Effect.gen(function* () {
+      const directory = yield* Process.temporaryDirectory
+      const { address, prefix } = yield* sharedNode
+      const lock = (line: string) =>
+        sealogProcess("lock", `${prefix}job`, "--endpoint", address, "--", "sh", "-c", line)
+      // If two commands ran at the same time, one of them would fail because the folder exists.
+      const alone = `mkdir ${directory}/alone && sleep 0.1 && rmdir ${directory}/alone && echo $SEALOG_FENCING`
+      const ended = yield* Effect.all([lock(alone), lock(alone), lock(alone)], { concurrency: 3 })
+      const numbers = ended.map(({ code, stderr, stdout }) => {
+        expect([code, stderr]).toEqual([0, ""])
+        return Number(stdout)
+      })
+      expect(new Set(numbers).size).toBe(3)
+      const [failed, missing] = yield* Effect.all(
+        [
+          lock("exit 7"),
+          sealogProcess("lock", `${prefix}job`, "--endpoint", address, "--", "no-such-program")
+        ],
+        { concurrency: 2 }
+      )
+      expect(failed).toMatchObject({ code: 7, stdout: "", stderr: "" })
+      assertRefused(missing, /no-such-program could not be run/)
     })
-    expect(new Set(numbers).size).toBe(3)
-    const [failed, missing] = yield* Effect.all(
-      [
-        lock("exit 7"),
-        sealogProcess("lock", `${prefix}job`, "--endpoint", address, "--", "no-such-program")
-      ],
-      { concurrency: 2 }
-    )
-    expect(failed).toMatchObject({ code: 7, stdout: "", stderr: "" })
-    assertRefused(missing, /no-such-program could not be run/)
-  })
 )

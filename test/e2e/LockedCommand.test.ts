@@ -62,9 +62,9 @@ const locked = Effect.fnUntraced(function* (body: string, options: Options = {})
   return { at, lock, pid }
 })
 
-describe("what a locked command has started", () => {
+describe("a process that a command under `sealog lock` has started", () => {
   it.live.each(["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"] as const)(
-    "has the time that it needs after %s, and is gone when the lock is free",
+    "gets time to clean up after %s, and has ended before the lock is released",
     (signal) =>
       Effect.gen(function* () {
         const slow = `trap "sleep 3; touch DIR/saved; exit" TERM; while :; do sleep 0.1; done`

@@ -70,7 +70,7 @@ describe("the log of sealog serve", () => {
     })
   )
 
-  it.live("is a line of JSON for each event, and holds no secret even at its most talkative", () =>
+  it.live("is a line of JSON for each event, and holds no secret even at the level trace", () =>
     Effect.gen(function* () {
       const ended = yield* life("--log-format", "json", "--log-level", "trace")
       const records = ended.lines.map((line) => JSON.parse(line))
@@ -92,7 +92,7 @@ describe("the log of sealog serve", () => {
     })
   )
 
-  it.live("is silent when it is told to be", () =>
+  it.live("is empty with --log-level none", () =>
     Effect.gen(function* () {
       const { stderr } = yield* life("--log-level", "none")
       assert.strictEqual(stderr, "")

@@ -26,7 +26,7 @@ const tagOf = <A, E extends { readonly _tag: string }, R>(refused: Effect.Effect
   Effect.map(Effect.flip(refused), ({ _tag }) => _tag)
 
 describe("sealog member, leader and status", () => {
-  it.live("show every member, add one that asks, and say what they refuse", () =>
+  it.live("list every member, add a node that asks to join, and explain each refusal", () =>
     Effect.gen(function* () {
       const { names, newcomer, ...cluster } = yield* ProcessCluster.start()
       const leader = yield* cluster.leader

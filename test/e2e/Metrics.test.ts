@@ -25,7 +25,7 @@ const scraped = Effect.fnUntraced(function* (address: string) {
 })
 
 describe("sealog serve --metrics-listen", () => {
-  it.live("is scraped in every phase, and says that it is well", () =>
+  it.live("serves the same series in every phase, and answers /healthz", () =>
     Effect.gen(function* () {
       const flags = ["--metrics-listen", "127.0.0.1:0"]
       const node = yield* serve({ ...(yield* Process.fresh), flags })
@@ -100,20 +100,22 @@ describe("sealog serve --metrics-listen", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("is refused where it must not be served, and then nothing is opened", () =>
-    Effect.gen(function* () {
-      const options = yield* Process.fresh
-      const { directory, nodeName } = options
-      const start = (metrics: string, data = directory) =>
-        sealogProcess(
-          ...["serve", "--data-dir", data, "--name", nodeName],
-          ...["--listen", "127.0.0.1:0", "--metrics-listen", metrics]
-        )
-      assertRefused(yield* start("9464"), /--metrics-listen/)
-      assert.isFalse(existsSync(directory))
-      const node = yield* serve(options)
-      assertRefused(yield* start(node.address, `${directory}-2`), /cannot listen on .*EADDRINUSE/)
-      yield* stop(node, "SIGTERM")
-    })
+  it.live(
+    "refuses an invalid address before it creates the data directory, and a port in use",
+    () =>
+      Effect.gen(function* () {
+        const options = yield* Process.fresh
+        const { directory, nodeName } = options
+        const start = (metrics: string, data = directory) =>
+          sealogProcess(
+            ...["serve", "--data-dir", data, "--name", nodeName],
+            ...["--listen", "127.0.0.1:0", "--metrics-listen", metrics]
+          )
+        assertRefused(yield* start("9464"), /--metrics-listen/)
+        assert.isFalse(existsSync(directory))
+        const node = yield* serve(options)
+        assertRefused(yield* start(node.address, `${directory}-2`), /cannot listen on .*EADDRINUSE/)
+        yield* stop(node, "SIGTERM")
+      })
   )
 })

@@ -11,7 +11,7 @@ it.effect.each([
   [["put", "a", "b"], /did you mean `sealog kv put`\?/],
   [["lease", "keep", "x"], /a lease id from `lease grant`: 32 hexadecimal digits/],
   [["kv", "put", "k", "v", "--lease", "x"], /a lease id from `lease grant`/]
-] as const)("%j is answered in one sentence that helps", ([line, sentence]) =>
+] as const)("the mistyped command %j is refused with one helpful sentence", ([line, sentence]) =>
   Effect.gen(function* () {
     const refused = yield* Process.sealog(...line, "--endpoint", "127.0.0.1:1")
     assert.match(refused.stderr, sentence)

@@ -90,40 +90,42 @@ describe("one bad replica of three", () => {
     })
   )
 
-  it.live("halts at an entry of the leader's that its keys do not open, while it serves", () =>
-    Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
-      yield* cluster.cutOver
-      const client = yield* cluster.clientOf(...cluster.names)
-      yield* client.put("k", "sealed")
-      const bad = yield* cluster.follower
-      const directory = cluster.directoryOf(bad)
-      const { state } = environments(directory)
-      yield* cluster.holds(bad, "k", "sealed")
-      yield* cluster.end(bad, "SIGTERM")
-      yield* replace(`${directory}-state`, state)
-      const { kek, row } = yield* StoppedDirectory.raftDek(directory, cluster.kekFile)
-      const other = new DataKey(row, Buffer.alloc(32, 9))
-      const wrapped = WrappedDek.wrap(kek, other)
-      yield* StoppedDirectory.rewriteReplicatedState(directory, (replicated) => {
-        const keys = replicated.sidecar.keys.map((key) =>
-          key.id === row.id ? { ...key, wrapped } : key
-        )
-        replicated.sidecar = { ...replicated.sidecar, keys }
+  it.live(
+    "halts at a replicated entry that its keys cannot decrypt, while the others keep serving",
+    () =>
+      Effect.gen(function* () {
+        const cluster = yield* ProcessCluster.startWithKek()
+        yield* cluster.cutOver
+        const client = yield* cluster.clientOf(...cluster.names)
+        yield* client.put("k", "sealed")
+        const bad = yield* cluster.follower
+        const directory = cluster.directoryOf(bad)
+        const { state } = environments(directory)
+        yield* cluster.holds(bad, "k", "sealed")
+        yield* cluster.end(bad, "SIGTERM")
+        yield* replace(`${directory}-state`, state)
+        const { kek, row } = yield* StoppedDirectory.raftDek(directory, cluster.kekFile)
+        const other = new DataKey(row, Buffer.alloc(32, 9))
+        const wrapped = WrappedDek.wrap(kek, other)
+        yield* StoppedDirectory.rewriteReplicatedState(directory, (replicated) => {
+          const keys = replicated.sidecar.keys.map((key) =>
+            key.id === row.id ? { ...key, wrapped } : key
+          )
+          replicated.sidecar = { ...replicated.sidecar, keys }
+        })
+
+        const serving = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
+        yield* serving.firstLine
+        yield* writeWithout(cluster, bad, "without it")
+        const says = new RegExp(`cannot be decrypted under key ${row.id} \\(tagMismatch\\)`)
+        const at = yield* haltsAlone(serving, directory, says)
+        yield* writeWithout(cluster, bad, "still without it")
+        const restarted = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
+        assert.strictEqual(yield* haltsAlone(restarted, directory, says), at, "no entry is skipped")
+
+        yield* replace(state, `${directory}-state`)
+        yield* catchesUp(cluster, { name: bad, key: "still without it" })
       })
-
-      const serving = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
-      yield* serving.firstLine
-      yield* writeWithout(cluster, bad, "without it")
-      const says = new RegExp(`cannot be decrypted under key ${row.id} \\(tagMismatch\\)`)
-      const at = yield* haltsAlone(serving, directory, says)
-      yield* writeWithout(cluster, bad, "still without it")
-      const restarted = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
-      assert.strictEqual(yield* haltsAlone(restarted, directory, says), at, "no entry is skipped")
-
-      yield* replace(state, `${directory}-state`)
-      yield* catchesUp(cluster, { name: bad, key: "still without it" })
-    })
   )
 
   it.live("halts at an entry that was changed in its own log, and the cluster does not", () =>

@@ -41,7 +41,7 @@ const scrubbed = (client: PlainClient.Client) =>
   })
 
 describe("a node whose log and state have disks of their own", () => {
-  it.live("begins on them, and refuses to begin anew where one is not mounted", (context) =>
+  it.live("starts on them, and refuses to start empty if one is not mounted", (context) =>
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const { directory } = options

@@ -50,7 +50,7 @@ describe("members", () => {
     })
   )
 
-  live("are reached at a port that is mapped to theirs", () =>
+  live("can be reached through a forwarded port", () =>
     Effect.gen(function* () {
       const all = (yield* ProcessCluster.places(3)) as unknown as Three
       const [inside] = yield* keptPorts(1)

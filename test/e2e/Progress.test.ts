@@ -63,40 +63,42 @@ const onTerminal = (...given: ReadonlyArray<string>) =>
     }
   )
 
-it.live("whoever waits for other nodes is told what they do, and for how long", (context) =>
-  Effect.gen(function* () {
-    context.skip(isMissing, missing)
-    // Above the first level a newcomer is asked for its key before it receives the log.
-    const launch = atLevel(Level.first)
-    const { names, newcomer, ...cluster } = yield* ProcessCluster.start({ launch })
-    const leader = yield* cluster.leader
-    const others = names.filter((name) => name !== leader)
-    const held = others[0]!
-    const at = ["--endpoint", cluster.placeOf(leader!).listen]
+it.live(
+  "a command that waits for other nodes shows what it waits for, and for how long",
+  (context) =>
+    Effect.gen(function* () {
+      context.skip(isMissing, missing)
+      // Above the first level a newcomer is asked for its key before it receives the log.
+      const launch = atLevel(Level.first)
+      const { names, newcomer, ...cluster } = yield* ProcessCluster.start({ launch })
+      const leader = yield* cluster.leader
+      const others = names.filter((name) => name !== leader)
+      const held = others[0]!
+      const at = ["--endpoint", cluster.placeOf(leader!).listen]
 
-    cluster.signal(held, "SIGSTOP")
-    const audit = yield* onTerminal("encryption", "audit", ...at)
-    yield* audit.shown(/the members are auditing their data, \d+ s so far/)
-    cluster.signal(held, "SIGCONT")
-    assert.match(yield* audit.left, /^ +n1 +n2 +n3\r\n/)
+      cluster.signal(held, "SIGSTOP")
+      const audit = yield* onTerminal("encryption", "audit", ...at)
+      yield* audit.shown(/the members are auditing their data, \d+ s so far/)
+      cluster.signal(held, "SIGCONT")
+      assert.match(yield* audit.left, /^ +n1 +n2 +n3\r\n/)
 
-    const joining = yield* cluster.join(newcomer, leader)
-    yield* joining.said(/received the request to join; to approve/)
-    joining.kill("SIGSTOP")
-    const adding = yield* onTerminal("member", "add", `n4=${newcomer.peer}`, ...at)
-    yield* adding.shown(/n4 receives the log, \d+ s so far/)
-    joining.kill("SIGCONT")
-    assert.strictEqual(yield* adding.left, "n4 is now member 4, a voter\r\n")
+      const joining = yield* cluster.join(newcomer, leader)
+      yield* joining.said(/received the request to join; to approve/)
+      joining.kill("SIGSTOP")
+      const adding = yield* onTerminal("member", "add", `n4=${newcomer.peer}`, ...at)
+      yield* adding.shown(/n4 receives the log, \d+ s so far/)
+      joining.kill("SIGCONT")
+      assert.strictEqual(yield* adding.left, "n4 is now member 4, a voter\r\n")
 
-    for (const other of others) cluster.signal(other, "SIGSTOP")
-    const putting = yield* onTerminal("kv", "put", "a", "b", ...at)
-    yield* putting.shown(/waiting for an answer, \d+ s so far/)
-    for (const other of others) cluster.signal(other, "SIGCONT")
-    assert.strictEqual(yield* putting.left, "revision 1\r\n")
-  }).pipe(Effect.scoped)
+      for (const other of others) cluster.signal(other, "SIGSTOP")
+      const putting = yield* onTerminal("kv", "put", "a", "b", ...at)
+      yield* putting.shown(/waiting for an answer, \d+ s so far/)
+      for (const other of others) cluster.signal(other, "SIGCONT")
+      assert.strictEqual(yield* putting.left, "revision 1\r\n")
+    }).pipe(Effect.scoped)
 )
 
-it.live("a copy says how much there is at most or about, and how long that takes", (context) =>
+it.live("an export and a backup show their estimated size and remaining time", (context) =>
   Effect.gen(function* () {
     context.skip(isMissing, missing)
     const { directory, nodeName } = yield* Process.fresh
@@ -128,7 +130,7 @@ it.live("a copy says how much there is at most or about, and how long that takes
   }).pipe(Effect.scoped)
 )
 
-it.live("a long import says how far it is on a terminal, and nowhere else", (context) =>
+it.live("a long import shows its progress only on a terminal", (context) =>
   Effect.gen(function* () {
     context.skip(isMissing, missing)
     const { directory, nodeName } = yield* Process.fresh

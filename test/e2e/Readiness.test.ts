@@ -25,7 +25,7 @@ const until = (port: number, expected: RegExp) =>
   Effect.repeat(readiness(port), { until: ({ text }) => expected.test(text) })
 
 describe("readiness", () => {
-  it.live("says that a node waits, may be asked, was removed, there or while it was away", () =>
+  it.live("reports a node as waiting, ready or removed, even if it was removed while down", () =>
     Effect.gen(function* () {
       const [first, second] = yield* Cluster.places(2)
       const [port] = yield* keptPorts(1)

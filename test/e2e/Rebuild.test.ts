@@ -104,7 +104,7 @@ describe("a damaged state", () => {
     })
   )
 
-  it.live("of a node without peers stays, and the node ends with advice", () =>
+  it.live("is left untouched on a node without peers, which exits with advice", () =>
     Effect.gen(function* () {
       const [place] = (yield* ProcessCluster.places(1)) as [Place]
       yield* Process.stop(yield* ProcessCluster.serveAt(place, kek, launch), "SIGTERM")

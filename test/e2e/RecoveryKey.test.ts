@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone", () =>
+it.live("a recovery key alone opens a copied directory, a snapshot and a restored cluster", () =>
   Effect.gen(function* () {
     const { directory, kekFile } = yield* Process.fresh
     const near = (name: string) => join(directory, "..", name)

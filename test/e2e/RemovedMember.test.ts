@@ -6,7 +6,7 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, sealog } from "../support/ProcessSealog.ts"
 
 describe("a member that was removed", () => {
-  it.live("says so to its callers, and how it gets back", () =>
+  it.live("reports its removal to callers, and explains how to rejoin", () =>
     Effect.gen(function* () {
       const { names, ...cluster } = yield* ProcessCluster.start()
       const leader = yield* cluster.leader
@@ -53,7 +53,7 @@ describe("a member that was removed", () => {
     })
   )
 
-  it.live("has answered its own removal as the leader, and can be killed at once", () =>
+  it.live("while it was the leader can be killed as soon as the removal is answered", () =>
     Effect.gen(function* () {
       const { names, ...cluster } = yield* ProcessCluster.start()
       const at = (name: (typeof names)[number]) => ["--endpoint", cluster.placeOf(name).listen]

@@ -46,32 +46,30 @@ it.live("a node whose epochs are used up says so in its status and in its log", 
   })
 )
 
-it.live(
-  "a node that drains can be watched, and says that it is stopping, until its last answer",
-  () =>
-    Effect.gen(function* () {
-      const { client, metrics, node } = yield* renouncedNode
-      const fetched = (path: string) =>
-        Effect.promise(async () => await (await fetch(`http://${metrics}${path}`)).text())
-      const refusals = Effect.map(fetched("/metrics"), (text) =>
-        PrometheusText.valueOf(PrometheusText.parse(text), "sealog_proposal_refusals_total", {
-          reason: "NotLeader"
-        })
-      )
-      // The server retries until the proposal times out, so the put stays in flight for 10 s.
-      const put = yield* Effect.forkChild(Effect.exit(client.put("k", "v")), {
-        startImmediately: true
+it.live("a draining node serves metrics, and reports `stopping`, until its last answer", () =>
+  Effect.gen(function* () {
+    const { client, metrics, node } = yield* renouncedNode
+    const fetched = (path: string) =>
+      Effect.promise(async () => await (await fetch(`http://${metrics}${path}`)).text())
+    const refusals = Effect.map(fetched("/metrics"), (text) =>
+      PrometheusText.valueOf(PrometheusText.parse(text), "sealog_proposal_refusals_total", {
+        reason: "NotLeader"
       })
-      yield* Effect.repeat(refusals, { until: (count) => count > 0 })
-      assert.strictEqual(yield* fetched("/healthz"), "ok\n")
-      node.kill("SIGTERM")
-      yield* Effect.repeat(fetched("/healthz"), { until: (text) => text === "stopping\n" })
-      assert.isAbove(yield* refusals, 0)
-      assert.isUndefined(put.pollUnsafe(), "it is not answered yet")
-      const exit = yield* Fiber.join(put)
-      assert.isTrue(Exit.isFailure(exit))
-      const ended = yield* node.end
-      assert.strictEqual(ended.code, 0, ended.stderr)
-      assert.match(ended.stderr, /event=Draining\n[^\n]* event=Stopping\n$/)
+    )
+    // The server retries until the proposal times out, so the put stays in flight for 10 s.
+    const put = yield* Effect.forkChild(Effect.exit(client.put("k", "v")), {
+      startImmediately: true
     })
+    yield* Effect.repeat(refusals, { until: (count) => count > 0 })
+    assert.strictEqual(yield* fetched("/healthz"), "ok\n")
+    node.kill("SIGTERM")
+    yield* Effect.repeat(fetched("/healthz"), { until: (text) => text === "stopping\n" })
+    assert.isAbove(yield* refusals, 0)
+    assert.isUndefined(put.pollUnsafe(), "it is not answered yet")
+    const exit = yield* Fiber.join(put)
+    assert.isTrue(Exit.isFailure(exit))
+    const ended = yield* node.end
+    assert.strictEqual(ended.code, 0, ended.stderr)
+    assert.match(ended.stderr, /event=Draining\n[^\n]* event=Stopping\n$/)
+  })
 )

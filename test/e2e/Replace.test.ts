@@ -6,7 +6,7 @@ import { answered } from "../../scripts/processes/Asking.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, json, sealog } from "../support/ProcessSealog.ts"
 
-it.live("a member that died is replaced, and one that works is not", () =>
+it.live("`member replace` replaces a dead member, and refuses a working member", () =>
   Effect.gen(function* () {
     const all = yield* ProcessCluster.places(3)
     const [one, , three] = all as [ProcessCluster.Place, ProcessCluster.Place, ProcessCluster.Place]

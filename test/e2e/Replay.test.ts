@@ -13,7 +13,7 @@ const putCount = 60
 const value = "v".repeat(1_000_000)
 
 describe("sealog serve after a crash", () => {
-  it.live("says that it is ready when phase and values are those that were acknowledged", () =>
+  it.live("reports ready only once it has replayed the acknowledged phase and values", () =>
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const first = yield* serve(options)

@@ -27,7 +27,7 @@ it.live("`recovery verify` reads a read-only volume", (context) =>
   })
 )
 
-it.live("a node names a limit on its address space", (context) =>
+it.live("a node refuses to start under a low `ulimit -v`, and names that limit", (context) =>
   Effect.gen(function* () {
     if (process.platform !== "linux") return context.skip("only Linux enforces `ulimit -v`")
     const [place] = yield* ProcessCluster.places(1)

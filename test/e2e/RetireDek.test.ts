@@ -7,7 +7,7 @@ import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-it.live("a key is refused to be retired by whoever needs it, and then it is gone for good", () =>
+it.live("`retire-dek` refuses a key that is still needed, and then removes it permanently", () =>
   Effect.gen(function* () {
     const cluster = yield* ProcessCluster.startWithKek()
     const client = yield* cluster.clientOf(...cluster.names)
@@ -72,7 +72,7 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
 )
 
 it.live(
-  "a key is not retired while a client is connected with the old file, and has a new one too",
+  "a key is not retired while a client still uses its old access file beside a new file",
   () =>
     Effect.gen(function* () {
       const { all, fileOf, kek } = yield* ProcessCluster.setUp(1)

@@ -7,7 +7,7 @@ import * as Process from "../support/ProcessSealog.ts"
 const valueCount = 3_000
 const valueOf = (at: number) => `${at} `.repeat(200)
 
-it.live("a rewrite goes on under another leader, and says when nothing is left", () =>
+it.live("a rewrite continues under a new leader, and reports when it has finished", () =>
   Effect.gen(function* () {
     const cluster = yield* ProcessCluster.startWithKek()
     const client = yield* cluster.clientOf(...cluster.names)

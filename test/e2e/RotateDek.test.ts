@@ -31,7 +31,7 @@ const identityOf = ({ createdIndex, id, isActive, purpose }: KeyStatus) => [
 ]
 
 describe("sealog encryption rotate-dek", () => {
-  it.live("in phase 0 is refused; in 1 and 2 rotates, once for a key that is named", () =>
+  it.live("is refused in phase 0, and in phases 1 and 2 rotates a named key only once", () =>
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const node = yield* Process.serve(options)

@@ -59,8 +59,8 @@ const readStores = Effect.gen(function* () {
   return { content, since: [ofLog(), ofState()] }
 })
 
-describe("a process killed while it writes its files anew", () => {
-  itTraced("has each of them old or new, whole, and removes the remains", () =>
+describe("a process killed during a scrub", () => {
+  itTraced("has the complete old or new version of each file, and removes the leftovers", () =>
     Effect.gen(function* () {
       const root = yield* temporaryDirectory
       const original = join(root, "original")

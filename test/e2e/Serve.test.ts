@@ -68,7 +68,7 @@ describe("sealog serve", () => {
     })
   )
 
-  it.live("refuses what it must not serve", () =>
+  it.live("refuses a locked or foreign directory, an unusable address and an invalid name", () =>
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const { directory, nodeName } = options

@@ -32,8 +32,8 @@ const {
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-describe("a directory that has its cluster", () => {
-  live("has no use for a way into one, and starts whatever is wrong with it", () =>
+describe("a node that is already a member", () => {
+  live("ignores --join and --bootstrap, even if they are wrong", () =>
     Effect.gen(function* () {
       const [place] = (yield* places(1)) as [ProcessCluster.Place]
       const listening = ["--peer-listen", place.peer]
@@ -46,35 +46,43 @@ describe("a directory that has its cluster", () => {
 
 describe("flags that contradict each other or themselves", () => {
   it.live.each<readonly [string, ReadonlyArray<string>, RegExp]>([
-    ["both ways in", ["--bootstrap", "a=127.0.0.1:1", "--join", "127.0.0.1:2"], /both given/],
-    ["to join from nowhere", ["--join", "127.0.0.1:2"], /without --peer-listen/],
     [
-      "to join by itself",
+      "both --bootstrap and --join",
+      ["--bootstrap", "a=127.0.0.1:1", "--join", "127.0.0.1:2"],
+      /both given/
+    ],
+    ["--join without a peer address", ["--join", "127.0.0.1:2"], /without --peer-listen/],
+    [
+      "--join with the node's own address",
       ["--join", "localhost:7", "--peer-listen", "127.0.0.1:7"],
       /points to this node's own peer address/
     ],
     [
-      "every address and none to dial",
+      "a wildcard peer address without an advertised address",
       ["--peer-listen", "0.0.0.0:7"],
       /--peer-advertise HOST:PORT/
     ],
-    ["a secret and no list", ["--bootstrap-secret", "secret"], /without --bootstrap/],
+    ["a secret without a bootstrap list", ["--bootstrap-secret", "secret"], /without --bootstrap/],
     [
-      "to be dialled at home by others",
+      "a loopback peer address with remote peers",
       ["--bootstrap", "a=127.0.0.1:1,b=10.0.0.1:2"],
       /use addresses that all nodes can reach/
     ],
     [
-      "to join over the network uninvited",
+      "--join over the network without an invitation",
       ["--join", "10.0.0.1:2", "--peer-listen", "10.0.0.2:7"],
       /sealog member invite/
     ],
-    ["a list that is none", ["--bootstrap", "a127.0.0.1:1"], /Expected NAME=HOST:PORT/],
+    ["a malformed list", ["--bootstrap", "a127.0.0.1:1"], /Expected NAME=HOST:PORT/],
     ["a list without this node", ["--bootstrap", "b=127.0.0.1:1"], /this node is not in the list/],
     ["a name twice", ["--bootstrap", "a=127.0.0.1:1,a=127.0.0.1:2"], /a unique name/],
     ["an address twice", ["--bootstrap", "a=127.0.0.1:1,b=127.0.0.1:1"], /a unique address/],
     ["an address without a port", ["--bootstrap", "a=127.0.0.1:0"], /specify the port/],
-    ["a listed address for others", ["--bootstrap", "a=10.0.0.1:1"], /the same --bootstrap-secret/],
+    [
+      "a remote address in the list without a secret",
+      ["--bootstrap", "a=10.0.0.1:1"],
+      /the same --bootstrap-secret/
+    ],
     [
       "another address than the listed one",
       ["--bootstrap", "a=127.0.0.1:1", "--peer-listen", "127.0.0.1:2"],
@@ -109,7 +117,7 @@ describe("flags that contradict each other or themselves", () => {
 })
 
 describe("nodes that bootstrap", () => {
-  live("say at once what they wait for, end well when told to, and go on from there", () =>
+  live("log what they wait for, exit cleanly on SIGTERM, and resume after a restart", () =>
     Effect.gen(function* () {
       const all = yield* places(3)
       const flags = bootstrapFlags(all)
@@ -143,7 +151,7 @@ describe("nodes that bootstrap", () => {
     })
   )
 
-  live("come to their cluster when the founder is killed before anybody was admitted", () =>
+  live("form one cluster even if the founder is killed before it admits any node", () =>
     Effect.gen(function* () {
       const all = yield* places(2)
       const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
@@ -180,7 +188,7 @@ describe("nodes that bootstrap", () => {
     })
   )
 
-  live("refuse a node that was wiped, under its old name, with what to do", () =>
+  live("refuse a wiped node under its old name, and explain how to rejoin", () =>
     Effect.gen(function* () {
       const all = yield* places(2)
       const flags = bootstrapFlags(all)
@@ -197,7 +205,7 @@ describe("nodes that bootstrap", () => {
     })
   )
 
-  live("are told of another list, and found with those that have theirs", () =>
+  live("refuse a node with a different list, and found the cluster once the lists match", () =>
     Effect.gen(function* () {
       const all = yield* places(2)
       const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
@@ -217,7 +225,7 @@ describe("nodes that bootstrap", () => {
 })
 
 describe("a node that joins", () => {
-  live("waits for its member to be there and for member add, and is then one of them", () =>
+  live("waits for the member to be reachable and for `member add`, then becomes a member", () =>
     Effect.gen(function* () {
       const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
       const joining = yield* startAt(two, joinFlags(two, one))
@@ -245,7 +253,7 @@ describe("a node that joins", () => {
     })
   )
 
-  live("is told when it has named the port for clients, and a client the one for peers", () =>
+  live("through a client port gets an explanation, as does a client at a peer port", () =>
     Effect.gen(function* () {
       const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
       yield* serveAt(one, ["--peer-listen", one.peer])
@@ -262,7 +270,7 @@ describe("a node that joins", () => {
 })
 
 describe("the peer address of an admitted directory", () => {
-  live("of a cluster of one is what it is told; data that was alone can be joined", () =>
+  live("can be set or changed on a single node, which others can then join", () =>
     Effect.gen(function* () {
       const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
       const alone = yield* serveAt(one)
@@ -287,7 +295,7 @@ describe("the peer address of an admitted directory", () => {
     })
   )
 
-  live("with other members is what they know at level 1; another one is refused", () =>
+  live("cannot be changed at level 1 once there are other members", () =>
     Effect.gen(function* () {
       const [one, two, other] = (yield* places(3)) as [
         ProcessCluster.Place,

@@ -23,7 +23,7 @@ const putMany = ({ listen }: ProcessCluster.Place, keys: ReadonlyArray<string>) 
 
 const keysOf = (prefix: string) => Array.from({ length: 15 }, (_, at) => `${prefix}-${at}`)
 
-describe("a member that needs what the log has forgotten", () => {
+describe("a member that needs compacted entries", () => {
   it.live("joins by snapshot, comes back by snapshot, and serves", () =>
     Effect.gen(function* () {
       const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]

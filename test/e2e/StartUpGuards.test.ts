@@ -248,7 +248,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     says: /the state on disk has format version 7, but this release supports only versions up to 4/
   },
   {
-    what: "a snapshot of before the cutover beside a state that knows it",
+    what: "a snapshot without a cutover, but a state that is cut over",
     phase: 2,
     spoil: (directory) => StoppedDirectory.pointLog(directory, () => ({ cutover: 0 as LogIndex })),
     says: /at index \d+ has cutover index 0, but the state at index \d+ has [1-9]\d*; restore this node/
@@ -261,7 +261,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     says: /at index \d+ has cutover index \d+, but the state at index \d+ has \d+; restore this node/
   },
   {
-    what: "a snapshot of after the cutover beside a state that does not know it",
+    what: "a snapshot with a cutover, but a state that is not cut over",
     phase: 0,
     spoil: (directory) => StoppedDirectory.pointLog(directory, () => ({ cutover: 2 as LogIndex })),
     says: /at index \d+ has cutover index 2, but the state at index \d+ has 0; restore this node/
@@ -297,20 +297,20 @@ const startOn = Effect.fnUntraced(function* ({ directory, kekFile, nodeName }: S
   )
 })
 
-layer(Stopped.layer, { excludeTestServices: true })(
-  "sealog serve, SPEC §17, refuses to start over",
-  (it) => {
-    it.effect.each(spoilings)("$what", ({ phase, says, spoil, start }) =>
-      Effect.gen(function* () {
-        const stopped = yield* Stopped
-        const directory = yield* copyOf(stopped.phases[phase])
-        if (spoil !== undefined) yield* spoil(directory, stopped)
-        const right = { directory, kekFile: stopped.kekFile, nodeName: "a" }
-        Process.assertRefused(yield* startOn({ ...right, ...start }), says)
-      })
-    )
+layer(Stopped.layer, { excludeTestServices: true })("sealog serve (SPEC §17)", (it) => {
+  it.effect.each(spoilings)("refuses to start with $what", ({ phase, says, spoil, start }) =>
+    Effect.gen(function* () {
+      const stopped = yield* Stopped
+      const directory = yield* copyOf(stopped.phases[phase])
+      if (spoil !== undefined) yield* spoil(directory, stopped)
+      const right = { directory, kekFile: stopped.kekFile, nodeName: "a" }
+      Process.assertRefused(yield* startOn({ ...right, ...start }), says)
+    })
+  )
 
-    it.effect("another KEK, naming every DEK it does not unwrap and no other", () =>
+  it.effect(
+    "refuses to start with another KEK, and names exactly the DEKs that it cannot unwrap",
+    () =>
       Effect.gen(function* () {
         const { kekFile, otherKekFile, phases } = yield* Stopped
         const directory = yield* copyOf(phases[2])
@@ -332,17 +332,16 @@ layer(Stopped.layer, { excludeTestServices: true })(
         const one = yield* startOn({ directory, kekFile, nodeName: "a" })
         Process.assertRefused(one, new RegExp(`cannot decrypt data keys ${row.id};`))
       })
-    )
+  )
 
-    it.effect("nothing of that: then only the port that is taken stops it", () =>
-      Effect.gen(function* () {
-        const { kekFile, phases } = yield* Stopped
-        for (const phase of [0, 2] as const) {
-          const directory = yield* copyOf(phases[phase])
-          const ended = yield* startOn({ directory, kekFile, nodeName: "a" })
-          Process.assertRefused(ended, /cannot listen on .*EADDRINUSE/)
-        }
-      })
-    )
-  }
-)
+  it.effect("passes every start-up guard with an intact directory", () =>
+    Effect.gen(function* () {
+      const { kekFile, phases } = yield* Stopped
+      for (const phase of [0, 2] as const) {
+        const directory = yield* copyOf(phases[phase])
+        const ended = yield* startOn({ directory, kekFile, nodeName: "a" })
+        Process.assertRefused(ended, /cannot listen on .*EADDRINUSE/)
+      }
+    })
+  )
+})

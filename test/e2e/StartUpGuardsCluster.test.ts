@@ -35,40 +35,42 @@ const refusedAlone = Effect.fnUntraced(function* (
 })
 
 describe("a node of a cluster in phase 2", () => {
-  it.live("is refused alone over another KEK, and over a snapshot that denies the cutover", () =>
-    Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
-      const cutoverIndex = yield* cluster.cutOver
-      const client = yield* cluster.clientOf(...cluster.names)
-      yield* client.put("k", "v")
-      const { keys } = yield* client.encryptionStatus
-      assert.lengthOf(keys, 2)
-      const ids = keys.map(({ id }) => id).toSorted((a, b) => a - b)
-      yield* refusedAlone(cluster, {
-        key: "during the wrong KEK",
-        kekFile: cluster.otherKekFile,
-        spoil: () => Effect.void,
-        // The node's own key is also sealed under the KEK, or soon will be, so either error may come first.
-        says: new RegExp(
-          `cannot decrypt (data keys ${ids.join(", ")}|the node's private key, .*NODE-KEY);`
+  it.live(
+    "refuses to start with another KEK or a snapshot with a wrong cutover index, without harm to others",
+    () =>
+      Effect.gen(function* () {
+        const cluster = yield* ProcessCluster.startWithKek()
+        const cutoverIndex = yield* cluster.cutOver
+        const client = yield* cluster.clientOf(...cluster.names)
+        yield* client.put("k", "v")
+        const { keys } = yield* client.encryptionStatus
+        assert.lengthOf(keys, 2)
+        const ids = keys.map(({ id }) => id).toSorted((a, b) => a - b)
+        yield* refusedAlone(cluster, {
+          key: "during the wrong KEK",
+          kekFile: cluster.otherKekFile,
+          spoil: () => Effect.void,
+          // The node's own key is also sealed under the KEK, or soon will be, so either error may come first.
+          says: new RegExp(
+            `cannot decrypt (data keys ${ids.join(", ")}|the node's private key, .*NODE-KEY);`
+          )
+        })
+        yield* refusedAlone(cluster, {
+          key: "during the divergence",
+          kekFile: cluster.kekFile,
+          spoil: (directory) =>
+            StoppedDirectory.pointLog(directory, (own) => ({ cutover: Position.before(own) })),
+          says: new RegExp(
+            `snapshot at index \\d+ has cutover index ${cutoverIndex - 1}, but the state at index \\d+ has ${cutoverIndex}; restore`
+          )
+        })
+        const statuses = yield* Effect.forEach(cluster.names, (name) =>
+          Effect.flatMap(cluster.clientOf(name), ({ encryptionStatus }) => encryptionStatus)
+        )
+        assert.deepStrictEqual(
+          statuses.map((status) => [status.phase, status.cutoverIndex]),
+          statuses.map(() => [2, cutoverIndex])
         )
       })
-      yield* refusedAlone(cluster, {
-        key: "during the divergence",
-        kekFile: cluster.kekFile,
-        spoil: (directory) =>
-          StoppedDirectory.pointLog(directory, (own) => ({ cutover: Position.before(own) })),
-        says: new RegExp(
-          `snapshot at index \\d+ has cutover index ${cutoverIndex - 1}, but the state at index \\d+ has ${cutoverIndex}; restore`
-        )
-      })
-      const statuses = yield* Effect.forEach(cluster.names, (name) =>
-        Effect.flatMap(cluster.clientOf(name), ({ encryptionStatus }) => encryptionStatus)
-      )
-      assert.deepStrictEqual(
-        statuses.map((status) => [status.phase, status.cutoverIndex]),
-        statuses.map(() => [2, cutoverIndex])
-      )
-    })
   )
 })

@@ -33,26 +33,28 @@ const started = Effect.fnUntraced(function* (
 })
 
 describe("sealog serve and its KEK (SPEC §4)", () => {
-  it.live("refuses a file that everybody may read, and takes it once only its group may", () =>
-    Effect.gen(function* () {
-      const options = yield* fresh
-      const { directory, kekFile } = options
-      for (const mode of [0o644, 0o620, 0o602]) {
-        chmodSync(kekFile, mode)
-        const ended = yield* started(directory, ["--kek-file", kekFile])
-        assertRefused(
-          ended,
-          /cannot load the key-encryption key of node \S+ from file \S+ \(tooOpen\): .*0600/
-        )
-      }
-      writeFileSync(kekFile, `${readFileSync(kekFile).toString("base64")}\n`)
-      chmodSync(kekFile, 0o440)
-      const ended = yield* stop(yield* serve(options), "SIGTERM")
-      assert.match(ended.stderr, /event=KekReadableByGroup .*mode=0440/)
-    })
+  it.live(
+    "refuses a file that other users can read or write, and accepts a group-readable file",
+    () =>
+      Effect.gen(function* () {
+        const options = yield* fresh
+        const { directory, kekFile } = options
+        for (const mode of [0o644, 0o620, 0o602]) {
+          chmodSync(kekFile, mode)
+          const ended = yield* started(directory, ["--kek-file", kekFile])
+          assertRefused(
+            ended,
+            /cannot load the key-encryption key of node \S+ from file \S+ \(tooOpen\): .*0600/
+          )
+        }
+        writeFileSync(kekFile, `${readFileSync(kekFile).toString("base64")}\n`)
+        chmodSync(kekFile, 0o440)
+        const ended = yield* stop(yield* serve(options), "SIGTERM")
+        assert.match(ended.stderr, /event=KekReadableByGroup .*mode=0440/)
+      })
   )
 
-  it.live("takes one from the environment, and refuses what is none", () =>
+  it.live("reads the KEK from an environment variable, and refuses an invalid value", () =>
     Effect.gen(function* () {
       const { directory, kekFile, nodeName } = yield* fresh
       const bytes = readFileSync(kekFile)

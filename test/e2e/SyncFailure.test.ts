@@ -174,7 +174,7 @@ const assertEnded = (fault: Fault, { ended, hasServed }: Outcome) => {
 }
 
 describe("a node whose disk fails", () => {
-  itTraced("in a sync stops with one sentence and loses nothing", () =>
+  itTraced("during a sync halts with one sentence, and loses nothing", () =>
     Effect.gen(function* () {
       const original = yield* stoppedNode
       for (const fault of faultsOf("fdatasync", ["1", "9", "3+"])) {
@@ -186,41 +186,41 @@ describe("a node whose disk fails", () => {
     })
   )
 
-  itTraced(
-    "in the write of a meta page stops likewise; in that of any other it loses nothing",
-    () =>
-      Effect.gen(function* () {
-        const original = yield* stoppedNode
-        for (const environment of environments) {
-          // Fail each write in turn, until both kinds of page have been hit.
-          const kinds = new Set<"meta" | "other">()
-          for (let at = 2; kinds.size < 2; at += 1) {
-            assert.isBelow(at, 12, `only ${[...kinds]} pages were written`)
-            const fault: Fault = { environment, call: "pwrite64", when: `${at}` }
-            const outcome = yield* runCopyWithFault(original, fault)
-            const isMeta = wasMeta(outcome)
-            kinds.add(isMeta ? "meta" : "other")
-            if (isMeta) assertHalted(fault, outcome)
-            else assertEnded(fault, outcome)
-          }
-        }
-      })
-  )
-
-  itTraced("while its directory is created refuses to start, and starts once it is mended", () =>
+  itTraced("during a page write loses nothing, and halts if it was a meta page", () =>
     Effect.gen(function* () {
-      const { kekFile, directory, nodeName } = yield* Process.fresh
-      const faults = (["fdatasync", "fsync", "pwrite64"] as const)
-        .flatMap((call) => faultsOf(call, ["1"]))
-        .map((fault) => ({ ...fault, isUnfinished: true }))
-      for (const [at, fault] of faults.entries()) {
-        const options = { kekFile, nodeName, directory: `${directory}-${at}` }
-        const { ended, hasServed } = yield* Effect.scoped(runWithFault(options, fault))
-        assert.isFalse(hasServed, nameOf(fault))
-        assert.strictEqual(ended.code, 1, `${nameOf(fault)}: ${ended.stderr}`)
-        assertOneSentence(ended.stderr, /^sealog: data directory .* cannot be used/)
-        yield* assertWhole(options, { kept: [], put: [] })
+      const original = yield* stoppedNode
+      for (const environment of environments) {
+        // Fail each write in turn, until both kinds of page have been hit.
+        const kinds = new Set<"meta" | "other">()
+        for (let at = 2; kinds.size < 2; at += 1) {
+          assert.isBelow(at, 12, `only ${[...kinds]} pages were written`)
+          const fault: Fault = { environment, call: "pwrite64", when: `${at}` }
+          const outcome = yield* runCopyWithFault(original, fault)
+          const isMeta = wasMeta(outcome)
+          kinds.add(isMeta ? "meta" : "other")
+          if (isMeta) assertHalted(fault, outcome)
+          else assertEnded(fault, outcome)
+        }
       }
     })
+  )
+
+  itTraced(
+    "while its directory is created refuses to start, and starts once the disk works again",
+    () =>
+      Effect.gen(function* () {
+        const { kekFile, directory, nodeName } = yield* Process.fresh
+        const faults = (["fdatasync", "fsync", "pwrite64"] as const)
+          .flatMap((call) => faultsOf(call, ["1"]))
+          .map((fault) => ({ ...fault, isUnfinished: true }))
+        for (const [at, fault] of faults.entries()) {
+          const options = { kekFile, nodeName, directory: `${directory}-${at}` }
+          const { ended, hasServed } = yield* Effect.scoped(runWithFault(options, fault))
+          assert.isFalse(hasServed, nameOf(fault))
+          assert.strictEqual(ended.code, 1, `${nameOf(fault)}: ${ended.stderr}`)
+          assertOneSentence(ended.stderr, /^sealog: data directory .* cannot be used/)
+          yield* assertWhole(options, { kept: [], put: [] })
+        }
+      })
   )
 })

@@ -51,41 +51,43 @@ const traced = Effect.fnUntraced(function* <E>(
   return { events, file: join(realpathSync(directory), "log/data.mdb") }
 })
 
-describe("an acknowledgement leaves after the sync", () => {
-  itTraced("of its entry, request by request, plain and sealed", () =>
-    Effect.gen(function* () {
-      const [plain, sealed] = [canariesOf("plain", 8), canariesOf("sealed", 8)]
-      const { events, file } = yield* traced(
-        Effect.fnUntraced(function* ({ endpoint }) {
-          const client = yield* PlainClient.connect(endpoint)
-          yield* putInOrder(client, plain)
-          yield* client.enableStorageEnvelope
-          yield* client.enableRaftEnvelope
-          yield* putInOrder(client, sealed)
-        }, Effect.scoped),
-        // At higher levels the node changes its key in the background, in an entry that no client waits
-        // for.
-        atLevel(Level.sealedNodeKeys - 1).environment
-      )
-      const inPlain = StraceSyncOrder.check(events, { file, canaries: plain, entry: "canary" })
-      assert.deepStrictEqual(inPlain.violations, [])
-      assert.deepStrictEqual(inPlain.acknowledged, plain)
-      assert.isAtLeast(inPlain.syncs, plain.length)
+describe("the order of syncs and acknowledgements", () => {
+  itTraced(
+    "is correct for sequential requests, plaintext and sealed: the entry is synced first",
+    () =>
+      Effect.gen(function* () {
+        const [plain, sealed] = [canariesOf("plain", 8), canariesOf("sealed", 8)]
+        const { events, file } = yield* traced(
+          Effect.fnUntraced(function* ({ endpoint }) {
+            const client = yield* PlainClient.connect(endpoint)
+            yield* putInOrder(client, plain)
+            yield* client.enableStorageEnvelope
+            yield* client.enableRaftEnvelope
+            yield* putInOrder(client, sealed)
+          }, Effect.scoped),
+          // At higher levels the node changes its key in the background, in an entry that no client waits
+          // for.
+          atLevel(Level.sealedNodeKeys - 1).environment
+        )
+        const inPlain = StraceSyncOrder.check(events, { file, canaries: plain, entry: "canary" })
+        assert.deepStrictEqual(inPlain.violations, [])
+        assert.deepStrictEqual(inPlain.acknowledged, plain)
+        assert.isAtLeast(inPlain.syncs, plain.length)
 
-      const entry = "everything since"
-      const inSealed = StraceSyncOrder.check(events, { file, canaries: sealed, entry })
-      assert.deepStrictEqual(inSealed.violations, [])
-      assert.deepStrictEqual(inSealed.acknowledged, sealed)
-      // Sealed canaries never appear in the log, so the stricter check by canary cannot be used for them.
-      const byCanary = StraceSyncOrder.check(events, { file, canaries: sealed, entry: "canary" })
-      assert.deepStrictEqual(
-        byCanary.violations,
-        sealed.map((canary) => ({ canary, lack: "not written" }))
-      )
-    })
+        const entry = "everything since"
+        const inSealed = StraceSyncOrder.check(events, { file, canaries: sealed, entry })
+        assert.deepStrictEqual(inSealed.violations, [])
+        assert.deepStrictEqual(inSealed.acknowledged, sealed)
+        // Sealed canaries never appear in the log, so the stricter check by canary cannot be used for them.
+        const byCanary = StraceSyncOrder.check(events, { file, canaries: sealed, entry: "canary" })
+        assert.deepStrictEqual(
+          byCanary.violations,
+          sealed.map((canary) => ({ canary, lack: "not written" }))
+        )
+      })
   )
 
-  itTraced("that began after its entry was written, when many share one", () =>
+  itTraced("is correct when many requests share one sync", () =>
     Effect.gen(function* () {
       const clients = Array.from({ length: 12 }, (_, at) => canariesOf(`client-${at}`, 6))
       const { events, file } = yield* traced(({ endpoint }) =>
@@ -109,7 +111,7 @@ describe("an acknowledgement leaves after the sync", () => {
   )
 })
 
-describe("planted: a log that is opened", () => {
+describe("the sync-order check, with a planted bug,", () => {
   const planted = (options: Readonly<Record<string, boolean>>, lack: StraceSyncOrder.Lack) =>
     Effect.gen(function* () {
       const canaries = canariesOf("planted", 6)
@@ -127,11 +129,11 @@ describe("planted: a log that is opened", () => {
       )
     })
 
-  itTraced("with noSync is reported at every acknowledgement", () =>
+  itTraced("reports every acknowledgement of a log that is opened with noSync", () =>
     planted({ noSync: true }, "not synced")
   )
 
-  itTraced("with noMetaSync is reported at every acknowledgement", () =>
+  itTraced("reports every acknowledgement of a log that is opened with noMetaSync", () =>
     planted({ noMetaSync: true }, "not committed")
   )
 })

@@ -37,15 +37,15 @@ const checked = (
 const lacks = (...lines: ReadonlyArray<string>) =>
   checked(lines).violations.map(({ canary, lack }) => `${canary} ${lack}`)
 
-describe("the judge of the order of syncs", () => {
-  it("finds nothing wrong with written, synced, committed, acknowledged", () => {
+describe("the sync-order checker", () => {
+  it("accepts the order write, sync, commit, acknowledge", () => {
     for (const write of [page("c1"), pages("c1")]) {
       const verdict = checked([request("c1"), write, sync, meta, answer()])
       expect(verdict).toEqual({ acknowledged: ["c1"], violations: [], syncs: 1, commits: 1 })
     }
   })
 
-  it("takes a sync of its own after a meta page that does not sync itself", () => {
+  it("requires a separate sync after a meta page that is not written synchronously", () => {
     expect(lacks(request("c1"), page("c1"), sync, softMeta, sync, answer())).toEqual([])
     expect(lacks(request("c1"), page("c1"), sync, softMeta, answer())).toEqual(["c1 not committed"])
   })
@@ -56,7 +56,7 @@ describe("the judge of the order of syncs", () => {
     ["no commit", "c1 not committed", [page("c1"), sync]],
     ["a commit before the sync", "c1 not committed", [page("c1"), meta, sync]],
     ["a sync before the write", "c1 not synced", [sync, page("c1"), meta]],
-    ["the entry of somebody else", "c1 not written", [page("c2"), sync, meta]],
+    ["a write of another client's entry", "c1 not written", [page("c2"), sync, meta]],
     [
       "a sync that failed",
       "c1 not synced",
@@ -81,7 +81,7 @@ describe("the judge of the order of syncs", () => {
     expect(lacks(request("c1"), ...steps, answer())).toEqual([finding])
   })
 
-  it("counts a call from where it returns, and an acknowledgement from where it begins", () => {
+  it("orders a system call by its return, and an acknowledgement by its start", () => {
     const begins = `2 fdatasync(24<${file}> <unfinished ...>`
     const ends = "2 <... fdatasync resumed>) = 0"
     expect(lacks(request("c1"), page("c1"), begins, ends, meta, answer())).toEqual([])
@@ -96,7 +96,7 @@ describe("the judge of the order of syncs", () => {
     ])
   })
 
-  it("a sync that began before the entry was written vouches for nothing", () => {
+  it("ignores a sync that began before the entry was written", () => {
     const begins = `3 fdatasync(24<${file}> <unfinished ...>`
     const ends = "3 <... fdatasync resumed>) = 0"
     expect(lacks(request("c1"), begins, page("c1"), ends, meta, answer())).toEqual([
@@ -104,19 +104,19 @@ describe("the judge of the order of syncs", () => {
     ])
   })
 
-  it("a descriptor that is opened anew loses what it was", () => {
+  it("no longer treats a descriptor as synchronous after it is reopened without that flag", () => {
     const again = `1 openat(AT_FDCWD</>, "${file}", O_RDWR) = 25<${file}>`
     expect(lacks(again, request("c1"), page("c1"), sync, meta, answer())).toEqual([
       "c1 not committed"
     ])
   })
 
-  it("a pong is no acknowledgement, but only in answer to a ping", () => {
+  it("does not count a pong as an acknowledgement if it answers a ping", () => {
     expect(lacks(request("c1"), ping, pong, page("c1"), sync, meta, answer())).toEqual([])
     expect(lacks(request("c1"), pong, page("c1"), sync, meta, answer())).toEqual(["c1 not written"])
   })
 
-  it("clients are told apart", () => {
+  it("tracks each client separately", () => {
     const [first, second] = [request("c1"), request("c2", other)]
     expect(lacks(first, second, page("c1"), sync, meta, answer(), answer(other))).toEqual([
       "c2 not written"
@@ -137,7 +137,7 @@ describe("the judge of the order of syncs", () => {
     expect(since(page("?"), sync, meta, request("c1"), answer())).toEqual(["not written"])
   })
 
-  it("reads text that looks like the end of a call", () => {
+  it("parses written data that looks like the end of a call", () => {
     const tricky = `2 pwrite64(24<${file}>, "c1) = 0 <unfinished ...>", 8192, 0) = 8192`
     expect(lacks(request("c1"), tricky, sync, meta, answer())).toEqual([])
   })

@@ -195,7 +195,7 @@ describe("sealog ui", () => {
   )
 
   it.live(
-    "fits a phone, opens to one browser for each address, and does nothing for another page",
+    "fits a phone screen, admits one browser per link, and refuses requests from another origin",
     (context) =>
       Effect.gen(function* () {
         context.skip(Browser.missing !== undefined, Browser.missing)

@@ -23,7 +23,7 @@ const missingSteps = Effect.fnUntraced(function* (place: ProcessCluster.Place) {
   return unfinished.map(({ step }) => step)
 })
 
-it.live("names each missing step, and accepts a new member and a restored node", () =>
+it.live("the status names each unfinished step, and none for a new member or a restored node", () =>
   Effect.gen(function* () {
     const places = yield* ProcessCluster.places(4)
     const [first, newcomer, restored] = [places[0]!, places[2]!, places[3]!]

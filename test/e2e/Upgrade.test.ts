@@ -127,7 +127,7 @@ describe("an encrypted cluster of the second release", () => {
 
 describe("an encrypted cluster of the third release", () => {
   it.live(
-    "goes back with files of this release, is upgraded, and serves its old clients",
+    "can be downgraded with this release's files, is upgraded, and serves its old clients",
     (context) =>
       Effect.gen(function* () {
         if (thirdBefore === undefined)
@@ -230,7 +230,7 @@ describe("an upgraded leader of two voters", () => {
 })
 
 describe("sealog upgrade finish", () => {
-  it.live("has nothing to do in a new cluster, whoever is asked: its members have their pins", () =>
+  it.live("has nothing to do in a new cluster, whose members already have their pins", () =>
     Effect.gen(function* () {
       const { endpoints, names, ...cluster } = yield* ProcessCluster.start()
       yield* cluster.leader

@@ -15,7 +15,7 @@ import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
 type Place = ProcessCluster.Place
 
 it.live(
-  "a member that was away follows one that no other member can confirm once an operator accepts it",
+  "a returning member follows an unconfirmed newcomer once an operator accepts that newcomer",
   () =>
     Effect.gen(function* () {
       const all = yield* ProcessCluster.places(4)

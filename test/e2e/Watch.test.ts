@@ -99,7 +99,7 @@ describe("watching a cluster", () => {
   )
 })
 
-it.live("a node that has heard of no leader for long sends its watchers elsewhere", () =>
+it.live("a node that has long been without a leader ends its watches with NotLeader", () =>
   Effect.gen(function* () {
     const directory = yield* TemporaryDirectory.make("watch-alone")
     const cluster = yield* Cluster.start({ directory, names })
