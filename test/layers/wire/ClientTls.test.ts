@@ -88,7 +88,7 @@ const responseTo = (options: tls.ConnectionOptions) =>
   })
 
 describe("a node that listens beyond its machine", () => {
-  live("serves a client by its key, and says to others whom it does not know", () =>
+  live("serves a client with a known key, and refuses an unknown key", () =>
     Effect.gen(function* () {
       const { at, written } = yield* served()
       const client = yield* PlainClient.connect(at, { credentials: { key: app, fingerprint } })
@@ -102,7 +102,7 @@ describe("a node that listens beyond its machine", () => {
     })
   )
 
-  live("keeps a client that speaks, and has places left when one has taken its share", () =>
+  live("keeps an active client, and limits each client to its share of connections", () =>
     Effect.gen(function* () {
       const silenceMillis = 2_000
       const { at } = yield* served(() => cluster, {
@@ -134,7 +134,7 @@ describe("a node that listens beyond its machine", () => {
     })
   )
 
-  live("hangs up on whoever comes in clear, without a key, or for something else", () =>
+  live("disconnects a client that uses plaintext, no key or another protocol", () =>
     Effect.gen(function* () {
       const { at } = yield* served()
       const inClear = yield* Effect.flip(PlainClient.connect(at))
@@ -146,7 +146,7 @@ describe("a node that listens beyond its machine", () => {
     })
   )
 
-  live("is not believed by a client of another cluster, and answers once there are keys", () =>
+  live("answers once it has keys, and is rejected by a client of another cluster", () =>
     Effect.gen(function* () {
       let key: NodeKey.PrivateKey | undefined
       const { at } = yield* served(() => key)
@@ -165,8 +165,8 @@ describe("a node that listens beyond its machine", () => {
   )
 })
 
-describe("a node that has yet to apply who has access", () => {
-  live("hands on what its leader says of the caller, and nothing is open", () =>
+describe("a node that has not applied the grants yet", () => {
+  live("returns the leader's AccessDenied, and nothing is written", () =>
     Effect.gen(function* () {
       const { beforeWrite, written } = counted()
       const leader = yield* serve({ beforeWrite, access: () => access })
@@ -178,8 +178,8 @@ describe("a node that has yet to apply who has access", () => {
   )
 })
 
-describe("a request in clear on the machine of a node", () => {
-  live("is judged by what it has proven, whatever its headers say", () =>
+describe("a plaintext request from the node's own machine", () => {
+  live("gains no access by naming a caller in its headers", () =>
     Effect.gen(function* () {
       const { beforeWrite, written } = counted()
 

@@ -45,8 +45,8 @@ const nodeWith = (framed: Effect.Effect<unknown, unknown>) => {
   return { asked: requests, node: node as unknown as Rpc }
 }
 
-describe("calls of a node that knows no frames", () => {
-  it.effect("are made one by one, from then on without asking it for frames", () =>
+describe("calls to a node that does not support frames", () => {
+  it.effect("are sent one by one, and no further frame is tried", () =>
     Effect.gen(function* () {
       const { asked: requests, node } = nodeWith(Effect.die("Unknown request tag: KvWriteAll"))
       const answers = yield* FramedCalls.writeAll(node, writes)
@@ -61,7 +61,7 @@ describe("calls of a node that knows no frames", () => {
     })
   )
 
-  it.effect("are not made again where a frame may have been taken in", () =>
+  it.effect("are not repeated one by one if the frame fails for another reason", () =>
     Effect.gen(function* () {
       for (const framed of [Effect.die("a bug"), Effect.fail(new NotLeader({ leader: 2 }))]) {
         const { asked: requests, node } = nodeWith(framed)
@@ -71,7 +71,7 @@ describe("calls of a node that knows no frames", () => {
     })
   )
 
-  it.live("are answered over a socket, where it says so in its own words", () =>
+  it.live("fall back to single calls over a real socket too", () =>
     Effect.gen(function* () {
       // The stub's store has no frames, so its node responds like an earlier release.
       const at = yield* serve({ beforeWrite: Effect.void })
