@@ -198,9 +198,13 @@ describe("sealog encryption enable", () => {
       const at = ProcessCluster.socketOf(all[0]!)
       const flags = [...kek, "--begin-in-plaintext", "--store-bytes-max", "1"]
       yield* ProcessCluster.serveAt(all[0]!, flags)
-      // Only after the cutover does the command go on in spite of the quota.
       yield* Process.succeed("encryption", "enable-storage-envelope", ...at)
       yield* Process.succeed("encryption", "enable-raft-envelope", ...at)
+      const refused = yield* Process.sealog("encryption", "enable", "--yes", ...at)
+      assert.notStrictEqual(refused.code, 0)
+      assert.match(refused.stderr, /raise --store-bytes-max to \d+/)
+      // Only once the rewrite has begun does the command go on in spite of the quota.
+      yield* Process.succeed("encryption", "rewrite", "--detach", ...at)
       const lastLine = /warning: the store is over its quota.*raise --store-bytes-max\n$/
       const done = yield* Process.sealog("encryption", "enable", "--yes", ...at)
       assert.strictEqual(done.code, 0)
