@@ -84,7 +84,7 @@ const enableStorage = Effect.flatMap(EncryptionAdmin, (admin) => admin.enableSto
 const cutOver = Effect.flatMap(Cutover, (cutover) => cutover.enableRaftEnvelope)
 
 describe("the embedded example, in memory", () => {
-  it.effect("does what it does on LMDB: the money stays, and no entry shows what it did", () =>
+  it.effect("keeps the total balance across a restart, and leaves no plaintext in the log", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const sealed = () => ledgerOn(disk, new KeyService({}), true)
@@ -103,7 +103,7 @@ describe("the embedded example, in memory", () => {
     })
   )
 
-  it.effect("keeps what was acknowledged when the power goes, sealed or not", () =>
+  it.effect("keeps acknowledged transfers from every phase after a power loss", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const bring = Effect.gen(function* () {
@@ -127,7 +127,7 @@ describe("the embedded example, in memory", () => {
     })
   )
 
-  it.effect("a proposal times out when the clock says so, and repeating it does it once", () => {
+  it.effect("times a proposal out by the test clock, and applies its retry only once", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* Effect.andThen(open("ada", 100), open("carl", 0))
@@ -210,7 +210,7 @@ describe("a key provider of the embedder's own", () => {
 })
 
 describe("the embedded example, on LMDB", () => {
-  it("runs twice on one directory and finds its money again", () => {
+  it("keeps its balances when it runs twice on one directory", () => {
     const directory = mkdtempSync(join(tmpdir(), "sealog-embedded-"))
     onTestFinished(() => rmSync(directory, { recursive: true }))
     const main = join(import.meta.dirname, "../../examples/embedded/main.ts")

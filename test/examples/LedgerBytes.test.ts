@@ -71,7 +71,7 @@ const assertLedger = Effect.gen(function* () {
   expect(yield* read({ _tag: "Total" })).toEqual({ _tag: "Done", balance: 100 })
 })
 
-it.live("a directory of the hand-written machine is opened with that of schemas", () => {
+it.live("the schema-based ledger opens a directory of the hand-written ledger", () => {
   const directory = mkdtempSync(join(tmpdir(), "sealog-ledger-"))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   return Effect.gen(function* () {
@@ -80,7 +80,7 @@ it.live("a directory of the hand-written machine is opened with that of schemas"
   })
 })
 
-it.effect("its log is applied anew to the same state, where the state was lost", () =>
+it.effect("the schema-based ledger replays the hand-written ledger's log to the same state", () =>
   Effect.gen(function* () {
     const disk = new MemoryDisk()
     yield* Effect.provide(byHand, inMemory(disk, HandWrittenLedger.layer))
@@ -90,7 +90,7 @@ it.effect("its log is applied anew to the same state, where the state was lost",
   })
 )
 
-it.effect("both write the same bytes", () =>
+it.effect("the schema-based and the hand-written ledger write the same bytes", () =>
   Effect.gen(function* () {
     const [one, other] = [new MemoryDisk(), new MemoryDisk()]
     yield* Effect.provide(byHand, inMemory(one, HandWrittenLedger.layer))

@@ -92,7 +92,7 @@ describe("a barrier that is watched during a cutover under writes", () => {
     ["a write was let in", ({ letIn }) => ({ letIn: (asked) => letIn(asked) || true })]
   ]
 
-  it.live.each(planted)("that has a bug is told: %s", ([problem, bug]) =>
+  it.live.each(planted)("reveals a planted bug: %s", ([problem, bug]) =>
     Effect.gen(function* () {
       const withBug = Layer.effect(
         QuiescenceBarrier,

@@ -18,7 +18,7 @@ const run = async (example: string, ...given: ReadonlyArray<string>) => {
 
 /** These tests run at the same time, because the longest ones mostly wait. */
 describe.concurrent("an example", () => {
-  it("a cluster of three processes has all its money after its leader was killed", async () => {
+  it("a cluster of three processes keeps its total balance after its leader is killed", async () => {
     const ports = await Effect.runPromise(keptPorts(3))
     const lines = await run("cluster/main.ts", ...ports.map(String))
     expect(lines).toContainEqual(expect.stringMatching(/^n\d is killed, and starts again$/))
@@ -39,13 +39,13 @@ describe.concurrent("an example", () => {
     })
   )
 
-  it("a service answers all its visitors while its log is sealed", async () => {
+  it("an HTTP service answers every request during its cutover", async () => {
     const [sealed, visits] = await run("http/main.ts")
     expect(sealed).toMatch(/^sealed while it served: \{"sealedAbove":\d+,/)
     expect(visits).toBe('{"visits":400}, 0 refused')
   })
 
-  it("programs without a node inside sell each seat once, and read what is sold", async () => {
+  it("client programs sell each seat once, and list the sold seats", async () => {
     const [sold, listed] = await run("client/main.ts")
     expect(sold).toBe("30 seats sold by 4 agencies")
     expect(listed).toMatch(/^30 seats are taken, the first by (north|south|east|west)$/)
