@@ -54,7 +54,7 @@ const vouchForNode = (connection: RpcConnection.RpcConnection) =>
     )
   })
 
-describe("a client that marks its request as a member does", () => {
+describe("a client that forges a member's forwarded request", () => {
   it.live.each([
     ["whose members have no pins", Level.first, /cannot apply this request; nothing was proposed/],
     ["that is new", Level.newest, /does not lead/]

@@ -84,7 +84,7 @@ describe("one client", () => {
     })
   )
 
-  it.live("writes nothing to the log if it may only read, and is cut off at once", () =>
+  it.live("cannot grow the log with read access, and is cut off at once when removed", () =>
     Effect.gen(function* () {
       const { connected, done, place } = yield* startNode
       const reader = yield* connected("reader", "read", "tiny/")

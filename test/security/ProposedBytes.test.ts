@@ -143,7 +143,7 @@ const framesOfWrites = Effect.gen(function* () {
 })
 
 describe("what a caller sends", () => {
-  it.live("by any operation never halts a node", () =>
+  it.live("never halts a node, in any operation", () =>
     Effect.gen(function* () {
       const { node, send } = yield* startNode
       const tags = [...SealogApi.requests.keys()].filter((tag) => !withoutEntries.includes(tag))
@@ -159,7 +159,7 @@ describe("what a caller sends", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("names no lease in an entry before every member can read it", () =>
+  it.live("puts no lease into an entry below the level that supports leases", () =>
     Effect.gen(function* () {
       const { node, send, status } = yield* startNode
       const { lastIndex, level } = status()
@@ -180,7 +180,7 @@ describe("what a caller sends", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.effect("is tried on a program's own state machine, which does not notice", () =>
+  it.effect("is first tried on the program's state machine, without changing its state", () =>
     Effect.gen(function* () {
       yield* ready
       const replica = yield* Replica

@@ -18,7 +18,7 @@ const corrupt = (entry: Entry): Entry => ({
 })
 
 describe("recover", () => {
-  it.live("claims nothing behind an entry that cannot be applied", () =>
+  it.live("stops before an entry that cannot be applied, and reports what is missing", () =>
     Effect.scoped(
       Effect.gen(function* () {
         const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]

@@ -27,7 +27,7 @@ const readAs = Effect.fnUntraced(function* (
 }, Effect.scoped)
 
 describe("the data directory of a member, without the KEK", () => {
-  it.live("opens nothing, and neither does its key from before", () =>
+  it.live("reveals no node key, and a key stolen before encryption is refused", () =>
     Effect.gen(function* () {
       const all = yield* ProcessCluster.places(3)
       const [first, second, third] = all as [

@@ -37,8 +37,8 @@ const onTerminal = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) 
   return (yield* running.end).stdout
 })
 
-describe("text from elsewhere", () => {
-  it.live("is no part of a command line, and controls no terminal", () =>
+describe("text from a client or a peer", () => {
+  it.live("never reaches a suggested command, and cannot control a terminal", () =>
     Effect.scoped(
       Effect.gen(function* () {
         const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
