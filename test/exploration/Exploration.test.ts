@@ -92,7 +92,7 @@ describe("the exploration", () => {
     )
   })
 
-  it("loses only mirror images by the symmetry of nodes 2 and 3", () => {
+  it("skips only mirrored states when it uses the symmetry of nodes 2 and 3", () => {
     const viewsOf = (usesSymmetry: boolean, orders: ReadonlyArray<ReadonlyArray<number>>) => {
       const moves = Moves.within(Bounds.least, { usesSymmetry })
       const search = new Search(new NodeStates(plant(Bounds.least)), moves)

@@ -27,7 +27,7 @@ class Cell {
   }
 }
 
-describe("an image", () => {
+describe("an image of an object graph", () => {
   const samples = () => {
     const cell = new Cell(1)
     return [
