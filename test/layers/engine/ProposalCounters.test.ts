@@ -110,17 +110,17 @@ const cases: ReadonlyArray<Case> = [
     counts: { stopped: 1 }
   },
   {
-    name: "stopped while it was appended: nobody knows",
+    name: "stopped while it was appended, with an unknown outcome",
     when: rejected(new NodeStopped({ reason: "test" })),
     counts: { stopped: 1 }
   },
   {
-    name: "given up by its callers, and those that wait withdrawn",
+    name: "timed out, and also withdrawn if it was still queued",
     when: ({ a }) => Effect.andThen(TestClock.adjust("10 seconds"), Effect.flip(Fiber.join(a))),
     counts: { withdrawn: 2, timeouts: 3 }
   },
   {
-    name: "refused: too much waits",
+    name: "refused: the queue is full",
     when: () => Effect.flip(propose("d")),
     counts: { refused: 1, refusals: { TooManyProposals: 1 } }
   },
