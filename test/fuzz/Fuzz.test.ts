@@ -10,7 +10,7 @@ const inputs = 1_000
 describe("every decoder", () => {
   // Runs in this process, to save starting one per decoder. The test's time-out catches a hang.
   it.each(DecoderList.decoders.map((decoder) => [decoder.name, decoder] as const))(
-    "%s has a typed verdict for every input",
+    "%s returns a value or a typed error for every input",
     (_, decoder) => {
       const outcome = Campaign.run(decoder, { seed: 1, inputs })
       expect(outcome.findings).toEqual([])
@@ -30,14 +30,14 @@ describe("a run", () => {
     return hexInputs
   }
 
-  it("is the same again for the same seed, however many inputs follow, and another for another", () => {
+  it("generates the same inputs for the same seed, and different inputs for another seed", () => {
     const first = inputsOf({ seed: 5, inputs: 400 })
     expect(inputsOf({ seed: 5, inputs: 800 }).slice(0, 400)).toEqual(first)
     expect(inputsOf({ seed: 6, inputs: 400 })).not.toEqual(first)
   })
 })
 
-describe("the fuzzer has teeth", () => {
+describe("the fuzzer", () => {
   const options = { seed: 1, inputs: 3_000, hangMillis: 15_000 }
   /** Only the hanging decoder gets a short limit. A busy machine could make the others exceed it. */
   const optionsOf = (planted: string) =>
@@ -52,7 +52,7 @@ describe("the fuzzer has teeth", () => {
     ["two-spellings", "untyped", /second spelling/],
     ["undeclared", "untyped", /refuses with RangeError/],
     ["in-pieces", "untyped", /two verdicts/]
-  ])("finds one that is planted: %s", async (planted, kind, description) => {
+  ])("finds the planted bug: %s", async (planted, kind, description) => {
     const { findings } = await Supervisor.run(planted, optionsOf(planted))
     const match = findings.find((finding) => finding.kind === kind)
     expect(match?.says).toMatch(description)
@@ -64,19 +64,19 @@ describe("the fuzzer has teeth", () => {
     // `hangs` needs a step of 0 and a nonzero count. `dies` needs more bytes than the seed has.
     ["hangs", /^00.{6}(?!00)../],
     ["dies", /^(?=.*[1-9a-f]).{20,}$/]
-  ])("tells of which input a process had no verdict: %s", async (planted, bytes) => {
+  ])("reports the input on which its child process gave no result: %s", async (planted, bytes) => {
     const { findings } = await Supervisor.run(planted, optionsOf(planted))
     expect(findings.length).toBeGreaterThan(0)
     for (const { hex } of findings) expect(hex).toMatch(bytes)
   })
 
-  it("finds nothing in one that is right", async () => {
+  it("reports no finding for a correct decoder", async () => {
     const outcome = await Supervisor.run("right", options)
     expect(outcome).toMatchObject({ inputs: options.inputs, findings: [] })
     expect(outcome.accepted).toBeGreaterThan(0)
   })
 
-  it("finds a seed that is refused", () => {
+  it("reports a decoder that refuses its own valid sample", () => {
     const right = PlantedDecoders.decoders[0]!
     const { findings } = Campaign.run({ ...right, seeds: [Buffer.of(1)] }, { seed: 1, inputs: 1 })
     expect(findings.map(({ says }) => says)).toEqual([expect.stringMatching(/its own seed/)])

@@ -11,14 +11,14 @@ const run = (...args: ReadonlyArray<string>) => {
 }
 const emptySummary = "inputs 0, decoders 0, crashes 0, hangs 0, untyped 0"
 
-it("succeeds if every input has its verdict", () => {
+it("the fuzz command exits with 0 if it has no finding", () => {
   const { lines, status } = run("--decoder", "endpoint", "--inputs", "50")
   expect(lines[0]).toMatch(/^endpoint: 50 inputs, \d+ accepted, \d+ verdicts$/)
   expect(lines.slice(1)).toEqual(["inputs 50, decoders 1, crashes 0, hangs 0, untyped 0"])
   expect(status).toBe(0)
 })
 
-it("fails with a finding, which its command makes again", () => {
+it("the fuzz command exits with 1 on a finding, and prints a command that reproduces it", () => {
   const { lines, status } = run("--decoder", "throws", "--inputs", "200", "--seed", "3")
   // The run stops after a number of findings, and counts the inputs up to that point.
   const [, inputs] = /^throws: (\d+) inputs, /.exec(lines[0]!)!
@@ -36,7 +36,7 @@ it("fails with a finding, which its command makes again", () => {
 it.each([
   ["--decoder", "nobody", /^--decoder is one of .*endpoint/],
   ["--inputs", "0", /^--inputs is a number from 1$/]
-] as const)("is refused with a sentence: %s %s", (option, value, sentence) => {
+] as const)("the fuzz command refuses %s %s with one sentence", (option, value, sentence) => {
   const { lines, status } = run(option, value)
   expect(lines[0]).toMatch(sentence)
   expect(lines.slice(1)).toEqual([emptySummary])
