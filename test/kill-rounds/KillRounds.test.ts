@@ -9,7 +9,7 @@ const rounds = Plan.courses.length
 const seed = "1"
 
 describe("kill rounds", () => {
-  it.live("lose nothing and leave no acknowledged key or value of phase 2 in clear", () =>
+  it.live("lose nothing, and leave no acknowledged key or value of phase 2 in plaintext", () =>
     Effect.gen(function* () {
       const report = yield* KillRounds.run({ rounds, seed, say: () => Effect.void })
       const replay = `npm run -s kill-rounds -- --rounds ${rounds} --seed ${seed}`
@@ -18,7 +18,7 @@ describe("kill rounds", () => {
     })
   )
 
-  it("are a function of their seed, and reach every course in every life", async () => {
+  it("have the same plan for the same seed, with every kind of round for each data directory", async () => {
     const planOf = (planSeed: string) =>
       Effect.runPromise(Plan.make({ rounds: 50, seed: planSeed }))
     const lives = await planOf("a")

@@ -9,7 +9,7 @@ const acknowledging = (...values: ReadonlyArray<string | undefined>) => {
 }
 
 describe("the ledger of the kill rounds", () => {
-  it("an acknowledged value is right, an earlier one or none is lost, any other is wrong", () => {
+  it("judges the acknowledged value as right, an earlier or missing value as lost, and others as wrong", () => {
     const verdictOn = (value: string | undefined) => acknowledging("a", "b").judge("k", value)
     expect([verdictOn("b"), verdictOn("a"), verdictOn(undefined), verdictOn("c")]).toEqual([
       "right",
@@ -19,7 +19,7 @@ describe("the ledger of the kill rounds", () => {
     ])
   })
 
-  it("a deleted key that is back is lost, and wrong if it has a value it never had", () => {
+  it("judges a deleted key that reappears as lost, or as wrong if it never had that value", () => {
     const verdictOn = (value: string | undefined) => acknowledging("a", undefined).judge("k", value)
     expect([verdictOn(undefined), verdictOn("a"), verdictOn("b")]).toEqual([
       "right",
@@ -28,7 +28,7 @@ describe("the ledger of the kill rounds", () => {
     ])
   })
 
-  it("a write without an answer leaves the old and the new value, and no other", () => {
+  it("accepts only the old or the new value after an unanswered write", () => {
     const verdictOn = (value: string | undefined) => {
       const ledger = acknowledging("a", "b")
       ledger.leaveOpen("k", "c")
@@ -44,7 +44,7 @@ describe("the ledger of the kill rounds", () => {
     ]).toEqual(["right", "right", "lost", "lost", "wrong"])
   })
 
-  it("what was read of an open write stays", () => {
+  it("fixes the outcome of an unanswered write at the first read", () => {
     const applied = acknowledging("a")
     applied.leaveOpen("k", "b")
     expect(applied.judge("k", "b")).toBe("right")
@@ -77,7 +77,7 @@ describe("the ledger of the kill rounds", () => {
     expect(ledger.judge("k", "a")).toBe("wrong")
   })
 
-  it("two writes of one key at a time cannot be judged", () => {
+  it("throws if one key has two unanswered writes", () => {
     const ledger = new Ledger()
     ledger.leaveOpen("k", "a")
     expect(() => ledger.leaveOpen("k", "b")).toThrow("two writes are open for k")
