@@ -5,13 +5,13 @@ import { examples } from "./Examples.ts"
 import type { Operation } from "./History.ts"
 import * as RegisterModel from "./RegisterModel.ts"
 
-describe("a history made by hand", () => {
+describe("the checker gives the expected verdict for the example", () => {
   it.each(examples)("$name", ({ check, isLinearizable }) => {
     expect(check()).toBe(isLinearizable ? "Linearizable" : "Violation")
   })
 })
 
-describe("too much work", () => {
+describe("the checker's work limit", () => {
   const operation = (
     client: number,
     at: number
@@ -30,13 +30,13 @@ describe("too much work", () => {
   const writes = Array.from({ length: 12 }, (_, client) => operation(client, 1_000 + client))
   const { model } = RegisterModel
 
-  it("is undecided, never a guess", () => {
+  it("gives the verdict Undecided when it is exceeded", () => {
     const operations = [...writes, read(-1)]
     expect(Checker.check({ model, operations, workMax: 100 })._tag).toBe("Undecided")
     expect(Checker.check({ model, operations })._tag).toBe("Violation")
   })
 
-  it("is bounded for all keys together", () => {
+  it("applies to all keys together", () => {
     const keyOf = (input: RegisterModel.Input) =>
       input._tag === "Write" ? String(input.value) : ""
     const verdict = Checker.check({ model, operations: writes, keyOf, workMax: 6 })
@@ -47,18 +47,18 @@ describe("too much work", () => {
     })
   })
 
-  it("on one key does not hide the violation of another", () => {
+  it("does not hide a violation on another key", () => {
     const keyOf = (input: RegisterModel.Input) => (input._tag === "Read" ? "a" : "b")
     const operations = [read(1), ...writes]
     expect(Checker.check({ model, operations, keyOf, workMax: 3 })._tag).toBe("Violation")
   })
 })
 
-describe("a violation", () => {
+describe("the report of a violation", () => {
   const explanationOf = (name: string) =>
     examples.find((example) => example.name === name)?.explain()
 
-  it("names what fits nowhere, what was open, the states and an order", () => {
+  it("names the unexplained answer, the concurrent calls, the possible states and an example order", () => {
     expect(explanationOf("an unknown write takes effect once")).toBe(
       [
         "no order explains the answer of",
@@ -75,12 +75,12 @@ describe("a violation", () => {
     )
   })
 
-  it("of several keys is of the one with the shortest prefix", () => {
+  it("names the key with the shortest failing prefix if there are several keys", () => {
     expect(explanationOf("one key of two")).toContain('key "l": no order explains')
   })
 })
 
-describe("a history that cannot be", () => {
+describe("a history in which an answer precedes its call", () => {
   it("is refused", () => {
     const operations: ReadonlyArray<Operation<RegisterModel.Input, RegisterModel.Output>> = [
       {

@@ -20,7 +20,7 @@ const rightLines = `{:process 0, :type :invoke, :f :put, :key "k", :value "v"}
 {:process 0, :type :ok, :f :get, :key "k", :value "v"}
 `
 
-describe("a log of Jepsen's", () => {
+describe("a Jepsen log", () => {
   it("is read event by event", () => {
     const text = log(
       "0\t:invoke\t:read\tnil",
@@ -67,8 +67,8 @@ describe("a log of Jepsen's", () => {
     ["an unknown operation", log("0\t:invoke\t:swap\t1")],
     ["an unknown type", log("0\t:invoke\t:read\tnil", "0\t:maybe\t:read\tnil")],
     ["no number", log("0\t:invoke\t:write\tone")],
-    ["an answer to nobody", log("0\t:ok\t:read\tnil")],
-    ["an answer to something else", log("0\t:invoke\t:read\tnil", "0\t:ok\t:write\t1")],
+    ["an answer without a call", log("0\t:ok\t:read\tnil")],
+    ["an answer to another operation", log("0\t:invoke\t:read\tnil", "0\t:ok\t:write\t1")],
     ["an answer of another value", log("0\t:invoke\t:write\t1", "0\t:ok\t:write\t2")],
     ["two calls at once", log("0\t:invoke\t:read\tnil", "0\t:invoke\t:read\tnil")]
   ])("with %s is refused, naming the line", (_name, text) => {
@@ -94,12 +94,12 @@ describe("a history of event lines", () => {
     ])
   })
 
-  it("takes quotes and backslashes in a string as they were meant", () => {
+  it("unescapes quotes and backslashes in a string", () => {
     const text = rightLines.replaceAll('"v"', '"a \\"b\\" \\\\ c"')
     expect(EventLines.parse(text)[0]?.input).toMatchObject({ value: 'a "b" \\ c' })
   })
 
-  it("knows unknown and failed outcomes", () => {
+  it("keeps a call with an unknown outcome open, and drops a failed call", () => {
     const text = rightLines.replace(":type :ok, :f :put", ":type :info, :f :put")
     expect(EventLines.parse(text)[0]?.returned).toBeUndefined()
     expect(EventLines.parse(text.replace(":type :info", ":type :fail"))).toHaveLength(1)
@@ -114,7 +114,7 @@ describe("a history of event lines", () => {
     ],
     ["an answer without a value", rightLines.replace(/"v"\}\n$/, "nil}\n")],
     ["an answer of another value", rightLines.replace('"v"', '"w"')],
-    ["a string that is none", rightLines.replaceAll('"v"', '"\\q"')]
+    ["a malformed string", rightLines.replaceAll('"v"', '"\\q"')]
   ])("with %s is refused, naming the line", (_name, text) => {
     expect(() => EventLines.parse(text)).toThrow(/^line \d+ /)
   })
@@ -131,8 +131,8 @@ const folderOf = (files: Record<string, string>): string => {
   return folder
 }
 
-describe("a folder", () => {
-  it("is judged by the names of its files and by its tables, whatever the kind", () => {
+describe("a folder of histories", () => {
+  it("takes the expected verdicts from file names and verdicts.json, for either format", () => {
     const folder = folderOf({
       "README.md": "what this is",
       "a/one-ok.txt": rightLines,
@@ -157,15 +157,15 @@ describe("a folder", () => {
     ["a file of no known kind", { "x-ok.txt": "once upon a time" }, /begins like no history/],
     ["an empty file", { "x-ok.txt": "" }, /begins like no history/],
     ["a file that breaks off", { "x-ok.txt": rightLog.slice(0, -20) }, /^line 4 /],
-    ["a file that nobody judged", { "x.txt": rightLines }, /nobody says/],
-    ["a file that is judged and not there", { "verdicts.json": '{"x.log": true}' }, /ENOENT/]
+    ["a file without an expected verdict", { "x.txt": rightLines }, /nobody says/],
+    ["a verdict for a missing file", { "verdicts.json": '{"x.log": true}' }, /ENOENT/]
   ])("with %s has a finding", (_name, files, why) => {
     const folder = folderOf(files as unknown as Record<string, string>)
     const findings = HistoryFiles.filesOf(folder).map((name) => HistoryFiles.judge(folder, name))
     expect(findings).toEqual([{ _tag: "Unreadable", why: expect.stringMatching(why) }])
   })
 
-  it("with a table that is none is refused", () => {
+  it("is refused if its verdicts.json is invalid", () => {
     expect(() => HistoryFiles.filesOf(folderOf({ "verdicts.json": '{"x": 1}' }))).toThrow(
       /no table/
     )
@@ -181,7 +181,7 @@ describe("the recorded histories", () => {
     expect(files, `the histories in ${folder}`).not.toEqual([])
   })
 
-  it.for(files)("%s", (name) => {
+  it.for(files)("%s gets its expected verdict", (name) => {
     expect(HistoryFiles.judge(folder!, name)).toMatchObject({ _tag: "Right" })
   })
 })

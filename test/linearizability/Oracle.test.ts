@@ -73,8 +73,8 @@ const smallShape = (numbers: SeededNumbers): RandomHistory.Shape => ({
 
 const histories = 600
 
-describe("the checker agrees with all orders", () => {
-  it.each(subjects)("of %s", (_name, make) => {
+describe("the checker agrees with a search of all orders", () => {
+  it.each(subjects)("on random histories of %s", (_name, make) => {
     const counts = { Linearizable: 0, Violation: 0, Undecided: 0 }
     for (let seed = 1; seed <= histories; seed++) {
       const numbers = seededNumbers(seed)
@@ -94,8 +94,8 @@ describe("the checker agrees with all orders", () => {
   })
 })
 
-describe("a long history of an object that works", () => {
-  it.each(subjects)("of %s has an order, which explains it", (_name, make) => {
+describe("a long, correct history", () => {
+  it.each(subjects)("of %s is linearizable, with a valid order as proof", (_name, make) => {
     for (let seed = 1; seed <= 5; seed++) {
       const shape = { operations: 300, clients: 6, lies: 0, losses: 0.08 }
       const sample = make(shape, seededNumbers(seed))
@@ -109,7 +109,7 @@ describe("a long history of an object that works", () => {
 })
 
 describe("a hundred writes of unknown outcome on one key", () => {
-  it("are no reason to be undecided", () => {
+  it("are decided within the work limit", () => {
     let inputCount = 0
     const [object, { model, keyOf }] = [RandomObjects.kv(["k"]), KvModel]
     const unique: typeof object = {
@@ -129,7 +129,7 @@ describe("a hundred writes of unknown outcome on one key", () => {
   })
 })
 
-describe("a wrong rule is noticed", () => {
+describe("a planted bug in the checker is caught", () => {
   it.each(plantedRules)("%s", (planted) => {
     let disagreements = examples.filter(
       ({ check, isLinearizable }) => (check(planted) === "Linearizable") !== isLinearizable
