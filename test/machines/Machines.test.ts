@@ -15,7 +15,7 @@ const run = Effect.callback<{ readonly code: number | null; readonly output: str
 })
 
 it.live(
-  "three hosts cut over, are cut off, move and lose members, and say nothing in clear",
+  "three hosts survive a cutover, partitions, and moved and lost members, and send no plaintext",
   (context) =>
     Effect.gen(function* () {
       const missing = Hosts.missing()
