@@ -12,7 +12,7 @@ import * as Report from "./Report.ts"
 
 const seeds = (process.env.NEMESIS_CUTOVER_SEEDS ?? "22,5,7").split(",").map(Number)
 
-describe("three processes, eight clients, and a leader that is held in the middle of the cutover", () => {
+describe("a cutover on three processes with eight clients stays correct if a fault interrupts it", () => {
   for (const seed of seeds) {
     const plan = CutoverPlan.make(seed, 3)
     it.live(CutoverPlan.describe(plan), () =>

@@ -50,8 +50,8 @@ const good = {
   states: [{ nodeName: "n1", sealsNames: false }]
 }
 
-describe("a cutover", () => {
-  it("that is as it must be has no finding", () => {
+describe("the judge of a cutover", () => {
+  it("reports no finding for a correct run", () => {
     expect(Findings.findings(good)).toEqual([])
   })
 
@@ -61,13 +61,13 @@ describe("a cutover", () => {
     [{ answeredIndex: 71 }, "n1 answered 71 when asked again"],
     [{ isBarrierClosed: true }, "the barrier of n1 is closed"],
     [{ isWrapFlagSet: false }, "the wrap flag of n1 is not set"]
-  ])("of which a node says %j is reported", (change, finding) => {
+  ])("reports a node whose status has %j", (change, finding) => {
     const views = [view, { ...view, ...change }]
     expect(Findings.findings({ ...good, views })).toEqual([expect.stringContaining(finding)])
   })
 })
 
-describe("of what clients are told", () => {
+describe("the client errors of a cutover", () => {
   const call = (isInSession: boolean, reason: string): Call => ({
     ...{ client: "c", writes: [], isInSession, invokedAt: 0 },
     end: { _tag: "Unknown", reason }
@@ -82,24 +82,24 @@ describe("of what clients are told", () => {
   ]
   const errorsOf = (...calls: ReadonlyArray<Call>) => Findings.clientErrors(calls, [])
 
-  it("a session's write that failed is a client error; of one that was cut off nobody knows", () => {
+  it("include a failed write of a session, but not a write that was still in flight", () => {
     expect(errorsOf(call(true, "ConnectionLost: x"), call(true, "in flight"))).toEqual([
       "c: ConnectionLost: x"
     ])
   })
 
-  it.each(forbiddenTags)("%s is one, to whomever", (tag) => {
+  it.each(forbiddenTags)("include %s for any client", (tag) => {
     expect(errorsOf(call(false, `${tag}: x`))).toEqual([`c: ${tag}: x`])
     const attempts = [{ client: "c", reason: `${tag}: x` }]
     expect(Findings.clientErrors([], attempts)).toEqual([`an attempt of c: ${tag}: x`])
   })
 
-  it.each(allowedTags)("%s is none to who asks once", (tag) => {
+  it.each(allowedTags)("exclude %s for a client that does not retry", (tag) => {
     expect(errorsOf(call(false, `${tag}: x`), call(false, "in flight"))).toEqual([])
     expect(Findings.clientErrors([], [{ client: "c", reason: `${tag}: x` }])).toEqual([])
   })
 
-  it("that a lease has ended is one, unless the key was to have it", () => {
+  it("include LeaseUnknown, unless the write was for a leased key", () => {
     const leaseCall = call(false, "LeaseUnknown: x")
     expect(errorsOf(leaseCall)).toEqual(["c: LeaseUnknown: x"])
     const key = `${leasePrefix}1`
@@ -107,7 +107,7 @@ describe("of what clients are told", () => {
   })
 
   it.each(["put", "delete", "txn", "openSession", "get", "range"] as const)(
-    "what a client rides out is noted: %s",
+    "include a CutoverInFlight that the client has retried: %s",
     async (refusedKind) => {
       const recorder = new Recorder()
       const workload = Effect.gen(function* () {
@@ -127,7 +127,7 @@ describe("of what clients are told", () => {
     }
   )
 
-  it("what a node refuses when its patience is over is none", () => {
+  it("exclude a CutoverInFlight that arrives after the node's own wait has timed out", () => {
     let now = 0
     const recorder = new Recorder(undefined, () => now)
     recorder.calls.push({ ...call(true, "in flight"), client: "s" })
@@ -169,7 +169,7 @@ const refusingOnce = (refusedKind: string) => {
   return Layer.succeed(ClientTransport, { way, deadlineMillis: 5_000 })
 }
 
-describe("how soon writes flow again after a kill of the leader", () => {
+describe("the time until writes resume after the leader is killed", () => {
   const episode = (fault: "kill" | "pause", flowMillis: number | undefined) => ({
     ...{ flowMillis, plan: { ...CutoverPlan.make(1, 3), fault } }
   })
@@ -178,14 +178,14 @@ describe("how soon writes flow again after a kill of the leader", () => {
   const inTime = kills(...Array.from({ length: 4 }, () => 1))
   const late = kills(...Array.from({ length: 4 }, () => 10 * limit))
 
-  it("is bounded by the median of nine kills or more", () => {
+  it("is reported if its median over nine or more kills exceeds the limit", () => {
     expect(Report.tooSlow([...inTime, ...kills(limit), ...late])).toEqual([])
     expect(Report.tooSlow([...inTime, ...kills(limit + 10), ...late])).toEqual([
       "TOO SLOW: after 9 kills writes flowed again after 2.01 election time-outs in the median, more than 2"
     ])
   })
 
-  it("is bounded by nothing if there are fewer, whatever else was measured", () => {
+  it("is not judged with fewer than nine kills", () => {
     const others = Array.from({ length: 9 }, () => episode("pause", 10 * limit))
     const unreached = episode("kill", undefined)
     expect(Report.tooSlow([...late, ...late, unreached, ...others])).toEqual([])
@@ -215,7 +215,7 @@ describe("the canaries", () => {
     return Findings.findings({ ...good, searches })
   }
 
-  it("where they belong are no finding", async () => {
+  it("cause no finding where plaintext is expected", async () => {
     expect(await findingsWith({})).toEqual([])
   })
 
@@ -224,14 +224,14 @@ describe("the canaries", () => {
     ["log/data.mdb", () => canaries.sealedValue, "a value written after the cutover"],
     ["BALLAST", () => canaries.sealedValue, "a value written after the cutover"],
     ["../n1.log", () => canaries.sealedKey, "n1 has told a key or a value"]
-  ])("found in clear in %s are reported", async (file, canary, finding) => {
+  ])("are reported if they are found as plaintext in %s", async (file, canary, finding) => {
     expect(await findingsWith({ [file]: `..${canary()}client` })).toEqual(
       expect.arrayContaining([expect.stringContaining(finding)])
     )
     await write("BALLAST", "")
   })
 
-  it("not found where they must be show that the search has no teeth", async () => {
+  it("fail the search itself if they are missing where plaintext is expected", async () => {
     expect(await findingsWith({ "state/data.mdb": "" })).toEqual([
       expect.stringContaining("a key is not found")
     ])
@@ -249,7 +249,7 @@ describe("the canaries", () => {
     ])
   })
 
-  it("are of their time, and a planted lie writes what is to be sealed before it can be", () => {
+  it("differ by phase, and a planted bug writes the sealed canaries too early", () => {
     const { plainValue, sealedKey, sealedValue } = canaries
     expect(canaries.marks()).toEqual({ key: "", value: plainValue })
     canaries.time = "phase 1"

@@ -40,7 +40,7 @@ const reachedSteps = (directory: string) =>
   )
 
 describe("a node with failpoints", () => {
-  it.live("is held at each step in turn, and the cutover ends as it would without", () =>
+  it.live("pauses at each armed step in turn, and still completes the cutover", () =>
     Effect.gen(function* () {
       const { failpoints, nodes, operator } = yield* startNode
       yield* Effect.forEach(Failpoint.steps, (step) => Failpoints.arm(failpoints, step))
@@ -56,7 +56,7 @@ describe("a node with failpoints", () => {
     })
   )
 
-  it.live("is held at no step that is not armed", () =>
+  it.live("does not pause if no step is armed", () =>
     Effect.gen(function* () {
       const { failpoints, operator } = yield* startNode
       assert.isDefined(yield* operator.order((client) => client.enableRaftEnvelope))

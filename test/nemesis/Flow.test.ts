@@ -22,8 +22,8 @@ const drain = (flow: Flow, traffic: Traffic, now: number) => {
   }
 }
 
-describe("a flow", () => {
-  it("passes all in order, and ends once", () => {
+describe("a flow through the fault proxy", () => {
+  it("delivers everything in order, and ends once", () => {
     const flow = new Flow()
     flow.push({ _tag: "Open" }, at(0))
     flow.push(send("ab"), at(0))
@@ -35,7 +35,7 @@ describe("a flow", () => {
     expect(drain(flow, pass, 2)).toEqual([])
   })
 
-  it("lets a reset follow an end, and nothing a reset", () => {
+  it("delivers a reset after an end, but nothing after a reset", () => {
     const flow = new Flow()
     for (const content of [end, reset, send("a")]) flow.push(content, at(0))
     expect(drain(flow, pass, 0)).toEqual(["end", "reset"])
@@ -43,7 +43,7 @@ describe("a flow", () => {
     expect(drain(flow, pass, 0)).toEqual([])
   })
 
-  it("holds everything, the end as well, and gives it when it may", () => {
+  it("buffers data and the end while it is held, and delivers them when it is released", () => {
     const flow = new Flow()
     flow.push(send("a"), at(0))
     flow.push(end, at(0))
@@ -52,12 +52,15 @@ describe("a flow", () => {
     expect(drain(flow, pass, 1_000)).toEqual(["a", "end"])
   })
 
-  it.each([end, reset, { _tag: "Open" } as const])("holds $_tag alone as well", (content) => {
-    const flow = new Flow()
-    flow.push(content, at(0))
-    expect(drain(flow, hold, 1_000)).toEqual([])
-    expect(drain(flow, pass, 1_000)).toHaveLength(1)
-  })
+  it.each([end, reset, { _tag: "Open" } as const])(
+    "also buffers a lone $_tag while it is held",
+    (content) => {
+      const flow = new Flow()
+      flow.push(content, at(0))
+      expect(drain(flow, hold, 1_000)).toEqual([])
+      expect(drain(flow, pass, 1_000)).toHaveLength(1)
+    }
+  )
 
   it("that lost something is reset, never continued", () => {
     const flow = new Flow()
@@ -80,14 +83,14 @@ describe("a flow", () => {
     expect(drain(flow, pass, 0)).toEqual(["reset"])
   })
 
-  it("that had nothing to lose goes on", () => {
+  it("continues after a period of dropping in which nothing was sent", () => {
     const flow = new Flow()
     expect(drain(flow, drop, 0)).toEqual([])
     flow.push(send("a"), at(0))
     expect(drain(flow, pass, 0)).toEqual(["a"])
   })
 
-  it("delays each piece from its arrival, never overtaken by one with less jitter", () => {
+  it("delays each chunk from its arrival, and keeps the order despite jitter", () => {
     const flow = new Flow()
     flow.push(send("a"), at(100, 0.5))
     flow.push(send("b"), at(110, 0))
@@ -97,14 +100,14 @@ describe("a flow", () => {
     expect(drain(flow, traffic, 170)).toEqual(["a", "b"])
   })
 
-  it("gives at once what was delayed when it passes again", () => {
+  it("delivers delayed data at once when the delay is removed", () => {
     const flow = new Flow()
     flow.push(send("a"), at(0))
     expect(drain(flow, delay(1_000), 0)).toEqual(["wait 1000"])
     expect(drain(flow, pass, 1)).toEqual(["a"])
   })
 
-  it("is as slow as it is told: portions, and the wait that each costs", () => {
+  it("throttles its data to the configured rate", () => {
     const flow = new Flow()
     flow.push(send("x".repeat(250)), at(0))
     const traffic = slow(5_000)
@@ -119,7 +122,7 @@ describe("a flow", () => {
     expect(now).toBeCloseTo(40)
   })
 
-  it("moves on at less than a byte a portion", () => {
+  it("makes progress even at one byte a second", () => {
     const flow = new Flow()
     flow.push(send("ab"), at(0))
     expect(drain(flow, slow(1), 0)).toEqual(["a", "wait 1000"])

@@ -26,27 +26,27 @@ const unknownPut = (key: string, invokedAt: number): Call => ({
 
 const findings = (calls: ReadonlyArray<Call>, last: number) => Judge.judge(calls, last).violations
 
-describe("the revisions of the whole store", () => {
+describe("the judge of the store's revisions", () => {
   const both = [put("a", 1, [0, 1]), put("b", 2, [2, 3])]
 
-  it("are taken one by one", () => {
+  it("accepts consecutive revisions", () => {
     expect(findings(both, 2)).toEqual([])
     expect(findings([put("a", 2, [0, 3]), put("b", 1, [2, 4])], 2)).toEqual([])
   })
 
-  it("are not shared by two keys", () => {
+  it("reports two writes with the same revision", () => {
     expect(findings([put("a", 1, [0, 3]), put("b", 1, [2, 4])], 1)).toEqual([
       expect.stringContaining("revision 1 is of client c's call at 0.000 (Put a) and")
     ])
   })
 
-  it("do not run backwards in real time, though each key is in order", () => {
+  it("reports revisions that go backwards in real time, even across keys", () => {
     expect(findings([put("a", 2, [0, 1]), put("b", 1, [2, 3])], 2)).toEqual([
       expect.stringContaining("took revision 1, and 2 was seen before it began")
     ])
   })
 
-  it("are accounted for in the end: one more is a write that was applied twice", () => {
+  it("reports a final revision that the writes do not account for", () => {
     expect(findings(both, 3)).toEqual([expect.stringContaining("so 1 changes more were made")])
     expect(findings([...both, unknownPut("c", 4)], 3)).toEqual([])
     expect(findings(both, 1)).toEqual([expect.stringContaining("the store ended at 1")])
@@ -62,7 +62,7 @@ describe("a write of a session", () => {
   })
 })
 
-describe("a history that is too much work", () => {
+describe("a history that exceeds the work limit", () => {
   it("is undecided", () => {
     const calls = Array.from({ length: 20 }, (_, at) => put("a", at + 1, [0, 100]))
     expect(Judge.judge(calls, 20, { workMax: 5 })).toEqual({ violations: [], isUndecided: true })
@@ -102,7 +102,7 @@ const recordAndJudge = (lie: PlantedLie | undefined) =>
   }).pipe(Effect.runPromise)
 
 describe("a recorder", () => {
-  it("knows of a write whose client was interrupted", async () => {
+  it("records an interrupted write with an unknown outcome", async () => {
     const recorder = new Recorder()
     const request = { client: "c", writes: unknownPut("a", 0).writes, isInSession: false }
     const client = Effect.runFork(recorder.run(request, Effect.never))
@@ -125,12 +125,15 @@ describe("a recorder", () => {
     }
   })
 
-  it("that tells the truth is believed", async () => {
+  it("without a planted bug passes the judge", async () => {
     expect(await recordAndJudge(undefined)).toEqual({ violations: [], isUndecided: false })
   })
 
-  it.each(["stale-read", "lost-write"] as const)("that tells a %s is found out", async (lie) => {
-    const { violations } = await recordAndJudge(lie)
-    expect(violations[0]).toContain("no order explains the answer of")
-  })
+  it.each(["stale-read", "lost-write"] as const)(
+    "with a planted %s fails the judge",
+    async (lie) => {
+      const { violations } = await recordAndJudge(lie)
+      expect(violations[0]).toContain("no order explains the answer of")
+    }
+  )
 })

@@ -28,19 +28,19 @@ const findings = (
     healed: { ...healed, elections }
   })
 
-describe("the key of a lease", () => {
-  it("is there for as long as the last answer promised, and gone soon after", () => {
+describe("the lease judge", () => {
+  it("accepts a key that lives until the promised time, and is deleted soon after", () => {
     expect(findings(lease, [put, removedAt(3_501)])).toEqual([])
     expect(findings({ ...lease, thereAt: 9_000 }, [put, removedAt(9_100)])).toEqual([])
   })
 
-  it("is not gone before", () => {
+  it("reports a key that is deleted early", () => {
     expect(findings(lease, [put, removedAt(3_400)])).toEqual([
       expect.stringContaining("was gone 100 ms before the time was over")
     ])
   })
 
-  it("is gone once anybody knows of a later revision, however late its watchers are told", () => {
+  it("detects an early deletion from a later revision, even if watchers receive it late", () => {
     const later: Call = {
       ...{ client: "c", writes: [], isInSession: false, invokedAt: 3_000 },
       end: { _tag: "Answered", at: 3_300, answer: { parts: [], taken: 3 } }
@@ -50,18 +50,18 @@ describe("the key of a lease", () => {
     ])
   })
 
-  it("may be gone when its holder has asked for its end, and not before", () => {
+  it("accepts an early deletion after a revocation, but not before", () => {
     const revoked = { ...lease, revokedAt: 2_500 }
     expect(findings(revoked, [put, removedAt(2_600)])).toEqual([])
     expect(findings(revoked, [put, removedAt(2_400)])).toHaveLength(1)
   })
 
-  it("has a lease that its holder is told of for as long", () => {
+  it("reports a lease that is unknown to the cluster before its promised time", () => {
     expect(findings({ ...lease, unknownAt: 3_600 }, [put, removedAt(3_600)])).toEqual([])
     expect(findings({ ...lease, unknownAt: 3_000 }, [put, removedAt(3_600)])).toHaveLength(1)
   })
 
-  it("does not stay, unless there are new leaders", () => {
+  it("reports a key that outlives its lease, unless an election explains the delay", () => {
     const late = { ...lease, thereAt: 10_000 }
     expect(findings(late, [put, removedAt(10_100)])).toEqual([
       expect.stringContaining("was there 500 ms after its lease of 2000 ms must have ended")

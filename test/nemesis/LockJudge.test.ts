@@ -9,12 +9,12 @@ const turn = (holder: string, fencing: number, at: readonly [from: number, to: n
 })
 const findings = (...turns: ReadonlyArray<Turn>) => LockJudge.findings({ turns, watched: [] })
 
-describe("a lock", () => {
-  it("is had by one after the other, each with a greater number", () => {
+describe("the lock judge", () => {
+  it("accepts successive holders with rising fencing numbers", () => {
     expect(findings(turn("a", 1, [0, 1]), turn("b", 4, [1, 2]), turn("a", 7, [3, 4]))).toEqual([])
   })
 
-  it("is not had by two at a time, whoever of those before it has it still", () => {
+  it("reports a holder that overlaps with any earlier holder", () => {
     expect(findings(turn("a", 1, [0, 2]), turn("b", 4, [1.5, 3]))).toEqual([
       "b had the lock at 1.500 with number 4, 0.5 ms too early: a had the lock at 0.000 with number 1"
     ])
@@ -22,14 +22,14 @@ describe("a lock", () => {
     expect(findings(...all)).toHaveLength(2)
   })
 
-  it("has no number twice, nor a smaller one", () => {
+  it("reports a fencing number that repeats or falls", () => {
     expect(findings(turn("a", 4, [0, 1]), turn("b", 4, [2, 3]))).toHaveLength(1)
     expect(findings(turn("a", 4, [0, 1]), turn("b", 5, [2, 3]), turn("c", 3, [4, 5]))).toEqual([
       "c had the lock at 4.000 with number 3, after b had the lock at 2.000 with number 5"
     ])
   })
 
-  it("has the number of a place in its line", () => {
+  it("reports a fencing number that is not the revision of a waiter's key", () => {
     const key = `${lockName}/1`
     const changes = [{ key, value: "", createRevision: 4 }]
     const watched: Watched = { watcher: "w", askedAt: 0, told: [{ revision: 4, at: 0, changes }] }

@@ -14,7 +14,7 @@ describe("a plan", () => {
     expect(Plan.make(7, 5)).toEqual({ ...Plan.make(7), nodeCount: 5 })
   })
 
-  it("has every kind of fault in as many episodes as there are kinds, half of them of the leader", () => {
+  it("covers every kind of fault in consecutive seeds, and aims about half at the leader", () => {
     const plans = Plan.kinds.map((_, at) => Plan.make(100 + at))
     const faults = plans.flatMap(({ lanes }) => lanes.flat())
     expect(new Set(faults.map(({ kind }) => kind))).toEqual(new Set(Plan.kinds))
@@ -26,7 +26,7 @@ describe("a plan", () => {
 })
 
 describe("a plan of a cutover", () => {
-  it("has each step with each fault once in 27 seeds, every one in 9", () => {
+  it("covers every pair of step and fault in 27 seeds, and each step and each fault in 9", () => {
     const { cellCount, faults, make } = CutoverPlan
     expect(cellCount).toBe(27)
     const plans = Array.from({ length: cellCount }, (_, at) => make(100 + at))
@@ -51,7 +51,7 @@ describe("the links between nodes", () => {
     return { links, linkAt: (node: string, origin: string) => linksByNode.get(node)?.get(origin) }
   }
 
-  it("lose one way what one node sends, whoever has opened the connection", () => {
+  it("can drop one node's traffic in one direction, whichever side opened the connection", () => {
     const { linkAt, links } = threeNodes()
     links.begin({ pairs: PeerLinks.oneWay(["a"], ["b", "c"]), traffic: Link.drop })
     expect(linkAt("b", "a")).toEqual(Link.joined({ toTarget: Link.drop }))
@@ -59,7 +59,7 @@ describe("the links between nodes", () => {
     expect(linkAt("c", "b")).toEqual(Link.joined())
   })
 
-  it("show the newest of two troubles, and the other one again when that is over", () => {
+  it("apply the newer of two faults, and the older again when the newer ends", () => {
     const { linkAt, links } = threeNodes()
     const older = { pairs: PeerLinks.between(["a"], ["b"]), traffic: Link.hold }
     const newer = { pairs: PeerLinks.between(["a"], ["b", "c"]), traffic: Link.slow(1_000) }
@@ -75,7 +75,7 @@ describe("the links between nodes", () => {
 })
 
 describe("the links between clients and nodes", () => {
-  it("show the newest of two troubles of a node, and nothing once they are healed", () => {
+  it("apply the newer of two faults of a node, and none once they are healed", () => {
     const links = new ClientLinks.ClientLinks()
     const linksByNode = new Map<string, Link.Link>()
     const add = (name: string) =>
@@ -95,7 +95,7 @@ describe("the links between clients and nodes", () => {
     expect(all()).toEqual([Link.joined(), Link.joined(), Link.joined()])
   })
 
-  it("are each thing that can be wrong by some draw, and something by every one", () => {
+  it("get a fault from every random draw, and each of the seven faults from some draw", () => {
     const links = Array.from({ length: 100 }, (_, at) => ClientLinks.linkOf(at / 100))
     expect(new Set(links).size).toBe(7)
     expect(links).not.toContain(undefined)

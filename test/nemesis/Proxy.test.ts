@@ -28,8 +28,8 @@ const open = Effect.fnUntraced(function* (options: Partial<Proxy.Options> = {}) 
   return { ends: target.ends, proxy, join, waiting }
 })
 
-describe("a link that passes", () => {
-  it.effect("carries bytes and ends both ways, and forgets the connection", () =>
+describe("a healthy proxy link", () => {
+  it.effect("forwards data and the end of the stream both ways, then releases the connection", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open()
       const { client, server } = yield* join
@@ -46,7 +46,7 @@ describe("a link that passes", () => {
     })
   )
 
-  it.effect("hands a reset on, whoever makes it", () =>
+  it.effect("forwards a reset from either side", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open()
       const one = yield* join
@@ -60,7 +60,7 @@ describe("a link that passes", () => {
     })
   )
 
-  it.effect("lets go of a socket that is reset in the turn in which it ends", () =>
+  it.effect("releases a socket that is ended and reset in the same tick", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open()
       const { client, server } = yield* join
@@ -90,7 +90,7 @@ describe("a link that passes", () => {
 })
 
 describe("a link that is cut", () => {
-  it.effect("resets what is connected and what connects, until it is joined", () =>
+  it.effect("resets existing and new connections until it is restored", () =>
     Effect.gen(function* () {
       const { ends, join, proxy } = yield* open()
       const { client, server } = yield* join
@@ -109,8 +109,8 @@ describe("a link that is cut", () => {
   )
 })
 
-describe("a black hole that holds", () => {
-  it.effect("one way keeps bytes and the end, while the other way passes", () =>
+describe("a black hole that buffers", () => {
+  it.effect("holds the client's data and end of stream, while the other direction works", () =>
     Effect.gen(function* () {
       const { join, proxy, waiting } = yield* open()
       const { client, server } = yield* join
@@ -126,7 +126,7 @@ describe("a black hole that holds", () => {
     })
   )
 
-  it.effect("the other way keeps answers", () =>
+  it.effect("holds the target's answers, while the other direction works", () =>
     Effect.gen(function* () {
       const { join, proxy, waiting } = yield* open()
       const { client, server } = yield* join
@@ -143,7 +143,7 @@ describe("a black hole that holds", () => {
     })
   )
 
-  it.effect("keeps new connections from the target, and those given up for ever", () =>
+  it.effect("delays new connections, and never forwards those that the client has abandoned", () =>
     Effect.gen(function* () {
       const { ends, proxy, waiting } = yield* open()
       proxy.set(Link.blackHole())
@@ -163,7 +163,7 @@ describe("a black hole that holds", () => {
   )
 })
 
-describe("a black hole that loses", () => {
+describe("a black hole that drops data", () => {
   it.effect("resets a connection that lost bytes when it is over, and leaves the others", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open()
@@ -194,8 +194,8 @@ describe("a black hole that loses", () => {
   )
 })
 
-describe("a link that takes its time", () => {
-  it.effect("gives nothing before the delay and the jitter are over", () =>
+describe("a slow link", () => {
+  it.effect("delivers nothing before the delay and the jitter have passed", () =>
     Effect.gen(function* () {
       const { join, proxy, waiting } = yield* open({ random: () => 0.5 })
       const { client, server } = yield* join
@@ -210,7 +210,7 @@ describe("a link that takes its time", () => {
     })
   )
 
-  it.effect("gives so many bytes a second, and all at once when it passes again", () =>
+  it.effect("delivers at its configured rate, and flushes the rest when it is restored", () =>
     Effect.gen(function* () {
       const { join, proxy, waiting } = yield* open()
       const { client, server } = yield* join
@@ -292,7 +292,7 @@ describe("links by origin", () => {
     return Buffer.concat([Frame.header("hello", body.length), body])
   }
 
-  it("are told by the name in the first frame, whatever it is for", () => {
+  it("identify a peer by the name in its first frame, or by its address under TLS", () => {
     const name = openingOf(3).nodeName
     const hello = greeting(3)
     expect(PeerOrigin.originOf(hello.subarray(0, -1))).toBeUndefined()
@@ -314,7 +314,7 @@ describe("links by origin", () => {
     expect(PeerOrigin.originOf(handshake, "127.0.0.1")).toBe("")
   })
 
-  it.effect("treat each peer by itself, once it has said who it is", () =>
+  it.effect("apply separate faults to each peer, once it has identified itself", () =>
     Effect.gen(function* () {
       const { ends, proxy } = yield* open({ originOf: PeerOrigin.originOf })
       const [one, two] = [openingOf(1).nodeName, openingOf(2).nodeName]

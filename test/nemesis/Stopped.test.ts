@@ -12,26 +12,26 @@ const state = (nodeName: string, change: Partial<Stopped.State> = {}): Stopped.S
 const ends = [{ nodeName: "n1", code: 0 }]
 const good = { ends, states: [state("n1"), state("n2"), state("n3")] }
 
-describe("nodes that have stopped", () => {
-  it("as they must have no finding", () => {
+describe("the judge of stopped nodes", () => {
+  it("reports no finding for a correct run", () => {
     expect(Stopped.findings(good)).toEqual([])
     expect(Stopped.undecided(good)).toEqual([])
   })
 
-  it.each([70, null])("and did not end as asked (%s) are reported", (code) => {
+  it.each([70, null])("reports a node that exited with the code %s", (code) => {
     expect(Stopped.findings({ ...good, ends: [...ends, { nodeName: "n2", code }] })).toEqual([
       `n2 was asked to end and did so with code ${code}`
     ])
   })
 
-  it("with another state at the same applied index are reported", () => {
+  it("reports different states at the same applied index", () => {
     const states = good.states.with(1, state("n2", { digest: "e", rowCount: 31 }))
     expect(Stopped.findings({ ends, states })).toEqual([
       "n2 and n1 hold different states at applied index 90 (31 and 30 rows)"
     ])
   })
 
-  it("at different applied indexes are undecided; those at one index are compared still", () => {
+  it("is undecided on different applied indexes, but still compares nodes at the same index", () => {
     const late = state("n1", { appliedIndex: 89, digest: "e" })
     const states = [late, state("n2"), state("n3", { digest: "f" })]
     expect(Stopped.undecided({ ends, states })).toEqual([
@@ -42,12 +42,12 @@ describe("nodes that have stopped", () => {
     ])
   })
 
-  it("and hold nothing to compare are undecided", () => {
+  it("is undecided if there is no state to compare", () => {
     expect(Stopped.undecided({ ends, states: [] })).toHaveLength(1)
   })
 })
 
-describe("what a node holds is read", () => {
+describe("reading a node's contents", () => {
   const bytes = (text: string) => new TextEncoder().encode(text)
   const pageOf = (values: ReadonlyArray<string>) => (continuation: Uint8Array | undefined) => {
     const at = continuation?.[0] ?? 0
@@ -63,12 +63,12 @@ describe("what a node holds is read", () => {
   const contentsOf = (values: ReadonlyArray<string>) =>
     Effect.runSync(Healing.allPages(pageOf(values)))
 
-  it("page by page to its end, with the revision of each", () => {
+  it("covers every page, and records the revision of each", () => {
     expect(contentsOf(["a", "b", "c"]).revisions).toEqual([7, 8, 9])
     expect(contentsOf(["a", "b", "c"])).toEqual(contentsOf(["a", "b", "c"]))
   })
 
-  it("so that a difference on the last page is one", () => {
+  it("detects a difference on the last page", () => {
     expect(contentsOf(["a", "b", "c"]).text).not.toBe(contentsOf(["a", "b", "d"]).text)
   })
 })

@@ -37,13 +37,13 @@ const watched = (...all: ReadonlyArray<Told>): Watched => ({ watcher: "w", asked
 const findings = (history: ReadonlyArray<Call>, ...all: ReadonlyArray<Told>) =>
   WatchJudge.findings(history, [watched(...all)])
 
-describe("a watcher", () => {
-  it("is told of everything once, from where it began", () => {
+describe("the watch judge", () => {
+  it("accepts a watcher that receives every change once, from its starting revision", () => {
     expect(findings(calls, start, first, second, event(2), third)).toEqual([])
     expect(findings(calls, event(1), second)).toEqual([])
   })
 
-  it("is told without a gap, and nothing twice", () => {
+  it("reports a missing or repeated revision", () => {
     expect(findings(calls, start, first, third)).toEqual([
       "w was told revision 3 after all up to 1",
       "w was told nothing of revision 2, with which c put b = 2"
@@ -56,7 +56,7 @@ describe("a watcher", () => {
     )
   })
 
-  it("begins where it has asked to, or with what was not answered before", () => {
+  it("reports a watch that starts at the wrong revision", () => {
     const from = { ...watched(event(1), second), from: 1 }
     expect(WatchJudge.findings(calls, [from])).toEqual([
       "w was told a mark of revision 1 after all up to 0"
@@ -67,7 +67,7 @@ describe("a watcher", () => {
     ])
   })
 
-  it("is told what was written, and who has created it", () => {
+  it("reports a wrong value, a wrong create revision, and a change that precedes its write", () => {
     const [wrong] = findings(calls, start, first, event(2, change("b", 9, 2)), third)
     expect(wrong).toBe("w was told put b = 9 of revision 2, with which c put b = 2")
     expect(findings(calls, start, first, second, event(3, change("a", 3)))).toEqual([
@@ -78,14 +78,14 @@ describe("a watcher", () => {
     ])
   })
 
-  it("is told what another one is told", () => {
+  it("reports two watchers that disagree about a revision", () => {
     const other = { ...watched(event(2), event(3, change("a", 3, 2))), watcher: "v" }
     expect(WatchJudge.findings(calls, [watched(start, first, second, third), other])).toEqual([
       "v and w were told of revision 3: put a = 3 (created by 2), and put a = 3 (created by 1)"
     ])
   })
 
-  it("may be told once of a write that nobody has heard of again", () => {
+  it("accepts a write of unknown outcome once, and a refused write never", () => {
     const all = [start, first, second, third, event(4, change("c", 4))]
     expect(findings([...calls, unknownPut], ...all)).toEqual([])
     expect(findings([...calls, unknownPut], ...all, event(5, change("c", 4)))).toContain(
@@ -97,7 +97,7 @@ describe("a watcher", () => {
     ])
   })
 
-  it("is told of the end of a lease, which no call tells of, and of no write to its key", () => {
+  it("accepts the deletion of a leased key without a call, but not a write without a call", () => {
     const key = `${leasePrefix}1`
     expect(findings(calls, start, first, second, third, event(4, { key }))).toEqual([])
     expect(findings(calls, start, first, second, third, event(4, change(key, 4)))).toHaveLength(1)
