@@ -63,7 +63,7 @@ function imported(entry: string) {
 }
 
 describe("the client", () => {
-  it("imports no package but Effect, which the other entry does", () => {
+  it("imports only Effect packages, while the main entry also imports LMDB", () => {
     expect(packagesOf("src/client.ts")).toEqual(["@effect/platform-node", "effect"])
     expect(packagesOf("src/index.ts")).toContain("lmdb")
   })
@@ -72,7 +72,7 @@ describe("the client", () => {
     expect(packagesOf("src/layers/http/UiServer.ts")).toEqual(["@effect/platform-node", "effect"])
   })
 
-  it("runs where LMDB and native code are refused, which a node does not", () => {
+  it("runs where LMDB and native code cannot be loaded, unlike the main entry", () => {
     const { status, stderr, stdout } = imported("src/client.ts")
     expect([status, stdout], stderr).toEqual([0, "EndpointUnreachable"])
     const node = imported("src/index.ts")

@@ -142,7 +142,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(folder, { recursive: true }))
 
 describe("the package", () => {
-  it("is public, with a version, and holds what is run or read by its users, and no more", () => {
+  it("is public, has a version, and contains only the files that its users need", () => {
     const manifest = manifestOf(installed)
     expect(manifest).not.toHaveProperty("private")
     expect(manifest.version).toMatch(/^[1-9]\d*\.\d+\.\d+$/)
@@ -233,30 +233,30 @@ describe("the package", () => {
     expect(await loadsLmdb("sealog/client")).toBe("false\n")
   })
 
-  it("has examples that are all run here", () => {
+  it("ships no example that this test file does not run", () => {
     expect(Consumer.examplesIn(consumer).toSorted()).toEqual(Object.keys(Consumer.examples))
   })
 
-  it("is shown in programs that are all found here, and run but for one of several machines", () => {
+  it("has no program in its manual that this file misses, and only the multi-machine program is not run", () => {
     expect(pagePrograms).toHaveLength(page.match(/^```ts/gm)!.length)
     expect(printing).toHaveLength(pagePrograms.length - 1)
     expect(clients).toHaveLength(4)
   })
 
-  it("lets nobody import what is inside", async () => {
+  it("refuses imports of its internal files", async () => {
     const { code, stderr } = await node("-e", 'await import("sealog/dist/index.js")')
     expect(code).toBe(1)
     expect(stderr).toContain("ERR_PACKAGE_PATH_NOT_EXPORTED")
   })
 
-  it("brings the command line", async () => {
+  it("includes a working `sealog` command", async () => {
     const { bin, version } = manifestOf(installed)
     const { code, stdout } = await node(join(installed, bin.sealog), "--version")
     expect({ code, stdout: stdout.trim() }).toEqual({ code: 0, stdout: `sealog v${version}` })
     expect(readFileSync(join(installed, bin.sealog), "utf8")).toMatch(/^#!\/usr\/bin\/env node\n/)
   })
 
-  it("says which Node the command needs, on an older one", async () => {
+  it("names the required Node version when the command runs on an older version", async () => {
     const path = join(installed, "package.json")
     const manifest = readFileSync(path, "utf8")
     writeFileSync(path, manifest.replace(/(?<="node": ">=)[\d.]+/, "99.1"))
@@ -266,7 +266,7 @@ describe("the package", () => {
     expect({ code, stderr, stdout }).toEqual({ code: 1, stderr: said, stdout: "" })
   })
 
-  it("has the licences of what the command is bundled with, and no copy of it for embedders", () => {
+  it("includes the licences of the bundled dependencies, and no node_modules", () => {
     const licences = readFileSync(join(installed, "dist/command/LICENSES"), "utf8")
     expect(licences).toMatch(/^effect \d.*\(MIT\)\n\n.*Permission is hereby granted/ms)
     expect(packed.filter((path) => path.includes("node_modules"))).toEqual([])
@@ -275,7 +275,7 @@ describe("the package", () => {
 
 describe("the package in use", () => {
   // At the same time as the examples, of which the longest ones mostly wait.
-  it.concurrent("is the same when npm installs the repository, and works with what npm finds", async (context) => {
+  it.concurrent("has the same files when installed from git, and works with the versions that npm resolves", async (context) => {
     const isReached = await GitInstall.reachesRegistry()
     context.skip(!isReached, "the registry of npm cannot be reached")
     const project = await GitInstall.install(folder)
@@ -349,7 +349,7 @@ describe("the package in use", () => {
     expect(count).toBeGreaterThan(10_001)
   })
 
-  it("does what its README begins with", async () => {
+  it("runs the first program of its README", async () => {
     // The examples leave files in the consumer's `data`, which the audit would report.
     const cwd = mkdtempSync(join(folder, "readme-"))
     await run(

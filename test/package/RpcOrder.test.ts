@@ -5,16 +5,16 @@ import * as RpcOrder from "../../scripts/build/RpcOrder.ts"
 const groupOf = (...members: ReadonlyArray<string>) =>
   `type Before = Z | Y\nconst Api: import("effect/rpc/RpcGroup").RpcGroup<${members.join(" | ")}> | X;\n`
 
-describe("the order of operations", () => {
+describe("sorting the RPC operations in the type declarations", () => {
   const get = 'Rpc<"Get", Struct<{\n    /** a > b */\n    key: Z | Y;\n}>, () => ">">'
   const put = 'Rpc<"Put", Z | Y>'
 
-  it("is sorted, and no other union changes", () => {
+  it("sorts each group, and changes no other union", () => {
     expect(RpcOrder.sort(groupOf(put, get))).toBe(groupOf(get, put))
     expect(RpcOrder.sort(groupOf(get, put) + groupOf(put, get))).toBe(groupOf(get, put).repeat(2))
   })
 
-  it("fails for a group that does not end", () => {
+  it("fails for a group without a closing bracket", () => {
     expect(() => RpcOrder.sort(groupOf("Rpc<"))).toThrow("without a closing bracket")
   })
 })
