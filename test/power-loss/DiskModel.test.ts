@@ -40,7 +40,7 @@ const page = (value: number, size = 1024) => Buffer.alloc(size, value)
 const durableFile = [mkdir("d"), open(4, "d/f"), open(5, ""), sync(5), open(6, "d"), sync(6)]
 
 describe("the model of the disk", () => {
-  it("keeps what a sync has returned for, in every image", () => {
+  it("keeps synced data in every crash image", () => {
     const history = historyOf(...durableFile, write(4, 0, page(1)), sync(4))
     for (const content of contents(history, "d/f")) expect(content).toEqual(page(1))
   })
@@ -58,7 +58,7 @@ describe("the model of the disk", () => {
     expect(new Set(versions.map((content) => content.length)).size).toBeGreaterThan(1)
   })
 
-  it("leaves of a write without a sync anything: nothing, all, some sectors, another length", () => {
+  it("may keep none, all or some sectors of an unsynced write", () => {
     const history = historyOf(
       ...durableFile,
       write(4, 0, page(1, 8192)),
@@ -100,14 +100,14 @@ describe("the model of the disk", () => {
     expect(after.some((content) => content.length === 1024)).toBe(true)
   })
 
-  it("forgets a name until its directory is synced, whatever happened to the file", () => {
+  it("may lose a new file until its directory is synced, even if the file was synced", () => {
     const syncedWrite = [write(4, 0, page(1)), sync(4)]
     const forgotten = historyOf(mkdir("d"), open(5, ""), sync(5), open(4, "d/f"), ...syncedWrite)
     expect(contents(forgotten, "d/f")).toContain(undefined)
     expect(contents(historyOf(...durableFile, ...syncedWrite), "d/f")).not.toContain(undefined)
   })
 
-  it("loses what is in a directory whose own name is lost", () => {
+  it("loses a directory's contents when it loses the directory", () => {
     const history = historyOf(mkdir("d"), open(4, "d/f"), open(6, "d"), sync(6))
     for (const seed of Array(100).keys()) {
       const image = imageAt(history, seed, Number.POSITIVE_INFINITY)
@@ -138,7 +138,7 @@ describe("the model of the disk", () => {
     expect(lengthsIn(...removed, sync(6), emptied)).toEqual(new Set([undefined]))
   })
 
-  it("renames wholly or not at all, with what is in it", () => {
+  it("renames a directory atomically, with its contents", () => {
     const renamed = [
       ...[mkdir("d"), mkdir("d/e"), open(4, "d/e/f"), write(4, 0, page(1)), sync(4)],
       ...[open(5, "d/e"), sync(5), open(6, ""), sync(6), open(7, "d"), sync(7)],
@@ -156,7 +156,7 @@ describe("the model of the disk", () => {
     expect(contents(durable, "d/g/f")[0]).toEqual(page(1))
   })
 
-  it("takes another file's name wholly or not at all, from another directory", () => {
+  it("replaces a file atomically on a rename from another directory", () => {
     const successor = [mkdir("d/e"), open(7, "d/e/f"), write(7, 0, page(2)), sync(7)]
     const renamed = `1 rename("${path("d/e/f")}", "${path("d/f")}") = 0`
     const lines = [...durableFile, write(4, 0, page(1)), sync(4), ...successor, renamed]
@@ -167,7 +167,7 @@ describe("the model of the disk", () => {
     for (const content of durable) expect(content).toEqual(page(2))
   })
 
-  it("places marks among the writes", () => {
+  it("records the position of each mark among the writes", () => {
     const history = historyOf(...durableFile, mark("one\n"), write(4, 0, page(1)), mark("two\n"))
     const at = durableFile.length
     expect(history.marks).toEqual([
@@ -177,14 +177,17 @@ describe("the model of the disk", () => {
   })
 
   it.each([
-    ["renaming out of it", `1 rename("${path("d/f")}", "${path("e/f")}") = 0`],
-    ["writing after a cut", `1 ftruncate(4<${path("d/f")}>, 1) = 0\n${write(4, 0, page(2))}`],
+    ["a rename out of the traced directory", `1 rename("${path("d/f")}", "${path("e/f")}") = 0`],
+    [
+      "a write after a truncation",
+      `1 ftruncate(4<${path("d/f")}>, 1) = 0\n${write(4, 0, page(2))}`
+    ],
     ["a failed sync", `1 fsync(4<${path("d/f")}>) = -1 EIO (Input/output error)`],
     [
       "a shared map",
       `1 mmap(NULL, 9, PROT_READ|PROT_WRITE, MAP_SHARED, 4<${path("d/f")}>, 0) = 0x7f`
     ]
-  ])("refuses what it does not know: %s", (_what, line) => {
+  ])("refuses an operation that it does not model: %s", (_what, line) => {
     expect(() => historyOf(...durableFile, write(4, 0, page(1)), line)).toThrow()
   })
 })

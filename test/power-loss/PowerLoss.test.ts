@@ -11,7 +11,7 @@ import * as CrashMoment from "./CrashMoment.ts"
 import * as PlantedBug from "./PlantedBug.ts"
 
 describe("a power loss (SPEC §8, §17)", () => {
-  itTraced("loses nothing that was acknowledged, and leaves a state that was", () =>
+  itTraced("loses no acknowledged write, and leaves a state that existed before", () =>
     Effect.gen(function* () {
       const findings: Array<string> = []
       const report = yield* Campaign.run({
