@@ -5,7 +5,7 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 
-it.effect("no port is given twice, however often it is asked", () =>
+it.effect("keptPorts never returns a port twice", () =>
   Effect.gen(function* () {
     const pairs = yield* Effect.forEach(Array.from({ length: 300 }), () => keptPorts(2))
     const ports = pairs.flat()
@@ -21,7 +21,7 @@ const holderProgram = `
   process.stdout.end(JSON.stringify(await Effect.runPromise(keptPorts(400))))
   process.stdin.resume()`
 
-it.live("no port is given to two processes, though nobody listens there", () =>
+it.live("keptPorts never gives one port to two processes, even if neither listens on it", () =>
   Effect.gen(function* () {
     const child = yield* Effect.acquireRelease(
       Effect.sync(() => spawn(process.execPath, ["--input-type=module", "--eval", holderProgram])),

@@ -33,8 +33,8 @@ const sidesOf = (entries: Parameters<typeof LogSides.sidesOf>[1], at = marker) =
   LogSides.sidesOf("n1", entries, at)
 const findings = (...args: Parameters<typeof sidesOf>) => LogSides.findings([sidesOf(...args)])
 
-describe("a log of which each entry is what its index says", () => {
-  it("has no finding, and has been looked at", () => {
+describe("a log with every entry on the correct side of the marker", () => {
+  it("has no finding, and its entries are counted", () => {
     expect(sidesOf(good)).toEqual({
       ...{ nodeName: "n1", hasMarker: true, below: 2, above: 2, misplaced: [] }
     })
@@ -43,44 +43,52 @@ describe("a log of which each entry is what its index says", () => {
   })
 })
 
-describe("an entry on the wrong side of the marker is reported:", () => {
+describe("the check of both sides of the marker reports", () => {
   it.each([
-    ["plain above it", good.with(3, plain(71)), "71 is plain"],
-    ["sealed below it", good.with(1, sealed(69)), "69 is sealed"],
-    ["another one in its place", good.with(2, plain(70)), "70 is plain"],
-    ["a noop in its place", good.with(2, { ...noop, index: 70 as LogIndex }), "70 is neither"],
-    ["sealed in its place", good.with(2, sealed(70)), "70 is sealed"],
+    ["a plaintext entry above the marker", good.with(3, plain(71)), "71 is plain"],
+    ["a sealed entry below the marker", good.with(1, sealed(69)), "69 is sealed"],
+    ["another plaintext entry at the marker's index", good.with(2, plain(70)), "70 is plain"],
     [
-      "bytes of nobody above it",
+      "a noop at the marker's index",
+      good.with(2, { ...noop, index: 70 as LogIndex }),
+      "70 is neither"
+    ],
+    ["a sealed entry at the marker's index", good.with(2, sealed(70)), "70 is sealed"],
+    [
+      "garbage above the marker",
       good.with(3, entry(71, new Uint8Array(40).fill(255))),
       "71 is neither"
     ],
-    ["cut short above it", good.with(3, entry(71, new Uint8Array())), "71 is neither"]
+    [
+      "a truncated entry above the marker",
+      good.with(3, entry(71, new Uint8Array())),
+      "71 is neither"
+    ]
   ])("%s", (_what, entries, finding) => {
     expect(findings(entries)).toEqual([
       expect.stringMatching(`^1 entries in the log of n1 are on the wrong side .*: ${finding}`)
     ])
   })
 
-  it("under another key than the marker's", () => {
+  it("an entry that is sealed under another key than the marker names", () => {
     expect(findings(good, { ...marker, raftKeyId: (keyId + 1) as KeyId })).toEqual([
       expect.stringContaining("71 is neither plain nor sealed under the raft key, 73 is neither")
     ])
   })
 
-  it("and so is a marker that is not where the operator was told", () => {
+  it("a marker that is not at the reported cutover index", () => {
     expect(findings(good, { ...marker, cutoverIndex: 69 })).toEqual([
       expect.stringContaining("69 is plain, 70 is plain")
     ])
   })
 })
 
-describe("logs that were compacted", () => {
+describe("a log", () => {
   it.each([
-    ["beyond the marker", good.slice(3)],
-    ["to the marker", good.slice(2)],
-    ["or end at it", good.slice(0, 3)]
-  ])("%s say nothing, unless another node has both sides", (_what, entries) => {
+    ["is compacted beyond the marker", good.slice(3)],
+    ["is compacted up to the marker", good.slice(2)],
+    ["ends at the marker", good.slice(0, 3)]
+  ])("that %s leaves the check undecided, unless another node has both sides", (_what, entries) => {
     expect(LogSides.undecided([sidesOf(entries)])).toHaveLength(1)
     expect(LogSides.undecided([sidesOf(entries), sidesOf(good)])).toEqual([])
   })

@@ -19,7 +19,7 @@ const reasonOf = <A>(wait: Effect.Effect<A, NodeProcess.ProcessFailure>) =>
   })
 
 describe("a process that never gets ready", () => {
-  it.effect("is said not to be ready, not that it does not end", () =>
+  it.effect("fails the wait with `is not ready`, rather than `has not ended`", () =>
     Effect.gen(function* () {
       const node = yield* NodeProcess.start(["serve"], silent)
       assert.include(yield* reasonOf(node.firstLine), "is not ready after")
@@ -29,7 +29,7 @@ describe("a process that never gets ready", () => {
 })
 
 describe("a process that does not end", () => {
-  it.effect("is said so", () =>
+  it.effect("fails the wait with `has not ended`", () =>
     Effect.gen(function* () {
       const node = yield* NodeProcess.start(["serve"], silent)
       assert.include(yield* reasonOf(node.end), "has not ended within")

@@ -22,7 +22,7 @@ const encoders: ReadonlyArray<readonly [string, Encoding, (text: string) => Buff
 ]
 
 describe("the scanner", () => {
-  it.each(encoders)("finds every window as %s", (_, encoding, encode) => {
+  it.each(encoders)("finds every fragment of a secret, encoded as %s", (_, encoding, encode) => {
     for (let at = 0; at + 8 <= secret.length; at++) {
       for (const before of ["", "-", "--"]) {
         for (const after of ["", "-"]) {
@@ -34,7 +34,7 @@ describe("the scanner", () => {
     }
   })
 
-  it("refuses a secret that has no window", () => {
+  it("refuses a secret that is too short to search for", () => {
     expect(() => new Scanner(["seven77"])).toThrow(/cannot search/)
   })
 
