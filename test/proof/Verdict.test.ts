@@ -25,7 +25,7 @@ const evidence = (more: Partial<Verdict.Evidence> = {}): Verdict.Evidence => ({
 })
 
 describe("a claim", () => {
-  it("holds with the sum of its runs", () => {
+  it("holds if all its runs pass, and adds up their counts", () => {
     expect(Verdict.of(evidence({ runs: [good, good] }))).toMatchObject({
       status: "holds",
       details: ["episodes 6, violations 0", "planted and found: a lost write"]
@@ -62,7 +62,7 @@ describe("a claim", () => {
   })
 })
 
-it("the exit code tells a failure from a claim that was not tried", () => {
+it("the exit code distinguishes a failed claim from a claim that was not tried", () => {
   const [holds, failed, untried] = [{}, { control: good }, { isPossible: false }].map((more) =>
     Verdict.of(evidence(more))
   ) as [Verdict.Verdict, Verdict.Verdict, Verdict.Verdict]
