@@ -9,7 +9,7 @@ import * as Process from "../support/ProcessSealog.ts"
 const commit = "0986e36b"
 const program = await ReleasedPrograms.commandOf(commit)
 
-it.live(`a cluster with a member of ${commit} raises no alarm`, (context) =>
+it.live(`\`check\` finds no problem in a cluster with a member of ${commit}`, (context) =>
   Effect.gen(function* () {
     if (program === undefined)
       return context.skip(`no history here, reason: ${commit} is not in it`)

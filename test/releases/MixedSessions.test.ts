@@ -15,38 +15,40 @@ const ids = Array.from({ length: ownedSessionsMax }, (_, at) =>
   SessionId.make(at.toString(16).padStart(16, "0").repeat(2))
 )
 
-it.live("a follower of 1.1.0 passes on a wait for room, and ends the same sessions", (context) =>
-  Effect.gen(function* () {
-    if (program === undefined)
-      return context.skip(`no history here, reason: ${commit} is not in it`)
-    const places = yield* ProcessCluster.places(2)
-    const flags = ProcessCluster.bootstrapFlags(places)
-    const [released] = yield* Effect.forEach(
-      places,
-      (place, at) => ProcessCluster.serveAt(place, flags, at === 0 ? { program } : {}),
-      { concurrency: "unbounded" }
-    )
-    const run = (...line: Array<string>) =>
-      Process.succeed(...line, ...ProcessCluster.socketOf(places[1]!))
-    const connect = Effect.suspend(() =>
-      Layer.build(SealogClient.layer({ endpoints: [released!.address], deadline: "90 seconds" }))
-    )
-    yield* ProcessCluster.put(places, "first", "v")
-    yield* run("leader", "transfer", places[1]!.nodeName)
-    const [idle, busy] = [yield* connect, yield* connect]
-    const before = yield* Effect.provideContext(Kv.put("k", "1"), idle)
-    const store = yield* Effect.provideContext(KvStore, busy)
-    const put = (sessionId: SessionId) =>
-      store.put(Buffer.from("k"), Buffer.from("v"), { session: { sessionId, sequence: 1 } })
-    yield* Effect.forEach(ids, (id) => store.openSession(id), { concurrency: 32 })
-    yield* Effect.provideContext(Kv.put("k", "2"), busy)
+it.live(
+  "a follower of 1.1.0 forwards a request that waits for a free session, and ends the same sessions",
+  (context) =>
+    Effect.gen(function* () {
+      if (program === undefined)
+        return context.skip(`no history here, reason: ${commit} is not in it`)
+      const places = yield* ProcessCluster.places(2)
+      const flags = ProcessCluster.bootstrapFlags(places)
+      const [released] = yield* Effect.forEach(
+        places,
+        (place, at) => ProcessCluster.serveAt(place, flags, at === 0 ? { program } : {}),
+        { concurrency: "unbounded" }
+      )
+      const run = (...line: Array<string>) =>
+        Process.succeed(...line, ...ProcessCluster.socketOf(places[1]!))
+      const connect = Effect.suspend(() =>
+        Layer.build(SealogClient.layer({ endpoints: [released!.address], deadline: "90 seconds" }))
+      )
+      yield* ProcessCluster.put(places, "first", "v")
+      yield* run("leader", "transfer", places[1]!.nodeName)
+      const [idle, busy] = [yield* connect, yield* connect]
+      const before = yield* Effect.provideContext(Kv.put("k", "1"), idle)
+      const store = yield* Effect.provideContext(KvStore, busy)
+      const put = (sessionId: SessionId) =>
+        store.put(Buffer.from("k"), Buffer.from("v"), { session: { sessionId, sequence: 1 } })
+      yield* Effect.forEach(ids, (id) => store.openSession(id), { concurrency: 32 })
+      yield* Effect.provideContext(Kv.put("k", "2"), busy)
 
-    // The member of 1.1.0 now answers from its own table.
-    yield* run("leader", "transfer", places[0]!.nodeName)
-    yield* run("check")
-    expect(yield* Effect.flip(put(ids[0]!))).toMatchObject({ _tag: "SessionUnknown" })
-    yield* put(ids.at(-1)!)
-    const after = yield* Effect.provideContext(Kv.put("k", "3"), idle)
-    expect(after.revision).toBe(before.revision + 3)
-  })
+      // The member of 1.1.0 now answers from its own table.
+      yield* run("leader", "transfer", places[0]!.nodeName)
+      yield* run("check")
+      expect(yield* Effect.flip(put(ids[0]!))).toMatchObject({ _tag: "SessionUnknown" })
+      yield* put(ids.at(-1)!)
+      const after = yield* Effect.provideContext(Kv.put("k", "3"), idle)
+      expect(after.revision).toBe(before.revision + 3)
+    })
 )

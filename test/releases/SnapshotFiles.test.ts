@@ -22,7 +22,7 @@ const released = (...line: ReadonlyArray<string>) =>
 
 describe("a backup", () => {
   it.live(
-    "of cb64c79 restores, with slots by the flag alone, and `rewrap` adds the proof",
+    "of cb64c79 restores, needs --allow-unauthenticated if it has slots, and gets a proof from `rewrap`",
     (context) =>
       Effect.gen(function* () {
         if (program === undefined) return context.skip(missing)
@@ -75,20 +75,22 @@ describe("a backup", () => {
       })
   )
 
-  it.live("of a later level is not taken for damaged by the command of cb64c79", (context) =>
-    Effect.gen(function* () {
-      if (program === undefined) return context.skip(missing)
-      const { all, fileOf, kek } = yield* ProcessCluster.setUp(1)
-      const [place] = all as [ProcessCluster.Place]
-      yield* ProcessCluster.serveAt(place, kek)
-      yield* succeed("snapshot", "save", "--out", fileOf("new"), "--endpoint", place.listen)
-      yield* succeed("snapshot", "verify", fileOf("new"), ...kek)
-      const earlier = yield* NodeProcess.runReleased(
-        program,
-        ...["snapshot", "verify", fileOf("new"), ...kek]
-      )
-      assertRefused(earlier, /has version .*, which this release does not know; upgrade/)
-    })
+  it.live(
+    "of a later level is reported as too new, not as damaged, by the command of cb64c79",
+    (context) =>
+      Effect.gen(function* () {
+        if (program === undefined) return context.skip(missing)
+        const { all, fileOf, kek } = yield* ProcessCluster.setUp(1)
+        const [place] = all as [ProcessCluster.Place]
+        yield* ProcessCluster.serveAt(place, kek)
+        yield* succeed("snapshot", "save", "--out", fileOf("new"), "--endpoint", place.listen)
+        yield* succeed("snapshot", "verify", fileOf("new"), ...kek)
+        const earlier = yield* NodeProcess.runReleased(
+          program,
+          ...["snapshot", "verify", fileOf("new"), ...kek]
+        )
+        assertRefused(earlier, /has version .*, which this release does not know; upgrade/)
+      })
   )
 
   it.live("of a cluster at level 9 is verified and restored by the command of cb64c79", (context) =>
