@@ -27,7 +27,7 @@ const twoOperators = Effect.gen(function* () {
 })
 
 describe("two cutovers at once", () => {
-  it("one cuts over, the other is refused or told so, over 300 seeds", () => {
+  it("one cuts over, and the other is refused or finds it already active, over 300 seeds", () => {
     for (let seed = 1; seed <= 300; seed++) {
       const program = twoOperators.pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
       const exit = new Sim(seed).run(program)

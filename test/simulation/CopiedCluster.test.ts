@@ -75,7 +75,7 @@ describe("a cluster that was stopped and copied", () => {
     expect(sealedCount).toBeGreaterThan(0)
   })
 
-  it("would do so with entries, values and results, if nonces were made of counters", () => {
+  it("would reuse nonces for entries, values and results if nonces came from counters", () => {
     const missing = new Set(["raft", "value", "result"])
     // Entry counters collide only if the same node leads both copies, which happens for one seed in three.
     for (let seed = 1; missing.size > 0 && seed <= 40; seed++) {

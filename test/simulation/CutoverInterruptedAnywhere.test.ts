@@ -74,7 +74,7 @@ const interruptedAt = (sim: InterruptingSim, disk: MemoryDisk, operation: number
 describe("a cutover interrupted at each of its operations", () => {
   // The seed stays fixed, so the same run is interrupted one operation later each time.
   it.each([1, 2, 3, 4])(
-    "always opens the barrier by itself, and another call ends it: seed %d",
+    "always reopens the barrier, and a retry completes the cutover: seed %d",
     (seed) => {
       const phases = { 0: 0, 1: 0, 2: 0 }
       let operation = 1

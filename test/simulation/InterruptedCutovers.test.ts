@@ -28,7 +28,7 @@ const simulateTwice = (seed: number) => {
 }
 
 describe("cutovers interrupted at any moment, simulated", () => {
-  it(`each caller is told the truth and the barrier opens, over ${seeds.length} seeds`, () => {
+  it(`each caller gets a correct answer and the barrier opens, over ${seeds.length} seeds`, () => {
     const cells = new Map<Cell, number>()
     const answers = new Map<string, number>()
     for (const seed of seeds) {

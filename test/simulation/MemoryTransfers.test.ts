@@ -67,7 +67,7 @@ it("a snapshot is delivered in whatever order the fibres run", () => {
   }
 })
 
-it("both sides are told of a connection that breaks at one of its pieces", () => {
+it("both sides of a snapshot transfer fail if the connection breaks at any chunk", () => {
   for (let seed = 1; seed <= 4_000; seed++) {
     const network = new MemoryNetwork()
     let piecesLeft = seed % pieces.length

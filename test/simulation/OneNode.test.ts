@@ -147,7 +147,7 @@ function simulate(seed: number) {
 }
 
 describe("one node, simulated (SPEC §19: I4, I7, I8, I9, I10)", () => {
-  it("survives kills at any moment of the phases, over 60 seeds, each run twice alike", () => {
+  it("survives kills at any moment of any phase, repeatably, over 60 seeds", () => {
     let acknowledged = 0
     let cutOver = 0
     let sealedValues = 0

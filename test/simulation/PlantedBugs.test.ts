@@ -7,16 +7,16 @@ import * as Catching from "./Catching.ts"
 import { breaks } from "./PlantedBugBreaks.ts"
 import * as PlantedBugs from "./PlantedBugs.ts"
 
-describe("a planted bug is caught", () => {
-  it.for(Object.keys(PlantedBugs.all))("%s", async (bug) => {
+describe("the simulator's planted bugs", () => {
+  it.for(Object.keys(PlantedBugs.all))("%s is caught", async (bug) => {
     expect(await Catching.search({ bug, nodes: 3 }), `${bug} survives`).toBeDefined()
   })
 
-  it("by what is said of each", () => {
+  it("each name the invariant that they break", () => {
     expect(Object.keys(breaks).sort()).toEqual(Object.keys(PlantedBugs.all).sort())
   })
 
-  it("at least thirty of them", () => {
+  it("number at least thirty", () => {
     expect(Object.keys(PlantedBugs.all).length).toBeGreaterThanOrEqual(30)
   })
 })

@@ -47,8 +47,8 @@ function drawCommand(numbers: SeededNumbers): Command.Command {
   }
 }
 
-describe("what a prefix of the log says of encryption", () => {
-  it("is what a replica that has applied it knows, over 400 logs", () => {
+describe("the encryption state derived from a log prefix", () => {
+  it("equals the sidecar of a replica that has applied the prefix, over 400 logs", () => {
     let cutOvers = 0
     for (let seed = 1; seed <= 400; seed++) {
       const numbers = seededNumbers(seed)
@@ -72,7 +72,7 @@ describe("what a prefix of the log says of encryption", () => {
     expect(cutOvers).toBeGreaterThan(100)
   })
 
-  it("is the same object after an entry that says nothing of it", () => {
+  it("is unchanged by an entry that is not an encryption command", () => {
     const payload = Buffer.from([0x00, 1, 2, 3])
     const { initial } = PrefixEncryption
     expect(PrefixEncryption.after(initial, { index: 1, payload }, cluster)).toBe(initial)

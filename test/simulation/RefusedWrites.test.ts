@@ -25,7 +25,7 @@ function violationOf(kind: (typeof kinds)[number], planted?: Planted.Planted) {
   return simulate({ ...program, faults }, planted).violation
 }
 
-it.each(kinds)("a node that outlives a %s is found", (kind) => {
+it.each(kinds)("the simulator reports a node that does not halt after a %s", (kind) => {
   expect(violationOf(kind)).toBeUndefined()
   expect(violationOf(kind, neverStops)).toMatch(/^halt: n3 goes on/)
 })

@@ -75,16 +75,19 @@ function isShownBy(seed: Search.Run, bug: Planted, { refused, standsStill }: Cos
   return outcome.refused >= refused && (end === "liveness") === standsStill
 }
 
-describe("with the guard on, a broken rule of the second line takes nothing but availability", () => {
-  it.for(Object.entries(PlantedCutoverBugs.secondLine))("%s", async ([name, planted]) => {
-    const { alone, program } = planted
-    const bug = { ...alone!, ...(program && { program }) }
-    const cost = costs[name]!
-    const match = await Search.find(cost, (seed) => isShownBy(seed, bug, cost))
-    expect(match, `no run shows what ${name} costs`).toBeDefined()
-  })
+describe("with the append guard on, a planted bug in another rule of the cutover", () => {
+  it.for(Object.entries(PlantedCutoverBugs.secondLine))(
+    "costs only availability: %s",
+    async ([name, planted]) => {
+      const { alone, program } = planted
+      const bug = { ...alone!, ...(program && { program }) }
+      const cost = costs[name]!
+      const match = await Search.find(cost, (seed) => isShownBy(seed, bug, cost))
+      expect(match, `no run shows what ${name} costs`).toBeDefined()
+    }
+  )
 
-  it("and it is said of each what", () => {
+  it("always has its expected cost listed", () => {
     const names = Object.keys(PlantedCutoverBugs.secondLine)
     expect(Object.keys(costs).sort()).toEqual(names.sort())
   })

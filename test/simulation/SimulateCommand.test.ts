@@ -58,7 +58,7 @@ const expectNothingHidden = (lines: ReadonlyArray<string>) => {
 }
 
 describe("a campaign", () => {
-  it("without violations succeeds, names all that it never reached, and goes on", () => {
+  it("without violations succeeds, lists the states that it never reached, and can be resumed", () => {
     const whole = run("--seeds", "2", "--seed", "35")
     expect(whole.status).toBe(0)
     expect(countsOf(whole.lastLine)!.slice(0, 3)).toEqual([2, 0, 0])
@@ -77,7 +77,7 @@ describe("a campaign", () => {
     expect(other.stderr).toMatch(/^simulate: .* is of another campaign, --seed 35 --nodes 3: .*\n$/)
   })
 
-  it("with a violation fails, also when it is resumed, and tells how to see it again", () => {
+  it("with a violation fails, even when resumed, and prints the command that repeats it", () => {
     const file = stateFile()
     const whole = run("--seeds", "2", "--seed", "1", "--bug", bug)
     expect(whole.status).toBe(1)
@@ -92,7 +92,7 @@ describe("a campaign", () => {
     expect(resumed.stdout).toBe(whole.stdout)
   })
 
-  it("takes no file that is not its own", () => {
+  it("refuses to resume from an invalid file or another campaign's file", () => {
     const file = stateFile()
     writeFileSync(file, '{"seed":1,')
     const campaign = { seed: 1, nodes: 3, bug: undefined }
@@ -105,8 +105,8 @@ describe("a campaign", () => {
   })
 })
 
-describe("one seed alone", () => {
-  it("succeeds if nothing is violated, and ends with the last line too", () => {
+describe("a replay of one seed", () => {
+  it("succeeds if nothing is violated, and ends with the summary line", () => {
     const { lastLine, lines, status } = run("--seed", "38")
     expect(status).toBe(0)
     expect(lines.at(-2)).toBe("nothing is violated")
@@ -128,13 +128,13 @@ describe("one seed alone", () => {
     expect(invariants[0]).toBe(invariants[1])
   })
 
-  it("runs no faults that it does not have", () => {
+  it("refuses an --only index that the seed does not have", () => {
     const beyond = () => Replay.replay({ seed: 38, nodes: 3, only: [999] })
     expect(beyond).toThrow(/^--only 999: the faults of this seed are 0 to \d+$/)
   })
 })
 
-describe("what is told of a failure", () => {
+describe("the report of a failure", () => {
   const finding: Finding = {
     seed: 7,
     violation: "I1: two leaders in term 3",
@@ -147,7 +147,7 @@ describe("what is told of a failure", () => {
     reads: 0
   }
 
-  it("is the violation, its command, and the faults that are enough", () => {
+  it("has the violation, the command that repeats it, and the minimal faults", () => {
     const { faults } = Program.drawn(7, 5)
     const again = "npm run -s simulate -- --seed 7 --nodes 5"
     expect(Failure.textsOf({ seed: 7, nodes: 5 }, finding)).toEqual([
@@ -161,7 +161,7 @@ describe("what is told of a failure", () => {
     ])
   })
 
-  it("is that a seed was not the same twice, which fails as well", () => {
+  it("names a seed whose two runs differ, which also fails the campaign", () => {
     const mismatch = { ...finding, violation: undefined, isMismatch: true, kept: [] }
     expect(Failure.textsOf({ seed: 7, nodes: 3 }, mismatch)).toEqual([
       "seed 7: not the same twice; again: npm run -s simulate -- --seed 7 --nodes 3"
@@ -172,8 +172,8 @@ describe("what is told of a failure", () => {
   })
 })
 
-describe("what makes no sense", () => {
-  it("is refused with one line on stderr, and exit code 1", () => {
+describe("the simulator's command line", () => {
+  it("reports invalid flags with one line on stderr and exit code 1", () => {
     const { status, stderr, stdout } = run("--seed", "2", "--only")
     expect([status, stdout]).toEqual([1, ""])
     expect(stderr).toMatch(/^simulate: .*--only.*\n$/)
@@ -192,7 +192,7 @@ describe("what makes no sense", () => {
     ["--resume f --seeds 2 --planted", /--resume goes with --seeds/],
     ["--bug none", /none is no planted bug/],
     ["--planted --bug none", /none is no planted bug/]
-  ])("is %s", (args, message) => {
+  ])("refuses %s", (args, message) => {
     const pairs = args
       .split("--")
       .slice(1)
@@ -201,7 +201,7 @@ describe("what makes no sense", () => {
     expect(() => Arguments.of(values)).toThrow(message)
   })
 
-  it("is nothing else", () => {
+  it("accepts valid flags", () => {
     expect(Arguments.of({ seed: "4", schedule: "2", only: "0,3" })).toEqual({
       _tag: "Replay",
       options: { seed: 4, schedule: 2, nodes: 3, bug: undefined, only: [0, 3] }

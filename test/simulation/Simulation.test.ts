@@ -102,7 +102,7 @@ describe("a simulated cluster", () => {
     }
   })
 
-  it("of five does too", async () => {
+  it("of five keeps every invariant under any fault", async () => {
     expect(violations(5, await run(5, seedsOfFive))).toEqual([])
   })
 

@@ -64,12 +64,12 @@ function deposeLeader(replacing: Entry) {
   return findings.violation
 }
 
-describe("a leader that steps down, and takes in the same turn what the next one has committed", () => {
-  it("is taken at what its core holds, not at what that is about to replace on its disk", () => {
+describe("a leader that steps down and accepts its successor's committed entry in the same round", () => {
+  it("is checked against the entry in its core, not the outdated entry on its disk", () => {
     expect(deposeLeader(entry(2, 2, "of term 2"))).toBeUndefined()
   })
 
-  it("is reported if that is something else", () => {
+  it("violates I3 if the entry in its core differs from the committed entry", () => {
     expect(deposeLeader(entry(2, 2, "another one"))).toMatch(/^I3: 2 is committed in term 2 at n1/)
   })
 })

@@ -83,11 +83,11 @@ describe("the founding of a sealed cluster", () => {
     expect(partlyFounded({})).toEqual([])
   })
 
-  it("would not, if the founder wrote it in two commits", () => {
+  it("is left partial by a planted bug that writes it in two commits", () => {
     expect(partlyFounded({ stores: twoCommits })).toEqual(["n1"])
   })
 
-  it("would not, if the leader sent it in two appends", () => {
+  it("is left partial by a planted bug that sends it in two appends", () => {
     expect(partlyFounded({ makeCore: smallAppends })).toEqual(["n2", "n3"])
   })
 })

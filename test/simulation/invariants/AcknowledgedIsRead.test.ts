@@ -17,8 +17,8 @@ function makeChecker() {
 
 const isWrong = { violation: expect.stringMatching(/^I10: /) }
 
-describe("an acknowledged write is read", () => {
-  it("until a later one is, and 0 before any", () => {
+describe("the read checker, for acknowledged writes,", () => {
+  it("accepts a read of the latest write, or of a missing key before any write", () => {
     const { findings, read, written } = makeChecker()
     read(0)
     written("acknowledged")
@@ -29,7 +29,7 @@ describe("an acknowledged write is read", () => {
     expect(findings.violation).toBeUndefined()
   })
 
-  it("so what came before it is stale", () => {
+  it("reports a read of an overwritten value", () => {
     const { findings, read, written } = makeChecker()
     written("acknowledged")
     written("acknowledged")
@@ -37,14 +37,14 @@ describe("an acknowledged write is read", () => {
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("so there is a key", () => {
+  it("reports a missing key", () => {
     const { findings, read, written } = makeChecker()
     written("acknowledged")
     read(0)
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("by who asked after it was, and not before", () => {
+  it("accepts an older value for a read that began before the acknowledgement", () => {
     const { findings, reads, written } = makeChecker()
     written("acknowledged")
     const early = reads.begin(key)
@@ -53,7 +53,7 @@ describe("an acknowledged write is read", () => {
     expect(findings.violation).toBeUndefined()
   })
 
-  it("and what was read is not unread", () => {
+  it("reports an older value after a newer value was read", () => {
     const { findings, read, written } = makeChecker()
     written("acknowledged")
     written("open")
@@ -63,14 +63,14 @@ describe("an acknowledged write is read", () => {
   })
 })
 
-describe("what nobody wrote", () => {
-  it("is not there", () => {
+describe("the read checker", () => {
+  it("reports a value that no client wrote", () => {
     const { findings, read } = makeChecker()
     read(1)
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("nor what was refused, read after that or before", () => {
+  it("reports a refused write that is read, before or after the refusal", () => {
     const after = makeChecker()
     after.written("failed")
     after.read(1)
@@ -84,8 +84,8 @@ describe("what nobody wrote", () => {
   })
 })
 
-describe("a write whose outcome nobody knows", () => {
-  it("may take effect late, over a later one, and stay", () => {
+describe("a write with an unknown outcome", () => {
+  it("may take effect late, and overwrite a later write", () => {
     const { findings, read, written } = makeChecker()
     written("open")
     written("acknowledged")
@@ -95,7 +95,7 @@ describe("a write whose outcome nobody knows", () => {
     expect(findings.violation).toBeUndefined()
   })
 
-  it("takes effect once: what has overwritten it was acknowledged", () => {
+  it("must not reappear after an acknowledged write has overwritten it", () => {
     const { findings, read, written } = makeChecker()
     written("open")
     read(1)
@@ -104,7 +104,7 @@ describe("a write whose outcome nobody knows", () => {
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("takes effect once: what has overwritten it was read", () => {
+  it("must not reappear after the write that overwrote it was read", () => {
     const { findings, read, written } = makeChecker()
     written("open")
     written("open")
@@ -115,7 +115,7 @@ describe("a write whose outcome nobody knows", () => {
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("and has overwritten what was acknowledged, if it is read after that", () => {
+  it("permanently replaces an acknowledged write if it is read after that write", () => {
     const { findings, read, written } = makeChecker()
     written("open")
     written("acknowledged")
@@ -125,7 +125,7 @@ describe("a write whose outcome nobody knows", () => {
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("may take effect between a later one and the answer to that", () => {
+  it("may take effect between a later write and that write's answer", () => {
     const { findings, read, reads, written } = makeChecker()
     written("open")
     const later = reads.next(key)
@@ -136,7 +136,7 @@ describe("a write whose outcome nobody knows", () => {
     expect(findings.violation).toBeUndefined()
   })
 
-  it("may be read by two at a time, of which one was asked before the other's answer", () => {
+  it("may still be returned to a read that began before it was overwritten", () => {
     const { findings, read, reads, written } = makeChecker()
     written("open")
     written("open")

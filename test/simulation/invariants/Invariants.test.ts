@@ -51,7 +51,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I2: what stands at one position is the same everywhere", () => {
+  it("I2: entries with the same index and term are equal on every node", () => {
     const findings = none()
     const logs = new LogsMatch(findings)
     shows("I2", {
@@ -66,7 +66,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I2: and so is what precedes it, also if nobody knew that at first", () => {
+  it("I2: equal entries have equal predecessors, even if the predecessor was unknown at first", () => {
     const findings = none()
     const logs = new LogsMatch(findings)
     shows("I2", {
@@ -93,7 +93,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I3: and no disk loses it, unless its state has it", () => {
+  it("I3: a disk never loses a committed entry that its state does not cover", () => {
     const findings = none()
     const committed = new CommittedStays(findings)
     shows("I3", {
@@ -107,7 +107,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I4: what is committed is durable on a majority of either half", () => {
+  it("I4: a committed entry is durable on a majority of both the old and the new voters", () => {
     const findings = none()
     const durable = new DurableOnQuorum(findings)
     const id = (member: number) => member as MemberId
@@ -147,7 +147,7 @@ describe("the state", () => {
     })
   })
 
-  it("I5: of the term that was committed, and never backwards", () => {
+  it("I5: an applied entry has the committed term, and the applied index never falls", () => {
     for (const [index, term] of [
       [2, 3],
       [1, 1]
@@ -166,7 +166,7 @@ describe("the state", () => {
     }
   })
 
-  it("I6: states that have applied as much are equal", () => {
+  it("I6: states with the same applied index are equal", () => {
     const findings = none()
     const states = new EqualStates(findings)
     const put = (disk: SimulatedDisk, text: string, index: number) => {
@@ -206,7 +206,7 @@ describe("the state", () => {
     })
   })
 
-  it("linearizable: what clients saw is what one store would have told", async () => {
+  it("linearizable: clients see the results that a single store would return", async () => {
     const findings = none()
     let now = 0
     const history = new Linearizable(findings, () => now)
@@ -254,7 +254,7 @@ describe("encryption", () => {
     })
   })
 
-  it("I11: a closed barrier has a run, and opens in time once everything works", () => {
+  it("I11: the barrier is closed only during a cutover, and opens in time once the faults end", () => {
     for (const [isRunning, later] of [
       [false, 1],
       [true, closedMillisMax + 1]
@@ -280,7 +280,7 @@ describe("encryption", () => {
     }
   })
 
-  it("gate: whoever cannot take part is not let through", async () => {
+  it("gate: the capability check never passes while a member cannot take part", async () => {
     const findings = none()
     let unable = new Map<string, string>()
     const gate = new GateKeepsOut({
@@ -308,7 +308,7 @@ describe("encryption", () => {
     expect(findings.violation).toMatch(/^gate: n2 /)
   })
 
-  it("cutover: there is one index", () => {
+  it("cutover: every caller gets the same cutover index", () => {
     const world = new World(Program.drawn(1, 3), Planted.none)
     const operators = new Operators(world)
     shows("cutover", {

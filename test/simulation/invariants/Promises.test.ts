@@ -11,8 +11,8 @@ import { LeasesKept } from "./LeasesKept.ts"
 import { OneHolder } from "./OneHolder.ts"
 import { none, shows } from "./Shown.ts"
 
-describe("what is promised", () => {
-  it("watch: a revision is told once, whole, and to everybody alike", () => {
+describe("the guarantees to clients", () => {
+  it("watch: every watcher receives each revision once, complete and identical", () => {
     const put = (key: string, value: string) => ({
       _tag: "Put" as const,
       ...{ key: Buffer.from(key), value: Buffer.from(value), createRevision: 1 as Revision }
@@ -56,7 +56,7 @@ describe("what is promised", () => {
     }
   })
 
-  it("lease: a key is there as long as was promised, and no longer than its lease", () => {
+  it("lease: a key exists for the promised time, and not after its lease ends", () => {
     for (const isRevoked of [true, false]) {
       const findings = none()
       const leases = new LeasesKept(findings)
@@ -75,7 +75,7 @@ describe("what is promised", () => {
     }
   })
 
-  it("lock: one holds it at a time, each by a greater number", () => {
+  it("lock: there is one holder at a time, and fencing numbers rise", () => {
     for (const isHeld of [true, false]) {
       const findings = none()
       const checker = new OneHolder(findings)

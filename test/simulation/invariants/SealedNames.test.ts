@@ -69,7 +69,7 @@ const damages: ReadonlyArray<readonly [what: string, damage: Damage, finding: Re
   ]
 ]
 
-describe("names", () => {
+describe("the checker of sealed names", () => {
   it.for(damages)("reports %s", ([, damage, finding]) => {
     const { disk, findings } = sealedDisk()
     const tables = disk.state.durableSealedTables

@@ -3,7 +3,7 @@ import { expect, it } from "vitest"
 import * as Operations from "../../../src/domain/api/Operations.ts"
 import { claims } from "./OperationClaims.ts"
 
-it("every administrative operation that changes something has a claim", () => {
+it("the simulator checks the result of every administrative operation that changes something", () => {
   const changing = Operations.clientTags.filter((tag) => {
     const { repeat, role } = Operations.operations[tag]
     return (role === "admin" || role === "operator") && repeat !== "always"

@@ -41,11 +41,11 @@ it("two operators get true answers under faults", async () => {
   }
 })
 
-it("an operator gets true answers in the directed situations", async () => {
+it("an operator gets correct answers in the scripted situations", async () => {
   for (const seed of Directed.seeds) await operators.reachedBy(seed)
 })
 
-it("purge and compact keep their claims if the leader dies at any step", async () => {
+it("purge and compact do what they report, even if the leader dies at any step", async () => {
   for (const [at, step] of Erasure.steps.entries())
     await expectReached(purges, `leader killed at ${step}`, { seed: at, seedsMax: 1 })
 })

@@ -15,7 +15,7 @@ export function plantedSuite(
   afterAll(() => sound.end())
 
   it.for(Object.entries(bugs))(
-    "%s is found",
+    "the simulator catches the planted bug %s",
     async ([name, { seed = 1, violation }], { onTestFinished }) => {
       const planted = new StoryThread({ parts, bug: name })
       onTestFinished(() => planted.end())

@@ -12,7 +12,7 @@ it("a run that does not end in time is a violation", async () => {
   expect((await thread.answer(1, 0)).violation).toMatch(/^thread: the run has not ended/)
 })
 
-it("the story holds with every switch, on one, three and five nodes", async () => {
+it("the story keeps every invariant with every feature switch, on one, three and five nodes", async () => {
   const plans = seeds.map((seed) => Plan.of({ seed, schedule: 0 }, {}))
   expect(plans.map(({ program }) => program.founders)).toEqual([1, 3, 5])
   expect(plans[1]!.on).toEqual(new Set(Plan.switches))
