@@ -36,20 +36,29 @@ const allCaught = "safe 1000 traces, gaps 2 of 2 caught"
 const halfHeld = "safe 500 traces, gaps 2 of 2 caught"
 
 describe("a run of the model", () => {
-  it("in which everything was seen is a success", () => {
+  it("succeeds if every check passes and every witness is reached", () => {
     assert.deepStrictEqual(verdictWith({}), { lastLine: allCaught, exitCode: 0 })
   })
 
-  it.each(["holds", "failed"] as const)("fails with a gap that is not caught: %s", (verdict) => {
-    assert.deepStrictEqual(
-      verdictWith({ gaps: [gap, { ...gap, verdict }] }),
-      failed("safe 1000 traces, gaps 1 of 2 caught")
-    )
-  })
+  it.each(["holds", "failed"] as const)(
+    "fails if a variant with a missing rule is not caught: %s",
+    (verdict) => {
+      assert.deepStrictEqual(
+        verdictWith({ gaps: [gap, { ...gap, verdict }] }),
+        failed("safe 1000 traces, gaps 1 of 2 caught")
+      )
+    }
+  )
 
-  it.each(["breaks", "failed"] as const)("fails with a safe variant that %s", (verdict) => {
-    assert.deepStrictEqual(verdictWith({ safes: [safe, { ...other, verdict }] }), failed(halfHeld))
-  })
+  it.each(["breaks", "failed"] as const)(
+    "fails if a safe variant has the verdict %s",
+    (verdict) => {
+      assert.deepStrictEqual(
+        verdictWith({ safes: [safe, { ...other, verdict }] }),
+        failed(halfHeld)
+      )
+    }
+  )
 
   it.each([
     ["a trace that ended early", { shortest: 49 }],
@@ -83,7 +92,7 @@ describe("a run of the model", () => {
     assert.deepStrictEqual(verdictWith({ safes: [other] }), failed(halfHeld))
   })
 
-  it("fails with a rule that is never off, and with a core that departs", () => {
+  it("fails if no variant turns a rule off, or if the implementation departs from a trace", () => {
     assert.deepStrictEqual(verdictWith({ neverOff: ["Drain"] }), failed(allCaught))
     const withDeparture = [{ ...followed, departureCount: 1 }]
     assert.deepStrictEqual(verdictWith({ followed: withDeparture }), failed(allCaught))
@@ -95,7 +104,7 @@ describe("a run of the model", () => {
 })
 
 describe("a seed", () => {
-  it("leaves more draws to its run than one makes", () => {
+  it("is mapped far enough from the next seed that their runs share no random numbers", () => {
     const drawsMax = 2n ** 31n
     for (const seed of [1n, 2n, 3n]) {
       const [here, next] = [seed, seed + 1n].map((each) => Quint.farApart(String(each)))
@@ -104,8 +113,8 @@ describe("a seed", () => {
   })
 })
 
-describe("what Quint says of a safe variant", () => {
-  it("is read", () => {
+describe("Quint's output for a safe variant", () => {
+  it("is parsed into a verdict and witness counts", () => {
     const text = [
       "[ok] No violation found (39098ms at 13 traces/second).",
       "Trace length statistics: max=51, min=51, average=51.00",
@@ -124,7 +133,7 @@ describe("what Quint says of a safe variant", () => {
     )
   })
 
-  it("is no success if nothing can be read", () => {
+  it("counts as a failure if it cannot be parsed", () => {
     const result = Verdict.safeOf("safe", { text: "error", verdict: "failed" }, witnesses)
     assert.isFalse(Verdict.safeCheck(result, 50).isRight)
     assert.deepStrictEqual(result.witnessed, reached(0))
