@@ -4,8 +4,8 @@ import * as Plan from "../../scripts/start/Plan.ts"
 import * as ReadableLine from "../../scripts/start/ReadableLine.ts"
 import * as Restart from "../../scripts/start/Restart.ts"
 
-describe("the plan", () => {
-  it("has three nodes with ports and directories of their own, and one list", () => {
+describe("the plan of `npm start`", () => {
+  it("has three nodes with separate ports and directories, and one bootstrap list", () => {
     const plan = Plan.planOf({ beginsInPlaintext: false, port: 7070, directory: "data" })
     const addresses = plan.nodes.flatMap(({ clients, metrics, peers }) => [clients, metrics, peers])
     assert.strictEqual(new Set(addresses).size, 9)
@@ -24,7 +24,7 @@ describe("the plan", () => {
 })
 
 describe("a node that has ended", () => {
-  it("is started again after a kill or a crash, later each time, with a bound", () => {
+  it("is restarted after a kill or a crash, with a growing but bounded delay", () => {
     const pauses = [1, 2, 3, 4, 5, 6, 60].map((quickEnds) => {
       const decision = Restart.decide({ code: null, signal: "SIGKILL" }, quickEnds)
       assert(decision._tag === "Again")
@@ -43,7 +43,7 @@ describe("a node that has ended", () => {
 })
 
 describe("a line of a node's log", () => {
-  it("is its time, its message and the fields that tell something", () => {
+  it("is shown as its time, its message and its informative fields", () => {
     const line = (level: string, annotations: object) =>
       JSON.stringify({
         message: "became leader",
@@ -60,7 +60,7 @@ describe("a line of a node's log", () => {
     assert.strictEqual(ReadableLine.readable(line("WARN", {})), "11:28:51.116  WARN  became leader")
   })
 
-  it("that is something else stays as it is", () => {
+  it("is shown unchanged if it is not a JSON log record", () => {
     for (const line of ["sealog: refused", '{"message":', "", '{"ready":true}']) {
       assert.strictEqual(ReadableLine.readable(line), line)
     }

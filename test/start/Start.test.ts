@@ -96,74 +96,78 @@ const processOf = (directory: string): number => {
 }
 
 describe("npm start", () => {
-  it.live("runs three nodes, brings back one that is killed, stops all, and begins anew", () =>
-    Effect.gen(function* () {
-      const temporary = yield* Process.temporaryDirectory
-      const directory = join(temporary, "data")
-      const port = yield* freeBase
-      const args = ["--port", `${port}`, "--data-dir", directory]
-      const first = yield* start(...args)
-      yield* first.says(/all three nodes serve/)
-      const endpoints = [0, 1, 2].map((at) => ({ host: "127.0.0.1", port: port + at }))
-      const client = yield* PlainClient.connect(endpoints)
-      const leading = yield* answered(
-        Effect.map(client.members, (members) => members.find(({ isLeader }) => isLeader))
-      )
-      const follower = endpoints.find((_, at) => at + 1 !== leading.id)!
-      const followerClient = yield* PlainClient.connect(follower)
-      assert.deepStrictEqual(yield* followerClient.put("k", "v"), { revision: 1 })
-
-      const name = leading.nodeName
-      process.kill(processOf(join(directory, name)), "SIGKILL")
-      yield* first.says(new RegExp(`${name} was ended by SIGKILL; starting it again`))
-      yield* first.says(new RegExp(`^${name} +\\| serves clients`, "m"))
-      assert.deepStrictEqual(yield* client.put("k", "again"), { revision: 2 })
-      const restartedEndpoint = Endpoint.parse(`127.0.0.1:${port + leading.id - 1}`)!
-      const entry = yield* answered(
-        Effect.scoped(
-          Effect.flatMap(PlainClient.connect(restartedEndpoint), (node) => node.get("k"))
+  it.live(
+    "runs three nodes, restarts a killed node, stops all, and starts empty with --reset",
+    () =>
+      Effect.gen(function* () {
+        const temporary = yield* Process.temporaryDirectory
+        const directory = join(temporary, "data")
+        const port = yield* freeBase
+        const args = ["--port", `${port}`, "--data-dir", directory]
+        const first = yield* start(...args)
+        yield* first.says(/all three nodes serve/)
+        const endpoints = [0, 1, 2].map((at) => ({ host: "127.0.0.1", port: port + at }))
+        const client = yield* PlainClient.connect(endpoints)
+        const leading = yield* answered(
+          Effect.map(client.members, (members) => members.find(({ isLeader }) => isLeader))
         )
-      )
-      assert.strictEqual(Buffer.from(entry.value).toString(), "again")
+        const follower = endpoints.find((_, at) => at + 1 !== leading.id)!
+        const followerClient = yield* PlainClient.connect(follower)
+        assert.deepStrictEqual(yield* followerClient.put("k", "v"), { revision: 1 })
 
-      assert.strictEqual(yield* first.end("SIGINT"), 0)
-      assert.match(first.output, /all nodes have stopped\n$/)
-      assert.isNaN(processOf(join(directory, "n1")), "nothing is left")
+        const name = leading.nodeName
+        process.kill(processOf(join(directory, name)), "SIGKILL")
+        yield* first.says(new RegExp(`${name} was ended by SIGKILL; starting it again`))
+        yield* first.says(new RegExp(`^${name} +\\| serves clients`, "m"))
+        assert.deepStrictEqual(yield* client.put("k", "again"), { revision: 2 })
+        const restartedEndpoint = Endpoint.parse(`127.0.0.1:${port + leading.id - 1}`)!
+        const entry = yield* answered(
+          Effect.scoped(
+            Effect.flatMap(PlainClient.connect(restartedEndpoint), (node) => node.get("k"))
+          )
+        )
+        assert.strictEqual(Buffer.from(entry.value).toString(), "again")
 
-      const second = yield* start(...args, "--reset")
-      yield* second.says(/removed .*n1, .*n2, .*n3, .*kek/)
-      yield* second.says(/all three nodes serve/)
-      const freshClient = yield* PlainClient.connect(endpoints)
-      assert.isUndefined(yield* freshClient.get("k"))
-      assert.isTrue(existsSync(join(directory, "n1")))
-      assert.strictEqual(yield* second.end("SIGTERM"), 0)
-    })
+        assert.strictEqual(yield* first.end("SIGINT"), 0)
+        assert.match(first.output, /all nodes have stopped\n$/)
+        assert.isNaN(processOf(join(directory, "n1")), "nothing is left")
+
+        const second = yield* start(...args, "--reset")
+        yield* second.says(/removed .*n1, .*n2, .*n3, .*kek/)
+        yield* second.says(/all three nodes serve/)
+        const freshClient = yield* PlainClient.connect(endpoints)
+        assert.isUndefined(yield* freshClient.get("k"))
+        assert.isTrue(existsSync(join(directory, "n1")))
+        assert.strictEqual(yield* second.end("SIGTERM"), 0)
+      })
   )
 
-  it.live("begins in plaintext for a cutover by hand, and says in a few lines what is true", () =>
-    Effect.gen(function* () {
-      const directory = join(yield* Process.temporaryDirectory, "data")
-      const port = yield* freeBase
-      const args = ["--port", `${port}`, "--data-dir", directory, "--begin-in-plaintext"]
-      const first = yield* start(...args)
-      yield* first.says(/see them in a browser/)
-      assert.include(first.output, "the log is in plaintext")
-      assert.notInclude(first.output, "ECONNREFUSED")
-      const lines = first.output
-        .trimEnd()
-        .split("\n")
-        .filter((line) => !LoadWarnings.isOfLoad(line))
-      assert.isAtMost(lines.length, 10, first.output)
+  it.live(
+    "starts unencrypted with --begin-in-plaintext, and says so if the data is already encrypted",
+    () =>
+      Effect.gen(function* () {
+        const directory = join(yield* Process.temporaryDirectory, "data")
+        const port = yield* freeBase
+        const args = ["--port", `${port}`, "--data-dir", directory, "--begin-in-plaintext"]
+        const first = yield* start(...args)
+        yield* first.says(/see them in a browser/)
+        assert.include(first.output, "the log is in plaintext")
+        assert.notInclude(first.output, "ECONNREFUSED")
+        const lines = first.output
+          .trimEnd()
+          .split("\n")
+          .filter((line) => !LoadWarnings.isOfLoad(line))
+        assert.isAtMost(lines.length, 10, first.output)
 
-      const endpoint = ["--endpoint", `127.0.0.1:${port}`]
-      const scanner = new Scanner(["greeting", "hello, world"])
-      yield* Process.succeed("kv", "put", "greeting", "hello, world", ...endpoint)
-      assert.isNotEmpty(scanner.searchDirectory(directory))
-      yield* Process.succeed("encryption", "enable", "--yes", ...endpoint)
-      assert.isEmpty(scanner.searchDirectory(directory))
-      yield* first.end("SIGINT")
-      yield* (yield* start(...args)).says(/encrypted already; to begin in plaintext, add --reset/)
-    })
+        const endpoint = ["--endpoint", `127.0.0.1:${port}`]
+        const scanner = new Scanner(["greeting", "hello, world"])
+        yield* Process.succeed("kv", "put", "greeting", "hello, world", ...endpoint)
+        assert.isNotEmpty(scanner.searchDirectory(directory))
+        yield* Process.succeed("encryption", "enable", "--yes", ...endpoint)
+        assert.isEmpty(scanner.searchDirectory(directory))
+        yield* first.end("SIGINT")
+        yield* (yield* start(...args)).says(/encrypted already; to begin in plaintext, add --reset/)
+      })
   )
 
   it.live("reports a node that refuses to start, and leaves it alone", () =>
