@@ -15,7 +15,11 @@ describe("the search for canaries finds", () => {
     ["JSON of text", JSON.stringify({ value: secret.toString("latin1") }), secret],
     ["a URL", encodeURIComponent(text.toString()).replaceAll("%20", " "), text],
     ["base64", secret.toString("base64"), secret],
-    ["base64 one byte on", Buffer.concat([Buffer.from("x"), secret]).toString("base64"), secret],
+    [
+      "base64 at an offset of one byte",
+      Buffer.concat([Buffer.from("x"), secret]).toString("base64"),
+      secret
+    ],
     ["base64 in the middle", Buffer.from(`xx${text}yyy`).toString("base64"), text],
     ["base64url", Buffer.from(`x${text}`).toString("base64url"), text]
   ])("%s", (_form, output, bytes) => {

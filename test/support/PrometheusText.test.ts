@@ -36,7 +36,7 @@ describe("the reader of Prometheus text", () => {
     ["an open label", `${help}a_total{x="1} 1\n`],
     ["a bad escape", `${help}a_total{x="\\t"} 1\n`],
     ["no value", `${help}a_total\n`],
-    ["a value that is none", `${help}a_total NaN\n`],
+    ["a value that is not a number", `${help}a_total NaN\n`],
     ["an empty line", `${help}\na_total 1\n`],
     ["a counter without _total", "# HELP a x\n# TYPE a counter\na 1\n"],
     ["a gauge with _total", "# HELP a_total x\n# TYPE a_total gauge\na_total 1\n"],

@@ -12,7 +12,7 @@ const bytes = (text: string) => ({ _tag: "Bytes", bytes: Buffer.from(text) })
 const word = (text: string) => ({ _tag: "Word", text })
 
 describe("a trace of strace", () => {
-  it("is calls with arguments, results and moments", () => {
+  it("is parsed into calls with arguments, results and positions", () => {
     const [call, ...others] = parse(
       `17 pwrite64(25<${hex("/d/data.mdb")}>, "${hex("ab")}", 2, 8192) = 2\n`
     )
@@ -62,7 +62,7 @@ describe("a trace of strace", () => {
     ])
   })
 
-  it("knows what was under way when the process was killed", () => {
+  it("has no result for calls that were in progress when the process was killed", () => {
     const calls = parse(
       [
         `17 fdatasync(25<${hex("/f")}> <unfinished ...>`,
