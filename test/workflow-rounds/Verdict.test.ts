@@ -12,7 +12,7 @@ const began: Event = { _tag: "Began", runner: "r1", step: "o1/payment" }
 const judge = (...events: ReadonlyArray<Event>) =>
   Verdict.violationsOf(Verdict.of([ordered, ...events]))
 
-it("counts executions that no storage can prevent", () => {
+it("counts unavoidable repeats of a step without reporting them as violations", () => {
   const events = [reached, began, reached, began, reached, ...stored, began, answered]
   expect(judge(...events)).toEqual([])
   expect(Verdict.of(events)).toMatchObject({ storedCount: 4, retriedCount: 1, overtakenCount: 1 })
