@@ -110,10 +110,10 @@ function answered(world: World, answer: Machine.CutoverAnswer): World {
   }[answer._tag]
   const notified: World = { ...world, caller: "told" }
   if (world.caller !== "waiting")
-    return { ...notified, wrong: world.wrong ?? "told who does not wait" }
+    return { ...notified, wrong: world.wrong ?? "answered a caller that is not waiting" }
   return isTrue
     ? notified
-    : { ...notified, wrong: world.wrong ?? `told ${answer._tag} of a marker ${fate}` }
+    : { ...notified, wrong: world.wrong ?? `answered ${answer._tag} for a marker that is ${fate}` }
 }
 
 /** Checks the release rule of SPEC §12, which must also hold between two actions of one turn. */

@@ -201,7 +201,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
           : undefined
       )
     },
-    "told CutOver of a marker stale"
+    "answered CutOver for a marker that is stale"
   ],
   "reports the marker as refused when its term ends": [
     {
@@ -214,7 +214,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
           : undefined
       )
     },
-    "told MarkerRefused of a marker unresolved"
+    "answered MarkerRefused for a marker that is unresolved"
   ],
   "answers a caller that is gone": [
     {
@@ -222,7 +222,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
         _tag === "CallerLeft" && Machine.mayBeInLog(state) ? { state, actions: [] } : undefined
       )
     },
-    "told who does not wait"
+    "answered a caller that is not waiting"
   ],
   "admits user proposals before its noop is applied": [
     { awaitsNoop: false, isGuarded: false, startsMax: 1 },
