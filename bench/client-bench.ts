@@ -93,7 +93,10 @@ const run = Effect.fnUntraced(function* (rounds: number) {
 const command = Command.make(
   "bench:client",
   {
-    rounds: Flag.Int("rounds").pipe(Flag.withDefault(5), Flag.withDescription("Of each client")),
+    rounds: Flag.Int("rounds").pipe(
+      Flag.withDefault(5),
+      Flag.withDescription("Number of rounds for each client")
+    ),
     fleetSeconds: Flag.Int("fleet-seconds").pipe(
       Flag.withDefault(0),
       Flag.withDescription("Instead, run many instances that share one access file for this long")

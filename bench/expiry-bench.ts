@@ -114,7 +114,7 @@ const command = Command.make(
   {
     keys: Flag.Int("keys").pipe(
       Flag.withDefault(1_000_000),
-      Flag.withDescription("Rounded up to thousands")
+      Flag.withDescription("Number of keys, rounded up to thousands")
     )
   },
   ({ keys }) => run(1_000 * Math.max(1, Math.ceil(keys / 1_000)))

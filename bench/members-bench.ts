@@ -66,14 +66,19 @@ const run = Effect.fnUntraced(function* (rounds: number) {
   const [before, after] = results.map(([, speeds]) => summaryOf(speeds).median) as [number, number]
   yield* Effect.sync(() =>
     console.log(
-      `puts/s in clear ${before.toFixed(0)}, over TLS ${after.toFixed(0)}, ratio ${(after / before).toFixed(2)}`
+      `puts/s in plaintext ${before.toFixed(0)}, over TLS ${after.toFixed(0)}, ratio ${(after / before).toFixed(2)}`
     )
   )
 }, Effect.scoped)
 
 const command = Command.make(
   "bench:members",
-  { rounds: Flag.Int("rounds").pipe(Flag.withDefault(7), Flag.withDescription("Of each cluster")) },
+  {
+    rounds: Flag.Int("rounds").pipe(
+      Flag.withDefault(7),
+      Flag.withDescription("Number of rounds for each cluster")
+    )
+  },
   ({ rounds }) => run(Math.max(1, rounds))
 )
 

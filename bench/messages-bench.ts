@@ -20,15 +20,21 @@ import * as RunnerProcesses from "./messages/RunnerProcesses.ts"
 const perProcess = [1, 21, 85]
 
 const flags = {
-  rounds: Flag.Int("rounds").pipe(Flag.withDefault(5), Flag.withDescription("Of each storage")),
-  seconds: Flag.Finite("seconds").pipe(Flag.withDefault(3), Flag.withDescription("Of a round")),
+  rounds: Flag.Int("rounds").pipe(
+    Flag.withDefault(5),
+    Flag.withDescription("Number of rounds for each storage")
+  ),
+  seconds: Flag.Finite("seconds").pipe(
+    Flag.withDefault(3),
+    Flag.withDescription("Length of a round")
+  ),
   "warm-seconds": Flag.Finite("warm-seconds").pipe(
     Flag.withDefault(15),
-    Flag.withDescription("Of each storage, before anything is measured")
+    Flag.withDescription("Length of the warm-up for each storage")
   ),
   json: Flag.Boolean("json").pipe(
     Flag.withDefault(false),
-    Flag.withDescription("One line, for programs")
+    Flag.withDescription("Print the result as one line of JSON")
   )
 }
 

@@ -106,7 +106,7 @@ const run = Effect.fnUntraced(function* (count: number) {
   yield* Effect.sync(() => {
     console.log(`before the rewrite ${format(before)}, during it ${format(during)}, ratio ${ratio}`)
     const underWrites = `${halfway?.seenCount} of them under writes`
-    console.log(`${count} values sealed anew in ${seconds.toFixed(0)} s, ${underWrites}`)
+    console.log(`${count} values rewritten in ${seconds.toFixed(0)} s, ${underWrites}`)
   })
 }, Effect.scoped)
 
@@ -115,7 +115,7 @@ const command = Command.make(
   {
     values: Flag.Int("values").pipe(
       Flag.withDefault(100_000),
-      Flag.withDescription("Of 1 KiB each, in clear at first")
+      Flag.withDescription("Number of values, 1 KiB each, which are first written in plaintext")
     )
   },
   ({ values }) => run(Math.max(1, values))

@@ -21,14 +21,29 @@ import type { Stretch } from "./cluster/Callers.ts"
 import * as Turns from "./cluster/Turns.ts"
 
 const flags = {
-  rounds: Flag.Int("rounds").pipe(Flag.withDefault(5), Flag.withDescription("Of each kind")),
-  seconds: Flag.Finite("seconds").pipe(Flag.withDefault(3), Flag.withDescription("Of a round")),
-  callers: Flag.Int("callers").pipe(Flag.withDefault(64), Flag.withDescription("In a process")),
-  logs: Flag.Int("logs").pipe(Flag.withDefault(1_000), Flag.withDescription("Of all processes")),
-  saves: Flag.Int("saves").pipe(Flag.withDefault(1_000), Flag.withDescription("Into the old log")),
+  rounds: Flag.Int("rounds").pipe(
+    Flag.withDefault(5),
+    Flag.withDescription("Number of rounds for each kind of log")
+  ),
+  seconds: Flag.Finite("seconds").pipe(
+    Flag.withDefault(3),
+    Flag.withDescription("Length of a round")
+  ),
+  callers: Flag.Int("callers").pipe(
+    Flag.withDefault(64),
+    Flag.withDescription("Number of callers in each process")
+  ),
+  logs: Flag.Int("logs").pipe(
+    Flag.withDefault(1_000),
+    Flag.withDescription("Total number of logs in all processes")
+  ),
+  saves: Flag.Int("saves").pipe(
+    Flag.withDefault(1_000),
+    Flag.withDescription("Number of saves into the old log")
+  ),
   json: Flag.Boolean("json").pipe(
     Flag.withDefault(false),
-    Flag.withDescription("One line, for programs")
+    Flag.withDescription("Print the result as one line of JSON")
   )
 }
 

@@ -123,7 +123,7 @@ export const run = Effect.fnUntraced(function* (
   yield* Turns.take(turnsOf(warmSeconds / 2), 1)
   const results = yield* Turns.take(turnsOf(seconds), rounds)
   const sides = results.map(({ name, rounds }) => sideOf(name, rounds))
-  yield* say(`${perSecond} puts a second, and who watches them`)
+  yield* say(`${perSecond} puts a second, with a watcher`)
   for (const { answerToEvent, name, putToAnswer, putToEvent } of sides) {
     yield* say(
       `  ${name}: from the put to its answer ${format(putToAnswer)}; to the event ${format(putToEvent)}; from answer to event ${format(answerToEvent)}`

@@ -35,7 +35,7 @@ const makeTake = () => {
         lastFencing = fencing
         holderCount += 1
         const criticalSection = isWrong
-          ? Effect.fail({ message: "two have the lock" })
+          ? Effect.fail({ message: "two contenders hold the lock" })
           : Effect.yieldNow
         return Effect.ensuring(
           criticalSection,

@@ -43,7 +43,7 @@ export const run = Effect.fnUntraced(function* (
     )
   yield* Callers.runFor(warmSeconds, { callers, call: put })
   const atFirst = members()
-  yield* say(`${writes} writes, ${callers} callers; of each member:`)
+  yield* say(`${writes} writes, ${callers} callers; for each member:`)
   yield* say(`  at first: ${lineOf(atFirst)}`)
   const parts: Array<Callers.Stretch & { writes: number; members: typeof atFirst }> = []
   let [errors, firstFailure, writeCount] = [0, undefined as string | undefined, 0]
@@ -61,7 +61,7 @@ export const run = Effect.fnUntraced(function* (
   }
   const lastToFirst = parts.at(-1)!.perSecond / parts[0]!.perSecond
   const diskEndToHalf = growth(parts[partCount / 2 - 1]!.members, parts.at(-1)!.members)
-  yield* say(`  rate of the last tenth to that of the first: ${lastToFirst.toFixed(2)}`)
-  yield* say(`  disk at the end to that at half of the writes: ${diskEndToHalf.toFixed(2)}`)
+  yield* say(`  rate of the last tenth, relative to the first: ${lastToFirst.toFixed(2)}`)
+  yield* say(`  disk use at the end, relative to halfway: ${diskEndToHalf.toFixed(2)}`)
   return { writes: writeCount, lastToFirst, diskEndToHalf, atFirst, parts, errors, firstFailure }
 })

@@ -139,9 +139,9 @@ const compare = Effect.fnUntraced(function* (
   )
   for (const { allToldMillis, name, nodeCpuMillis, watcherBytes } of sides) {
     const ratio = (nodeCpuMillis / sides[0]!.nodeCpuMillis).toFixed(2)
-    const memory = `${(watcherBytes / 1_024).toFixed(1)} KiB of the nodes for each watcher`
+    const memory = `${(watcherBytes / 1_024).toFixed(1)} KiB of node memory for each watcher`
     yield* say(
-      `  ${name}: a change takes ${nodeCpuMillis.toFixed(1)} ms of CPU (${ratio}), and ${allToldMillis.toFixed(1)} ms until all have heard of it; ${memory}`
+      `  ${name}: a change takes ${nodeCpuMillis.toFixed(1)} ms of CPU (${ratio}), and ${allToldMillis.toFixed(1)} ms until all watchers have received it; ${memory}`
     )
   }
   const errors = sides.reduce((sum, side) => sum + side.errors, 0)
