@@ -83,7 +83,7 @@ const run = Effect.fnUntraced(function* (kills: number) {
     )
   )
   if (lostCount > 0 || median >= medianMax * electionMillis) {
-    return yield* new FailoverRefused({ message: "not as it must be" })
+    return yield* new FailoverRefused({ message: "the run failed; see the report above" })
   }
 }, Effect.scoped)
 

@@ -30,14 +30,14 @@ function parseOptions(): {
   inputs: number
 } {
   const { inputs, seed } = values
-  if (!Number.isSafeInteger(inputs) || inputs < 1) throw new Error("--inputs is a number from 1")
-  if (!Number.isSafeInteger(seed) || seed < 0) throw new Error("--seed is a number from 0")
+  if (!Number.isSafeInteger(inputs) || inputs < 1) throw new Error("--inputs must be at least 1")
+  if (!Number.isSafeInteger(seed) || seed < 0) throw new Error("--seed must be at least 0")
   const decoderNames = DecoderList.decoders.map(({ name }) => name)
   const names = values.decoder === undefined ? decoderNames : [values.decoder]
   // A decoder with a planted bug runs only if `--decoder` names it.
   const plantedNames = PlantedDecoders.decoders.map(({ name }) => name)
   if (!names.every((name) => decoderNames.includes(name) || plantedNames.includes(name))) {
-    throw new Error(`--decoder is one of ${decoderNames.join(", ")}`)
+    throw new Error(`--decoder must be one of ${decoderNames.join(", ")}`)
   }
   return { names, seed, inputs: Math.ceil(inputs / names.length) }
 }

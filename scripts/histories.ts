@@ -32,7 +32,7 @@ function judge(folder: string, name: string, isExplained: boolean): void {
   }
   const { _tag, explanation } = finding.verdict
   if (finding._tag === "Wrong") console.log(`${name}: the verdict is wrong: ${_tag}`)
-  if (finding._tag === "Undecided") console.log(`${name}: undecided, it is too much work`)
+  if (finding._tag === "Undecided") console.log(`${name}: undecided, it exceeds the work limit`)
   if (explanation !== undefined && (isExplained || finding._tag === "Wrong")) {
     console.log(`${name}: ${explanation}\n`)
   }

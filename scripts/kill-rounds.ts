@@ -33,7 +33,7 @@ const command = Command.make(
       yield* Effect.sync(() => console.log(Report.text(report)))
       if (problems.length > 0) {
         return yield* new KillRounds.RoundsEnded({
-          message: `not as it must be; again: npm run -s kill-rounds -- --rounds ${rounds} --seed ${seed}`
+          message: `the run failed; to repeat it: npm run -s kill-rounds -- --rounds ${rounds} --seed ${seed}`
         })
       }
     })

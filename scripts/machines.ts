@@ -42,11 +42,11 @@ const program = Effect.gen(function* () {
   const mebibytes = (packets.bytes / 2 ** 20).toFixed(0)
   const counts = `${report.acknowledged} writes, ${mebibytes} MiB between the hosts`
   console.log(
-    `machines: ${counts}, ${report.lost} lost, ${report.clientErrors} errors, ${inClear.length} in clear`
+    `machines: ${counts}, ${report.lost} lost, ${report.clientErrors} errors, ${inClear.length} in plaintext`
   )
   const problems = [
     ...Report.shortcomings(report),
-    ...inClear.map((what) => `${what} was in clear`)
+    ...inClear.map((what) => `${what} was sent in plaintext`)
   ]
   if (problems.length > 0) return yield* new NotAsItMustBe({ message: problems.join("; ") })
 }).pipe(

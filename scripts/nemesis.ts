@@ -35,7 +35,7 @@ const command = Command.make(
   {
     cutover: Flag.Boolean("cutover").pipe(
       Flag.withDefault(false),
-      Flag.withDescription("The cutover in the middle, with a fault at one of its steps")
+      Flag.withDescription("Runs a cutover in each episode, with a fault at one of its steps")
     ),
     episodes: Flag.Int("episodes").pipe(
       Flag.withDefault(10),
@@ -55,7 +55,7 @@ const command = Command.make(
     ),
     apart: Flag.Int("apart").pipe(
       Flag.withDefault(0),
-      Flag.withDescription("Milliseconds that bytes take from one node to another")
+      Flag.withDescription("One-way latency between nodes, in milliseconds")
     ),
     keep: Flag.Boolean("keep").pipe(
       Flag.withDefault(false),
@@ -81,7 +81,7 @@ const command = Command.make(
       }
       if (lie !== undefined && Campaign.isOfCutover(lie) !== cutover) {
         return yield* new NemesisEnded({
-          message: `--planted ${lie} goes ${cutover ? "without" : "with"} --cutover`
+          message: `--planted ${lie} works only ${cutover ? "without" : "with"} --cutover`
         })
       }
       if (options.histories !== undefined) yield* createFolder(options.histories)

@@ -20,7 +20,10 @@ import * as ScriptCommand from "./ScriptCommand.ts"
 class NotAsItMustBe extends Data.TaggedError("NotAsItMustBe")<{ readonly message: string }> {}
 
 const flags = {
-  images: Flag.Int("images").pipe(Flag.withDefault(500), Flag.withDescription("How many images")),
+  images: Flag.Int("images").pipe(
+    Flag.withDefault(500),
+    Flag.withDescription("Number of disk images to check")
+  ),
   seed: Flag.Int("seed").pipe(
     Flag.withDefault(1),
     Flag.withDescription("Decides what is written, when the power is lost, and what is left")
@@ -31,11 +34,11 @@ const flags = {
   ),
   recording: Flag.String("recording").pipe(
     Flag.withMetavar("FOLDER"),
-    Flag.withDescription("Of a failure: take this recording instead of new ones"),
+    Flag.withDescription("Reuse the recording of a failed run instead of making new recordings"),
     Flag.optional
   ),
   image: Flag.Int("image").pipe(
-    Flag.withDescription("Make only the image of this number"),
+    Flag.withDescription("Build only the image with this number"),
     Flag.optional
   )
 }

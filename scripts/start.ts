@@ -23,7 +23,7 @@ const flags = {
     "Do not encrypt a new cluster, so that you can try `sealog encryption enable`"
   ),
   verbose: switchOf("verbose", "Print the nodes' whole logs, and not only warnings and errors"),
-  reset: switchOf("reset", "Remove what the three nodes have stored, and begin anew"),
+  reset: switchOf("reset", "Delete the data of the three nodes, and start a new cluster"),
   port: Flag.Int("port").pipe(
     Flag.filter(
       (port) => port >= 1 && port <= Plan.portMax,
@@ -35,7 +35,7 @@ const flags = {
     Flag.withDefault(Plan.portDefault)
   ),
   directory: Flag.String("data-dir").pipe(
-    Flag.withDescription("Where the nodes store, ./data if not given"),
+    Flag.withDescription("The folder for the nodes' data, ./data if not given"),
     Flag.withDefault("data")
   )
 }

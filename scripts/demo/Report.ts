@@ -93,7 +93,7 @@ const shortcomingsInClear = ({
   const isNameFound = nameFoundOn.length > 0
   const isGone = inClear.every(({ after }) => isNothing(after))
   return [
-    ...(isFound ? [] : ["what was written in phase 0 was not found in plaintext on each node"]),
+    ...(isFound ? [] : ["the data of phase 0 was not found in plaintext on every node"]),
     ...(isNameFound ? [] : ["the name was not found on any node, so the search proves nothing"]),
     ...(isGone ? [] : ["plaintext is left after `sealog encryption enable`"]),
     ...(isControlReadable ? [] : ["the control value cannot be read any more"])
@@ -110,12 +110,12 @@ export const shortcomings = (report: Report): ReadonlyArray<string> => {
     [report.twice === 0, `${report.twice} writes were applied twice`],
     [report.clientErrors === 0, `clients got ${report.clientErrors} errors`],
     [report.controlFound, "the control value was not found: the scan proves nothing"],
-    [!report.canaryInLog, "what was written after the marker is plaintext in a log"],
-    [!report.canaryInState, "what was written after the marker is plaintext in a state"],
+    [!report.canaryInLog, "data written after the marker is plaintext in a log"],
+    [!report.canaryInState, "data written after the marker is plaintext in a state"],
     [report.misplacedEntries === 0, `${report.misplacedEntries} entries are on the wrong side`],
     [report.wasAlreadyActiveOnRetry, "the second cutover did not say that it was already active"],
-    [report.leaderChanges > 0, "no leader has changed, although one was killed"],
-    [report.dryRunAccepted, "the dry run of the cutover was not as it must be"],
+    [report.leaderChanges > 0, "the leader did not change, although it was killed"],
+    [report.dryRunAccepted, "the dry run of the cutover gave an unexpected result"],
     [report.wrongKekRefused, "a node has started with the wrong KEK"],
     [report.learnerCaughtUp, "the wiped node did not catch up by a snapshot"],
     [report.statesEqual, "the states of the nodes differ"],

@@ -147,9 +147,9 @@ export const cutOver = Effect.fnUntraced(function* (stage: Stage) {
   yield* cluster.kill(leader)
   const { barrierClosedMillis, cutoverIndex } = result
   yield* say(
-    `phase 2: asked of ${follower}, cut over at index ${cutoverIndex}, barrier closed for ${barrierClosedMillis.toFixed(1)} ms`
+    `phase 2: requested through ${follower}, cut over at index ${cutoverIndex}, barrier closed for ${barrierClosedMillis.toFixed(1)} ms`
   )
-  yield* say(`${leader}, which led, was killed with SIGKILL right after the marker`)
+  yield* say(`${leader}, the leader, was killed with SIGKILL right after the marker`)
   return { cutoverIndex, barrierClosedMillis, interval, leader, sealedMark }
 }, Effect.scoped)
 
@@ -181,7 +181,7 @@ export const giveWrongKek = Effect.fnUntraced(function* (stage: Stage, spared: s
   yield* say(`${nodeName} under the wrong KEK: exit code ${code}, ${stderr.trim()}`)
   yield* ledger.more(writesPerScene)
   yield* cluster.restart(nodeName, { flags: compacting })
-  yield* say(`${nodeName} serves again, under the right one`)
+  yield* say(`${nodeName} serves again, with the right KEK`)
   // Wait until the log is long enough for any leader to have compacted its beginning.
   const isLongEnough = Effect.map(
     Cluster.statusAt(cluster.endpointOf(nodeName)),

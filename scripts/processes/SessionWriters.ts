@@ -80,7 +80,7 @@ export const start = Effect.fnUntraced(function* (
         Effect.raceFirst(Effect.andThen(joinAll, Effect.never)),
         Effect.timeoutOrElse({
           duration: hangMillis,
-          orElse: () => Effect.die(new Error(`a client is answered no more after ${after}`))
+          orElse: () => Effect.die(new Error(`a client gets no more answers after ${after}`))
         })
       ),
     /**

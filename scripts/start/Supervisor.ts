@@ -42,7 +42,7 @@ export const supervise = Effect.fnUntraced(function* (
     const decision = Restart.decide(end, quickEnds)
     if (decision._tag === "Leave") {
       callbacks.note(
-        `${node.name} ${decision.because} and is not started again: mend what it says, then stop and start all`
+        `${node.name} ${decision.because} and is not started again: fix the error that it reported, then restart the cluster`
       )
       return decision.because
     }

@@ -34,8 +34,8 @@ it("the fuzz command exits with 1 on a finding, and prints a command that reprod
 })
 
 it.each([
-  ["--decoder", "nobody", /^--decoder is one of .*endpoint/],
-  ["--inputs", "0", /^--inputs is a number from 1$/]
+  ["--decoder", "nobody", /^--decoder must be one of .*endpoint/],
+  ["--inputs", "0", /^--inputs must be at least 1$/]
 ] as const)("the fuzz command refuses %s %s with one sentence", (option, value, sentence) => {
   const { lines, status } = run(option, value)
   expect(lines[0]).toMatch(sentence)

@@ -24,7 +24,7 @@ it.live(
       assert.strictEqual(code, 0, output)
       assert.match(
         output,
-        /machines: \d+ writes, \d+ MiB between the hosts, 0 lost, 0 errors, 0 in clear\n$/
+        /machines: \d+ writes, \d+ MiB between the hosts, 0 lost, 0 errors, 0 in plaintext\n$/
       )
     })
 )

@@ -23,7 +23,7 @@ describe("a process that never gets ready", () => {
     Effect.gen(function* () {
       const node = yield* NodeProcess.start(["serve"], silent)
       assert.include(yield* reasonOf(node.firstLine), "is not ready after")
-      assert.include(yield* reasonOf(node.said(/ready/)), "has not said /ready/")
+      assert.include(yield* reasonOf(node.said(/ready/)), "has not printed /ready/")
     })
   )
 })
