@@ -17,7 +17,7 @@ const badValues = {
 }
 
 for (const [name, values] of Object.entries(badValues)) {
-  it.effect(`names a bad ${name}`, () =>
+  it.effect(`an invalid ${name} is refused with an error that names it`, () =>
     Effect.forEach(values, (value) =>
       Layer.build(SharedLogSql.layer({ log: "log", [name]: value })).pipe(
         Effect.provideService(SqlClient, {} as SqlClient),
@@ -29,7 +29,7 @@ for (const [name, values] of Object.entries(badValues)) {
   )
 }
 
-it.effect("has five minutes of patience and four connections by default", () =>
+it.effect("the defaults are five minutes of retries and four connections", () =>
   Effect.map(check({ log: "log" }), (settings) =>
     assert.containsSubset(settings, { patienceMillis: 300_000, connections: 4 })
   )

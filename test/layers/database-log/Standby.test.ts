@@ -139,7 +139,7 @@ describe("a cancelled wait for the standby", () => {
     )
   }
 
-  live("is followed by a second commit if no warning gets through the client", (log) =>
+  live("is followed by a second commit if the SQL client drops warnings", (log) =>
     Effect.gen(function* () {
       const faults = withChange("RAISE INFO 'sealog'", "NULL")
       const { change } = faults
