@@ -72,7 +72,7 @@ const readBack = Effect.fnUntraced(function* (
   const compare = Effect.fnUntraced(function* (at: number) {
     const entry = yield* client.get(keyOf(at))
     if (entry !== undefined && valueOf(at).equals(entry.value)) return
-    const how = entry === undefined ? "lost" : "another one"
+    const how = entry === undefined ? "lost" : "a different value"
     return yield* new DisasterWon({ message: `${keyOf(at)} is ${how}` })
   })
   yield* Effect.forEach(Array(count).keys(), compare, { concurrency: 8, discard: true })

@@ -113,5 +113,5 @@ export const run = Effect.fnUntraced(function* (say: (text: string) => Effect.Ef
   yield* (yield* connect).put("third", "written meanwhile")
   yield* cluster.restart("n3", { flags: commandFlags })
   yield* expectKey("third")
-  yield* say("a custodian refused, gave another KEK, and was slow; the cluster went on")
+  yield* say("a custodian refused, returned a wrong KEK, and was slow; the cluster kept serving")
 }, Effect.scoped)
