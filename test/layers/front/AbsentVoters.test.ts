@@ -8,7 +8,7 @@ import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 
-it.effect("a lone member names the others, for a write, a frame and a read", () =>
+it.effect("a member without a majority names the absent voters when a write or read fails", () =>
   Effect.gen(function* () {
     const { at, cluster, followers, leader, stop } = yield* elected({
       settings: { proposalTimeoutMillis: 500 }
