@@ -55,7 +55,7 @@ function judge(
   try {
     const [is, expected] = [compared(run(directive)), compared(directive.expected)]
     if (is === expected) return { verdict: "passed", reason: "" }
-    return { verdict: "failed", reason: `expected\n${expected}\nbut it is\n${is}` }
+    return { verdict: "failed", reason: `expected\n${expected}\nbut got\n${is}` }
   } catch (error) {
     if (error instanceof LeftOut) return error
     return { verdict: "failed", reason: String(error) }

@@ -131,7 +131,7 @@ export class SafetyChecks {
     )
     demand(
       this.committed.get(entry.index) === contentOf(entry),
-      `${member.id} applied something else than was committed at ${entry.index}`
+      `${member.id} applied a different entry than was committed at ${entry.index}`
     )
   }
 

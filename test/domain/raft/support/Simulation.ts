@@ -210,7 +210,7 @@ class Simulation {
       if (this.hasConverged(committedBefore)) return
       if (round % 40 === 20) for (const member of this.members.values()) this.finish(member)
     }
-    throw new SafetyViolated("the cluster makes no progress although nothing is in its way")
+    throw new SafetyViolated("the cluster makes no progress although no fault is active")
   }
 
   outcome(): Outcome {
