@@ -6,7 +6,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Lock from "../../../src/layers/command/Lock.ts"
 import { OutageReport } from "../../../src/layers/runtime/OutageRetry.ts"
 
-it.effect("reports each silence of the node once, and nothing while the node answers", () =>
+it.effect("`lock` reports each outage of the node once, and nothing while the node answers", () =>
   Effect.gen(function* () {
     const node = yield* Latch.make(true)
     const reports: Array<string> = []

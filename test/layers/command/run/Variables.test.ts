@@ -15,7 +15,7 @@ const convert = (keys: Record<string, string | Buffer>, options?: Partial<Variab
     Result.merge
   )
 
-it("replaces separators, and changes no value", () => {
+it("`run` turns separators in key names into underscores, and changes no value", () => {
   const keys = { NODE_ENV: "", toString: "\ufeffé=\n", ["__proto__"]: "x", DB_PATH: "$HOME" }
   expect(convert({ ...keys, "a/b.c-D": "1" })).toEqual({
     env: { ...keys, a_b_c_D: "1" },
@@ -23,7 +23,7 @@ it("replaces separators, and changes no value", () => {
   })
 })
 
-it("replaces a variable only if a flag allows it", () => {
+it("`run` replaces an existing variable only if a flag allows it", () => {
   const keys = { A: "1", B: "2", C: "3" }
   const env = { A: "", B: "b", C: "3" }
   expect(convert(keys, { env })).toEqual({ env, keptNames: ["A", "B"] })
@@ -38,7 +38,7 @@ it.each(
   "NODE_OPTIONS LD/PRELOAD DYLD_INSERT_LIBRARIES PATH BASH_ENV PYTHONPATH npm_config_node_options _JAVA_OPTIONS PERL5OPT HOME SEALOG_KEK_COMMAND".split(
     " "
   )
-)("sets %s only if it is allowed by name", (key) => {
+)("`run` sets %s only if it is allowed by name", (key) => {
   const name = key.replace("/", "_")
   expect(convert({ [key]: "x" }, { override: true, allow: ["ENV"] })).toContain(`--allow ${name}`)
   expect(convert({ [key]: "x" }, { allow: [name] })).toMatchObject({ env: { [name]: "x" } })

@@ -23,7 +23,7 @@ it.live.each([
   'SEALOG_KEK_COMMAND=""',
   "SEALOG_KEK_ENV=",
   "SEALOG_KEK_PKCS11="
-])("creates no directory after %j", (slip) =>
+])("the invalid config line %j is refused before a directory is created", (slip) =>
   Effect.gen(function* () {
     const folder = yield* temporaryDirectory
     const [path, directory] = [join(folder, "env"), join(folder, "data")]
@@ -41,7 +41,7 @@ it.live.each([
   })
 )
 
-it.live("refuses an empty KEK variable in the environment, and a file without an end", () =>
+it.live("refuses an empty KEK variable, and an endless config file", () =>
   Effect.gen(function* () {
     const line = [
       "serve",
@@ -69,11 +69,11 @@ it.each([
   "SEALOG_NAME=n1#first",
   "A=\nB=x=y",
   "SEALOG_KEK_COMMAND=cat 'x y' | tool"
-])("reads %j as Node.js does", (text) => {
+])("parses the config text %j as Node.js does", (text) => {
   expect(Object.fromEntries(ConfigLines.of(text).values)).toEqual({ ...parseEnv(text) })
 })
 
-it.live("reads # in a path, unless the shorter path is in use", () =>
+it.live("keeps # in a configured path, unless the path before the # is in use", () =>
   Effect.gen(function* () {
     const folder = yield* temporaryDirectory
     const [data, kek] = [join(folder, "data"), join(folder, "kek")]
