@@ -142,7 +142,7 @@ function problemIn({ refusals }: Decoder, bytes: Uint8Array, verdict: Verdict): 
     case "Accepted": {
       const { spelling } = verdict
       if (spelling === undefined || Buffer.compare(spelling, bytes) === 0) return undefined
-      return `accepts a second spelling; the value is written as ${Buffer.from(spelling.subarray(0, 300)).toString("hex")}`
+      return `accepts a non-canonical encoding; the value is written as ${Buffer.from(spelling.subarray(0, 300)).toString("hex")}`
     }
   }
 }

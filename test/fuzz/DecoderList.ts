@@ -36,7 +36,8 @@ export const decoders: ReadonlyArray<Decoder> = [
 /** Modules that match the test's pattern but are not fuzzed, each with the reason. */
 export const others: Readonly<Record<string, string>> = {
   "domain/bytes/ByteReader.ts": "the cursor of all decoders, run by each of them",
-  "domain/access/CallerHeader.ts": "takes any text: what it cannot read is nobody in particular",
+  "domain/access/CallerHeader.ts":
+    "accepts any text: an unreadable header means an anonymous caller",
   "domain/kv/KvMachine.ts": "hands a query to `kv/Command` and decodes nothing itself",
   "domain/names/CheckedReader.ts": "hands each row to its table's check and decodes nothing itself",
   "domain/names/StateFile.ts": "its `lockedReader` passes rows on and decodes nothing itself"

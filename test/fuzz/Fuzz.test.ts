@@ -49,7 +49,7 @@ describe("the fuzzer", () => {
     ["allocates", "crash", /bytes of memory|threw|ended the process/],
     ["collects", "crash", /bytes of memory|threw|ended the process/],
     ["dies", "crash", /ended the process: SIGKILL/],
-    ["two-spellings", "untyped", /second spelling/],
+    ["two-spellings", "untyped", /non-canonical encoding/],
     ["undeclared", "untyped", /refuses with RangeError/],
     ["in-pieces", "untyped", /two verdicts/]
   ])("finds the planted bug: %s", async (planted, kind, description) => {

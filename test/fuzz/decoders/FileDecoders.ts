@@ -136,7 +136,8 @@ const streamDecoder: Decoder = {
         ? whole.kind === inPieces.kind &&
           Buffer.compare(whole.spelling ?? bytes, inPieces.spelling ?? bytes) === 0
         : JSON.stringify(whole) === JSON.stringify(inPieces)
-    if (!isSame) return { _tag: "Contradiction", says: "another verdict in pieces than at once" }
+    if (!isSame)
+      return { _tag: "Contradiction", says: "the verdict changes when the input arrives in pieces" }
     // The writer chooses the chunk boundaries, so a stream has no canonical encoding.
     return whole._tag === "Accepted" ? { ...whole, spelling: undefined } : whole
   }

@@ -129,7 +129,7 @@ function readExport(pieces: ReadonlyArray<Uint8Array>): Verdict {
   const summary = reader.end()
   if (Result.isFailure(summary)) return refused(summary.failure)
   if (summary.success.count !== entries) {
-    return { _tag: "Contradiction", says: "it counts other entries than it gave" }
+    return { _tag: "Contradiction", says: "the count differs from the number of entries returned" }
   }
   // JSON has many encodings. The checksum covers the one that was written.
   return { _tag: "Accepted", kind: `${Math.min(4, entries)}`, spelling: undefined }
@@ -147,7 +147,7 @@ const exportDecoder: Decoder = {
     const inPieces = readExport(piecesOf(bytes, random))
     return JSON.stringify(whole) === JSON.stringify(inPieces)
       ? whole
-      : { _tag: "Contradiction", says: "another verdict in pieces than at once" }
+      : { _tag: "Contradiction", says: "the verdict changes when the input arrives in pieces" }
   }
 }
 
@@ -256,7 +256,8 @@ export const decoders: ReadonlyArray<Decoder> = [
       if (endpoint === undefined) return unsaid
       const roundTrip = Endpoint.parse(Endpoint.format(endpoint))
       const isSame = roundTrip?.host === endpoint.host && roundTrip?.port === endpoint.port
-      if (!isSame) return { _tag: "Contradiction", says: "what it writes is read as another" }
+      if (!isSame)
+        return { _tag: "Contradiction", says: "the encoded value decodes to a different value" }
       const kind = `${endpoint.host.includes(":")} ${Endpoint.isLoopback(endpoint)}`
       return { _tag: "Accepted", kind, spelling: undefined }
     }

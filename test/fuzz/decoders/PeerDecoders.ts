@@ -157,7 +157,8 @@ const frameDecoder: Decoder = {
     const isSame =
       JSON.stringify(whole.verdict) === JSON.stringify(inPieces.verdict) &&
       whole.frames.equals(inPieces.frames)
-    if (!isSame) return { _tag: "Contradiction", says: "other frames in pieces than at once" }
+    if (!isSame)
+      return { _tag: "Contradiction", says: "the frames change when the input arrives in pieces" }
     // The decoded frames must be a prefix of the input. The rest is an incomplete frame.
     return whole.verdict._tag === "Accepted"
       ? {

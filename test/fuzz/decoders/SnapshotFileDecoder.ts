@@ -73,6 +73,6 @@ export const decoder: Decoder = {
     const isSame = JSON.stringify(whole) === JSON.stringify(read(piecesOf(bytes, random)))
     return isSame
       ? whole
-      : { _tag: "Contradiction", says: "another verdict in pieces than at once" }
+      : { _tag: "Contradiction", says: "the verdict changes when the input arrives in pieces" }
   }
 }

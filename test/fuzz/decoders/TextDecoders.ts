@@ -61,7 +61,7 @@ const sameInPieces =
     const inPieces = readEntries(makeReader(), piecesOf(bytes, random))
     return JSON.stringify(whole) === JSON.stringify(inPieces)
       ? whole
-      : { _tag: "Contradiction", says: "another verdict in pieces than at once" }
+      : { _tag: "Contradiction", says: "the verdict changes when the input arrives in pieces" }
   }
 
 const accessFile = AccessFile.format({
@@ -101,12 +101,12 @@ export const decoders: ReadonlyArray<Decoder> = [
     run: (bytes, random) => {
       const whole = readLines([bytes])
       if (JSON.stringify(readLines(piecesOf(bytes, random))) !== JSON.stringify(whole)) {
-        return { _tag: "Contradiction", says: "another text in pieces than at once" }
+        return { _tag: "Contradiction", says: "the text changes when the input arrives in pieces" }
       }
       const { verdict } = whole
       const decoded = TextLines.decode(bytes)
       return verdict._tag === "Accepted" && Result.getOrUndefined(decoded) !== whole.text
-        ? { _tag: "Contradiction", says: "another text in lines than as a whole" }
+        ? { _tag: "Contradiction", says: "the text changes when it is read line by line" }
         : verdict
     }
   },
