@@ -209,11 +209,11 @@ const searchFiles = Effect.fnUntraced(function* (life: Life) {
   )
   complainIf(
     matches.some(({ inLog }) => inLog),
-    "a key or value of phase 2 is in clear in a file of the log"
+    "a key or value of phase 2 is in plaintext in a file of the log"
   )
   complainIf(
     matches.slice(sealedKeys.length).some(({ inState }) => inState),
-    "a value of phase 2 is in clear in a file of the state"
+    "a value of phase 2 is in plaintext in a file of the state"
   )
 })
 
