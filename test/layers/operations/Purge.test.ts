@@ -43,7 +43,7 @@ const resume = runProcedure(NodeProcedures.purge({ resume: true }))
 
 for (const beginSealed of [false, true]) {
   it.live(
-    `erases real files, also the names in branches of the tree (sealed: ${beginSealed})`,
+    `a purge erases deleted data from real files, also from branch pages (sealed: ${beginSealed})`,
     () =>
       Effect.gen(function* () {
         const directory = yield* temporaryDirectory
@@ -75,7 +75,7 @@ for (const beginSealed of [false, true]) {
   )
 }
 
-it.live("stays unfinished while its closing check finds an unknown file", () =>
+it.live("a purge stays unfinished while its final check finds an unknown file", () =>
   Effect.gen(function* () {
     const directory = yield* temporaryDirectory
     const node = Layer.provideMerge(Sealog.layerKv({ directory, nodeName }), [kek(), silence])
@@ -117,7 +117,7 @@ it.effect("a purge answers retries in its grace period, shows as unfinished, and
   }).pipe(Effect.provide(inMemory()), inTime)
 )
 
-it.effect("tells an idle watcher a revision from which it can resume, and keeps serving it", () =>
+it.effect("a purge sends an idle watcher a revision to resume from, and the watch continues", () =>
   Effect.gen(function* () {
     yield* purge
     const changes = (yield* Watch).changes({ span: Span.only(Buffer.from("idle")), marks: true })
@@ -131,27 +131,29 @@ it.effect("tells an idle watcher a revision from which it can resume, and keeps 
   }).pipe(Effect.scoped, Effect.provide(inMemory()), inTime)
 )
 
-it.effect("is refused below its level and with a log in a database, and then raises no level", () =>
-  Effect.gen(function* () {
-    const cases = [
-      ["level", inMemory(), runProcedure(NodeProcedures.purge({ graceMillis: 0 }))],
-      [
-        "database",
-        Layer.provide(inMemory(), Layer.mock(SharedLead, { snapshotBytes: () => 0 })),
-        purge
-      ]
-    ] as const
-    for (const [reason, node, attempt] of cases) {
-      const refusal = Effect.all([Effect.flip(attempt), NodeStatus.status])
-      expect(yield* Effect.provide(refusal, node)).toMatchObject([
-        { _tag: "PurgeRefused", reason },
-        { level: Level.first }
-      ])
-    }
-  }).pipe(inTime)
+it.effect(
+  "a purge is refused below its level or with a log in a database, and raises no level",
+  () =>
+    Effect.gen(function* () {
+      const cases = [
+        ["level", inMemory(), runProcedure(NodeProcedures.purge({ graceMillis: 0 }))],
+        [
+          "database",
+          Layer.provide(inMemory(), Layer.mock(SharedLead, { snapshotBytes: () => 0 })),
+          purge
+        ]
+      ] as const
+      for (const [reason, node, attempt] of cases) {
+        const refusal = Effect.all([Effect.flip(attempt), NodeStatus.status])
+        expect(yield* Effect.provide(refusal, node)).toMatchObject([
+          { _tag: "PurgeRefused", reason },
+          { level: Level.first }
+        ])
+      }
+    }).pipe(inTime)
 )
 
-it.effect("refuses bad options before it changes anything", () =>
+it.effect("a purge refuses bad options before it changes anything", () =>
   Effect.gen(function* () {
     for (const options of [
       { graceMillis: -1 },
@@ -171,7 +173,7 @@ it.effect("refuses bad options before it changes anything", () =>
 it.effect.each([
   ["makes no progress", undefined, 130_000],
   ["cannot read", "cannot read its state", 20_000]
-] as const)("gives up on a leader that %s", ([problem, obstacle, millis]) =>
+] as const)("a purge gives up on a leader that %s", ([problem, obstacle, millis]) =>
   Effect.gen(function* () {
     const status = {
       purge: { graceMillis: 0 },

@@ -16,7 +16,7 @@ const problemsOf = (audit: object | undefined, isConfirmed = true): ReadonlyArra
     { revision: 5, endedIndex: 9 } as never
   )
 
-it("passes exactly at the bounds, if the list of members is confirmed", () => {
+it("the final check of a purge passes at its exact bounds, if the members are confirmed", () => {
   expect(problemsOf(clean)).toEqual([])
   expect(problemsOf(clean, false)).toHaveLength(1)
 })

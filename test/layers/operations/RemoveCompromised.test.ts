@@ -7,7 +7,7 @@ import * as Procedure from "../../../src/layers/operations/Procedure.ts"
 import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
 import * as RemoveCompromised from "../../../src/layers/operations/RemoveCompromised.ts"
 
-it.live("replaces both keys although the first request after the removal finds no leader", () =>
+it.live("removing a compromised member rotates both data keys, despite a missing leader", () =>
   Effect.gen(function* () {
     const requests: Array<string> = []
     const client = {

@@ -41,7 +41,7 @@ const recover = (directory: string, flags = ["--skip-damaged"]) =>
 
 const whole = { code: 0, keyCount, lostCount: 0, lost: [], lostRecords: [] }
 
-describe.each([false, true])("encrypted: %s", (isEncrypted) => {
+describe.each([false, true])("recover, encrypted: %s", (isEncrypted) => {
   it.live("saves the keys between zeroed pages, and counts the rest", () =>
     Effect.gen(function* () {
       const { directory, state } = yield* setUp(isEncrypted)
@@ -107,7 +107,7 @@ it.live.each([
   "leaf of applied",
   "leaf of sessions",
   "leaf of writers"
-])("saves every key without the %s", (what) =>
+])("recover saves every key although the %s is zeroed", (what) =>
   Effect.gen(function* () {
     const { directory, state } = yield* setUp(true)
     zero(state, what, 0)
@@ -123,7 +123,7 @@ it.live("replays the log although the page of the sessions is lost", () =>
   })
 )
 
-it.live("needs no process for each search in a cut file", () =>
+it.live("recover starts fewer processes than a truncated file has leaf pages", () =>
   Effect.gen(function* () {
     const { directory, state } = yield* setUp(true)
     const leaves = pagesInUse(fs.readFileSync(state), 8192).filter(
@@ -213,7 +213,7 @@ it.live.each([
   { files: ["log"], savedCount: 2 },
   { files: ["state", "log"], savedCount: 1 }
 ] as const)(
-  "beside a whole log, saves $savedCount of 2 keys if one is damaged in $files",
+  "with a whole log, recover saves $savedCount of 2 keys if one is damaged in $files",
   ({ files, savedCount }) =>
     Effect.gen(function* () {
       const directory = `${(yield* setUp(false)).directory}-young`

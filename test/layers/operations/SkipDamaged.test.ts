@@ -86,7 +86,7 @@ it.live("recover ends with advice if both files are cut", () =>
   })
 )
 
-it.effect("an export loses nothing if each member has another damaged key", () =>
+it.effect("an export loses nothing if each member has a different damaged key", () =>
   Effect.gen(function* () {
     const { at, cluster, leader } = yield* encrypted(11)
     for (const [place, name] of founders.entries())
