@@ -63,7 +63,7 @@ describe("the report of a violation", () => {
       [
         "no order explains the answer of",
         "  client 3: read → 1 (6 to 7)",
-        "In whatever order those that were open with it take effect:",
+        "This holds for every order of the concurrent calls:",
         "  client 0: write 1 → unknown (from 1 on)",
         "By then the state can only have been",
         "  2",
@@ -76,7 +76,7 @@ describe("the report of a violation", () => {
   })
 
   it("names the key with the shortest failing prefix if there are several keys", () => {
-    expect(explanationOf("one key of two")).toContain('key "l": no order explains')
+    expect(explanationOf("a wrong read of one of two keys")).toContain('key "l": no order explains')
   })
 })
 

@@ -20,7 +20,7 @@ export function parse(text: string): ReadonlyArray<Operation<Input, Output>> {
     if (line.trim() === "") continue
     const at = index + 1
     const [, client, type, name, quotedKey, quotedValue] = eventPattern.exec(line.trimEnd()) ?? []
-    if (client === undefined) throw new Unreadable(at, "is no event")
+    if (client === undefined) throw new Unreadable(at, "is not an event")
     const key = unquote(quotedKey!)
     const value = quotedValue === "nil" ? undefined : unquote(quotedValue!)
     if (type === "invoke") {
@@ -28,7 +28,7 @@ export function parse(text: string): ReadonlyArray<Operation<Input, Output>> {
       continue
     }
     const input = calls.inputOf(client, name!, at)
-    if (input.key !== key) throw new Unreadable(at, "answers of another key")
+    if (input.key !== key) throw new Unreadable(at, "answers for a different key")
     if (type === "info") calls.lose(client)
     else if (type === "fail") calls.withdraw(client)
     else if (type !== "ok") throw new Unreadable(at, `has an event of type ${type}`)
@@ -47,7 +47,8 @@ function inputOf(name: string, key: string, value: string | undefined, at: numbe
 /** The response to a put or an append must repeat the request's value. */
 function outputOf(input: Input, value: string | undefined, at: number): Output {
   if (input._tag !== "Get") {
-    if (value !== input.value) throw new Unreadable(at, "answers another value than was given")
+    if (value !== input.value)
+      throw new Unreadable(at, "answers with a different value than the call had")
     return { _tag: "Done" }
   }
   if (value === undefined) throw new Unreadable(at, "answers a get with no value")

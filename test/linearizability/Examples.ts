@@ -156,7 +156,7 @@ export const examples: ReadonlyArray<Example> = [
   ),
   register(
     "wrong",
-    "a compare and set that failed although it fits",
+    "a compare and set that failed although the value matched",
     [1, 2, write(1), written],
     [3, 4, cas(1, 2), compared(false)]
   ),
@@ -182,7 +182,7 @@ export const examples: ReadonlyArray<Example> = [
   ),
   text(
     "wrong",
-    "two orders at once",
+    "two reads that see appends in opposite orders",
     [1, 9, append("a"), done],
     [1, 9, append("b"), done],
     [2, 8, getText(), sawText("ab")],
@@ -190,15 +190,20 @@ export const examples: ReadonlyArray<Example> = [
   ),
   text(
     "wrong",
-    "one key of two",
+    "a wrong read of one of two keys",
     [1, 2, append("a", "k"), done],
     [1, 2, append("b", "l"), done],
     [3, 4, getText("k"), sawText("a")],
     [3, 5, getText("l"), sawText("a")]
   ),
-  kv("right", "a revision that others have moved on", [1, 2, put("a"), putAt(7)]),
+  kv("right", "a put may skip the revisions of other keys", [1, 2, put("a"), putAt(7)]),
   kv("wrong", "a revision that goes back", [1, 2, put("a"), putAt(7)], [3, 4, put("b"), putAt(6)]),
-  kv("wrong", "a revision twice", [1, 2, put("a"), putAt(7)], [3, 4, put("b"), putAt(7)]),
+  kv(
+    "wrong",
+    "two puts with the same revision",
+    [1, 2, put("a"), putAt(7)],
+    [3, 4, put("b"), putAt(7)]
+  ),
   kv(
     "wrong",
     "a value of another revision",
@@ -207,7 +212,7 @@ export const examples: ReadonlyArray<Example> = [
   ),
   kv(
     "wrong",
-    "an unknown put of an earlier revision than what came before it",
+    "an unknown put that reuses the revision of an earlier put",
     [1, 2, put("a"), putAt(7)],
     [3, undefined, put("b")],
     [4, 5, get(), found("b", 7)]
@@ -221,7 +226,7 @@ export const examples: ReadonlyArray<Example> = [
   ),
   kv(
     "right",
-    "no change of unknown outcome, no revision",
+    "an unknown delete that takes no effect uses no revision",
     [1, 2, put("a"), putAt(1)],
     [3, undefined, remove],
     [4, 5, put("b"), putAt(2)],
@@ -245,13 +250,13 @@ export const examples: ReadonlyArray<Example> = [
   ),
   kv(
     "right",
-    "a delete of nothing tells the revision of the store",
+    "a delete of a missing key returns the revision of the store",
     [1, 2, remove, deleted(false, 4)],
     [3, 4, put("a"), putAt(5)]
   ),
   kv(
     "wrong",
-    "nor takes a put an earlier one after that",
+    "a put that reuses the revision that a delete of a missing key returned",
     [1, 2, remove, deleted(false, 4)],
     [3, 4, put("a"), putAt(4)]
   ),

@@ -16,8 +16,8 @@ export function text<State, Input, Output>(
     `${key === "" ? "" : `key ${JSON.stringify(key)}: `}no order explains the answer of`,
     describe(stuck),
     open.length === 0
-      ? "Nothing else was open then."
-      : "In whatever order those that were open with it take effect:",
+      ? "No other call was open at that time."
+      : "This holds for every order of the concurrent calls:",
     ...truncate(open.map(describe), openShownMax),
     "By then the state can only have been",
     ...truncate(

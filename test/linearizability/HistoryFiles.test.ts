@@ -154,10 +154,10 @@ describe("a folder of histories", () => {
   })
 
   it.each([
-    ["a file of no known kind", { "x-ok.txt": "once upon a time" }, /begins like no history/],
-    ["an empty file", { "x-ok.txt": "" }, /begins like no history/],
+    ["a file of no known kind", { "x-ok.txt": "once upon a time" }, /known history format/],
+    ["an empty file", { "x-ok.txt": "" }, /known history format/],
     ["a file that breaks off", { "x-ok.txt": rightLog.slice(0, -20) }, /^line 4 /],
-    ["a file without an expected verdict", { "x.txt": rightLines }, /nobody says/],
+    ["a file without an expected verdict", { "x.txt": rightLines }, /no expected verdict/],
     ["a verdict for a missing file", { "verdicts.json": '{"x.log": true}' }, /ENOENT/]
   ])("with %s has a finding", (_name, files, why) => {
     const folder = folderOf(files as unknown as Record<string, string>)
@@ -167,7 +167,7 @@ describe("a folder of histories", () => {
 
   it("is refused if its verdicts.json is invalid", () => {
     expect(() => HistoryFiles.filesOf(folderOf({ "verdicts.json": '{"x": 1}' }))).toThrow(
-      /no table/
+      /not a table/
     )
   })
 })

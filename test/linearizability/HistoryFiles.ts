@@ -66,7 +66,7 @@ function check(text: string): Verdict {
     const operations = EventLines.parse(text)
     return verdictOf({ model: AppendModel.model, operations, keyOf: AppendModel.keyOf })
   }
-  throw new Error("it begins like no history that is known here")
+  throw new Error("it is not in a known history format")
 }
 
 function verdictOf<State, Input, Output>(options: Checker.Options<State, Input, Output>): Verdict {
@@ -84,7 +84,7 @@ function expectedOf(path: string): boolean {
   const listedVerdict = existsSync(verdicts) ? verdictsIn(verdicts)[basename(path)] : undefined
   if (listedVerdict !== undefined) return listedVerdict
   const [, suffix] = /-(ok|bad)\.\w+$/.exec(path) ?? []
-  if (suffix === undefined) throw new Error(`nobody says whether it is linearizable`)
+  if (suffix === undefined) throw new Error("it has no expected verdict")
   return suffix === "ok"
 }
 
@@ -92,7 +92,7 @@ function verdictsIn(path: string): Record<string, boolean> {
   const verdicts: unknown = JSON.parse(readFileSync(path, "utf8"))
   const isTable = typeof verdicts === "object" && verdicts !== null && !Array.isArray(verdicts)
   if (!isTable || Object.values(verdicts).some((verdict) => typeof verdict !== "boolean")) {
-    throw new Error(`${path} is no table of file names with true or false`)
+    throw new Error(`${path} is not a table of file names with true or false`)
   }
   return verdicts as Record<string, boolean>
 }

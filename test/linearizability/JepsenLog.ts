@@ -20,7 +20,7 @@ export function parse(text: string): ReadonlyArray<Operation<Input, Output>> {
     if (line.trim() === "") continue
     const at = index + 1
     const [, client, type, name, value] = eventPattern.exec(line.trimEnd()) ?? []
-    if (client === undefined) throw new Unreadable(at, "is no event")
+    if (client === undefined) throw new Unreadable(at, "is not an event")
     if (type === "invoke") {
       calls.invoke(client, { name: name!, input: inputOf(name!, value!, at), at })
       continue
@@ -60,6 +60,6 @@ function outputOf(input: Input, value: string, at: number): Output {
 }
 
 function integer(text: string, at: number): number {
-  if (!/^-?\d{1,15}$/.test(text)) throw new Unreadable(at, `has ${text} for a number`)
+  if (!/^-?\d{1,15}$/.test(text)) throw new Unreadable(at, `has ${text} instead of a number`)
   return Number(text)
 }

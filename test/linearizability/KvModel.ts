@@ -165,6 +165,6 @@ export function likenessIn(
     if (input._tag === "Get" || input._tag === "Delete") return model.describeInput(input)
     if (valuesRead.has(`${input.value} of ${input.key}`)) return model.describeInput(input)
     const condition = input._tag === "Put" ? "" : ` if at revision ${input.revision}`
-    return `a put of what nobody found${condition}`
+    return `a put of a value that was never read${condition}`
   }
 }

@@ -26,7 +26,10 @@ export class RecordedCalls<Input, Output> {
   invoke(client: string, call: Call<Input>): void {
     const pendingCall = this.pendingCalls.get(client)
     if (pendingCall !== undefined) {
-      throw new Unreadable(call.at, `is a call of a client that waits since line ${pendingCall.at}`)
+      throw new Unreadable(
+        call.at,
+        `is a call from a client that has been waiting since line ${pendingCall.at}`
+      )
     }
     this.pendingCalls.set(client, call)
   }
@@ -34,7 +37,7 @@ export class RecordedCalls<Input, Output> {
   /** Returns the input of the client's pending call, which must have this name. */
   inputOf(client: string, name: string, at: number): Input {
     const call = this.pendingCalls.get(client)
-    if (call === undefined) throw new Unreadable(at, "answers a client that does not wait")
+    if (call === undefined) throw new Unreadable(at, "answers a client that has no open call")
     if (call.name !== name)
       throw new Unreadable(at, `answers ${name} to the ${call.name} of line ${call.at}`)
     return call.input
