@@ -24,7 +24,7 @@ const rowsWith = (...pins: ReadonlyArray<string>) => ({
 })
 const hasNewKey = { pinOf: () => Effect.succeed(newPin) }
 
-it.effect("waits until every member's new key is recorded", () =>
+it.effect("a KEK change waits until every member's new node key is recorded", () =>
   Effect.gen(function* () {
     let rows = rowsWith(newPin, oldPin)
     const wait = yield* Effect.forkChild(NodeKeyWait.untilApplied(hasNewKey, () => rows))
@@ -91,7 +91,7 @@ it.effect("adds no `waitsFor` to the result once the members' keys have changed"
   })
 )
 
-it.effect("does not wait for a member that does not answer", () =>
+it.effect("a KEK change names an unreachable member instead of waiting for it", () =>
   Effect.gen(function* () {
     const reason = { _tag: "Unreachable", detail: "noConnection" } as const
     const node = { nodeName: "n1" as NodeName, reason }
