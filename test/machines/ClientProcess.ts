@@ -15,7 +15,7 @@ const stride = 10
 
 const program = Effect.gen(function* () {
   const file = AccessFile.parse(readFileSync(path))
-  if (file === undefined) return yield* Effect.die(`${path} is no access file`)
+  if (file === undefined) return yield* Effect.die(`${path} is not an access file`)
   const client = yield* PlainClient.connect(file.endpoints, { credentials: file })
   let writeCount = 0
   const write = Effect.suspend(() => client.put(`${prefix}${writeCount}`, `said-by-${prefix}`))

@@ -37,7 +37,7 @@ const cutOff = Effect.fnUntraced(function* (stage: Stage, hosts: Hosts) {
   yield* say(`${yield* cluster.leader} leads now; the writes went on`)
   yield* hosts.cut(leader, false)
   yield* awaitReachable(stage, leader, cluster.peerOf(leader))
-  yield* say(`${leader} is back among them`)
+  yield* say(`${leader} is connected again`)
 })
 
 const moveHosts = Effect.fnUntraced(function* (stage: Stage, hosts: Hosts) {
@@ -56,7 +56,7 @@ const moveHosts = Effect.fnUntraced(function* (stage: Stage, hosts: Hosts) {
   const address = Endpoint.format({ host: "10.77.0.102", port: 7171 })
   yield* cluster.restart(moved, { flags: ["--peer-listen", address] })
   yield* awaitReachable(stage, moved, address)
-  yield* say(`${moved} was started at ${address}, and has told the others`)
+  yield* say(`${moved} was started at ${address}, and has announced its address`)
   yield* ledger.more(writesPerScene)
 })
 
@@ -78,7 +78,7 @@ const removeOne = Effect.fnUntraced(function* (stage: Stage, nodeName: string) {
     return yield* new Scenes.NotAsItMustBe({ message })
   }
   yield* cluster.kill(nodeName)
-  yield* say(`${nodeName} was removed; it went on trying, and nobody heard it`)
+  yield* say(`${nodeName} was removed; it kept trying, and every member refused it`)
 })
 
 /** Runs these scenes while the clients write. `spare` is a host without a node. */
