@@ -80,8 +80,8 @@ export const details = (report: Report): string =>
 export const shortcomings = (report: Report): ReadonlyArray<string> => {
   const { aborted, acknowledgedLost, differing, images, stateMismatches } = report
   const expectations: ReadonlyArray<readonly [holds: boolean, otherwise: string]> = [
-    [acknowledgedLost === 0, `${acknowledgedLost} images lost what was acknowledged`],
-    [stateMismatches === 0, `${stateMismatches} images are of no state that ever was`],
+    [acknowledgedLost === 0, `${acknowledgedLost} images lost acknowledged writes`],
+    [stateMismatches === 0, `${stateMismatches} images hold a state that never existed`],
     [aborted === 0, `${aborted} images could not be opened`],
     [differing * 2 > images, `only ${differing} of ${images} images differ from a clean copy`]
   ]

@@ -125,7 +125,8 @@ class ImageCheck {
         `applied ${applied}, log ends at ${entries.length}`
       )
       const expected = history.at(applied)
-      if (expected === undefined) return findings.expect(false, `applied ${applied} never was`)
+      if (expected === undefined)
+        return findings.expect(false, `applied index ${applied} never existed`)
       if (state === undefined) {
         return findings.expect(reader.range("kv", {}).length === 0, "values without a state")
       }
@@ -170,7 +171,7 @@ class ImageCheck {
         : stored.bytes
       findings.expect(
         expected?.isSealed === stored.isSealed && isSameValue({ ...stored, value }, expected),
-        `another value than at applied index ${index}`
+        `a wrong value at applied index ${index}`
       )
     }
   }
@@ -211,8 +212,8 @@ class ImageCheck {
   private compareIdentity({ bootCount, clusterId }: Boot["Service"]) {
     const lastOpening = this.question.marks.findLast(({ _tag }) => _tag === "Opened")
     if (lastOpening?._tag !== "Opened") return
-    this.findings.expect(clusterId === lastOpening.clusterId, "the node is of another cluster")
-    this.findings.expect(bootCount > lastOpening.bootCount, `boot count ${bootCount} has come back`)
+    this.findings.expect(clusterId === lastOpening.clusterId, "the node belongs to another cluster")
+    this.findings.expect(bootCount > lastOpening.bootCount, `boot count ${bootCount} is reused`)
   }
 
   private compareAnswers(start: "first" | "second", { values }: Expected) {
@@ -222,7 +223,7 @@ class ImageCheck {
         const stored = yield* store.get(text(key))
         this.findings.expect(
           isSameValue(stored, values.get(key)),
-          `another value than the log's is read back after the ${start} start`
+          `a value differs from the log after the ${start} start`
         )
       }
       const probe = yield* store.get(text(probeKey))
@@ -230,7 +231,7 @@ class ImageCheck {
       const actualProbe = probe === undefined ? undefined : Buffer.from(probe.value).toString()
       this.findings.expect(
         actualProbe === expectedProbe,
-        "what the first start wrote is not read back"
+        "the write of the first start is not read back"
       )
     })
   }
@@ -252,10 +253,7 @@ class ImageCheck {
     const isFresh =
       new Set([...earlierNonces, ...newNonces]).size === earlierNonces.length + newNonces.length
     this.findings.expect(isFresh, "a nonce is used twice")
-    this.findings.expect(
-      cutoverIndex === 0 || newNonces.length > 0,
-      "what was written is not sealed"
-    )
+    this.findings.expect(cutoverIndex === 0 || newNonces.length > 0, "the new write is not sealed")
   }
 }
 
