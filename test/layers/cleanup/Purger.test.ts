@@ -40,7 +40,7 @@ it.effect("below its level, a purge writes no entry", () =>
   })
 )
 
-it.effect("a leader that is elected again grants the whole grace period again", () =>
+it.effect("a re-elected leader restarts the grace period of a purge", () =>
   Effect.gen(function* () {
     const { cluster, followers, leader } = yield* elected({ level: Level.purge })
     const { begin, status } = Context.get(cluster.services(leader), Purger)
