@@ -74,7 +74,7 @@ const three = connect("n:1", "n:2", "n:3")
 const start = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.forkChild(effect, { startImmediately: true })
 
-describe("LeaderWay", () => {
+describe("a client's route to the leader", () => {
   it.effect("moves to the leader, and leaves other requests where they were", () =>
     Effect.gen(function* () {
       const { callFor, cluster, home } = yield* three

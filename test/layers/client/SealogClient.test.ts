@@ -141,6 +141,6 @@ it.live("a closed client fails with a typed error", () =>
 )
 
 // The compiler checks this. Released programs give a node the type `Layer<SealogClient.Services>`.
-it("names in `Services` only what an embedded node provides too", () => {
+it("a client's `Services` type names only what an embedded node provides too", () => {
   expectTypeOf<SealogClient.Services>().toExtend<Sealog.Services | Sealog.Store>()
 })
