@@ -63,11 +63,13 @@ class WatchingSim extends Sim {
     if (get(QuiescenceBarrier).state().isClosed) {
       this.closedSince ??= now
       const closedMillis = now - this.closedSince
-      if (get(Cutover).state()._tag === "Idle") return "shut without a run"
-      return closedMillis > closedMillisMax ? `shut for ${closedMillis} ms` : undefined
+      if (get(Cutover).state()._tag === "Idle") return "the barrier is closed without a cutover"
+      return closedMillis > closedMillisMax
+        ? `the barrier is closed for ${closedMillis} ms`
+        : undefined
     }
     this.closedSince = undefined
-    if (get(Cutover).state()._tag !== "Idle") return "open in a run"
+    if (get(Cutover).state()._tag !== "Idle") return "the barrier is open during a cutover"
     if (isCutOver && !get(WrapFlag).isSet()) return "open after the marker without the flag"
     const isTakingIn = engine.intake()._tag === "Open"
     return isTakingIn && engine.markerCounts() && !isCutOver ? "opened early" : undefined

@@ -123,7 +123,7 @@ export class LockHolders {
         Stream.paginate(options.from, (from) =>
           Effect.map(next(options, from), ([sets, then]) => [sets, Option.some(then)] as const)
         ),
-      keep: () => Effect.die("nobody has changes kept here")
+      keep: () => Effect.die("this node keeps no history")
     })
   }
 

@@ -83,7 +83,10 @@ export class Operators {
     const { findings } = this.world
     if (this.cutoverIndex === 0) findings.reach("cutOver")
     else if (this.cutoverIndex !== index) {
-      findings.violated("cutover", `it is at ${this.cutoverIndex} and at ${index}`)
+      findings.violated(
+        "cutover",
+        `the cutover is reported at ${this.cutoverIndex} and at ${index}`
+      )
     }
     this.cutoverIndex = index
   }

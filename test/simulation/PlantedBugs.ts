@@ -329,6 +329,6 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
 export function named(bug: string | undefined): Planted.Planted {
   if (bug === undefined) return Planted.none
   const planted = all[bug]
-  if (planted === undefined) throw new Error(`${bug} is no planted bug`)
+  if (planted === undefined) throw new Error(`${bug} is not a planted bug`)
   return planted
 }

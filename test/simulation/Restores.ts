@@ -91,7 +91,8 @@ export const restores = Effect.fnUntraced(function* ({ disk, left: survivor, see
   return yield* Effect.gen(function* () {
     yield* ready
     const after = yield* content
-    if (after.join("\n") !== saved.before.join("\n")) return "it has not what was saved"
+    if (after.join("\n") !== saved.before.join("\n"))
+      return "the restored data differs from the saved data"
     const last = Math.max(0, ...after.map((line) => Number(line.split(" ").at(-1))))
     // A leader must register before it seals. For real clients, the node's front does this retry.
     const { revision } = yield* Effect.retry(put("after", "the restore"), {
@@ -99,7 +100,7 @@ export const restores = Effect.fnUntraced(function* ({ disk, left: survivor, see
       schedule: Schedule.spaced(10),
       times: 1_000
     })
-    return revision > last + 1e9 ? undefined : "a revision is given again"
+    return revision > last + 1e9 ? undefined : "a revision is reused"
   }).pipe(
     Effect.provide(memoryNode({ disk, seed, nodeName: "new", settings, kek: anyOf() })),
     Effect.scoped

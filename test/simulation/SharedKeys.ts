@@ -102,7 +102,7 @@ export class SharedKeys {
   private writeWithRetries(input: Write, session: SessionSequence | undefined) {
     return Effect.gen({ self: this }, function* () {
       let isOpen = false
-      let last: Unanswered = { _tag: "NotLeader", message: "nobody was there to be asked" }
+      let last: Unanswered = { _tag: "NotLeader", message: "no node was available" }
       for (let refusals = 0; refusals < refusalsMax && !this.world.isOver; ) {
         const name = this.target
         const call = (store: Store) => sendWrite(Calls.ofStore(store, session), input)

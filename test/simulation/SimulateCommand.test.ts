@@ -74,7 +74,9 @@ describe("a campaign", () => {
     expect(done).toMatchObject({ status: 0, stdout: whole.stdout })
     const other = run("--seeds", "2", "--seed", "7", "--resume", file)
     expect(other).toMatchObject({ status: 1, stdout: "" })
-    expect(other.stderr).toMatch(/^simulate: .* is of another campaign, --seed 35 --nodes 3: .*\n$/)
+    expect(other.stderr).toMatch(
+      /^simulate: .* belongs to another campaign, --seed 35 --nodes 3: .*\n$/
+    )
   })
 
   it("with a violation fails, even when resumed, and prints the command that repeats it", () => {
@@ -96,11 +98,13 @@ describe("a campaign", () => {
     const file = stateFile()
     writeFileSync(file, '{"seed":1,')
     const campaign = { seed: 1, nodes: 3, bug: undefined }
-    expect(() => StateFile.read(file, campaign)).toThrow(/is not what a campaign has written/)
+    expect(() => StateFile.read(file, campaign)).toThrow(/is not a campaign's progress file/)
     StateFile.write(file, campaign, { totals: Totals.none, failures: [] })
     expect(StateFile.read(file, campaign)).toEqual({ totals: Totals.none, failures: [] })
     for (const other of [{ seed: 2 }, { nodes: 5 }, { bug }]) {
-      expect(() => StateFile.read(file, { ...campaign, ...other })).toThrow(/of another campaign/)
+      expect(() => StateFile.read(file, { ...campaign, ...other })).toThrow(
+        /belongs to another campaign/
+      )
     }
   })
 })
@@ -164,7 +168,7 @@ describe("the report of a failure", () => {
   it("names a seed whose two runs differ, which also fails the campaign", () => {
     const mismatch = { ...finding, violation: undefined, isMismatch: true, kept: [] }
     expect(Failure.textsOf({ seed: 7, nodes: 3 }, mismatch)).toEqual([
-      "seed 7: not the same twice; again: npm run -s simulate -- --seed 7 --nodes 3"
+      "seed 7: two runs differ; again: npm run -s simulate -- --seed 7 --nodes 3"
     ])
     const totals = Totals.withFinding(Totals.none, mismatch)
     expect(Totals.isGood(totals)).toBe(false)
@@ -186,12 +190,12 @@ describe("the simulator's command line", () => {
     ["--nodes 4", /--nodes must be 3 or 5/],
     ["--workers 0 --seeds 1", /--workers must be/],
     ["--only 3,x", /--only must be none, or positions of faults/],
-    ["--only 3 --seeds 2", /--only is for one seed alone/],
-    ["--schedule 3 --seeds 2", /--schedule is for one seed alone/],
-    ["--resume f", /--resume goes with --seeds/],
-    ["--resume f --seeds 2 --planted", /--resume goes with --seeds/],
-    ["--bug none", /none is no planted bug/],
-    ["--planted --bug none", /none is no planted bug/]
+    ["--only 3 --seeds 2", /--only works only with a single seed/],
+    ["--schedule 3 --seeds 2", /--schedule works only with a single seed/],
+    ["--resume f", /--resume needs --seeds/],
+    ["--resume f --seeds 2 --planted", /--resume needs --seeds/],
+    ["--bug none", /none is not a planted bug/],
+    ["--planted --bug none", /none is not a planted bug/]
   ])("refuses %s", (args, message) => {
     const pairs = args
       .split("--")

@@ -339,7 +339,7 @@ export class SimulatedDisk extends MemoryDisk {
 
   private tearWrite(tear: Tear): Error {
     this.nextTear = undefined
-    this.nextLogFault = new Error("the power went in the middle of a write")
+    this.nextLogFault = new Error("the power failed during a write")
     tear.onTorn()
     return this.nextLogFault
   }

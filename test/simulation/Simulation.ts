@@ -122,7 +122,7 @@ export function simulate(program: Program, planted: Planted.Planted = Planted.no
     sim.stepsMax = stepsMax
     const exit = attempt(world, copies, planted)
     if (sim.steps >= stepsMax && findings.violation === undefined) {
-      findings.violated("steps", `still at work after ${stepsMax} turns`)
+      findings.violated("steps", `still running after ${stepsMax} turns`)
     }
     if (exit !== undefined && Exit.isFailure(exit)) {
       findings.violated("run", Cause.pretty(exit.cause))

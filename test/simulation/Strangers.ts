@@ -56,6 +56,6 @@ function introduce({ cluster, findings }: World, nodeName: string): void {
     const { _tag } = Context.get(cluster.services(name), Introductions).answer(introduction)
     findings.reach("strangerIntroduced")
     if (_tag === "Admitted")
-      findings.violated("stranger", `${name} has admitted one as ${nodeName}`)
+      findings.violated("stranger", `${name} has admitted a stranger as ${nodeName}`)
   }
 }

@@ -48,7 +48,7 @@ export const heardFrom = (
     world.findings.expect(
       !isDamaged || wasDamaged(),
       "watch",
-      () => `${name} cannot read what it tells`
+      () => `${name} cannot read the changes for a watcher`
     )
     return answer.value
   })
@@ -95,7 +95,11 @@ export class Watchers {
         const name = waiting[at]!
         // A removed member receives no more entries.
         const hasNone = from(name) === startRevisions[at]
-        findings.expect(isDelivered || hasNone, "watch", () => `${name} does not tell of a write`)
+        findings.expect(
+          isDelivered || hasNone,
+          "watch",
+          () => `${name} does not send a write to its watcher`
+        )
       }
     })
   }

@@ -309,7 +309,10 @@ export class World {
     if (quota !== undefined && this.planted.settings?.storeBytesMax) return
     this.findings.reach("SpaceLow")
     if (node.refusesForSpace !== undefined) return node.refusesForSpace()
-    this.findings.violated("space", `${node.name} never wanted room, and refuses for that`)
+    this.findings.violated(
+      "space",
+      `${node.name} refuses for lack of space, although its disk was never full`
+    )
   }
 
   /** Never wakes early: durations are rounded to nanoseconds, so a fractional wait gets one extra. */

@@ -44,11 +44,11 @@ export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>):
   const schedule = wholeNumber("schedule", values.schedule ?? "0", 0)
   const isReplay = !values.planted && seeds === undefined
   if (values.schedule !== undefined && !isReplay)
-    throw new Error("--schedule is for one seed alone")
+    throw new Error("--schedule works only with a single seed")
   const selected = Plan.parts.filter((name) => values[name])
   if (values.story || selected.length > 0) {
     if (values.planted || (stateFile ?? values.only) !== undefined)
-      throw new Error("the story does not go with --planted, --resume or --only")
+      throw new Error("the story cannot be combined with --planted, --resume or --only")
     if (![1, 3, 5].includes(nodes)) throw new Error("--nodes must be 1, 3 or 5")
     const selection = {
       parts: selected.length > 0 ? selected : undefined,
@@ -59,9 +59,10 @@ export function of(values: Partial<Command.Command.Config.Infer<typeof flags>>):
   if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
   // Throws if there is no such bug.
   PlantedBugs.named(bug)
-  if (values.only !== undefined && !isReplay) throw new Error("--only is for one seed alone")
+  if (values.only !== undefined && !isReplay)
+    throw new Error("--only works only with a single seed")
   if (stateFile !== undefined && (isReplay || values.planted)) {
-    throw new Error("--resume goes with --seeds, and not with --planted")
+    throw new Error("--resume needs --seeds, and cannot be combined with --planted")
   }
   if (values.planted) {
     const seedsMax = seeds ?? 2_000

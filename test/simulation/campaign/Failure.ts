@@ -20,7 +20,7 @@ export const textsOf = (request: Seed.Asked, finding: Seed.Finding): ReadonlyArr
 ]
 
 const mismatchOf = (request: Seed.Asked): string =>
-  `seed ${request.seed}: not the same twice; again: ${commandOf(request)}`
+  `seed ${request.seed}: two runs differ; again: ${commandOf(request)}`
 
 function violationOf(request: Seed.Asked, { kept, violation }: Seed.Finding): string {
   const { faults } = Seed.programOf(request)

@@ -23,7 +23,7 @@ export function replay(request: Seed.Asked): boolean {
   console.log(reached.map(([what, count]) => `${what} ${count}`).join(", "))
   console.log(`${steps} steps, ${acknowledged} writes acknowledged, ${reads} reads`)
   console.log(
-    `trace ${traceHash.toString(16)}, ${isMismatch ? "NOT THE SAME TWICE" : "the same twice"}`
+    `trace ${traceHash.toString(16)}, ${isMismatch ? "TWO RUNS DIFFER" : "identical in two runs"}`
   )
   if (violation === undefined) console.log("nothing is violated")
   for (const text of Failure.textsOf(request, finding)) console.log(text)

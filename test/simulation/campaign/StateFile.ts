@@ -46,12 +46,12 @@ export function read(path: string, { bug, nodes, seed }: Campaign): Progress | u
     Schema.decodeUnknownOption(StateJson)(readFileSync(path, "utf8"))
   )
   if (state === undefined || state.next < state.seed) {
-    throw new Error(`${path} is not what a campaign has written: take another file`)
+    throw new Error(`${path} is not a campaign's progress file: use another file`)
   }
   if (state.seed !== seed || state.nodes !== nodes || state.bug !== bug) {
     const of = `--seed ${state.seed} --nodes ${state.nodes}`
     const planted = state.bug === undefined ? "" : ` --bug ${state.bug}`
-    throw new Error(`${path} is of another campaign, ${of}${planted}: take another file`)
+    throw new Error(`${path} belongs to another campaign, ${of}${planted}: use another file`)
   }
   const { failures = [], mismatches, next, reached, violations } = state
   return { totals: { seeds: next - seed, violations, mismatches, reached }, failures }

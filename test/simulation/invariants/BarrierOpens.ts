@@ -40,7 +40,8 @@ export class BarrierOpens {
       if (this.closedSince.size > 0) this.closedSince.delete(name)
       return
     }
-    if (!isRunning) this.findings.violated("I11", `${name} holds a barrier that nobody will open`)
+    if (!isRunning)
+      this.findings.violated("I11", `${name} has a closed barrier, but no running cutover`)
     const since = this.closedSince.get(name) ?? this.now()
     this.closedSince.set(name, since)
     if (this.worksSince === undefined) return

@@ -40,7 +40,11 @@ export class ChangesTold {
     for (const { changes, revision } of sets) {
       // A progress mark may repeat the last revision that the watcher received.
       const isNew = revision >= from || (changes.length === 0 && revision === from - 1)
-      this.findings.expect(isNew, "watch", () => `${name} tells ${revision}, ${from} comes next`)
+      this.findings.expect(
+        isNew,
+        "watch",
+        () => `${name} sends revision ${revision}, but ${from} comes next`
+      )
       for (; from < revision; from++) this.checkRevision(name, from, [])
       if (from === revision) this.checkRevision(name, from++, changes)
     }
@@ -50,7 +54,11 @@ export class ChangesTold {
   /** Checks that a history of `bytesKept` bytes that ends at `newest` can have dropped revision `from`. */
   forgotten(from: number, newest: number, bytesKept: number): void {
     const isTooMuch = (newest - from + 1) * requestBytesMax > bytesKept
-    this.findings.expect(isTooMuch, "watch", () => `${from} is forgotten, ${newest} is the newest`)
+    this.findings.expect(
+      isTooMuch,
+      "watch",
+      () => `revision ${from} is compacted, and ${newest} is the newest`
+    )
   }
 
   /** Called before a state commits these changes. */
@@ -88,6 +96,6 @@ export class ChangesTold {
 
   private mustHave(delivered: ReadonlyMap<string, string>, revision: number, key: string): void {
     const isIncluded = delivered.get(key)?.startsWith("+") === true
-    this.findings.expect(isIncluded, "watch", () => `revision ${revision} was told without ${key}`)
+    this.findings.expect(isIncluded, "watch", () => `revision ${revision} was sent without ${key}`)
   }
 }

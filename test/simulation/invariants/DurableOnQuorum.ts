@@ -25,7 +25,7 @@ export class DurableOnQuorum {
     for (const half of [membership.voters, membership.votersOutgoing]) {
       const holders = half.filter(holds)
       if (half.length === 0 || holders.length > half.length / 2) continue
-      const text = `${name} took ${term}/${index} for committed, durable on ${holders.length}`
+      const text = `${name} treated ${term}/${index} as committed, durable on ${holders.length}`
       this.findings.violated("I4", `${text} of ${half.length}`)
     }
   }

@@ -17,11 +17,15 @@ export class OneHolder {
 
   takes(name: string, fencing: number): void {
     const { holder, last } = this
-    this.findings.expect(holder === undefined, "lock", () => `${name} has it, and so has ${holder}`)
+    this.findings.expect(
+      holder === undefined,
+      "lock",
+      () => `${name} and ${holder} both hold the lock`
+    )
     this.findings.expect(
       fencing > last,
       "lock",
-      () => `${name} has it as ${fencing}, after ${last}`
+      () => `${name} holds the lock with fencing number ${fencing}, after ${last}`
     )
     this.holder = name
     this.last = fencing

@@ -73,7 +73,7 @@ export class SealedAboveMarker {
     const checked = this.checkedEntries.get(position)
     if (checked?.checksum === written.checksum) return
     const prefix = this.at(before)
-    const unknown = `${name} is given ${position} behind ${before.term}/${before.index}, unknown`
+    const unknown = `${name} receives ${position} after the unknown entry ${before.term}/${before.index}`
     if (!this.findings.expect(prefix !== undefined, "I2", () => unknown)) return
     const entry = Result.getOrThrow(EntryRecord.decode(groupId, index, record))
     const encryption = this.checkEntry(name, entry, record, prefix!)
@@ -92,7 +92,7 @@ export class SealedAboveMarker {
     const isAbove = cutoverIndex !== 0 && index > cutoverIndex
     const where = () => `at ${term}/${index} in the log of ${name}, marker at ${cutoverIndex}`
     const hasNoPlaintext = !isAbove || !record.includes(canary)
-    this.findings.expect(hasNoPlaintext, "I12", () => `a value in clear ${where()}`)
+    this.findings.expect(hasNoPlaintext, "I12", () => `a plaintext value ${where()}`)
     if (kind !== "normal") return prefix
     const body = ProposalEnvelope.bodyOf(data)!
     const keys = (id: number) => raftKeys.get(id)
@@ -108,7 +108,7 @@ export class SealedAboveMarker {
     this.findings.expect(!isAbove, "I7", () => `not sealed (${opened.failure.reason}) ${where()}`)
     const payload = Payload.decode(body)
     this.recordNonces(payload)
-    this.findings.expect(payload._tag === "Success", "I8", () => `no payload in clear ${where()}`)
+    this.findings.expect(payload._tag === "Success", "I8", () => `no plaintext payload ${where()}`)
     return PrefixEncryption.after(prefix, { index, payload: body }, this.cluster)
   }
 

@@ -64,13 +64,13 @@ export function simulate(run: Run, selection: Plan.Selection): Report {
     void log.push(`${sim.currentTimeMillisUnsafe().toFixed(0).padStart(6)} ms  ${text}`)
   world.cluster.network.isConnected = (from, to) => world.network.isLinked(from, to)
   sim.stepsMax = stepsMax
-  sim.after(millisMax, () => findings.violated("steps", `still at work after ${millisMax} ms`))
+  sim.after(millisMax, () => findings.violated("steps", `still running after ${millisMax} ms`))
   const restoreSizes = plan.damage && SmallNameNodes.use({ nodeBytesMax: 256, sweepCount: 2 })
   const { during } = plan.damage && run.seed % 2 === 0 ? catchingMachine : Planted.none
   try {
     const exit = during(() => sim.runUnlessHalted(begin(world, plan)))
     if (findings.reached.has("stranded")) world.log("no sound member can catch up")
-    else if (exit === undefined) findings.violated("steps", `still at work after ${stepsMax} turns`)
+    else if (exit === undefined) findings.violated("steps", `still running after ${stepsMax} turns`)
     else if (Exit.isFailure(exit)) findings.violated("run", Cause.pretty(exit.cause))
   } catch (error) {
     findings.violated("run", Cause.pretty(Cause.die(error)))

@@ -58,7 +58,7 @@ export class StoryThread {
     const { bug, nodes, parts = ["story"] } = this.options
     const flags = [...parts, nodes && `nodes ${nodes}`, bug && `bug ${bug}`].filter(Boolean)
     const command = `npm run -s simulate -- --${flags.join(" --")} ${Search.flagsOf(finding)}`
-    return `seed ${seed}: ${violation ?? "not the same twice"}\n  again: ${command}`
+    return `seed ${seed}: ${violation ?? "two runs differ"}\n  again: ${command}`
   }
 
   /** Returns what the runs have reached. Throws if a run fails. */
