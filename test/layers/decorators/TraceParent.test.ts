@@ -9,11 +9,11 @@ const spanOf = (spanId: string, sampled = true) =>
   Tracer.externalSpan({ traceId: "1", spanId, sampled })
 const currentId = Effect.sync(() => TraceParent.current()?.spanId)
 
-it("sends no span of the default tracer", () => {
+it("a request carries no trace parent under the default tracer", () => {
   expect(Effect.runSync(Effect.withSpan(currentId, "call"))).toBeUndefined()
 })
 
-it("prefers a sampled caller, and never uses the span in which the client was created", () => {
+it("a frame's trace parent is a sampled caller if possible, never the client's creator", () => {
   const parentOf = (...spans: ReadonlyArray<Tracer.AnySpan | undefined>) =>
     Effect.suspend(() => TraceParent.ofFrame(spans, currentId)).pipe(
       Effect.withParentSpan(spanOf("creator")),
