@@ -98,7 +98,7 @@ it.effect("delivers large items to many workers, and refuses an item beyond the 
   })
 )
 
-it.effect("records the failure of an item of an earlier release that fills its value", () =>
+it.effect("records the failure of a queue item of the largest size from an earlier release", () =>
   Effect.gen(function* () {
     const { here, keysUnder, store } = yield* setUp
     yield* here.offer("a")

@@ -50,7 +50,7 @@ it.effect.each([
 )
 
 it.effect.each(["release", "releaseAll"] as const)(
-  "a delayed %s leaves a later lock alone",
+  "a delayed %s does not free a shard that was acquired again",
   (method) =>
     Effect.gen(function* () {
       const { join } = yield* RunnerStores.make(35_000)
@@ -76,7 +76,7 @@ it.effect.each(["release", "releaseAll"] as const)(
     })
 )
 
-it.effect("does not confirm a lock that it never had, even when the clock starts at zero", () =>
+it.effect("a runner cannot refresh a shard that it never held, even at clock time zero", () =>
   Effect.gen(function* () {
     const storage = yield* (yield* RunnerStores.make(35_000)).join
     expect(yield* storage.refresh(a.address, [shard])).toEqual([])

@@ -29,7 +29,7 @@ const setUp = Effect.gen(function* () {
   return { expireUntil, first, join, leases, putReleased, second, store }
 })
 
-it("hands out a freed number after all others, however long it was held", () => {
+it("a freed runner number is reused last, however long it was held", () => {
   for (const heldFor of [0, 1_023, 1_500]) {
     let history: ReadonlyArray<number> = []
     const draw = (...taken: ReadonlyArray<number>) => {
