@@ -47,7 +47,7 @@ const rewrite = Effect.fnUntraced(function* ({ at, cluster, leader }: Cluster) {
   return storage
 })
 
-describe.each([11, 12])("at level %i", (level) => {
+describe.each([11, 12])("copies of a damaged state at level %i", (level) => {
   it.effect("a snapshot, a backup and a scrub stop at a damaged row, and mark the member", () =>
     Effect.gen(function* () {
       const {
@@ -131,7 +131,7 @@ describe.each([11, 12])("at level %i", (level) => {
       })
   )
 
-  it.effect("a key that is retired during a snapshot or a read causes no mark", () =>
+  it.effect("a key that is retired during a snapshot or a read does not count as damage", () =>
     Effect.gen(function* () {
       const fronted = yield* encrypted(level)
       const { at, cluster, leader, marks } = fronted
@@ -158,7 +158,7 @@ describe.each([11, 12])("at level %i", (level) => {
   )
 
   it.effect.each([-1, 0])(
-    "a rewrite passes a row that is damaged at byte %i, and is not reported as done",
+    "a rewrite skips a row that is damaged at byte %i, and is not reported as done",
     (offset) =>
       Effect.gen(function* () {
         const fronted = yield* encrypted(level)

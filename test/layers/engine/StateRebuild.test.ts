@@ -284,7 +284,7 @@ describe("a rebuild of the state", () => {
     })
   )
 
-  it.effect("throws nothing away if every member is marked", () =>
+  it.effect("discards no state if every member is marked as damaged", () =>
     Effect.gen(function* () {
       const { cluster, markOf, read, reopen } = yield* setUp
       for (const name of founders) markOf(name).set("apply")
