@@ -20,7 +20,7 @@ const poll = (stepCount: number, { rewrite, ...status }: Record<string, unknown>
 const pass = { seenCount: 2_000, rowCount: 50_000 }
 const first = (seen: Poll) => new Tracker().observe(seen, 0)
 
-it("follows a healthy run through every step, also between the steps", () => {
+it("the progress follows an encryption through every step, and between the steps", () => {
   const tracker = new Tracker()
   const polls = [
     ...[poll(0), poll(1), poll(3), poll(3, { rewrite: pass }), poll(4)],
@@ -63,7 +63,7 @@ it("notices the start of an encryption from the members' statuses alone", () => 
   expect(tracker.observe({ ...poll(1), completedSteps: [] }, 1)).toBeDefined()
 })
 
-it("stays at the scrub while the statuses do not show its end yet", () => {
+it("the progress stays at the scrub until the members' statuses show its end", () => {
   const tracker = new Tracker()
   tracker.observe(poll(4), 0)
   expect(tracker.observe({ ...poll(5), isUnfinished: true }, 1)).toMatchObject({ step: "scrub" })

@@ -227,7 +227,7 @@ describe("names and limits over HTTP", () => {
   )
 })
 
-describe("a ticket", () => {
+describe("a ticket for a watch", () => {
   const watcherOf = async (ask: Ask, scope?: object) => {
     const { ticket } = (await ask("POST /v1/tickets", scope)).body
     return async (query = "", headers = {}) => {

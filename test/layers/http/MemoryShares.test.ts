@@ -30,7 +30,7 @@ const serve = (store: Layer.Layer<KvStore>) =>
   }).pipe(Effect.provide([store, Layer.mock(Leases, {}), Layer.mock(Watch, {})]))
 
 it.effect.each(["/v1/keys", "/v1/keys/a"])(
-  "GET %s needs room only for a large answer that has arrived",
+  "GET %s reserves memory only once a large answer has arrived",
   (path) =>
     Effect.gen(function* () {
       let [callCount, value] = [0, undefined as Buffer | undefined]
@@ -97,44 +97,46 @@ it.effect.each([
     body: `{"value":"${"x".repeat(mebibyte - 12)}"}`,
     countMax: 32
   }
-])("$name fill only the share of their token, until they end", ({ body, countMax, method, path }) =>
-  Effect.gen(function* () {
-    let callCount = 0
-    const answer = {
-      revision: 1,
-      createRevision: 1,
-      value: Buffer.of(),
-      entries: [],
-      results: [],
-      succeeded: true
-    }
-    const call = () => (++callCount <= countMax ? Effect.never : Effect.succeed(answer as never))
-    const { host, port } = yield* serve(
-      Layer.mock(KvStore, { put: call, txn: call, range: () => Effect.never })
-    )
-    const statusFor = (token: string) =>
-      Effect.promise(async () => {
-        const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" }
-        return (
-          await fetch(`http://${host}:${port}${path}`, { method, headers, body: body || null })
-        ).status
-      })
-    const socket = connect(port, host)
-    const request = `${method} ${path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${one}\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`
-    socket.write(request.repeat(countMax))
-    yield* until(() => callCount === countMax)
+])(
+  "pending $name use only the memory share of their token, until they end",
+  ({ body, countMax, method, path }) =>
+    Effect.gen(function* () {
+      let callCount = 0
+      const answer = {
+        revision: 1,
+        createRevision: 1,
+        value: Buffer.of(),
+        entries: [],
+        results: [],
+        succeeded: true
+      }
+      const call = () => (++callCount <= countMax ? Effect.never : Effect.succeed(answer as never))
+      const { host, port } = yield* serve(
+        Layer.mock(KvStore, { put: call, txn: call, range: () => Effect.never })
+      )
+      const statusFor = (token: string) =>
+        Effect.promise(async () => {
+          const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" }
+          return (
+            await fetch(`http://${host}:${port}${path}`, { method, headers, body: body || null })
+          ).status
+        })
+      const socket = connect(port, host)
+      const request = `${method} ${path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${one}\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`
+      socket.write(request.repeat(countMax))
+      yield* until(() => callCount === countMax)
 
-    const late = yield* Effect.forkChild(statusFor(one))
-    yield* until(() => late.pollUnsafe() !== undefined, 1_000)
-    expect([yield* Fiber.join(late), callCount]).toEqual([503, countMax])
-    expect(yield* statusFor(other)).toBe(200)
-    socket.destroy()
-    callCount = 0
-    connect(port, host)
-      .on("error", () => {})
-      .write(request.repeat(countMax))
-    yield* until(() => callCount === countMax)
-  })
+      const late = yield* Effect.forkChild(statusFor(one))
+      yield* until(() => late.pollUnsafe() !== undefined, 1_000)
+      expect([yield* Fiber.join(late), callCount]).toEqual([503, countMax])
+      expect(yield* statusFor(other)).toBe(200)
+      socket.destroy()
+      callCount = 0
+      connect(port, host)
+        .on("error", () => {})
+        .write(request.repeat(countMax))
+      yield* until(() => callCount === countMax)
+    })
 )
 
 it.effect("a watch holds its events until it is pulled again, and a stall ends its response", () =>
