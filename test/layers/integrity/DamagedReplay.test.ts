@@ -188,7 +188,7 @@ it.live("a page that drops its last rows is reported before a write is refused",
 )
 
 it.live.each([false, true])(
-  "a recovery passes each damaged session, encrypted: %s",
+  "a recovery keeps all keys despite a damaged session row, encrypted: %s",
   (isEncrypted) =>
     Effect.gen(function* () {
       const { entries, file, rows, sound } = yield* setUp({

@@ -51,7 +51,7 @@ const flipAfter = (key: string, offset: number) => (file: Buffer) => {
     file[at + key.length + offset]! ^= 1
 }
 
-it.live("refuses a write that needs known damage, and applies the others", () =>
+it.live("the last copy refuses a write that touches known damage, and applies others", () =>
   Effect.gen(function* () {
     const onNode = yield* damaged(false, flipAfter("k/150", 20))
     expect((yield* onNode(Effect.flip(get("k/150")))).message).not.toContain("tagMismatch")
