@@ -53,7 +53,7 @@ it.effect("a lock attempt times out, and its waiter key is removed if it is writ
   })
 )
 
-it.effect("an unanswered attempt leaves other locks held, and its late place is removed", () =>
+it.effect("an unanswered lock attempt keeps other locks held, and its late key is removed", () =>
   Effect.gen(function* () {
     const timedOut = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
     const { enter, holding, line } = yield* setUp((put) =>

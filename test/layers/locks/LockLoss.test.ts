@@ -51,26 +51,26 @@ it.effect("the loss of a lock interrupts its holder, with the reason in the exit
   }).pipe(Effect.provide(node()))
 )
 
-it.effect("logs the loss and fails the scope after the taker has ended", () => {
-  const lines = new LogLines()
-  return Effect.gen(function* () {
-    expect(reasonOf(yield* exitOf(Effect.andThen(takeInChild, lose)))).toMatchObject(lockLost)
-    expect(lines.of("LockLost")).toMatchObject([{ lock: "index", fencing: 1 }])
-  }).pipe(Effect.provide(node(lines)))
-})
-
 it.effect(
-  "leaves the exit alone if the holder has waited for the loss, or had released the lock",
+  "a lost lock is logged, and fails its scope even after the taking fiber has ended",
   () => {
     const lines = new LogLines()
     return Effect.gen(function* () {
-      yield* Effect.scoped(take)
-      const work = Effect.flatMap(takeInChild, ({ lost }) => Effect.andThen(lose, lost!))
-      expect(reasonOf(yield* exitOf(work))).toBe(false)
-      expect(lines.of("LockLost")).toHaveLength(1)
+      expect(reasonOf(yield* exitOf(Effect.andThen(takeInChild, lose)))).toMatchObject(lockLost)
+      expect(lines.of("LockLost")).toMatchObject([{ lock: "index", fencing: 1 }])
     }).pipe(Effect.provide(node(lines)))
   }
 )
+
+it.effect("a lost lock does not fail a holder that awaited the loss, or had released it", () => {
+  const lines = new LogLines()
+  return Effect.gen(function* () {
+    yield* Effect.scoped(take)
+    const work = Effect.flatMap(takeInChild, ({ lost }) => Effect.andThen(lose, lost!))
+    expect(reasonOf(yield* exitOf(work))).toBe(false)
+    expect(lines.of("LockLost")).toHaveLength(1)
+  }).pipe(Effect.provide(node(lines)))
+})
 
 it.effect("counts a lock as lost when the layer of the locks closes first", () =>
   Effect.gen(function* () {
