@@ -43,7 +43,7 @@ const node = () =>
     parts: { wrapFlag: throwing(WrapFlag, "isSet"), barrier: throwing(QuiescenceBarrier, "state") }
   }).pipe(Layer.provide([kek(), Logger.layer([])]))
 
-it.effect("a defect of the proposals halts the node, and the caller learns the cause", () =>
+it.effect("a defect in the loop of proposals halts the node, and callers get the cause", () =>
   Effect.gen(function* () {
     yield* put("a", "1")
     armed = "isSet"

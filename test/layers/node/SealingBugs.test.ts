@@ -14,7 +14,7 @@ it("every planted bug matches the sources, and names a scenario", () => {
   }
 })
 
-it("a replacement that no longer matches fails", () => {
+it("a planted bug whose text no longer matches the sources is an error", () => {
   const bug = { ...SealingBugs.all.keepsPlaintext!, text: "code that was removed" }
   expect(() => SealingBugs.plantedIn(root, bug)).toThrow("has 0 matches")
 })

@@ -75,15 +75,17 @@ it.effect("the snapshots of a large log cost about as much as its writes", () =>
   })
 )
 
-it.effect("an explicit limit wins, and the next opening without it compacts", () =>
-  Effect.gen(function* () {
-    const database = new Database()
-    yield* database.open({ compactionEntries: 1_000 })(save(30, 500))
-    yield* database.open({ compactionEntries: 1_000 })(Effect.void)
-    expect(database.savedBytes).toBe(0)
-    yield* database.open()(Effect.void)
-    expect(database.entryBytes).toBeLessThan(kibibyte)
-  })
+it.effect(
+  "an explicit compaction limit overrides the default, which applies again without it",
+  () =>
+    Effect.gen(function* () {
+      const database = new Database()
+      yield* database.open({ compactionEntries: 1_000 })(save(30, 500))
+      yield* database.open({ compactionEntries: 1_000 })(Effect.void)
+      expect(database.savedBytes).toBe(0)
+      yield* database.open()(Effect.void)
+      expect(database.entryBytes).toBeLessThan(kibibyte)
+    })
 )
 
 it.live("a long log opens although its state is too damaged for a snapshot", () =>

@@ -68,7 +68,7 @@ it.live.each(["begun", "moved"])(
     })
 )
 
-it.live("the old KEK stays until a snapshot has the new one", () =>
+it.live("the old KEK is not removed until a stored snapshot has the new KEK", () =>
   Effect.gen(function* () {
     const { addSlot, removeSlot, shared, state } = setUp()
     yield* shared()(put("a", "1"))

@@ -118,12 +118,15 @@ describe("snapshots in a database", () => {
     yield* database.expect("positive", required)
   })
 
-  scenario("keep the released format without the option, below level 11", function* (database) {
-    yield* database.fillAtLevel10
-    assert.strictEqual(Buffer.concat(database.pieces).toString("latin1", 0, 8), "SEALSNP2")
-  })
+  scenario(
+    "keep the plaintext format without the option `sealing`, below level 11",
+    function* (database) {
+      yield* database.fillAtLevel10
+      assert.strictEqual(Buffer.concat(database.pieces).toString("latin1", 0, 8), "SEALSNP2")
+    }
+  )
 
-  scenario("are sealed without the option from level 11", function* (database) {
+  scenario("are sealed without the option `sealing` from level 11", function* (database) {
     yield* Effect.provideService(database.fill({ beginSealed: true }), LevelLimit, 11)
     assert.isFalse(database.hasEverShownName)
   })
@@ -185,7 +188,7 @@ describe("snapshots in a database", () => {
   })
 })
 
-describe("a log that was written without the option", () => {
+describe("a log that was written without the option `sealing`", () => {
   scenario("has its snapshot converted", function* (database) {
     yield* database.fillAtLevel10
     yield* database.expect("plaintextSnapshot", required)
@@ -224,7 +227,7 @@ describe("a log that was written without the option", () => {
   })
 })
 
-describe("rows that are put back", () => {
+describe("old rows that are put back into the database", () => {
   scenario("from before the cutover are rejected", function* (database) {
     yield* Effect.provide(write, database.open({}))
     const phase0 = database.moment()

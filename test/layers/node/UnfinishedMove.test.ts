@@ -119,14 +119,17 @@ scenario("the rows of an unfinished move are a finding until the move is done", 
   expect(world.hasPlaintext).toBe(false)
 })
 
-scenario("deleting those rows ends the finding, but old copies stay listed", function* (world) {
-  const empty = world.database.moment()
-  yield* world.abandonMove()
-  world.database.returnTo(empty)
-  const { isClean, outOfReach } = yield* world.open()(encrypt)
-  expect(isClean).toBe(true)
-  expect(outOfReach).toBeDefined()
-})
+scenario(
+  "deleting the rows of an unfinished move cleans the audit, but old copies stay listed",
+  function* (world) {
+    const empty = world.database.moment()
+    yield* world.abandonMove()
+    world.database.returnTo(empty)
+    const { isClean, outOfReach } = yield* world.open()(encrypt)
+    expect(isClean).toBe(true)
+    expect(outOfReach).toBeDefined()
+  }
+)
 
 scenario("after a move has begun, a database that does not answer is a finding", function* (world) {
   yield* world.abandonMove()
