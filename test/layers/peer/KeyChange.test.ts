@@ -96,7 +96,7 @@ it.live("a member replaces its connection for requests as soon as it has a new k
   })
 )
 
-it.live("the holder of the old key alone loses both connections", () =>
+it.live("a peer that has only a member's old key loses both connections", () =>
   Effect.gen(function* () {
     const { connect, one, two } = yield* open
     yield* connect

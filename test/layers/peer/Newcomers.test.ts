@@ -75,26 +75,24 @@ run("one member's report of a newcomer's removal overrides the others, and is fi
   })
 )
 
-run(
-  "members that do not answer are asked again, one inquiry at a time, each with a bound",
-  (peers) =>
-    Effect.gen(function* () {
-      const { decide, unanswered } = yield* Newcomers
-      peers.answers = [Effect.never, Effect.succeed("unknown")]
-      for (let times = 0; times < 5; times += 1) {
-        expect(decide(newcomerOf(4), known)).toBe("asking")
-        yield* soon
-      }
-      expect(peers.count).toBe(2)
-      const { capabilityTimeoutMillis, peerConnectTimeoutMillis } = NodeConfigLive.defaults
-      yield* TestClock.adjust(2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis))
-      expect(unanswered()).toEqual([newcomerOf(4)])
-      peers.answers = [Effect.succeed("member")]
-      expect(decide(newcomerOf(4), known)).toBe("unanswered")
+run("silent members are asked about a newcomer again, one bounded inquiry at a time", (peers) =>
+  Effect.gen(function* () {
+    const { decide, unanswered } = yield* Newcomers
+    peers.answers = [Effect.never, Effect.succeed("unknown")]
+    for (let times = 0; times < 5; times += 1) {
+      expect(decide(newcomerOf(4), known)).toBe("asking")
       yield* soon
-      expect(decide(newcomerOf(4), known)).toBe("member")
-      expect(unanswered()).toEqual([])
-    })
+    }
+    expect(peers.count).toBe(2)
+    const { capabilityTimeoutMillis, peerConnectTimeoutMillis } = NodeConfigLive.defaults
+    yield* TestClock.adjust(2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis))
+    expect(unanswered()).toEqual([newcomerOf(4)])
+    peers.answers = [Effect.succeed("member")]
+    expect(decide(newcomerOf(4), known)).toBe("unanswered")
+    yield* soon
+    expect(decide(newcomerOf(4), known)).toBe("member")
+    expect(unanswered()).toEqual([])
+  })
 )
 
 run("a newcomer's confirmation lasts a minute, after which the members are asked again", (peers) =>
