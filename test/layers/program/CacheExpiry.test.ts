@@ -76,7 +76,7 @@ it.effect("removes the successes and failures of Persistence when they have expi
   })
 )
 
-it.effect("removes entries of earlier processes, and keeps all other data", () =>
+it.effect("the cache's sweep removes expired entries of earlier processes, and nothing else", () =>
   Effect.gen(function* () {
     const { cache, nextSleep, unswept } = yield* setUp
     yield* unswept.set("s:old", entry(-1))
@@ -109,7 +109,7 @@ it.effect("keeps an entry that is set again during a sweep", () =>
   })
 )
 
-it.effect("waits for the next expiry, and wakes for an earlier one", () =>
+it.effect("the cache's sweep sleeps until the next expiry, and wakes for an earlier one", () =>
   Effect.gen(function* () {
     const { cache, nextSleep } = yield* setUp
     yield* cache.set("s:a", entry(600_000))
@@ -122,7 +122,7 @@ it.effect("waits for the next expiry, and wakes for an earlier one", () =>
   })
 )
 
-it.effect("sweeps again after a failure", () =>
+it.effect("the cache's sweep runs again after a failure", () =>
   Effect.gen(function* () {
     const { cache, hooks, nextSleep, store } = yield* setUp
     hooks.range = () => Effect.fail(new KeyEmpty({}))

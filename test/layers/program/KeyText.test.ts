@@ -20,7 +20,7 @@ describe("KeyText", () => {
     expect(() => KeyText.make("\udd11")).toThrow(Schema.SchemaError)
   })
 
-  it("refuses bytes that are no text", () => {
+  it("refuses bytes that are not UTF-8", () => {
     const alien = keys.decode(Buffer.concat([keys.prefix, Buffer.of(0xff)]))
     expect(Result.getOrThrow(Result.flip(alien))).toMatchObject({ _tag: "Malformed" })
   })

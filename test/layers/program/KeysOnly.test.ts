@@ -62,12 +62,14 @@ const observe = Effect.fnUntraced(function* (call: Call, { isEarlierRelease = fa
   return { result: yield* call(address), values }
 })
 
-it.live.each(calls)("%s moves no values, and also works with an earlier node", ([, call, result]) =>
-  Effect.gen(function* () {
-    expect(yield* observe(call)).toEqual({ result, values: "" })
-    expect(yield* observe(call, { isEarlierRelease: true })).toEqual({
-      result,
-      values: expect.stringContaining("v")
+it.live.each(calls)(
+  "%s transfers no values, and also works with a node of an earlier release",
+  ([, call, result]) =>
+    Effect.gen(function* () {
+      expect(yield* observe(call)).toEqual({ result, values: "" })
+      expect(yield* observe(call, { isEarlierRelease: true })).toEqual({
+        result,
+        values: expect.stringContaining("v")
+      })
     })
-  })
 )

@@ -58,7 +58,7 @@ it.effect.each(algorithms)("gives no token twice if writes are lost or late: %s"
 )
 
 it.effect.each(algorithms)(
-  "keeps a limit after a restart, and refuses by a read: %s",
+  "keeps a rate limit after a restart, and refuses without a write: %s",
   (algorithm) =>
     Effect.gen(function* () {
       const { hooks, programAt } = yield* setUp
