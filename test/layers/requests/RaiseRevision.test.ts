@@ -27,7 +27,7 @@ it("RaiseRevision has a stable encoding, and rejects a revision out of range", (
   expect(decode("0e010000800000000001")._tag).toBe("Malformed")
 })
 
-it.effect("the revision never falls, and watchers and restarts cross the gap", () =>
+it.effect("raising the revision never lowers it, and watchers and restarts cross the gap", () =>
   Effect.gen(function* () {
     const { at, cluster, crash, followers, leader, serve } = yield* encrypted(12)
     const seen: Array<number> = []
@@ -68,7 +68,7 @@ it.effect.each([
   [11, 5, "UpgradeUnfinished"],
   [12, highest + 1, "RevisionOutOfRange"],
   [12, 0.5, "RevisionOutOfRange"]
-] as const)("a refused call changes nothing: %j", ([level, atLeast, tag]) =>
+] as const)("a refused raise of the revision changes nothing: %j", ([level, atLeast, tag]) =>
   Effect.gen(function* () {
     const { at, cluster, leader } = yield* elected({ level })
     expect((yield* inTime(Effect.flip(at(leader, raise(atLeast)))))._tag).toBe(tag)

@@ -76,7 +76,7 @@ it.effect.each([
   }).pipe(onNode())
 )
 
-it.effect("a full table, as an earlier release could leave it, gets room from the same owner", () =>
+it.effect("a full session table from an earlier release evicts sessions of the same owner", () =>
   Effect.gen(function* () {
     yield* grant
     const ids = idsOf(ungranted, sessionsMax - 1)
@@ -90,7 +90,7 @@ it.effect("a full table, as an earlier release could leave it, gets room from th
   }).pipe(onNode())
 )
 
-it.effect("a new leader makes room at once, also for a forwarded request", () =>
+it.effect("a new leader evicts idle sessions at once, also for a forwarded request", () =>
   Effect.gen(function* () {
     const { at, cluster, crash, followers, leader } = yield* elected()
     const ids = idsOf(ungranted, ownedSessionsMax)
