@@ -113,7 +113,7 @@ it("the manual has one row for each error, or for each of its reasons", () => {
   expect(names.filter((name, at) => names.indexOf(name) !== at)).toEqual([])
 })
 
-it("every command is in a generated part", () => {
+it("every command is in the generated reference", () => {
   const markers = Manual.folder("reference").matchAll(/^<!-- generated: commands (.+) -->$/gm)
   const listed = [...markers].flatMap(([, names]) => names!.split(" "))
   const [{ subcommands }] = GeneratedReference.commandsAt([]) as [CommandSpec.Spec]

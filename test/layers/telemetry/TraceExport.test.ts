@@ -33,7 +33,7 @@ const exportSpan = Effect.fnUntraced(function* (
   return { request: requests[0], warnings }
 })
 
-it.live("the flag overrides the variable, and the node names itself", () =>
+it.live("the flag for the trace endpoint overrides the variable, and spans name the node", () =>
   Effect.map(exportSpan({}, "/flag/"), ({ request }) => {
     expect(request?.path).toBe("/flag/v1/traces")
     expect(request?.body).toContain('"service.name","value":{"stringValue":"sealog"')
@@ -41,7 +41,7 @@ it.live("the flag overrides the variable, and the node names itself", () =>
   })
 )
 
-it.live("the flag's URL keeps its query", () =>
+it.live("the URL of the trace endpoint keeps its query", () =>
   Effect.map(exportSpan({}, "/flag/?team=a/"), ({ request }) => {
     expect(request?.path).toMatch(/^\/flag\/v1\/traces\?team=a(\/|%2F)$/)
   })
@@ -54,7 +54,7 @@ it.live.each([
   ["OTEL_EXPORTER_OTLP_HEADERS", "x-team=a%20b", /"x-team":"a b"/],
   ["OTEL_EXPORTER_OTLP_COMPRESSION", "gzip", /"content-encoding":"gzip"/],
   ["OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf", /application\/x-protobuf/]
-] as const)("obeys %s", ([name, value, expected]) =>
+] as const)("the export of traces obeys %s", ([name, value, expected]) =>
   Effect.map(exportSpan({ [name]: value }), ({ request }) => {
     expect(JSON.stringify(request)).toMatch(expected)
   })
@@ -66,7 +66,7 @@ it.live.each([
   ["OTEL_SDK_DISABLED", "TRUE"],
   ["OTEL_TRACES_EXPORTER", "none"],
   ["OTEL_TRACES_SAMPLER", "always_off"]
-] as const)("exports nothing with %s", ([name, value]) =>
+] as const)("no trace is exported if %s turns the export off", ([name, value]) =>
   Effect.map(exportSpan({ [name]: value }), (result) => {
     expect(result).toEqual({ request: undefined, warnings: [] })
   })
@@ -81,7 +81,7 @@ it.live.each([
   ["OTEL_RESOURCE_ATTRIBUTES", "zone:a"],
   ["OTEL_TRACES_SAMPLER", "xray"],
   ["OTEL_BSP_SCHEDULE_DELAY", "0"]
-] as const)("warns, without the value, about %s", ([name, value]) =>
+] as const)("an invalid %s causes a warning that omits its value", ([name, value]) =>
   Effect.map(exportSpan({ [name]: value }), (result) => {
     expect(result).toEqual({ request: undefined, warnings: [expect.stringContaining(name)] })
     expect(result.warnings[0]).not.toContain(value)
