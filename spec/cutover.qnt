@@ -1,60 +1,60 @@
 // -*- mode: Bluespec; -*-
-/// The rules of SPEC §9–§13, each of which a gap variant switches off.
+/// The rules of SPEC §9–§13. A gap variant switches a rule off, and must then break an invariant.
 module rules {
   type Rule =
-    | AppendGuard      // §10: while a marker counts, nothing plain is appended
-    | Rotations        // not a rule: switched off, nobody rotates keys
+    | AppendGuard      // §10: no plaintext entry is appended while a marker counts
+    | Rotations        // not a rule: switching it off disables key rotations
     | NoopGate         // §13: intake opens when the leader's own noop is applied
     | TermBinding      // §9: a proposal is appended in the term it was admitted in, or never
-    | SingleFlight     // §12: one run at a time
-    | BarrierCloses    // §12.1: a closed barrier holds users' proposals off
-    | Drain            // §12.2: the marker waits until nothing is on its way
-    | TermEndsFlight   // §9: in flight is nothing of a term that was left
+    | SingleFlight     // §12: only one cutover runs at a time
+    | BarrierCloses    // §12.1: a closed barrier refuses user proposals
+    | Drain            // §12.2: the marker waits until no user proposal is in flight
+    | TermEndsFlight   // §9: proposals of an earlier term do not count as in flight
     | DrainBound       // §12.3: the marker is proposed in the term of the preflight, or never
     | OpensTimedOut    // §12.2: a drain that times out opens the barrier
-    | OpensRefused     // §12: it opens when the marker was refused, or never proposed
+    | OpensRefused     // §12: the barrier opens if the marker was refused, or never proposed
     | AdminPasses      // §9: the marker passes the closed barrier
     | OpensApplied     // §12 (a): the barrier opens once the marker is applied
-    | NotBeforeApplied // §12 (a): and not when it is merely appended
-    | OpensStale       // §12 (b): it opens when the marker was applied as stale
-    | OpensTermLeft    // §12 (c): it opens when the term of the marker is left
-    | BoundToTerm      // §12 (c): leading again in a later term is having left, too
-    | TimeoutKeepsShut // §12: a caller's time-out opens nothing once the marker is proposed
-    | FlagAtApply      // §13: the flag is set by apply, not by append
-    | FlagOnAll        // §13: on every replica, leader or not
-    | FlagAtStart      // §13: at start-up, from the cutover index
-    | FlagBySnapshot   // §13: by a snapshot from above the marker
+    | NotBeforeApplied // §12 (a): the barrier stays closed while the marker is only appended
+    | OpensStale       // §12 (b): the barrier opens when the marker is applied as stale
+    | OpensTermLeft    // §12 (c): the barrier opens when the node leaves the marker's term
+    | BoundToTerm      // §12 (c): leading again in a later term also counts as leaving the term
+    | TimeoutKeepsShut // §12: a caller's time-out keeps the barrier closed once the marker is proposed
+    | FlagAtApply      // §13: the wrap flag is set when the marker is applied, not when it is appended
+    | FlagOnAll        // §13: every replica sets the flag, not only the leader
+    | FlagAtStart      // §13: a node sets the flag at start-up if it has a cutover index
+    | FlagBySnapshot   // §13: installing a snapshot that covers the marker sets the flag
     | StaleIsNoop      // §11: a stale marker changes nothing
-    | FirstCuts        // §11: nor does a marker above the cutover index
-    | OneMarker        // §10: while a marker counts, another is refused
-    | ForgetsTruncated // §10: a marker that was truncated counts no longer
-    | CountsCompacted  // §10: one that was compacted still counts: the sidecar says so
+    | FirstCuts        // §11: a marker above the cutover index changes nothing
+    | OneMarker        // §10: a second marker is refused while the first counts
+    | ForgetsTruncated // §10: a truncated marker no longer counts
+    | CountsCompacted  // §10: a compacted marker still counts, because the sidecar records it
     | ScansAtStart     // §10: at start-up the guard looks for markers that are not applied
     | SnapshotCutover  // §16: a snapshot carries the cutover index
-    | StrictlyAbove    // §11: sealed is what lies above the cutover index, not at it
-    | ZeroIsNone       // §11: cutover index 0: nothing is sealed
+    | StrictlyAbove    // §11: entries above the cutover index are sealed, but the entry at it is not
+    | ZeroIsNone       // §11: a cutover index of 0 means that no entry is sealed
 
-  /// One step. A gap that chance finds seldom names the moves that lead to where its rule matters;
-  /// what comes after them is left to chance. A move that is not possible ends the trace.
+  /// One step. If a random search rarely finds a gap, its variant lists the moves that lead to it.
+  /// The moves after that list are random. An impossible move ends the trace.
   type Move = { name: str, node: int, peer: int }
   pure def by(name: str, node: int): Move = { name: name, node: node, peer: 0 }
   pure def between(name: str, node: int, peer: int): Move = { name: name, node: node, peer: peer }
 
-  /// Node 1 has appended the marker, and nobody else has it.
+  /// Node 1 has appended the marker, and no other node has it.
   pure val PROPOSED = [by("begin", 1), by("drained", 1), by("accept", 1)]
-  /// Node 1 has applied it; node 2 has it and knows that it is committed.
+  /// Node 1 has applied the marker. Node 2 has the marker, and knows that it is committed.
   pure val CUT_OVER = PROPOSED.concat([between("replicate", 1, 2), between("acknowledge", 1, 2),
     between("replicate", 1, 2), by("apply", 1)])
-  /// Node 1 has it in its state on disk, starts anew and leads again.
+  /// Node 1 has the cutover in its durable state, restarts, and leads again.
   pure val STARTED_ANEW = CUT_OVER.concat([by("compact", 1), by("restart", 1), between("elect", 1, 2)])
-  /// Node 2 has applied it as a follower, and leads.
+  /// Node 2 has applied the marker as a follower, and now leads.
   pure val FOLLOWER_LEADS = CUT_OVER.concat([by("apply", 2), between("elect", 2, 3)])
-  /// Node 2 leads, has truncated the marker of node 1, and node 1 leads again.
+  /// Node 2 was elected and truncated the marker of node 1. Node 1 now leads again.
   pure val TRUNCATED = PROPOSED.concat([between("elect", 2, 3), between("replicate", 2, 1), between("elect", 1, 3)])
-  /// Node 3 has the cutover by a snapshot, in which nothing lies above the marker, and leads.
+  /// Node 3 has installed a snapshot that ends at the marker, and now leads.
   pure val SNAPSHOT_LEADS = CUT_OVER.concat([by("compact", 1), between("snapshot", 1, 3),
     between("elect", 3, 2)])
-  /// Node 1 has shut its barrier in term 1, behind a write that still waits, and leads in term 3.
+  /// Node 1 closed its barrier in term 1 with a write still pending, and now leads term 3.
   pure val DRAINS_TWO_TERMS = [by("admit", 1), by("batch", 1), by("begin", 1), between("elect", 2, 3),
     between("replicate", 2, 1), between("elect", 1, 3), between("replicate", 1, 2),
     between("acknowledge", 1, 2), by("apply", 1), by("apply", 1)]
@@ -80,25 +80,25 @@ module cutover {
   pure val LENGTH_MAX = 8
 
   type Kind = Noop | User | Rotation | Marker
-  /// `key`: the DEK that a marker names, or that a rotation brings.
+  /// `key`: the DEK that a marker names, or that a rotation activates.
   type Entry = { kind: Kind, term: int, key: int, sealed: bool }
-  /// What is applied: index, active raft DEK, cutover index (0 = none).
+  /// The applied state: index, active raft DEK, cutover index (0 = none).
   type State = { applied: int, key: int, cutover: int }
-  /// Draining: for the term and the DEK of the preflight. `index` 0: handed to the engine, not yet in
-  /// the log.
+  /// `Draining` holds the term and the DEK of the preflight. In `Waiting`, `index` 0 means that the
+  /// engine has received the marker, but has not appended it yet.
   type Program = Idle | Draining({ term: int, key: int }) | Waiting({ term: int, index: int })
   type Node = {
     term: int, leads: bool, log: List[Entry], base: int, commit: int,
-    acked: int,               // what it vouches for to the leader of its term
+    acked: int,               // the last index that it acknowledged to the leader of its term
     state: State, durable: State,
     flag: bool, closed: bool, inflight: int, program: Program,
-    queue: List[int],         // terms of admitted user proposals, the flag not yet read
-    inbox: List[Entry],       // proposed, not yet looked at by the engine
-    phantom: bool,            // ForgetsTruncated off: the guard remembers what is gone
-    unseen: int               // ScansAtStart off: the guard has not looked at or below this index
+    queue: List[int],         // terms of admitted user proposals that have not read the flag yet
+    inbox: List[Entry],       // proposals that the engine has not handled yet
+    phantom: bool,            // ForgetsTruncated off: the guard still counts a truncated marker
+    unseen: int               // ScansAtStart off: the guard ignores entries up to this index
   }
   var nodes: int -> Node
-  /// What has happened, and the step that led here. No action reads them.
+  /// The events so far, and the last move. No action depends on them.
   var seen: Set[str]
   var last: Move
   var steps: int
@@ -122,7 +122,7 @@ module cutover {
     markersAbove(n, n.state.applied).exists(i => i > n.unseen),
     n.phantom
   }
-  /// §13: may proposals come in?
+  /// §13: does the node accept proposals?
   pure def isOpen(n: Node): bool = n.leads and (not(on(NoopGate)) or n.log.indices().exists(i =>
     i < n.state.applied and n.log[i].kind == Noop and n.log[i].term == n.term))
   pure def released(n: Node): Node = { ...n, program: Idle, closed: false }
@@ -189,7 +189,7 @@ module cutover {
       did("replicate", n, f, if (gone) Set("truncated") else Set()),
     }
   }
-  /// Raft §3.6.2: with the follower that has vouched there is a quorum; only of its own term.
+  /// Raft §3.6.2: the leader and one follower are a quorum, but only for an entry of the leader's term.
   action acknowledge(n: int, f: int): bool = {
     val l = nodes.get(n)
     val g = nodes.get(f)
@@ -199,7 +199,7 @@ module cutover {
       did("acknowledge", n, f, if (markersAbove(l, l.commit).exists(i => i <= g.acked)) Set("committed") else Set()),
     }
   }
-  /// §16: the leader's durable state takes the place of a log that lacks what was compacted.
+  /// §16: a follower that needs compacted entries installs the leader's durable state.
   action snapshot(n: int, f: int): bool = {
     val l = nodes.get(n)
     val g = entered(nodes.get(f), l.term)
@@ -215,7 +215,7 @@ module cutover {
         else if (s.cutover == s.applied) Set("by snapshot", "snapshot at marker") else Set("by snapshot")),
     }
   }
-  /// §8: the state becomes durable, and the log is cut below it.
+  /// §8: the state becomes durable, and the log is compacted up to the applied index.
   action compact(n: int): bool = {
     val c = nodes.get(n)
     all {
@@ -224,7 +224,7 @@ module cutover {
       did("compact", n, 0, Set()),
     }
   }
-  /// §13: what is not durable is gone; the state may lag the log.
+  /// §13: a restart loses everything that is not durable, so the state may lag behind the log.
   action restart(n: int): bool = {
     val c = nodes.get(n)
     all {
@@ -236,7 +236,7 @@ module cutover {
     }
   }
 
-  /// §9: admission by intake and barrier; counted from here.
+  /// §9: the intake and the barrier admit a write, which then counts as in flight.
   action admit(n: int): bool = {
     val c = nodes.get(n)
     all {
@@ -265,7 +265,7 @@ module cutover {
       did("rotate", n, 0, Set()),
     }
   }
-  /// §10: the engine takes one proposal: intake, term, guard; then it is appended or refused.
+  /// §10: the engine checks the intake, the term and the guard, then appends or refuses one proposal.
   action accept(n: int): bool = {
     val c = nodes.get(n)
     all {
@@ -290,7 +290,7 @@ module cutover {
       }
     }
   }
-  /// §11: one committed entry; flag and cutover index become visible together.
+  /// §11: applies one committed entry. The flag and the cutover index become visible together.
   action apply(n: int): bool = {
     val c = nodes.get(n)
     val i = c.state.applied + 1
@@ -328,8 +328,8 @@ module cutover {
       did("begin", n, 0, Set()),
     }
   }
-  /// §12 steps 2 and 3: drained, so the marker is proposed, plain, past the barrier. In another term
-  /// than that of the preflight it is refused, and the barrier opens.
+  /// §12 steps 2 and 3: after the drain, the marker is proposed in plaintext and passes the barrier.
+  /// If the term has changed since the preflight, the marker is refused and the barrier opens.
   action drained(n: int): bool = {
     val c = nodes.get(n)
     match c.program {
@@ -345,14 +345,15 @@ module cutover {
       | _ => all { false, nodes' = nodes, did("drained", n, 0, Set()) }
     }
   }
-  /// §12 step 2: nothing has happened, so the barrier opens.
+  /// §12 step 2: the drain times out. No marker was proposed, so the barrier opens.
   action drainTimesOut(n: int): bool = all {
     match nodes.get(n).program { | Draining(d) => true | _ => false },
     nodes' = nodes.set(n, if (on(OpensTimedOut)) released(nodes.get(n))
       else { ...nodes.get(n), program: Idle }),
     did("drainTimesOut", n, 0, Set("drain timed out")),
   }
-  /// Only in gaps: the caller's time-out opens the barrier; (c) asks "do I lead?", now and then.
+  /// Only with a rule off: the barrier opens on a caller's time-out, or when a poll finds that
+  /// the node does not lead.
   action opensEarly(n: int): bool = {
     val c = nodes.get(n)
     val waits = match c.program { | Waiting(w) => true | _ => false }
@@ -363,7 +364,7 @@ module cutover {
     }
   }
 
-  /// A step in which nothing that matters happens, so that no trace ends early.
+  /// A step that changes no node, so that no trace ends early.
   action pause = all { nodes' = nodes, did("pause", 0, 0, Set()) }
 
   action play(m: Move): bool = any {
@@ -382,7 +383,7 @@ module cutover {
   }
   action step = if (steps < PREFIX.length()) play(PREFIX[steps]) else chance
 
-  /// The dice make elections, restarts and time-outs rare, so that a cutover has a chance.
+  /// `dice` makes elections, restarts and time-outs rare, so that a cutover can complete.
   action chance = {
     nondet dice = 1.to(100).oneOf()
     nondet n = NODES.oneOf()
@@ -421,7 +422,7 @@ module cutover {
     val m = effective(log)
     log.indices().forall(i => not(log[i].sealed) or (m != 0 and i + 1 > m)))
   val flagIsCutover = NODES.forall(n => nodes.get(n).flag == (nodes.get(n).state.cutover != 0))
-  /// §11: a replica that reads an applied entry again takes it for what it is.
+  /// §11: a replica that reads an applied entry again decides correctly whether it is sealed.
   pure def readsSealed(cutover: int, i: int): bool = and {
     cutover != 0 or not(on(ZeroIsNone)),
     i > cutover or (i == cutover and not(on(StrictlyAbove))),
@@ -430,7 +431,7 @@ module cutover {
     val c = nodes.get(n)
     c.log.indices().forall(i => i < c.base or i >= c.state.applied or not(isNormal(c.log[i]))
       or readsSealed(c.state.cutover, i + 1) == c.log[i].sealed))
-  /// I11: whoever has shut the barrier has something coming that opens it.
+  /// I11: a closed barrier has a pending event that will open it.
   val I11_opens = NODES.forall(n =>
     val c = nodes.get(n)
     not(c.closed) or match c.program {
@@ -444,7 +445,7 @@ module cutover {
             not(on(BoundToTerm)) and not(c.leads),
           }
     })
-  /// I11: what a drain waits for is still on its way.
+  /// I11: a drain waits only for writes that are still pending.
   val I11_drainEnds = NODES.forall(n =>
     val c = nodes.get(n)
     match c.program {
@@ -454,7 +455,7 @@ module cutover {
           c.inflight <= isComing.length() + c.queue.select(t => t == c.term).length()
       | _ => true
     })
-  /// I11: a leader that waits for nothing does not refuse every write for ever.
+  /// I11: a ready leader with no pending marker accepts writes.
   val I11_writesFlow = NODES.forall(n =>
     val c = nodes.get(n)
     not(isOpen(c)) or markersAbove(c, c.state.applied) != Set() or c.flag == counts(c))
@@ -481,20 +482,20 @@ module safe { import rules.*
   import cutover(OFF = Set(), PREFIX = []).*
 }
 
-/// The second line alone: barrier, gate, release rule and drain, without the guard and rotations.
+/// Without the guard and rotations, the barrier, noop gate, release rule and drain keep the invariants.
 module safeSecondLine { import rules.*
   import cutover(OFF = Set(AppendGuard, Rotations), PREFIX = []).*
 }
 
-/// The guard alone carries I7 and I8, whatever the second line lets through.
+/// The append guard alone keeps I7 and I8, even if the rules that back it up are off.
 module safeGuardAlone { import rules.*
   import cutover(OFF = Set(NoopGate, TermBinding, SingleFlight, BarrierCloses, Drain, TimeoutKeepsShut,
     NotBeforeApplied), PREFIX = []).*
 }
 
-/// No gap can show DrainBound: a barrier that stays shut while the term changes lets nothing in, what
-/// was admitted before is refused (TermBinding), and the marker still names the DEK of the preflight. The
-/// rule is there for what the preflight asked of the members, which is not modelled.
+/// DrainBound has no gap variant. A barrier that stays closed across terms admits no write, earlier writes
+/// are refused (TermBinding), and the marker still names the DEK of the preflight. The rule protects the
+/// preflight's capability check of the members, which is not modelled.
 module safeDrainUnbound { import rules.*
   import cutover(OFF = Set(AppendGuard, Rotations, DrainBound), PREFIX = DRAINS_TWO_TERMS).*
 }
@@ -503,7 +504,7 @@ module safeDrainUnboundGuarded { import rules.*
   import cutover(OFF = Set(DrainBound), PREFIX = DRAINS_TWO_TERMS).*
 }
 
-/// Where the gaps that name moves begin, with their rule on: the moves themselves break nothing.
+/// These variants make the listed moves of the gap variants with the rule on. The moves alone break nothing.
 module safeWaitsTwoTerms { import rules.*
   import cutover(OFF = Set(AppendGuard, Rotations), PREFIX = WAITS_TWO_TERMS).*
 }
