@@ -89,7 +89,7 @@ export class CoreCluster {
 
   private acknowledge(leaderId: number, followerId: number): void {
     const { vouched } = this.node(followerId)
-    invariant(vouched?.to === leaderId, "the follower vouches for something")
+    invariant(vouched?.to === leaderId, "the follower acknowledges entries")
     const leader = this.node(leaderId)
     this.drop(leader, leader.receive(vouched))
   }

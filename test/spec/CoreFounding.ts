@@ -225,8 +225,8 @@ const fixedPartsOf = (id: number): Omit<DriverParts, "raft" | "applier" | "barri
     unwrap: () => Effect.void,
     prove: () => Effect.succeed([]),
     proven: () => Effect.succeed(new Set()),
-    draw: () => Effect.die("nobody draws a key here"),
-    drawFileKey: () => Effect.die("nobody draws a key here")
+    draw: () => Effect.die("this cluster generates no key"),
+    drawFileKey: () => Effect.die("this cluster generates no key")
   },
   telemetry: {
     counters: new Counters(),

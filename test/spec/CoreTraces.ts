@@ -67,5 +67,5 @@ export function keep(traces: ReadonlyArray<ModelTrace.Trace>): string {
     selection.push(best)
   }
   writeFileSync(tracesPath, `${selection.map(ModelTrace.format).join("\n")}\n`)
-  return `kept ${selection.length} traces, which show ${coveredFeatures.size} of ${all.size} sights`
+  return `kept ${selection.length} traces, which show ${coveredFeatures.size} of ${all.size} situations`
 }
