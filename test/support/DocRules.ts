@@ -44,7 +44,7 @@ export const linksLead = (read: (path: string) => string | undefined): Rule => (
       if (targetText === undefined) return [`links to ${target}, which is not there`]
       if (anchor === undefined || !target.endsWith(".md") || anchorsOf(targetText).has(anchor))
         return []
-      return [`links to #${anchor}, which is no heading of ${target}`]
+      return [`links to #${anchor}, which is not a heading of ${target}`]
     })
 })
 
@@ -63,7 +63,7 @@ export const sectionsExist = (specification: string): Rule => {
       [...text.matchAll(citations)]
         .flatMap(([, cited]) => [...cited!.matchAll(/§(\d+)/g)].map(([, section]) => section!))
         .filter((section) => !sections.has(section))
-        .map((section) => `cites SPEC §${section}, which is no section`)
+        .map((section) => `cites SPEC §${section}, which is not a section`)
   }
 }
 
@@ -80,7 +80,7 @@ export const glossary: Rule = {
         .map(([, term]) => `${term} has no link`),
       ...terms
         .filter((term, at) => at > 0 && term <= terms[at - 1]!)
-        .map((term) => `${term} stands too late`)
+        .map((term) => `${term} is out of alphabetical order`)
     ]
   }
 }

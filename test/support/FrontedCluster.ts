@@ -31,7 +31,7 @@ import { TestCluster, type TestClusterOptions } from "./TestCluster.ts"
 export const until = (holds: () => boolean, millisMax = 40_000) =>
   Effect.gen(function* () {
     for (let at = 0; !holds(); at++) {
-      if (50 * at > millisMax) throw new Error("it never comes to hold")
+      if (50 * at > millisMax) throw new Error("the condition never became true")
       yield* TestClock.adjust(50)
       yield* settled
     }

@@ -54,7 +54,7 @@ export const conversation = (
   }).pipe(
     Effect.timeoutOrElse({
       duration: hangMillis,
-      orElse: () => Effect.die(new Error("neither refused nor hung up on"))
+      orElse: () => Effect.die(new Error("the connection was neither refused nor closed"))
     })
   )
 

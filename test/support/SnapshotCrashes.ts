@@ -21,9 +21,9 @@ export interface OldLog {
 }
 
 export const logs: ReadonlyArray<OldLog & { readonly what: string }> = [
-  { what: "that ends below it", last: 30, term: 2 },
-  { what: "that holds its entry and more", last: 1_300, term: 3 },
-  { what: "that contradicts it, and is longer", last: 1_300, term: 2 }
+  { what: "that ends below the snapshot", last: 30, term: 2 },
+  { what: "that holds the snapshot's last entry and more", last: 1_300, term: 3 },
+  { what: "that contradicts the snapshot, and is longer", last: 1_300, term: 2 }
 ]
 
 export const prepare = ({ last, term }: OldLog) =>
