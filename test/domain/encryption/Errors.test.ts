@@ -100,7 +100,7 @@ describe("errors of the formats", () => {
     expect(classes.filter((each) => !sampled.has(each)).map((each) => each.name)).toEqual([])
   })
 
-  it("cross RPC: they survive being encoded as JSON", () => {
+  it("survive the JSON encoding of RPC", () => {
     for (const error of samples) {
       const schema = error.constructor as unknown as Schema.Codec<unknown, unknown>
       const json = JSON.parse(JSON.stringify(Schema.encodeUnknownSync(schema)(error)))

@@ -53,7 +53,7 @@ describe("SidecarState", () => {
     expect(SidecarState.isValueSealed(state, revision(1))).toBe(false)
   })
 
-  it("bootstraps once: both keys, ascending, active, of this cluster and index", () => {
+  it("accepts one bootstrap, which activates both data keys, and refuses a second", () => {
     const state = stateAfter(bootstrap)
     expect(state.active).toEqual({ storage: 7, raft: 3 })
     expect(

@@ -87,7 +87,7 @@ const sealers: Record<string, (plaintext: Buffer) => Uint8Array> = {
     SealedNodeKey.seal(key, wrapped, NodeKey.ofSeed(Buffer.from(seed))).previous
 }
 
-it("every kind of envelope has a vector", () => {
+it("every kind of envelope has a test vector", () => {
   const kinds = Array.from(
     Manual.page("spec/05-envelopes").matchAll(/^\| (.+?) \| `[A-Z]` \|/gm),
     ([, kind]) => kind
@@ -100,7 +100,7 @@ it.each(vectors)("the code reproduces the test vector: $name", ({ name, plaintex
 })
 
 it.each(vectors)(
-  "the vector follows from its key and AAD: $name",
+  "node:crypto derives the same nonce and decrypts the test vector: $name",
   ({ aad, key, name, plaintext, sealed }) => {
     const body = sealed.subarray(name === "wrapped DEK" ? 1 : 6)
     const length = Buffer.alloc(4)
