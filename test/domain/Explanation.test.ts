@@ -71,7 +71,7 @@ it.each([
   new Encryption.SidecarInconsistent({ reason: "cutoverWithoutKey", keyId: 1 }),
   new Encryption.SidecarOfAnotherCommit({ appliedIndex: 1 }),
   new Encryption.SealedStateNotEnabled({ found: "value", appliedIndex: 1 })
-])("the finding of $_tag holds no advice", (damage) => {
+])("the explanation of $_tag separates the finding from the advice", (damage) => {
   expect(Explanation.of(damage).finding).not.toContain("replace this node")
   expect(damage.message).toContain("replace this node")
 })
@@ -81,10 +81,13 @@ it.each([
   [applying(record), `${ofEntry} (recordCorrupted): ${ofRecord}`],
   [applying(value), applying(value).message],
   [ofLmdb, ofLmdb.message]
-])("an incomplete recovery drops only the advice on damage: %#", (cause, problem) => {
-  const missing = { missingFrom: LogIndex.make(7), missingTo: LogIndex.make(9) }
-  const place = { directory: "new", nodeName: NodeName.make("n1") }
-  expect(new RecoveryIncomplete({ ...place, ...missing, cause }).message).toContain(
-    `n1's log: ${problem}. Try to recover`
-  )
-})
+])(
+  "the message of an incomplete recovery quotes its cause without the advice on damage: %#",
+  (cause, problem) => {
+    const missing = { missingFrom: LogIndex.make(7), missingTo: LogIndex.make(9) }
+    const place = { directory: "new", nodeName: NodeName.make("n1") }
+    expect(new RecoveryIncomplete({ ...place, ...missing, cause }).message).toContain(
+      `n1's log: ${problem}. Try to recover`
+    )
+  }
+)
