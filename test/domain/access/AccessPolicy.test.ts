@@ -67,7 +67,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
 }
 
 describe("a caller", () => {
-  it("changes whom a node trusts only as the operator of that node", () => {
+  it("may change which members a node trusts only if it is that node's operator", () => {
     const refusal = (
       access: Parameters<typeof AccessPolicy.refusalOf>[0],
       caller: AccessPolicy.Caller
@@ -77,7 +77,7 @@ describe("a caller", () => {
     expect(refusal(accessOf("admin"), { _tag: "Operator" })).toBeUndefined()
   })
 
-  it("may do what its role says and those before it, and nothing else", () => {
+  it("may use exactly the operations of its role and of the roles that it includes", () => {
     const tags = [...SealogApi.requests.keys()].toSorted()
     const mayDo = (role: Role) =>
       tags.filter(
@@ -97,7 +97,7 @@ describe("a caller", () => {
     }
   })
 
-  it("is refused as soon as somebody has access, if it has proven nothing or something else", () => {
+  it("without a known key is refused once any grant exists", () => {
     const refusal = (caller: AccessPolicy.Caller, access = accessOf("admin")) =>
       AccessPolicy.refusalOf(access, caller, "KvGet", payloads.KvGet)?.reason
     expect(refusal({ _tag: "Anybody" }, new Map())).toBeUndefined()
@@ -107,7 +107,7 @@ describe("a caller", () => {
     expect(refusal(client, new Map())).toBe("unknown")
   })
 
-  it("reads, compares and writes under its prefix alone, as a search through all keys says", () => {
+  it("may read, compare and write only keys under its prefix", () => {
     const numbers = seededNumbers(9)
     const letters = [0x00, 0x61, 0xff]
     const bytes = (lengthMax: number) =>
@@ -156,7 +156,7 @@ describe("a caller", () => {
     expect(Math.min(counts.allowed, counts.refused)).toBeGreaterThan(300)
   })
 
-  it("has read, or may have written: what was written cannot be refused any more", () => {
+  it("counts as reading only if its request contains no write", () => {
     const txn = { compares: [], onSuccess: [], onFailure: [] }
     const get = { _tag: "Get", key: key("k") }
     const put = { _tag: "Put", key: key("k"), value: key("v") }
@@ -167,7 +167,7 @@ describe("a caller", () => {
     expect(AccessPolicy.isRead("AdminStatus", {})).toBe(false)
   })
 
-  it("is the same at the next member; what cannot be read is nobody in particular", () => {
+  it("keeps its identity in a forwarded request, and is anonymous if the header is invalid", () => {
     const callers: ReadonlyArray<AccessPolicy.Caller> = [
       client,
       { _tag: "Operator" },
@@ -181,7 +181,7 @@ describe("a caller", () => {
     }
   })
 
-  it("has leases of its own, and uses no others: alone, in a transaction, or in a frame", () => {
+  it("may use only its own leases: in a single request, a transaction or a frame", () => {
     const drawn = "5e".repeat(16) as LeaseId
     const other: AccessPolicy.Caller = { _tag: "Client", pin: "cd".repeat(32) as Pin }
     const [own, foreign] = [OwnedLease.of(client, drawn), OwnedLease.of(other, drawn)]
@@ -207,7 +207,7 @@ describe("a caller", () => {
     expect(judge("LeaseGrant", { leaseId: drawn, ttlMillis: 1_000 })).toBeUndefined()
   })
 
-  it("has sessions of its own, whoever else names one so", () => {
+  it("gets its own session, even if another client uses the same session id", () => {
     const sessionId = "5e".repeat(16) as SessionId
     const other: AccessPolicy.Caller = { _tag: "Client", pin: "cd".repeat(32) as Pin }
     const ids = [client, other, { _tag: "Operator" } as const].map((caller) =>
