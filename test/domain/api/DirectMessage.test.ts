@@ -59,7 +59,7 @@ describe("a direct message", () => {
     expect(small!.bytes.buffer.byteLength).toBe(small!.bytes.length)
   })
 
-  it("is left to the RPC parser if it is too large, with all that follows", () => {
+  it("is passed to the RPC parser, with all later bytes, if it is too large", () => {
     const splitter = new DirectMessage.Splitter()
     expect(splitter.split(Buffer.of(0))).toEqual([])
     for (const bytes of [

@@ -72,7 +72,7 @@ describe("the compiler", () => {
     expectTypeOf<ProposalTimedOut>().not.toExtend<Left>()
   })
 
-  it("puts every tag in exactly one family", () => {
+  it("puts every error tag in exactly one family", () => {
     type All = Failure.OpenTag | Failure.RepeatableTag | Failure.RefusedTag
     expectTypeOf<All>().toEqualTypeOf<Tag>()
     expectTypeOf<Failure.OpenTag & Failure.RepeatableTag>().toBeNever()
