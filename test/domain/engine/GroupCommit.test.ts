@@ -58,7 +58,7 @@ describe("group commit (SPEC §9)", () => {
       expect(group.takeBatch()).toEqual(batch)
   })
 
-  it("has room within its bounds, and always for a lone request", () => {
+  it("accepts requests up to its limits, and a request of any size when it is empty", () => {
     const group = new GroupCommit<Waiting>(limits)
     expect(group.hasRoomFor(1_000)).toBe(true)
     group.add(request(60))

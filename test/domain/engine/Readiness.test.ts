@@ -13,7 +13,7 @@ const reasonOf = (standing: Partial<Readiness.Standing>) =>
   Readiness.unready({ ...well, ...standing })?.reason
 
 describe("readiness", () => {
-  it("outlasts an election, and ends when no request would find a leader in time", () => {
+  it("survives an election, but ends after a long time without a leader", () => {
     expect(reasonOf({})).toBeUndefined()
     expect(reasonOf({ leaderlessMillis: 9_999 })).toBeUndefined()
     expect(reasonOf({ leaderlessMillis: 10_000 })).toBe("NoLeader")
