@@ -24,7 +24,7 @@ it.each([
   }
 )
 
-it("a minority of wrong clocks never moves the time", () => {
+it("a minority of wrong clocks never changes the agreed time", () => {
   const { below } = seededNumbers(1)
   for (let round = 0; round < 5_000; round++) {
     const voterCount = 1 + below(7)

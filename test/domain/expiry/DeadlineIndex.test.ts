@@ -49,7 +49,7 @@ it("the formats of expiring keys encode to the golden bytes", () => {
   expect([damageAt(-2), damageAt(-1)]).toEqual(["head", "body"])
 })
 
-it("a frame carries a deadline only together with its kind", () => {
+it("a frame round-trips a deadline, and is refused without the byte for its kind", () => {
   const command = expiringPut("k", 1) as KvFrame.Write["command"]
   const frame = KvFrame.encodeWrites([
     { command, content: Command.encode(command), session: undefined }
