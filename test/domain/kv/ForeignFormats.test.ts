@@ -54,7 +54,7 @@ it.each([
     /in 1 of.* lines 2, 3;/
   ]
 ] as const)(
-  "reads %s, sample %#, in any encoding and any pieces",
+  "an import reads %s, sample %#, in any encoding and any chunk size",
   (format, text, entries, warning) => {
     const whole = read(format, [Buffer.from(text)])
     expect([whole.error, whole.entries]).toEqual([undefined, entries])
@@ -74,7 +74,7 @@ it.each([
   ["consul", consul],
   ["vault", versioned(secret)]
 ] as const)(
-  "refuses %s if it is cut anywhere, doubled, or read as another format",
+  "an import refuses %s if it is cut anywhere, doubled, or read as another format",
   (format, text) => {
     for (let length = 0; length < text.length; length++) {
       expect(read(format, [Buffer.from(text.slice(0, length))]).error).toBeDefined()
@@ -105,14 +105,14 @@ it.each([
   ["jsonl", flagged, /--format consul/],
   ["jsonl", blank, /--format etcd/],
   ["jsonl", "A=zqzq", /--format env/]
-] as const)("refuses %s, sample %#, without quoting it", (format, text, reason) => {
+] as const)("an import refuses %s, sample %#, without quoting it", (format, text, reason) => {
   const { entries, error } = read(format, [Buffer.from(text)])
   expect(entries).toEqual({})
   expect(error).toMatch(reason)
   expect(error).not.toContain("zqzq")
 })
 
-it("keeps unknown escapes, and names a line exactly if Node.js reads another value", () => {
+it("an env import keeps unknown escapes, and warns exactly if Node.js would read another value", () => {
   const parts = ["", "x", " ", "#", "=", "\\d", "\\n", "\\r", "\\\\", "\\$", '\\"']
   const values = parts.flatMap((first) => parts.map((second) => `${first}${second}z`))
   for (const quote of ["", '"', "'", "`"]) {
