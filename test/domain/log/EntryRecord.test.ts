@@ -91,7 +91,7 @@ describe("EntryRecord", () => {
     expect(Result.isSuccess(signed("001fffffffffffff 04"))).toBe(true)
   })
 
-  it("refuses to write an entry before the log", () => {
+  it("refuses to encode an entry with index 0 or term 0", () => {
     expect(() => EntryRecord.encode(groupId, { ...entry, index: 0 as LogIndex })).toThrow()
     expect(() => EntryRecord.encode(groupId, { ...entry, term: 0 as Term })).toThrow()
   })
