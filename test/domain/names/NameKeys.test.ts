@@ -151,7 +151,7 @@ describe("the earlier name keys that a sealed file carries", () => {
     expect(NameKeys.headerOf(reopened.sealNode(1, leaf)).keyId).toBe(9)
   })
 
-  it("keep the cluster of a key that an earlier cluster created", () => {
+  it("still open their nodes if an earlier cluster created the key", () => {
     const earlier = NameKeys.make(groupId, head, likeKey("cd".repeat(16), 7))
     const reopened = newest.withCarriedOf(recordOf(earlier.rotated(dataKeyOf(9))))
     expect(reopened.openNode(1, earlier.sealNode(1, leaf))).toEqual(leaf)

@@ -74,7 +74,7 @@ describe.each([
     return store
   }
 
-  it("gains checksums only at their level, and only while it is empty", () => {
+  it("gains checksums only once the cluster's level allows them and the file is empty", () => {
     const store = filled(Level.rowChecksums - 1)
     const earlier = new FakeDisk(store.disk)
     store.write([levelRow(Level.rowChecksums)])
