@@ -39,7 +39,7 @@ describe("the key of a node", () => {
     expect(parsed.verify(parsed.publicKey)).toBe(true)
   })
 
-  it("has no pin if it is another kind of key", () => {
+  it("is refused unless it is an Ed25519 key", () => {
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" })
     expect(() => NodeKey.pinOf(privateKey)).toThrow(/Ed25519/)
   })

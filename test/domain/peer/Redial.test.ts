@@ -12,7 +12,7 @@ it("the pause before a redial doubles after each failure, and resets after a wor
   expect(pauses).toEqual([100, 200, 300, 300, 50, 100])
 })
 
-it("waits longer each time for a peer that accepts each connection and closes it", () => {
+it("the pause before a redial grows for a peer that accepts each connection and closes it", () => {
   const redial = new Redial({ min: 50, max: 300 })
   const pauses = [closed, closed, closed, closed].map((session) => redial.pauseAfter(session))
   expect(pauses).toEqual([50, 100, 200, 300])

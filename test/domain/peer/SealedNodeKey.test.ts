@@ -26,7 +26,7 @@ it("a sealed node key restores the current and the previous key, and holds neith
   }
 })
 
-it("refuses each flipped bit and each truncation, and another key", () => {
+it("a sealed node key refuses each flipped bit, each truncation and another key", () => {
   const sealed = SealedNodeKey.seal(dekOf(1), wrapped, previous())
   const bytes = SealedNodeKey.encode(sealed)
   for (let bit = 0; bit < 8 * bytes.length; bit++) {
