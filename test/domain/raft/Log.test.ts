@@ -180,7 +180,7 @@ describe("lastAgreement", () => {
 })
 
 describe("slice", () => {
-  it("crosses from the store to the tail within its limit", () => {
+  it("spans stored and unpersisted entries, within its byte limit", () => {
     const { log } = logOf(entriesFrom(1, 1, 1), entriesFrom(3, 1, 1))
     const size = EntrySizes.bytesOf(entry(1, 1))
     for (let count = 1; count <= 4; count++) {
