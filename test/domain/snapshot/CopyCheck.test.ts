@@ -13,11 +13,11 @@ function walk(pages: Array<string>, count: number) {
 it("the check of a copy accepts an intact table", () =>
   expect(walk(["ab", "c"], 3).flat()).toHaveLength(3))
 
-it("refuses a key out of order, also between pages", () => {
+it("the check of a copy refuses a key out of order, even between pages", () => {
   expect(() => walk(["acb"], 3)).toThrow("out of order")
   expect(() => walk(["ab", "b"], 3)).toThrow("out of order")
 })
 
-it("refuses a table that has lost a row", () => {
+it("the check of a copy refuses a table that has lost a row", () => {
   expect(() => walk(["ac"], 3)).toThrow("2 rows instead of 3")
 })

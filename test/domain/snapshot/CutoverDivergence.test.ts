@@ -45,7 +45,7 @@ describe("snapshot and sidecar (SPEC §17)", () => {
    * The model: a log has at most one marker. A snapshot and a state are consistent if some marker index (0
    * for none) explains both the header at `s` and the sidecar at `a`.
    */
-  it("disagree exactly when no log can have made both, over all small positions", () => {
+  it("disagree exactly when no single log could produce both, for all small indexes", () => {
     const size = 7
     let agreements = 0
     for (let s = 1; s < size; s++) {

@@ -22,7 +22,7 @@ describe("SnapshotHeader", () => {
     expect(SnapshotHeader.encode(header(0x010203, 0x0405))).toEqual(v2)
   })
 
-  it("reads both, and says where the body begins", () => {
+  it("decodes v1 and v2, and returns the offset of the body", () => {
     const body = Buffer.from("body")
     expect(decode(Buffer.concat([v1, body]))).toEqual({ header: header(0x010203, 0), bodyFrom: 16 })
     expect(decode(Buffer.concat([v2, body]))).toEqual({
