@@ -8,7 +8,7 @@ import * as Level from "../../src/domain/level/Level.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-it.live("names the key on which two members differ, until the key is overwritten", () =>
+it.live("`check` names the key on which two members differ, until the key is overwritten", () =>
   Effect.gen(function* () {
     const places = yield* ProcessCluster.places(2)
     // Without checksums, neither member knows which copy is the damaged one.

@@ -16,7 +16,7 @@ import { json, sealog } from "../support/ProcessSealog.ts"
 /** `when` distinguishes canaries written in plaintext from those written after encryption was enabled. */
 const canariesOf = (when: string) => ["message", "reply", "item"].map((what) => `${what} ${when}`)
 
-it.live("what an Effect cluster stores is sealed, and in the audit", () =>
+it.live("the data of an Effect cluster is encrypted, and the audit covers it", () =>
   Effect.gen(function* () {
     const cluster = yield* ProcessCluster.startWithKek()
     const { directoryOf, names } = cluster

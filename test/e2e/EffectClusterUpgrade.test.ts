@@ -11,7 +11,7 @@ const released = "cb64c79"
 const command = await ReleasedPrograms.commandOf(released)
 
 it.live(
-  "an application is updated one process at a time while its workflows run, with a step back",
+  "an application is upgraded and downgraded one process at a time while its workflows run",
   (context) =>
     Effect.gen(function* () {
       if (command === undefined)

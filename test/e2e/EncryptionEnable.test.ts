@@ -49,7 +49,7 @@ const onTerminal = (typed: string, command: ReadonlyArray<string>) =>
   )
 
 describe("sealog encryption enable", () => {
-  it.live("is killed again and again, and leaves nothing in clear in the end", () =>
+  it.live("leaves no plaintext in the end, although it is killed repeatedly", () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek()
       const { directoryOf, names } = cluster
@@ -108,41 +108,43 @@ describe("sealog encryption enable", () => {
     })
   )
 
-  it.live("asks first, and changes nothing behind phase 1 if a node cannot take part", (context) =>
-    Effect.gen(function* () {
-      if (!hasScript()) return context.skip("the terminal needs the `script` of util-linux")
-      const cluster = yield* ProcessCluster.startWithKek()
-      const client = yield* cluster.clientOf(...cluster.names)
-      const command = commandOf(cluster)
-      const declined = yield* onTerminal("no", command)
-      assert.match(
-        declined.stdout,
-        /cannot be undone.*needs up to \d+ MiB.*Encrypt the cluster\? \[y\/N\]/s
-      )
-      assert.match(declined.stdout, /nothing was done \(ConfirmationRefused\)/)
-      assert.strictEqual(declined.code, 1)
-      assert.strictEqual((yield* client.encryptionStatus).phase, 0)
+  it.live(
+    "asks for confirmation, and does not go beyond phase 1 if a node cannot take part",
+    (context) =>
+      Effect.gen(function* () {
+        if (!hasScript()) return context.skip("the terminal needs the `script` of util-linux")
+        const cluster = yield* ProcessCluster.startWithKek()
+        const client = yield* cluster.clientOf(...cluster.names)
+        const command = commandOf(cluster)
+        const declined = yield* onTerminal("no", command)
+        assert.match(
+          declined.stdout,
+          /cannot be undone.*needs up to \d+ MiB.*Encrypt the cluster\? \[y\/N\]/s
+        )
+        assert.match(declined.stdout, /nothing was done \(ConfirmationRefused\)/)
+        assert.strictEqual(declined.code, 1)
+        assert.strictEqual((yield* client.encryptionStatus).phase, 0)
 
-      const away = yield* cluster.follower
-      yield* cluster.end(away, "SIGKILL")
-      const out = join(yield* Process.temporaryDirectory, "backup")
-      const early = yield* onTerminal(`yes\n${out}`, command)
-      assert.match(early.stdout, new RegExp(`warning: the room on ${away} was not checked`))
-      assert.match(early.stdout, /Path of a new backup file.*saved revision .* to /s)
-      assert.match(early.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
-      const verified = ["snapshot", "verify", out, "--kek-file", cluster.kekFile]
-      yield* Process.succeed(...verified, "--allow-unauthenticated")
-      assert.strictEqual((yield* client.encryptionStatus).phase, 0)
+        const away = yield* cluster.follower
+        yield* cluster.end(away, "SIGKILL")
+        const out = join(yield* Process.temporaryDirectory, "backup")
+        const early = yield* onTerminal(`yes\n${out}`, command)
+        assert.match(early.stdout, new RegExp(`warning: the room on ${away} was not checked`))
+        assert.match(early.stdout, /Path of a new backup file.*saved revision .* to /s)
+        assert.match(early.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
+        const verified = ["snapshot", "verify", out, "--kek-file", cluster.kekFile]
+        yield* Process.succeed(...verified, "--allow-unauthenticated")
+        assert.strictEqual((yield* client.encryptionStatus).phase, 0)
 
-      yield* cluster.restart(away)
-      yield* client.enableStorageEnvelope
-      yield* cluster.end(away, "SIGKILL")
-      const refused = yield* onTerminal("yes\n", command)
-      assert.match(refused.stdout, /Path of a new backup file/)
-      assert.match(refused.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
-      assert.strictEqual(refused.code, 1)
-      assert.strictEqual((yield* client.encryptionStatus).phase, 1)
-    })
+        yield* cluster.restart(away)
+        yield* client.enableStorageEnvelope
+        yield* cluster.end(away, "SIGKILL")
+        const refused = yield* onTerminal("yes\n", command)
+        assert.match(refused.stdout, /Path of a new backup file/)
+        assert.match(refused.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
+        assert.strictEqual(refused.code, 1)
+        assert.strictEqual((yield* client.encryptionStatus).phase, 1)
+      })
   )
 
   it.live("leaves a backup in every phase, and never overwrites a file", () =>
@@ -215,7 +217,7 @@ describe("sealog encryption enable", () => {
     })
   )
 
-  it.live("writes files anew once more that were written while values were in clear", () =>
+  it.live("scrubs files again if they were scrubbed while values were still plaintext", () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek()
       const client = yield* cluster.clientOf(...cluster.names)

@@ -3,7 +3,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Process from "../support/ProcessSealog.ts"
 
-it.live("deletes the keys of a range, however many, and no others", () =>
+it.live("kv delete removes all keys of a range, however many, and no others", () =>
   Effect.gen(function* () {
     const node = yield* Process.serve(yield* Process.fresh)
     const at = ["--endpoint", node.address]

@@ -20,7 +20,7 @@ it.effect.each([
   })
 )
 
-it.live("a copy whose reader has stopped is called incomplete", () =>
+it.live("an export or a backup is reported as incomplete if its reader closes the pipe", () =>
   Effect.gen(function* () {
     const node = yield* Process.serve(yield* Process.fresh)
     const at = ["--endpoint", node.address]

@@ -12,27 +12,29 @@ const served = Effect.gen(function* () {
   return { at, put, run: ["run", ...at, "--prefix", "app/"] }
 })
 
-it.live("gives the command its variables, arguments and stdin, and returns its exit code", () =>
-  Effect.gen(function* () {
-    const { put, run } = yield* served
-    yield* put("KEPT", "sécret")
-    yield* put("PYTHONPATH", "lib")
-    const script = 'echo "$DB_PASSWORD$KEPT $PYTHONPATH $0"; cat; exit 7'
-    const { end } = yield* Process.start(
-      [...run, "--allow", "PYTHONPATH", "--", "sh", "-c", script, "--help"],
-      {
-        environment: { KEPT: "mine" },
-        input: "input"
-      }
-    )
-    const { code, stderr, stdout } = yield* end
-    expect([code, stdout]).toEqual([7, "sécret\nmine lib --help\ninput"])
-    expect(stderr).toContain("keep their values: KEPT;")
-    expect(stderr).not.toContain("sécret")
-  })
+it.live(
+  "`sealog run` gives the command its variables, arguments and stdin, and returns its exit code",
+  () =>
+    Effect.gen(function* () {
+      const { put, run } = yield* served
+      yield* put("KEPT", "sécret")
+      yield* put("PYTHONPATH", "lib")
+      const script = 'echo "$DB_PASSWORD$KEPT $PYTHONPATH $0"; cat; exit 7'
+      const { end } = yield* Process.start(
+        [...run, "--allow", "PYTHONPATH", "--", "sh", "-c", script, "--help"],
+        {
+          environment: { KEPT: "mine" },
+          input: "input"
+        }
+      )
+      const { code, stderr, stdout } = yield* end
+      expect([code, stdout]).toEqual([7, "sécret\nmine lib --help\ninput"])
+      expect(stderr).toContain("keep their values: KEPT;")
+      expect(stderr).not.toContain("sécret")
+    })
 )
 
-it.live("passes on each signal, and lets the command choose the exit code", () =>
+it.live("`sealog run` passes on each signal, and lets the command choose the exit code", () =>
   Effect.gen(function* () {
     const { run } = yield* served
     const signals = ["SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const
@@ -47,7 +49,7 @@ it.live("passes on each signal, and lets the command choose the exit code", () =
   })
 )
 
-it.live("stops the command when it is killed itself", () =>
+it.live("`sealog run` stops the command when it is killed itself", () =>
   Effect.gen(function* () {
     const { run } = yield* served
     const running = yield* Process.start([...run, "--", "sh", "-c", "echo ready; exec sleep 1000"])
@@ -58,7 +60,7 @@ it.live("stops the command when it is killed itself", () =>
   })
 )
 
-it.live("exits as a shell does if the command is killed or cannot start", () =>
+it.live("`sealog run` exits as a shell does if the command is killed or cannot start", () =>
   Effect.gen(function* () {
     const { run } = yield* served
     const end = (...line: ReadonlyArray<string>) => Process.sealog(...run, "--", ...line)
@@ -74,7 +76,7 @@ it.live("exits as a shell does if the command is killed or cannot start", () =>
   })
 )
 
-it.live("starts nothing unless one prefix has usable keys", () =>
+it.live("`sealog run` starts no command unless it gets exactly one prefix with usable keys", () =>
   Effect.gen(function* () {
     const { at, put } = yield* served
     yield* put("NODE_OPTIONS", "x")
