@@ -42,7 +42,7 @@ const open = Effect.fnUntraced(function* (swappedAt: (name: string) => PartRepla
   return { leader: withRole("Leader"), follower: withRole("Follower") }
 })
 
-it.effect("with the default layers, every write is stored", () =>
+it.effect("the cutover example stores every write with the default layers", () =>
   Effect.gen(function* () {
     const { follower } = yield* open(() => ({}))
     yield* Effect.provide(program, follower)
