@@ -19,7 +19,7 @@ const run = (files: Record<string, string>, ...more: ReadonlyArray<string>) => {
   return { status, lines: stdout.trimEnd().split("\n") }
 }
 
-it("succeeds if all verdicts are right, and explains violations if asked", () => {
+it("the histories command succeeds if all verdicts are right, and explains violations if asked", () => {
   const { lines, status } = run({ "a-ok.log": read("nil"), "b-bad.log": read("1") }, "--explain")
   expect(lines).toContain("b-bad.log: no order explains the answer of")
   expect(lines.at(-1)).toBe("2 right, 0 wrong, 0 undecided")
@@ -43,7 +43,7 @@ it.each([
     "0 right, 0 wrong, 0 undecided"
   ],
   ["no history", {}, "0 right, 0 wrong, 0 undecided"]
-])("fails with %s", (_name, files, lastLine) => {
+])("the histories command fails with %s", (_name, files, lastLine) => {
   const { lines, status } = run(files as unknown as Record<string, string>)
   expect(lines.at(-1)).toBe(lastLine)
   expect(lines.length).toBeGreaterThan(1)
