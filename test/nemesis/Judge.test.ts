@@ -54,7 +54,7 @@ describe("the judge of the store's revisions", () => {
 })
 
 describe("a write of a session", () => {
-  it("that finds its own earlier attempt is reported", () => {
+  it("is reported if it was applied twice", () => {
     const [call] = [put("a", 1, [0, 1])]
     const wrong = { parts: [], wrong: "only this client writes chain" }
     const retry: Call = { ...call!, invokedAt: 2, end: { _tag: "Answered", at: 3, answer: wrong } }

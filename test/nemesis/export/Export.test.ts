@@ -163,8 +163,11 @@ describe("the history for Elle", () => {
   })
 })
 
-it.each([Porcupine, Elle])("a writer refuses text that needs an escape", ({ text }) => {
-  for (const value of ['"', "\\", "\n", "é"]) {
-    expect(() => text([call(0, 1, put("a", value))])).toThrow(/cannot export/)
+it.each([Porcupine, Elle])(
+  "the export of a history refuses text that needs an escape",
+  ({ text }) => {
+    for (const value of ['"', "\\", "\n", "é"]) {
+      expect(() => text([call(0, 1, put("a", value))])).toThrow(/cannot export/)
+    }
   }
-})
+)
