@@ -68,7 +68,7 @@ describe("the client", () => {
     expect(packagesOf("src/index.ts")).toContain("lmdb")
   })
 
-  it("shares its procedures with the page, which imports no LMDB either", () => {
+  it("procedures let the UI server run without importing LMDB", () => {
     expect(packagesOf("src/layers/http/UiServer.ts")).toEqual(["@effect/platform-node", "effect"])
   })
 

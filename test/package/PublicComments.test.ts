@@ -51,7 +51,7 @@ describe("the public API", () => {
     expect(undocumented(declarations)).toEqual([])
   })
 
-  it("is reported wherever a comment is removed", () => {
+  it("fails the JSDoc check wherever a comment is removed", () => {
     const files = omissions.map(([path, , line]) => [path, withoutComment(path, line)])
     const planted = undocumented(PublicComments.read(Object.fromEntries(files)))
     const added = planted.filter((name) => !undocumented(declarations).includes(name))
