@@ -3,7 +3,7 @@ import { expect, it } from "vitest"
 import * as Seed from "./campaign/Seed.ts"
 import * as Search from "./Search.ts"
 
-it("a search tries 31 schedules, then other programs, and ends", async () => {
+it("a search for a planted bug tries 31 schedules, then other programs, and ends", async () => {
   const runs: Array<Search.Run> = []
   const match = await Search.find({ seed: 7, stride: 10, seedsMax: 3 }, (run) => {
     runs.push(run)

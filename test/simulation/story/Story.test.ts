@@ -21,7 +21,7 @@ it("the story keeps every invariant with every feature switch, on one, three and
   )
 })
 
-it("only a long run must complete every procedure", () => {
+it("a campaign must complete every procedure only if it has 200 seeds or more", () => {
   const reached = new Map([["purge", 1]])
   expect(missingOf({ seeds: 200, parts: ["purge"] }, reached)).toEqual(["compact"])
   expect(missingOf({ seeds: 200 }, reached)).toContain("removeSlot")
