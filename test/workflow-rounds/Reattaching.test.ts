@@ -99,19 +99,21 @@ it.live(
     )
 )
 
-it.effect("gives up on a call that is always interrupted, and repeats no other failure", () =>
-  Effect.gen(function* () {
-    for (const [exit, expectedCount] of [
-      [Exit.interrupt(), 4],
-      [Exit.die("broken"), 1]
-    ] as const) {
-      let count = 0
-      const execute = Effect.suspend(() => {
-        count += 1
-        return exit
-      })
-      expect(yield* Effect.exit(Reattaching.call(execute, Effect.void))).toEqual(exit)
-      expect(count).toBe(expectedCount)
-    }
-  })
+it.effect(
+  "a caller gives up on a call that is always interrupted, and retries no other failure",
+  () =>
+    Effect.gen(function* () {
+      for (const [exit, expectedCount] of [
+        [Exit.interrupt(), 4],
+        [Exit.die("broken"), 1]
+      ] as const) {
+        let count = 0
+        const execute = Effect.suspend(() => {
+          count += 1
+          return exit
+        })
+        expect(yield* Effect.exit(Reattaching.call(execute, Effect.void))).toEqual(exit)
+        expect(count).toBe(expectedCount)
+      }
+    })
 )

@@ -18,17 +18,17 @@ it("counts unavoidable repeats of a step without reporting them as violations", 
   expect(Verdict.of(events)).toMatchObject({ storedCount: 4, retriedCount: 1, overtakenCount: 1 })
 })
 
-it("notices a stored step that is executed again", () => {
+it("the verdict reports a stored step that is executed again", () => {
   const violations = ["repeated: o1/payment at r1"]
   expect(judge(...stored, reached, began, answered)).toEqual(violations)
   expect(judge(reached, began, ...stored, began, answered)).toEqual(violations)
 })
 
-it("notices a lost step and a lost answer", () => {
+it("the verdict reports a lost step and a lost answer", () => {
   expect(judge(...stored.slice(1))).toEqual(["lost: o1", "lost: o1/payment"])
 })
 
-it("notices a result that is replaced, or used without being stored", () => {
+it("the verdict reports a result that is replaced, or used without being stored", () => {
   const result = "o1/payment#2"
   for (const _tag of ["Stored", "Received"] as const) {
     expect(judge(...stored, { _tag, runner: "r1", result }, answered)).toEqual([`wrong: ${result}`])
@@ -38,7 +38,7 @@ it("notices a result that is replaced, or used without being stored", () => {
   ])
 })
 
-it("accepts an interrupted call only if a runner stopped during the order", () => {
+it("the verdict accepts an interrupted call only if a runner stopped during the order", () => {
   const interrupted: Event = { _tag: "Interrupted", runner: "r1", order: "o1" }
   const events = [...stored, interrupted, answered]
   expect(judge(...events)).toEqual(["interrupted: o1 at r1"])

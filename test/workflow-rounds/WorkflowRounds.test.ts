@@ -3,12 +3,14 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as WorkflowRounds from "./WorkflowRounds.ts"
 
-it.live("repeats no stored step and loses none when runners are killed, frozen and replaced", () =>
-  Effect.gen(function* () {
-    const options = { rounds: 3, seed: 1, expirationMillis: 5_000, say: () => Effect.void }
-    const { counts, verdict, violations } = yield* WorkflowRounds.run(options)
-    expect(violations).toEqual([])
-    expect(counts).toEqual({ rounds: 3, killed: 1, frozen: 1, replaced: 1 })
-    expect(verdict.storedCount).toBe(72)
-  })
+it.live(
+  "a workflow repeats no stored step and loses none when runners are killed, frozen and replaced",
+  () =>
+    Effect.gen(function* () {
+      const options = { rounds: 3, seed: 1, expirationMillis: 5_000, say: () => Effect.void }
+      const { counts, verdict, violations } = yield* WorkflowRounds.run(options)
+      expect(violations).toEqual([])
+      expect(counts).toEqual({ rounds: 3, killed: 1, frozen: 1, replaced: 1 })
+      expect(verdict.storedCount).toBe(72)
+    })
 )
