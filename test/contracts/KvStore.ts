@@ -12,6 +12,7 @@ import type { Operation } from "../../src/domain/kv/Txn.ts"
 import * as Limits from "../../src/domain/Limits.ts"
 import type { StoredValue } from "../../src/domain/machine/ValueStore.ts"
 import type { RangeOptions, RangePage, TxnOptions } from "../../src/services/requests/KvStore.ts"
+import * as KvLists from "./KvLists.ts"
 
 interface Refused {
   readonly _tag: string
@@ -80,6 +81,9 @@ export function describeKvStore<E>(
     it.live(title, () => Effect.flatMap(calls, body))
 
   describe(name, () => {
+    test("pages in both directions equal a sorted list, with writes between them", (store) =>
+      Effect.flatMap(KvLists.fill(store, 60), (model) => KvLists.check(store, model, 16)))
+
     test("ranges by prefix and by bounds, in pages that carry their revision", (store) =>
       Effect.gen(function* () {
         for (const key of ["a", "b1", "b2", "b3", "c"]) yield* store.put(bytes(key), bytes(key))

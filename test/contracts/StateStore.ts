@@ -266,6 +266,13 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
           expect(read({ from: bytes(from), until: bytes(until), limit })).toEqual(
             inOrder.filter(([key]) => key >= from && key < until).slice(0, limit)
           )
+          expect(read({ reverse: true })).toEqual(inOrder.toReversed())
+          expect(read({ from: bytes(from), until: bytes(until), limit, reverse: true })).toEqual(
+            inOrder
+              .filter(([key]) => key >= from && key < until)
+              .reverse()
+              .slice(0, limit)
+          )
           const key = numbers.below(20)
           expect(reader.get("kv", bytes(key))?.[0]).toBe(model.get(key))
           // Sometimes the commits reach the disk meanwhile, sometimes they pile up.

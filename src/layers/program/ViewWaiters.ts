@@ -8,9 +8,16 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { asBuffer } from "../../domain/bytes/ByteReader.ts"
 import type { KeyRefusal } from "../../domain/kv/Errors.ts"
+import * as Limits from "../../domain/Limits.ts"
 import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
-import type { KvReadFailure, KvStore } from "../../services/requests/KvStore.ts"
+import type {
+  KvReadFailure,
+  KvStore,
+  RangeOptions,
+  RangePage
+} from "../../services/requests/KvStore.ts"
+import * as RangeOrder from "../decorators/RangeOrder.ts"
 import type * as KvFollowing from "./KvFollowing.ts"
 
 const isJson = (value: Uint8Array): boolean =>
@@ -19,6 +26,38 @@ const isJson = (value: Uint8Array): boolean =>
 
 export const isWaiter = ({ key, lease, value }: KeyedValue): boolean =>
   lease !== null && WaiterKey.hasForm(key) && !isJson(value)
+
+/**
+ * Returns a `range` that leaves out the waiters. A page that has lost keys is read again with a higher limit,
+ * so that it is full and still has one revision. The surplus at least doubles, which bounds the reads.
+ */
+export const rangeOfRecords = (store: KvStore["Service"]): KvStore["Service"]["range"] =>
+  Effect.fnUntraced(function* (options) {
+    let query = { ...options, withExpiry: true }
+    while (true) {
+      const page = yield* RangeOrder.read(store, query)
+      const records = page.entries.filter((entry) => !isWaiter(entry))
+      const waiterCount = page.entries.length - records.length
+      const limit = Math.min(options.limit + 2 * waiterCount, Limits.rangeEntriesMax)
+      const isCutByLimit = page.continuation !== undefined && page.entries.length === query.limit
+      // Without its value, a leased record can look like a waiter.
+      if (query.keysOnly && waiterCount > 0) query = { ...query, keysOnly: false }
+      else if (records.length < options.limit && isCutByLimit && limit > query.limit)
+        query = { ...query, limit }
+      else return pageOf({ ...page, entries: records }, options)
+    }
+  })
+
+/** Drops the records and the fields that the caller did not ask for. */
+function pageOf(page: RangePage, { limit, withExpiry }: RangeOptions): RangePage {
+  const entries = page.entries.slice(0, limit)
+  const hasMore = page.entries.length > limit || page.continuation !== undefined
+  return {
+    ...page,
+    entries: withExpiry ? entries : entries.map(({ expiresAt: _, lease: __, ...entry }) => entry),
+    ...(hasMore && entries.length === limit && { continuation: entries.at(-1)!.key })
+  }
+}
 
 type Filter = (event: KvFollowing.Event) => Effect.Effect<boolean, KvReadFailure | KeyRefusal>
 

@@ -157,6 +157,8 @@ export function checkDamaged(source: FakeDisk, expected: Expected, numbers: Seed
   for (const table of modelTables) {
     const rows = expected.tables.get(table)!.range({})
     read(() => areSame(reader.range(table, {}), rows))
+    if (table === "kv")
+      read(() => areSame(reader.range(table, { reverse: true }), rows.toReversed()))
     for (const { key, value } of rows) {
       read(() => isSame(reader.get(table, key), value))
       if (table === "kv") read(() => reader.createRevisionOf?.(key) !== "absent")

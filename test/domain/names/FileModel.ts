@@ -204,10 +204,12 @@ export class FileModel {
       ...{ from: some(drawKey()), until: some(drawKey()) },
       ...{ limit: some(below(20)), bytesMax: some(1 + below(600)) }
     }
+    const down = { ...range, reverse: true }
     const all = rows.range({})
     const keys = [drawKey(), drawKey(), all[below(all.length)]?.key ?? drawKey()]
     return (
       areSame(reader.range(table, range), rows.range(range)) &&
+      (table !== "kv" || areSame(reader.range(table, down), rows.range(down))) &&
       keys.every((key) => isSame(reader.get(table, key), rows.get(keyText(key)))) &&
       keys.every((key) => this.knowsOrigin(reader, key, tables.get("kv")!.get(keyText(key))))
     )

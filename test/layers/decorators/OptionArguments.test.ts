@@ -141,7 +141,10 @@ for (const [name, layer] of Object.entries(layers)) {
           { span },
           { span: "a/", limit: 1 },
           { span: { from: "a", to: "b" }, limit: 1 },
-          { span, limit: 1, reverse: true },
+          { span, limit: 1, descending: true },
+          { span, limit: 1, reversed: true },
+          { span, limit: 1, reverse: "true" },
+          { span, limit: 1, reverse: true, skipsDamaged: true },
           { span, limit: 1, continuation: "YQ==" }
         ],
         store.range

@@ -252,3 +252,19 @@ it.effect.each([
     expect(counters.oldestDueMillis).toBeGreaterThan(2 * day + 300_000)
   })
 )
+
+it.effect.each(["leader", "follower"])(
+  "a descending page at a %s waits only for the keys that it meets",
+  (role) =>
+    Effect.gen(function* () {
+      const { followers, hasBacklog, holders, leader, on } = yield* afterWeekend([
+        "range/a",
+        ...keysOf("range/z", 40)
+      ])
+      yield* on(leader, putAll(["range/l1", "range/l2", "range/l3"]))
+      const read = Kv.page({ prefix: "range/", limit: 2, reverse: true })
+      const { entries } = yield* on(role === "leader" ? leader : followers[0], read)
+      expect(entries.map(({ key }) => key)).toEqual(["range/l3", "range/l2"])
+      expect([hasBacklog(), holders("range/a").length]).toEqual([true, 3])
+    })
+)

@@ -56,6 +56,16 @@ it.effect("a read beside a writer shows one revision, or nothing", () =>
   })
 )
 
+it.effect("descending pages show one revision too", () =>
+  Effect.gen(function* () {
+    const { range, write } = yield* setUp
+    const busy = (options: RangeOptions) =>
+      Effect.tap(range({ ...options, reverse: true }), () => write)
+    const { entries, revision } = (yield* OneRevision.read(busy, all))!
+    expect([revision, entries.map(({ value }) => Buffer.from(value)).join()]).toEqual([3, "C,B,A"])
+  })
+)
+
 it.effect("a client gets two of eight views, and a reader that leaves frees its view", () =>
   Effect.gen(function* () {
     const { range, revisions } = yield* setUp

@@ -1,7 +1,10 @@
-/** `Kv.count` and `Kv.deleteRange` cover every page, and a mistake in the options deletes nothing. */
+/** `count` and `deleteRange` cover every page, and a mistake in the options deletes nothing. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { Kv, KvOperation, KvStore } from "../../../src/index.ts"
+import * as Logger from "effect/Logger"
+import * as Schema from "effect/Schema"
+import { Kv, KvOperation, KvStore, KvValues } from "../../../src/index.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 
 const keys = Array.from({ length: 100 }, (_, at) => `a/${at}`)
@@ -63,5 +66,69 @@ it.effect("deleteRange treats an undefined bound as absent, and refuses an empty
     expect(refusal._tag).toBe("KeysNotNamed")
     const { deletedCount } = yield* Kv.deleteRange({ prefix: "a/", until: undefined })
     expect(deletedCount).toBe(100)
+  }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect.each([
+  [{ from: "90" }, 100, ["from"]],
+  [{ from: "a", until: "secret" }, 100, ["from", "until"]],
+  [{ from: "a/90" }, 10, []],
+  [{ from: "a/", until: "a/z" }, 100, []],
+  [{ from: "secret" }, 0, []],
+  [{ from: "", all: true }, 100, []]
+] as const)(
+  "deleteRange warns of a bound outside its prefix that spares no key: %j",
+  ([bounds, deletedCount, names]) =>
+    Effect.gen(function* () {
+      yield* fill
+      const { all, logger } = new LogLines()
+      const call = Kv.deleteRange({ prefix: "a/", ...bounds })
+      expect(yield* Effect.provide(call, Logger.layer([logger]))).toMatchObject({ deletedCount })
+      expect(all).toMatchObject(
+        names.map((name) => ({ level: "Warn", message: expect.stringContaining(`\`${name}\``) }))
+      )
+      expect(JSON.stringify(all)).not.toMatch(/a\/|90|secret/)
+    }).pipe(Effect.provide(quietNode()))
+)
+
+const filledView = Effect.andThen(fill, KvValues.make({ prefix: "a/", value: Schema.Int }))
+
+it.effect("a view counts and deletes by keys without its prefix, even malformed records", () =>
+  Effect.gen(function* () {
+    const view = yield* filledView
+    const selections = [undefined, { until: "" }, { from: "90" }, { prefix: "1", until: "12" }]
+    expect(yield* Effect.forEach(selections, (bounds) => KvValues.count(view, bounds))).toEqual([
+      100, 100, 10, 3
+    ])
+    expect(yield* KvValues.deleteRange(view, { from: "90" })).toEqual({
+      deletedCount: 10,
+      revision: 2
+    })
+    expect(yield* KvValues.deleteRange(view, { all: true })).toMatchObject({ deletedCount: 90 })
+    expect(yield* Kv.count()).toBe(1)
+  }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect("a view deletes nothing with an unset bound or an unknown option", () =>
+  Effect.gen(function* () {
+    const view = yield* filledView
+    const unnamed = [
+      undefined,
+      {},
+      { from: "1", until: undefined },
+      { from: null, until: "5" },
+      { all: true, prefix: "" }
+    ]
+    for (const options of unnamed)
+      expect((yield* Effect.flip(KvValues.deleteRange(view, options as never)))._tag).toBe(
+        "KeysNotNamed"
+      )
+    for (const options of ["1", { from: "1", olderThan: "5" }, { from: "1", to: undefined }]) {
+      for (const call of [KvValues.count, KvValues.deleteRange]) {
+        const result: Effect.Effect<unknown, unknown> = call(view, options as never)
+        expect(yield* Effect.catchDefect(result, Effect.succeed)).toBeInstanceOf(TypeError)
+      }
+    }
+    expect(yield* Kv.count()).toBe(101)
   }).pipe(Effect.provide(quietNode()))
 )

@@ -11,7 +11,12 @@ import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
 import type { NodeName } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
-import { behind, type Row, type StateReader } from "../../../src/domain/state/StateTransaction.ts"
+import {
+  behind,
+  type KeyRange,
+  type Row,
+  type StateReader
+} from "../../../src/domain/state/StateTransaction.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
 import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
@@ -78,10 +83,17 @@ const textOf = (page: ReadonlyArray<Row>) =>
 
 /** Expects that every read is right or refused. Returns the number of refusals. */
 function refusalCountOf(reader: StateReader, context: string): number {
+  const down = (range: KeyRange) => reader.range("kv", { ...range, reverse: true }).toReversed()
   const reads = rows.flatMap(
     ({ key }, at): Array<[number, number, () => ReadonlyArray<Row>]> => [
       [at, at + 1, () => [{ key, value: reader.get("kv", key) ?? Buffer.of() }]],
       [at, at + 3, () => reader.range("kv", { from: key, until: rows[at + 3]?.key })],
+      [at, at + 3, () => down({ from: key, until: rows[at + 3]?.key })],
+      [
+        Math.max(0, at - 1),
+        at + 1,
+        () => down({ until: behind(key), limit: 2, toleratesBody: true })
+      ],
       [
         at + 1,
         at + 3,

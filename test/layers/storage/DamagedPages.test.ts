@@ -99,3 +99,20 @@ it.live("a row that a walk has lost does not look absent, even without checksums
     expect(store.reader.get("kv", keyOf(999))).toBeUndefined()
   })
 )
+
+it.live.each([0, 1] as const)(
+  "a descending range never passes a page whose half %i is lost",
+  (half) =>
+    Effect.gen(function* () {
+      const { store, zero } = yield* setUp
+      zero(half)
+      for (const reader of [store.reader, (yield* store.snapshot).reader]) {
+        for (const until of [undefined, ...keys.slice(151)])
+          expect(() => reader.range("kv", { from: keyOf(50), until, reverse: true })).toThrow(
+            RecordCorrupted
+          )
+        expect(reader.range("kv", { from: keyOf(290), reverse: true })).toHaveLength(10)
+        expect(reader.range("kv", { until: keyOf(10), reverse: true })).toHaveLength(10)
+      }
+    })
+)

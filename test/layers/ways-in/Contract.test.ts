@@ -151,6 +151,8 @@ function* drawn(model: Model, count: number): Iterable<Step> {
       bounds,
       limit: pick([1, 2, 5, 100]),
       continuation,
+      reverse: below(2) === 0,
+      keysOnly: below(3) === 0,
       stale: below(2) === 0
     }
     if (isInside(key, bounds)) yield { _tag: "Watch", bounds, revision: 1 + below(revision) }

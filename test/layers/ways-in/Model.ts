@@ -41,6 +41,8 @@ export interface Range {
   readonly bounds: Bounds
   readonly stale?: boolean
   readonly limit: number
+  readonly reverse?: boolean
+  readonly keysOnly?: boolean
   readonly continuation?: string | undefined
 }
 /** A `Watch` step reads the first change of its keys from `revision` on. */
@@ -185,15 +187,17 @@ export class Model {
     return stored ? holds(stored.value, operator, compare.value) : operator === "notEqual"
   }
 
-  private range({ bounds, continuation = "", limit }: Range): object {
+  private range({ bounds, continuation, keysOnly, limit, reverse }: Range): object {
     const keys = [...this.values.keys()]
-      .filter((key) => key > continuation && isInside(key, bounds))
+      .filter((key) => isInside(key, bounds))
+      .filter((key) => !continuation || (reverse ? key < continuation : key > continuation))
       .sort()
+    if (reverse) keys.reverse()
     const entries = keys.slice(0, limit).map((key) => ({ key, ...this.values.get(key)! }))
     const bytes = entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
     if (bytes > pageBytesMax) throw new Error("the model does not cut a page by its size")
     return {
-      entries,
+      entries: keysOnly ? entries.map((entry) => ({ ...entry, value: "" })) : entries,
       revision: this.revision,
       continuation: keys.length > limit ? keys[limit - 1] : undefined
     }

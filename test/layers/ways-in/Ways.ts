@@ -78,7 +78,10 @@ export function normalize(answer: any = {}): object {
     count: answer.count,
     deletedCount: answer.deletedCount,
     succeeded: answer.succeeded,
-    entries: answer.entries?.map(normalize),
+    // With `keysOnly`, JSON omits the value, and the library leaves it empty.
+    entries: answer.entries?.map((entry: object) =>
+      normalize("valueBase64" in entry ? entry : { value: "", ...entry })
+    ),
     results: answer.results?.map(normalize),
     changes: answer.changes?.map(normalize)
   }
@@ -115,12 +118,14 @@ export const services =
       case "Txn":
         return run(Kv.txn(txnOf(step, lease, bytesOf)))
       case "Range": {
-        const { bounds, continuation: last, limit, stale = false } = step
+        const { bounds, continuation: last, keysOnly, limit, reverse, stale = false } = step
         return run(
           store.range({
             span: spanOf(bounds),
             stale,
             limit,
+            keysOnly,
+            reverse,
             withExpiry,
             continuation: last ? bytesOf(last) : undefined
           })
@@ -165,6 +170,8 @@ export const promises =
           ...selectionOptionsOf(step),
           stale: step.stale,
           limit: step.limit,
+          keysOnly: step.keysOnly,
+          reverse: step.reverse,
           continuation,
           withExpiry
         })
@@ -227,6 +234,8 @@ function parametersOf(step: Exclude<Step, Txn>, canCarry: (key: string) => boole
   if (step._tag === "Watch") parameters.revision = `${step.revision}`
   if (step._tag === "Range") {
     parameters.limit = `${step.limit}`
+    if (step.reverse) parameters.reverse = "true"
+    if (step.keysOnly) parameters.keysOnly = "true"
     if (step.continuation) parameters.continuation = base64Of(step.continuation)
   }
   return { isBase64, parameters }
@@ -282,9 +291,10 @@ export const commandLine =
       const canCarry = (text: string) => !text.includes("\0") && !text.includes("\xef\xbf\xbd")
       const {
         isBase64,
-        parameters: { key, ...flags }
+        parameters: { key, keysOnly, ...flags }
       } = parametersOf(step, canCarry)
       line.push(...Object.entries(flags).map(([name, text]) => `--${name}=${text}`))
+      if (keysOnly) line.push("--keys-only")
       if (isBase64) line.push("--key-base64")
       const operands = key === undefined ? [] : ["--", key]
       if (step._tag === "Put") {

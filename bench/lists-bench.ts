@@ -1,0 +1,135 @@
+/**
+ * `node bench/lists-bench.ts --keys 10000`: compares descending pages with ascending pages.
+ *
+ * The nodes run in this process, so that no network hides a difference. Each page starts at a random key,
+ * and values have 100 bytes. The sides take turns page by page, and the result is the median of each side.
+ */
+import { randomBytes, randomInt } from "node:crypto"
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { pathToFileURL } from "node:url"
+import * as Context from "effect/Context"
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as References from "effect/References"
+import * as ScriptCommand from "../scripts/ScriptCommand.ts"
+import * as Own from "../src/index.ts"
+
+interface Options {
+  readonly keyCount: number
+  readonly beginSealed: boolean
+}
+
+interface Side {
+  readonly name: string
+  readonly store: Own.KvStore["Service"]
+  readonly reverse?: boolean
+}
+
+const value = Buffer.alloc(100, 0x5a)
+const span = Own.KvSpan.prefix("event/")
+const keyOf = (at: number): Buffer => Buffer.from(`event/${1e9 + at}`)
+
+/** Fills a node and restarts it, so that every key comes from the file. */
+const open = Effect.fnUntraced(function* (build: typeof Own, { beginSealed, keyCount }: Options) {
+  const root = yield* Effect.acquireRelease(
+    Effect.sync(() => mkdtempSync(join(tmpdir(), "sealog-lists-"))),
+    (path) => Effect.sync(() => rmSync(path, { recursive: true }))
+  )
+  const [directory, path] = [join(root, "data"), join(root, "kek")]
+  writeFileSync(path, randomBytes(32), { mode: 0o600 })
+  const node = build.Sealog.layerKv({
+    directory,
+    nodeName: build.NodeName.make("n1"),
+    beginSealed
+  }).pipe(
+    Layer.provide([
+      build.KekProviderFile.layer({ path }),
+      Layer.succeed(References.MinimumLogLevel, "Error")
+    ])
+  )
+  const store = (batch: number) =>
+    build.Kv.txn({
+      onSuccess: Array.from({ length: 100 }, (_, at) =>
+        build.KvOperation.put(keyOf(100 * batch + at), value)
+      )
+    })
+  yield* Effect.gen(function* () {
+    yield* (yield* build.ClusterAdmin).raiseLevel
+    yield* Effect.forEach(Array(keyCount / 100).keys(), store, { concurrency: 8, discard: true })
+  }).pipe(Effect.provide(node))
+  return Context.get(yield* Layer.build(node), build.KvStore)
+})
+
+/** Returns each side's median in microseconds. The first half of the turns warms up. */
+const measure = Effect.fnUntraced(function* (
+  sides: ReadonlyArray<Side>,
+  { keyCount }: Options,
+  limit: number
+) {
+  const turnCount = Math.min(2_000, 100_000 / limit)
+  const micros = sides.map((): Array<number> => [])
+  for (let turn = -turnCount; turn < turnCount; turn++) {
+    const first = randomInt(sides.length)
+    for (const step of sides.keys()) {
+      const at = (first + step) % sides.length
+      const { reverse, store } = sides[at]!
+      const continuation = keyOf(randomInt(limit, keyCount - limit))
+      const startMillis = performance.now()
+      const { entries } = yield* store.range({ span, limit, continuation, reverse })
+      if (turn >= 0) micros[at]!.push(1_000 * (performance.now() - startMillis))
+      if (entries.length !== limit) throw new Error("a page is not full")
+    }
+  }
+  return micros.map((times) => times.sort((a, b) => a - b)[turnCount / 2]!)
+})
+
+const run = Effect.fnUntraced(function* (options: Options, beside: Option.Option<string>) {
+  const store = yield* open(Own, options)
+  const sides: Array<Side> = [
+    { name: "ascending", store },
+    { name: "descending", store, reverse: true }
+  ]
+  if (Option.isSome(beside)) {
+    const build = yield* Effect.promise(() => import(pathToFileURL(beside.value).href))
+    sides.push({ name: "other build", store: yield* open(build, options) })
+  }
+  for (const limit of [20, 1_000]) {
+    const medians = yield* measure(sides, options, limit)
+    const cells = medians.map(
+      (median, at) =>
+        `${sides[at]!.name} ${median.toFixed(0)} µs (${(median / medians[0]!).toFixed(2)})`
+    )
+    console.log(
+      `${options.beginSealed ? "encrypted" : "plaintext"}, ${limit} of ${options.keyCount} keys: ${cells.join(", ")}`
+    )
+  }
+}, Effect.scoped)
+
+const command = Command.make(
+  "lists-bench",
+  {
+    keys: Flag.Int("keys").pipe(
+      Flag.withDefault(10_000),
+      Flag.withDescription("Rounded up to thousands; at least 3,000")
+    ),
+    beside: Flag.String("beside").pipe(
+      Flag.withDescription(
+        "The src/index.ts of another version, which must resolve to the same node_modules"
+      ),
+      Flag.optional
+    )
+  },
+  ({ beside, keys }) => {
+    const keyCount = 1_000 * Math.max(3, Math.ceil(keys / 1_000))
+    return Effect.forEach([false, true], (beginSealed) => run({ keyCount, beginSealed }, beside), {
+      discard: true
+    })
+  }
+)
+
+ScriptCommand.runMain(command)

@@ -1,0 +1,50 @@
+/** The `kv` commands explain common mistakes with a prefix, without repeating a key. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as CommandInProcess from "../../support/CommandInProcess.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+const commandOfNode = Effect.map(
+  servedNode,
+  ({ address }) =>
+    (line: string) =>
+      CommandInProcess.run(`kv ${line} --endpoint ${address}`.split(" "))
+)
+
+it.live("another tool's way to list a prefix points to kv range --prefix", () =>
+  Effect.gen(function* () {
+    const kv = yield* commandOfNode
+    for (const line of [
+      "get --prefix user/",
+      "get user/ --prefix",
+      "get --prefix=user/",
+      "range user/"
+    ]) {
+      const { code, stderr } = yield* kv(line)
+      expect([code, stderr], line).toEqual([1, expect.stringContaining("kv range --prefix")])
+      expect(stderr).not.toContain("user/")
+    }
+    expect((yield* kv("range --prefix two words")).stderr).toContain("quote a value")
+  })
+)
+
+it.live("the help of kv delete does not offer all keys as a default", () =>
+  Effect.map(CommandInProcess.run(["kv", "delete", "--help"]), ({ stdout }) => {
+    expect(stdout).toContain("Delete the keys with this prefix")
+    expect(stdout).not.toContain("default: all keys")
+  })
+)
+
+it.live("kv delete and its dry run warn of a bound outside the prefix", () =>
+  Effect.gen(function* () {
+    const kv = yield* commandOfNode
+    yield* kv("put event/1 v")
+    for (const command of ["delete --dry-run", "delete"]) {
+      expect((yield* kv(`${command} --prefix event/ --from event/5`)).stderr).toBe("")
+      const { code, stderr, stdout } = yield* kv(`${command} --prefix event/ --from 5`)
+      expect([code, stdout]).toEqual([0, expect.stringContaining("1 key")])
+      expect(stderr).toContain("--from spares no key")
+      expect(stderr).not.toMatch(/event|5/)
+    }
+  })
+)

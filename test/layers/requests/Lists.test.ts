@@ -1,0 +1,30 @@
+/** Lists equal a sorted map in every format of a state file. The contract covers the other stores. */
+import { it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as References from "effect/References"
+import { ClusterAdmin, KvStore, NodeName, Sealog } from "../../../src/index.ts"
+import * as KvLists from "../../contracts/KvLists.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+
+it.live.each(["bare rows", "checksums", "sealed names"])(
+  "pages in both directions equal a sorted list in LMDB with %s",
+  (format) =>
+    Effect.gen(function* () {
+      const directory = `${yield* temporaryDirectory}/data`
+      const beginSealed = format === "sealed names"
+      const node = Sealog.layerKv({ directory, nodeName: NodeName.make("n1"), beginSealed }).pipe(
+        Layer.provide([kek(), Layer.succeed(References.MinimumLogLevel, "None")])
+      )
+      const model = yield* Effect.gen(function* () {
+        if (format === "checksums") yield* (yield* ClusterAdmin).raiseLevel
+        return yield* KvLists.fill(yield* KvStore, 1_000)
+      }).pipe(Effect.provide(node))
+      // After a restart, the keys come from the file instead of the changes in memory.
+      yield* Effect.provide(
+        KvStore.use((store) => KvLists.check(store, model, 48)),
+        node
+      )
+    })
+)
