@@ -55,48 +55,50 @@ const writeOf = (command: KvFrame.Write["command"]) => ({
   session: undefined
 })
 
-it.effect.each(["leader", "follower"])("no kind of call waits for the backlog at a %s", (role) =>
-  Effect.gen(function* () {
-    const tokens = [..."abcdef", ...keysOf("range/", 20), ...keysOf("view/z", 20)]
-    const { followers, hasBacklog, holders, leader, on } = yield* afterWeekend([
-      ...tokens,
-      "range/z"
-    ])
-    const name = role === "leader" ? leader : followers[0]
-    yield* on(leader, putAll(["range/live", ...keysOf("view/a", 3)]))
-    const calls = KvStore.use(({ range, together }) =>
-      Effect.all({
-        get: Kv.get("a"),
-        stale: Kv.get("b", { stale: true }),
-        delete: Kv.delete("c"),
-        query: Kv.txn({ compares: [KvCompare.exists("d")] }),
-        renewal: Kv.txn({
-          compares: [KvCompare.exists("e")],
-          onSuccess: [KvOperation.put("e", "v", { ttl: day })]
-        }),
-        frame: together!.writeAll([writeOf({ _tag: "Delete", key: text("f") })]),
-        page: range({ span: KvSpan.prefix("range/"), limit: 1 }),
-        view: OneRevision.read((options) => range({ ...options, limit: 2 }), {
-          span: KvSpan.prefix("view/")
+it.effect.each(["leader", "follower"])(
+  "no call at a %s waits for the backlog of overdue keys",
+  (role) =>
+    Effect.gen(function* () {
+      const tokens = [..."abcdef", ...keysOf("range/", 20), ...keysOf("view/z", 20)]
+      const { followers, hasBacklog, holders, leader, on } = yield* afterWeekend([
+        ...tokens,
+        "range/z"
+      ])
+      const name = role === "leader" ? leader : followers[0]
+      yield* on(leader, putAll(["range/live", ...keysOf("view/a", 3)]))
+      const calls = KvStore.use(({ range, together }) =>
+        Effect.all({
+          get: Kv.get("a"),
+          stale: Kv.get("b", { stale: true }),
+          delete: Kv.delete("c"),
+          query: Kv.txn({ compares: [KvCompare.exists("d")] }),
+          renewal: Kv.txn({
+            compares: [KvCompare.exists("e")],
+            onSuccess: [KvOperation.put("e", "v", { ttl: day })]
+          }),
+          frame: together!.writeAll([writeOf({ _tag: "Delete", key: text("f") })]),
+          page: range({ span: KvSpan.prefix("range/"), limit: 1 }),
+          view: OneRevision.read((options) => range({ ...options, limit: 2 }), {
+            span: KvSpan.prefix("view/")
+          })
         })
+      )
+      expect(yield* on(name, calls)).toMatchObject({
+        get: undefined,
+        stale: undefined,
+        delete: { deleted: false },
+        query: { succeeded: false },
+        renewal: { succeeded: false },
+        frame: [expect.any(Uint8Array)],
+        page: { entries: [{ key: text("range/live") }] },
+        view: { entries: { length: 3 } }
       })
-    )
-    expect(yield* on(name, calls)).toMatchObject({
-      get: undefined,
-      stale: undefined,
-      delete: { deleted: false },
-      query: { succeeded: false },
-      renewal: { succeeded: false },
-      frame: [expect.any(Uint8Array)],
-      page: { entries: [{ key: text("range/live") }] },
-      view: { entries: { length: 3 } }
+      expect(tokens.filter((key) => holders(key).includes(name))).toEqual([])
+      expect([hasBacklog(), holders("range/z").length]).toEqual([true, 3])
     })
-    expect(tokens.filter((key) => holders(key).includes(name))).toEqual([])
-    expect([hasBacklog(), holders("range/z").length]).toEqual([true, 3])
-  })
 )
 
-it.effect("many calls share an entry, and a range fills its entries", () =>
+it.effect("the overdue keys that many gets and a range meet are deleted in a few entries", () =>
   Effect.gen(function* () {
     const { cluster, followers, leader, offsets, on } = yield* setUp()
     const keys = keysOf("get/", 200)
@@ -129,7 +131,7 @@ it.effect("many ranges over one span read its overdue rows once, also if the fir
   })
 )
 
-it.effect("a range that clears its span holds up no other range", () =>
+it.effect("a range that waits for its overdue keys to be deleted delays no other range", () =>
   Effect.gen(function* () {
     const { leader, on } = yield* afterWeekend(keysOf("range/", 1_100))
     const pageOf = (prefix: string) =>
@@ -144,7 +146,7 @@ it.effect("a range that clears its span holds up no other range", () =>
 )
 
 it.effect.each(["leader", "follower"])(
-  "a frame at a %s answers its other calls, and keeps the order of a key",
+  "a frame at a %s defers only the calls for an overdue key, and keeps their order",
   (role) =>
     Effect.gen(function* () {
       const { followers, leader, on } = yield* afterWeekend(["a", "b"])
@@ -192,7 +194,7 @@ it.effect("a purge waits only for the keys that were due when it began", () =>
   })
 )
 
-it.effect("the procedure keeps the time of its first attempt, and gives up without progress", () =>
+it.effect("a purge keeps the expiry time of its first attempt, and fails without progress", () =>
   Effect.gen(function* () {
     const times: Array<number> = []
     const call = (_: string, { dueMillis }: { dueMillis: number }) =>
@@ -235,7 +237,7 @@ it.effect.each([4, 40])("the sweep keeps up with a writer of %i keys an entry", 
 it.effect.each([
   { keysPerSecond: 0, fault: undefined },
   { keysPerSecond: 4, fault: "behind" }
-])("a long sweep raises an alarm only if it gains no ground: %j", ({ fault, keysPerSecond }) =>
+])("a long sweep raises an alarm only if it does not catch up: %j", ({ fault, keysPerSecond }) =>
   Effect.gen(function* () {
     const { cluster, counters, faultOf, hasBacklog, leader, on } = yield* afterWeekend([], 1, 900)
     const nowMillis = 103 * day + (yield* Clock.currentTimeMillis)
