@@ -66,51 +66,57 @@ it.effect("descending pages show one revision too", () =>
   })
 )
 
-it.effect("a client gets two of eight views, and a reader that leaves frees its view", () =>
-  Effect.gen(function* () {
-    const { range, revisions } = yield* setUp
-    const as = (pin: string) =>
-      Effect.provideService(RequestCaller, { _tag: "Client", pin: pin as Pin })
-    const hold = (viewId: string) => range({ ...all, limit: 1, viewId })
-    yield* Effect.forEach("12", hold).pipe(as("a"))
-    expect(yield* revisions().pipe(as("a"))).toEqual([3, 4, 4])
-    expect(yield* revisions().pipe(as("b"))).toEqual([4, 4, 4])
-    yield* Effect.forEach("34567", hold)
-    yield* Stream.runHead(OneRevision.pages(range, all))
-    expect(yield* revisions()).toEqual([5, 5, 5])
-    yield* hold("8")
-    expect(yield* revisions()).toEqual([6, 7, 7])
-  })
+it.effect(
+  "a client may hold two of the eight read views, and a finished reader frees its view",
+  () =>
+    Effect.gen(function* () {
+      const { range, revisions } = yield* setUp
+      const as = (pin: string) =>
+        Effect.provideService(RequestCaller, { _tag: "Client", pin: pin as Pin })
+      const hold = (viewId: string) => range({ ...all, limit: 1, viewId })
+      yield* Effect.forEach("12", hold).pipe(as("a"))
+      expect(yield* revisions().pipe(as("a"))).toEqual([3, 4, 4])
+      expect(yield* revisions().pipe(as("b"))).toEqual([4, 4, 4])
+      yield* Effect.forEach("34567", hold)
+      yield* Stream.runHead(OneRevision.pages(range, all))
+      expect(yield* revisions()).toEqual([5, 5, 5])
+      yield* hold("8")
+      expect(yield* revisions()).toEqual([6, 7, 7])
+    })
 )
 
 it.effect.each([
   { pauseMillis: 1_000, mebibytes: 500, expected: [3, 3, 3] },
   { pauseMillis: 6_000, mebibytes: 15, expected: [3, 3, 3] },
   { pauseMillis: 6_000, mebibytes: 18, expected: [3, 4, 4] }
-])("growing files close only a slow reader's view: %j", ({ expected, mebibytes, pauseMillis }) =>
-  Effect.gen(function* () {
-    const { cluster, name, revisions } = yield* setUp
-    const space = Context.get(cluster.services(name), FreeSpace)
-    const grow = Effect.sync(() => Object.assign(space, { fileBytes: () => mebibytes * 2 ** 20 }))
-    expect(yield* revisions(Effect.andThen(grow, inTime(Effect.sleep(pauseMillis))))).toEqual(
-      expected
-    )
-  })
+])(
+  "growing files close the view of one revision only if its reader is slow: %j",
+  ({ expected, mebibytes, pauseMillis }) =>
+    Effect.gen(function* () {
+      const { cluster, name, revisions } = yield* setUp
+      const space = Context.get(cluster.services(name), FreeSpace)
+      const grow = Effect.sync(() => Object.assign(space, { fileBytes: () => mebibytes * 2 ** 20 }))
+      expect(yield* revisions(Effect.andThen(grow, inTime(Effect.sleep(pauseMillis))))).toEqual(
+        expected
+      )
+    })
 )
 
-it.effect.each(["a stall", "a scrub", "low space"] as const)("%s closes the view", (cause) =>
-  Effect.gen(function* () {
-    const { cluster, name, revisions } = yield* setUp
-    const space = Context.get(cluster.services(name), FreeSpace)
-    const remainingBytes = Math.floor(space.freeBytes() / 3)
-    const event: Effect.Effect<unknown, unknown> = {
-      "a stall": inTime(Effect.sleep(30_000)),
-      "a scrub": inTime(cluster.on(name, StateScrub.renew(groupId))),
-      "low space": Effect.sync(() => Object.assign(space, { freeBytes: () => remainingBytes }))
-    }[cause]
-    expect(yield* revisions(Effect.andThen(event, TestClock.adjust(200)))).toEqual([3, 4, 4])
-    expect(yield* revisions()).toEqual([4, 4, 4])
-  })
+it.effect.each(["a stall", "a scrub", "low space"] as const)(
+  "%s closes a reader's view of one revision",
+  (cause) =>
+    Effect.gen(function* () {
+      const { cluster, name, revisions } = yield* setUp
+      const space = Context.get(cluster.services(name), FreeSpace)
+      const remainingBytes = Math.floor(space.freeBytes() / 3)
+      const event: Effect.Effect<unknown, unknown> = {
+        "a stall": inTime(Effect.sleep(30_000)),
+        "a scrub": inTime(cluster.on(name, StateScrub.renew(groupId))),
+        "low space": Effect.sync(() => Object.assign(space, { freeBytes: () => remainingBytes }))
+      }[cause]
+      expect(yield* revisions(Effect.andThen(event, TestClock.adjust(200)))).toEqual([3, 4, 4])
+      expect(yield* revisions()).toEqual([4, 4, 4])
+    })
 )
 
 it.effect("no view opens on a state whose data key has been retired meanwhile", () =>
