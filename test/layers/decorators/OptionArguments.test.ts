@@ -120,7 +120,7 @@ const layers: Record<string, Layer.Layer<SealogClient.Services, unknown, Scope.S
 }
 
 for (const [name, layer] of Object.entries(layers)) {
-  it.live(`${name} refuses what it would ignore, and accepts harmless fields`, () =>
+  it.live(`${name} refuses options that it would ignore, and accepts harmless fields`, () =>
     Effect.gen(function* () {
       const store = yield* KvStore
       const watch = yield* Watch
@@ -193,7 +193,7 @@ describe("the promise client, called without types", () => {
     return { client, node }
   })
 
-  it.live("refuses what it would ignore, and accepts harmless fields", () =>
+  it.live("refuses options that it would ignore, and accepts harmless fields", () =>
     Effect.gen(function* () {
       const { client } = yield* connected
       const selections = [
@@ -254,7 +254,7 @@ describe("the promise client, called without types", () => {
   )
 })
 
-it("constructors refuse what they would ignore", () => {
+it("constructors refuse options that they would ignore", () => {
   expect(() => KvOperation.put("a", "x", untyped(lease))).toThrow(/takes an object/)
   expect(() => SealogLocks.layer(untyped({ ttlMillis: 60_000 }))).toThrow(/use `ttl`/)
   expect(() => KvSpan.key(untyped(7))).toThrow(/a key must be/)
