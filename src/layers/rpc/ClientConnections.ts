@@ -3,7 +3,7 @@
  * (SPEC §9).
  *
  * The limit keeps clients from using up the file descriptors that the log and the peers need.
- * Proof: `test/layers/rpc/ClientConnections.test.ts`.
+ * Proof: `test/layers/rpc/ClientConnections.test.ts`, `test/layers/rpc/SlowLinks.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
 import * as Context from "effect/Context"
@@ -19,6 +19,7 @@ import * as RunningClock from "../runtime/RunningClock.ts"
 import { SocketWriter } from "../socket/Writer.ts"
 import { ClientQuotas } from "./ClientQuotas.ts"
 import { ConnectionQuotas } from "./ConnectionQuotas.ts"
+import { NodeBudgets } from "./ResponseBudget.ts"
 
 /**
  * The listener that accepted a connection. Each listener has its own connection limit, so a full listener
@@ -33,6 +34,8 @@ class ClientConnection {
   private writer: SocketWriter | undefined = undefined
   private bytesRead = 0
   private activeAt: number
+  /** When the socket last finished sending a piece of a response. */
+  drainedAt = Number.NEGATIVE_INFINITY
 
   constructor(socket: NetSocket, nowMillis: () => number) {
     this.socket = socket
@@ -46,6 +49,9 @@ class ClientConnection {
    */
   readonly writes = (to: NetSocket): SocketWriter => {
     this.writer = new SocketWriter(to, this.nowMillis)
+    to.on("drain", () => {
+      this.drainedAt = this.nowMillis()
+    })
     return this.writer
   }
 
@@ -59,7 +65,7 @@ class ClientConnection {
   }
 
   /** Returns how long the oldest pending response has waited for the client, or 0 if there is none. */
-  stalledMillis(now: number): number {
+  waitedMillis(now: number): number {
     return now - (this.waitsSince ?? now)
   }
 
@@ -104,7 +110,9 @@ const make = Effect.gen(function* () {
   const { counters, depths, report } = yield* Telemetry
   const nowMillis = yield* RunningClock.now
   const clientShares = yield* ClientQuotas
+  const budgets = yield* NodeBudgets
   const open = new Set<ClientConnection>()
+  const callers = new WeakMap<NetSocket, Caller>()
   const counts = { member: 0, operator: 0 }
   const pace = new LogThrottle()
   depths.clientConnectionCount = () => open.size
@@ -119,11 +127,20 @@ const make = Effect.gen(function* () {
     if (unreportedCount === undefined) return
     report({ _tag: "ClientConnectionsFull", connectionsMax, unreportedCount })
   }
+  const isStranger = (socket: NetSocket): boolean => {
+    const caller = callers.get(socket)
+    return caller !== undefined && clientShares.holderOf(caller) === "strangers"
+  }
   const closeInactive = () => {
     const now = nowMillis()
+    const isMemoryShort = budgets.reads.isExhausted || budgets.writes.isExhausted
     for (const connection of open) {
       const { socket } = connection
-      if (connection.stalledMillis(now) >= clientStallMillis) hangUp(socket, "stalled")
+      // A slow client with access may keep reading, unless others need the memory of its responses.
+      const isStalled =
+        connection.waitedMillis(now) >= clientStallMillis &&
+        (now - connection.drainedAt >= clientStallMillis || isMemoryShort || isStranger(socket))
+      if (isStalled) hangUp(socket, "stalled")
       else if (connection.silentMillis(now) >= clientSilenceMillis) hangUp(socket, "silent")
     }
   }
@@ -157,9 +174,15 @@ const make = Effect.gen(function* () {
         return Effect.asVoid(Effect.ensuring(serve(connection.writes), release))
       }),
     identified: (socket, caller, serve) =>
-      Effect.suspend(() => (places.identify(socket, caller) ? Effect.asVoid(serve) : Effect.void))
+      Effect.suspend(() => {
+        callers.set(socket, caller)
+        return places.identify(socket, caller) ? Effect.asVoid(serve) : Effect.void
+      })
   })
 })
 
-export const layer: Layer.Layer<ClientConnections, never, ClientQuotas | NodeConfig | Telemetry> =
-  Layer.effect(ClientConnections, make)
+export const layer: Layer.Layer<
+  ClientConnections,
+  never,
+  ClientQuotas | NodeBudgets | NodeConfig | Telemetry
+> = Layer.effect(ClientConnections, make)

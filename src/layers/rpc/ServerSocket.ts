@@ -139,5 +139,5 @@ export const layer = (
     Layer.provideMerge(listening({ listen, ...options })),
     Layer.provide(authorization),
     Layer.provide([Drain.layer, ClientConnections.layer]),
-    Layer.provide([ClientQuotas.layer, ServiceSpans.serverTracer])
+    Layer.provide([ClientQuotas.layer, ResponseBudget.layer, ServiceSpans.serverTracer])
   )

@@ -1,0 +1,110 @@
+/** SPEC §9: a slow connection stays open while it makes progress. The test's clock sets the link's speed. */
+import type { Socket as NetSocket } from "node:net"
+import { Writable } from "node:stream"
+import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Queue from "effect/Queue"
+import * as RpcSerialization from "effect/rpc/RpcSerialization"
+import * as TestClock from "effect/testing/TestClock"
+import type { Caller } from "../../../src/domain/access/AccessPolicy.ts"
+import { kibibyte, mebibyte } from "../../../src/domain/Limits.ts"
+import { ConnectionBudget } from "../../../src/domain/shares/ByteBudget.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
+import * as ClientConnections from "../../../src/layers/rpc/ClientConnections.ts"
+import * as ClientQuotas from "../../../src/layers/rpc/ClientQuotas.ts"
+import * as RequestReader from "../../../src/layers/rpc/RequestReader.ts"
+import * as ResponseBudget from "../../../src/layers/rpc/ResponseBudget.ts"
+import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
+import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts"
+import { start } from "../../support/Fibers.ts"
+import { identityOf } from "../../support/NodeIdentities.ts"
+import { openingOf } from "../../support/PeerIdentities.ts"
+
+const operator: Caller = { _tag: "Operator" }
+const stranger: Caller = { _tag: "Client", pin: identityOf(1).pin }
+
+const services = ClientConnections.layer.pipe(
+  Layer.provideMerge(Layer.merge(ClientQuotas.layer, ResponseBudget.layer)),
+  Layer.provideMerge(
+    Layer.mergeAll(
+      Layer.succeed(AccessAdmin, { current: () => new Map() } as never),
+      NodeConfigLive.layer(),
+      TelemetryLive.layer(openingOf(1)),
+      RpcSerialization.layerSchemaBinary()
+    )
+  )
+)
+
+describe("a request that arrives in ten pieces", () => {
+  /** Returns the tags of the messages that reach the RPC server, which answers every ping. */
+  const upload = Effect.fnUntraced(function* (caller: Caller, bytes: number, pauseMillis: number) {
+    const { decode, encode } = (yield* RpcSerialization.RpcSerialization).makeUnsafe()
+    const payload = new Uint8Array(bytes)
+    const frame = encode({ _tag: "Request", id: "1", tag: "KvPut", payload, headers: [] })!
+    const link = yield* Queue.bounded<Uint8Array | string>(10)
+    const reader = Effect.succeed({ pull: Queue.takeAll(link), upgrade: () => Effect.void })
+    const { pull } = yield* (yield* RequestReader.make)({ reader }, { caller, socket: {} as never })
+    const tags: Array<string> = []
+    const record = Effect.map(pull, (frames) => {
+      for (const message of frames.flatMap(decode)) tags.push((message as { _tag: string })._tag)
+    })
+    const server = yield* start(Effect.repeat(record, { until: () => tags.includes("Request") }))
+    const pieceBytes = Math.ceil(frame.length / 10)
+    for (let at = 0; at < frame.length; at += pieceBytes) {
+      yield* Queue.offer(link, frame.slice(at, at + pieceBytes))
+      while ((yield* Queue.size(link)) > 0) yield* Effect.yieldNow
+      yield* TestClock.adjust(pauseMillis)
+    }
+    yield* Fiber.join(server)
+    return tags
+  }, Effect.provide(services))
+
+  it.effect.each([kibibyte, mebibyte])("gets one pong for each slow piece: %i bytes", (bytes) =>
+    Effect.map(upload(operator, bytes, 2_000), (tags) =>
+      expect(tags).toEqual([...Array(8).fill("Ping"), "Request"])
+    )
+  )
+
+  it.effect("gets no pong if it is fast, or if its client has no access", () =>
+    Effect.gen(function* () {
+      expect(yield* upload(operator, mebibyte, 10)).toEqual(["Request"])
+      expect(yield* upload(stranger, kibibyte, 2_000)).toEqual(["Request"])
+    })
+  )
+})
+
+describe("a response of 4 MiB that takes 80 s", () => {
+  it.effect.each([
+    { outcome: "arrives", when: "its client keeps reading" },
+    { outcome: "arrives", when: "a connection waits at its own limit", busyConnections: 1 },
+    { outcome: "is cut off", when: "others wait for the node's memory", busyConnections: 9 },
+    { outcome: "is cut off", when: "its client stops reading", piecesRead: 8 },
+    { outcome: "is cut off", when: "its client has no access", caller: stranger }
+  ])("$outcome if $when", ({ busyConnections = 0, caller = operator, outcome, piecesRead = 16 }) =>
+    Effect.gen(function* () {
+      const context = yield* Layer.build(services)
+      const { accept, identified } = Context.get(context, ClientConnections.ClientConnections)
+      const { reads } = Context.get(context, ResponseBudget.NodeBudgets)
+      for (const busy of Array.from({ length: busyConnections }, () => new ConnectionBudget())) {
+        for (const bytes of [8 * mebibyte, 1]) reads.take(busy, { bytes, granted: () => {} })
+      }
+      const unread: Array<() => void> = []
+      const link = new Writable({ write: (_piece, _encoding, read) => void unread.push(read) })
+      const socket = Object.assign(link, {
+        bytesRead: 0,
+        destroySoon: link.destroy
+      }) as never as NetSocket
+      const response = yield* accept(socket, "client", (writes) =>
+        identified(socket, caller, writes(socket).write(new Uint8Array(4 * mebibyte)))
+      ).pipe(Effect.match({ onSuccess: () => "arrives", onFailure: () => "is cut off" }), start)
+      for (let piece = 0; piece < 16; piece++) {
+        yield* TestClock.adjust(5_000)
+        if (piece < piecesRead) unread.shift()?.()
+      }
+      expect(yield* Fiber.join(response)).toBe(outcome)
+    })
+  )
+})
