@@ -49,10 +49,11 @@ it.effect("a data key gets a creation time, and is rotated at its maximum age", 
     const warnings = lines.all.filter(({ level }) => level === "Warn")
     expect(warnings, "once, not each time that it looks").toHaveLength(1)
     yield* (yield* ClusterAdmin).raiseLevel
+    const raisedMillis = yield* Clock.currentTimeMillis
     yield* TestClock.adjust("1 minute")
     const { createdMillis } = yield* activeStorage
-    expect(createdMillis).toBe(yield* Clock.currentTimeMillis)
-    yield* TestClock.adjust("8 minutes")
+    expect(createdMillis).toBe(raisedMillis)
+    yield* TestClock.adjust("7 minutes")
     expect(yield* activeStorage).toMatchObject({ id: before.id, createdMillis })
     yield* TestClock.adjust("2 minutes")
     const after = yield* activeStorage
