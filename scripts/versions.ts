@@ -1,6 +1,6 @@
 /**
  * `npm run -s versions [-- lowest|newest]`: type-checks and tests the library with the lowest and the newest
- * versions of Node, `effect` and `@effect/platform-node` that `package.json` supports.
+ * versions of Node and of the peer dependencies that `package.json` supports.
  *
  * Each set of versions is installed from the npm registry into a copy of the checkout. The last lines say
  * `lowest: … passed` or `failed`. The exit code is 0 only if nothing failed.
@@ -12,26 +12,19 @@ import { delimiter, join, relative } from "node:path"
 
 const root = join(import.meta.dirname, "..")
 const { engines, peerDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
-/** The peer dependencies, without the optional packages for hardware tokens and PostgreSQL. */
-const peers = Object.entries<string>(peerDependencies).filter(
-  ([name]) => name !== "pkcs11js" && name !== "@effect/sql-pg"
-)
-const lowestOf = (range: string) => range.replace(/^(\^|>=)/, "").replace(/^\d+\.\d+$/, "$&.0")
+/** The native addon for hardware tokens is left out, because `.ci/run` tests its lowest version. */
+const peers = Object.entries<string>(peerDependencies).filter(([name]) => name !== "pkcs11js")
+/** Returns all three numbers, because npm takes `22` for the newest 22.x. */
+const lowestOf = (range: string) => `${range.replace(/^(\^|>=)/, "")}.0.0`.split(".", 3).join(".")
 
-/** Tests and benchmarks need `@effect/vitest` and `@effect/sql-pg`, whose versions must match `effect`. */
+/** The tests need `@effect/vitest`, whose version must match `effect`. */
 const sets: Readonly<Record<string, ReadonlyArray<string>>> = {
   lowest: [
     `node@${lowestOf(engines.node)}`,
     "@effect/vitest@~4.0",
-    "@effect/sql-pg@~4.0",
     ...peers.map(([name, range]) => `${name}@${lowestOf(range)}`)
   ],
-  newest: [
-    "node@24",
-    "@effect/vitest@4",
-    "@effect/sql-pg@4",
-    ...peers.map(([name, range]) => `${name}@${range}`)
-  ]
+  newest: ["node@24", "@effect/vitest@4", ...peers.map(([name, range]) => `${name}@${range}`)]
 }
 
 /** The tests of what an embedding program uses. The command is left out: it bundles its own `effect`. */
