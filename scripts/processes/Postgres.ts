@@ -52,6 +52,8 @@ export interface Server {
   readonly url: string
   /** Kills all of the server's processes with SIGKILL. */
   readonly kill: Effect.Effect<void>
+  /** Stops the server without a checkpoint, and returns once it has recovered on the same port. */
+  readonly crash: Effect.Effect<void>
   /** Freezes the server with its connections open. Returns the effect that resumes it. */
   readonly pause: Effect.Effect<Effect.Effect<void>>
   /** Runs a PostgreSQL program in the folder that holds the data directories. */
@@ -82,11 +84,13 @@ const serve = Effect.fnUntraced(function* (place: Place, data: string) {
   const settings = ["listen_addresses=127.0.0.1", `port=${port}`, "unix_socket_directories="]
   const line = ["-D", data, ...settings.flatMap((setting) => ["-c", setting])]
   const options = { ...user, cwd: directory, stdio: "ignore" } as const
-  const child = yield* Effect.acquireRelease(
-    Effect.sync(() => spawn(join(bin, "postgres"), line, options)),
-    // SIGQUIT is an immediate shutdown, which also ends the server's child processes.
-    (child) => end(child, () => child.kill("SIGQUIT"))
-  )
+  let child: ChildProcess
+  const begin = Effect.sync(() => {
+    child = spawn(join(bin, "postgres"), line, options)
+  })
+  // SIGQUIT is an immediate shutdown, which also ends the server's child processes.
+  const quit = Effect.suspend(() => end(child, () => child.kill("SIGQUIT")))
+  yield* Effect.acquireRelease(begin, () => quit)
   /** Signals each server process, as they share no group. Stops the parent first so that it cannot fork. */
   const signalAll = (signal: NodeJS.Signals) => {
     const pid = child.pid!
@@ -108,7 +112,8 @@ const serve = Effect.fnUntraced(function* (place: Place, data: string) {
     const probe = spawnSync(join(bin, "pg_isready"), ["-h", "127.0.0.1", "-p", String(port)])
     return probe.status === 0 ? true : undefined
   })
-  yield* Effect.orDie(Effect.timeout(answered(isReady), hangMillis))
+  const ready = Effect.orDie(Effect.timeout(answered(isReady), hangMillis))
+  yield* ready
   const url = `postgres://postgres@127.0.0.1:${port}/postgres`
   const run = runnerFor(place)
   const query: Server["query"] = (...statements) =>
@@ -118,7 +123,8 @@ const serve = Effect.fnUntraced(function* (place: Place, data: string) {
   return {
     port: port!,
     url,
-    kill: end(child, () => signalAll("SIGKILL")),
+    kill: Effect.suspend(() => end(child, () => signalAll("SIGKILL"))),
+    crash: Effect.all([quit, begin, ready], { discard: true }),
     pause: Effect.sync(() => {
       signalAll("SIGSTOP")
       return Effect.sync(() => signalAll("SIGCONT"))
@@ -129,7 +135,7 @@ const serve = Effect.fnUntraced(function* (place: Place, data: string) {
 })
 
 /** Starts a primary on a new data directory. */
-const startAlone = Effect.gen(function* () {
+export const startAlone = Effect.gen(function* () {
   const bin = yield* programs
   const directory = yield* TemporaryDirectory.make("postgres")
   const user = userOf()

@@ -10,6 +10,7 @@ import * as References from "effect/References"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { SqlClient } from "effect/sql/SqlClient"
+import type { SqlError } from "effect/sql/SqlError"
 import { answered } from "../../../scripts/processes/Asking.ts"
 import * as Postgres from "../../../scripts/processes/Postgres.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
@@ -27,13 +28,16 @@ import { type LateBug, lateBugs } from "./PlantedBugs.ts"
 
 const scope = Scope.makeUnsafe()
 let sql: SqlClient
+let server: Postgres.Server
 
 beforeAll(async () => {
   if (Postgres.missing !== undefined) return
-  const started = Effect.flatMap(Postgres.start({ hasStandby: false }), (url) =>
-    FaultySql.connect(url, { synchronous_commit: "off" })
-  )
-  sql = await Effect.runPromise(Scope.provide(started, scope))
+  const setUp = Effect.gen(function* () {
+    server = (yield* Postgres.startAlone).primary
+    yield* server.query("ALTER SYSTEM SET fsync = off", "SELECT pg_reload_conf()")
+    sql = yield* FaultySql.connect(server.url)
+  })
+  await Effect.runPromise(Scope.provide(setUp, scope))
 })
 afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
 
@@ -91,8 +95,26 @@ class Database {
   }
 }
 
+/** Above READ COMMITTED, the server may roll a late statement back, which does no harm. */
+const orRolledBack = Effect.catch((error: SqlError) =>
+  error.reason._tag === "SerializationError" ? Effect.void : Effect.die(error)
+)
+
 const deliver = ({ parameters, statement }: Write) =>
-  Effect.orDie(sql.unsafe(statement, parameters))
+  orRolledBack(sql.unsafe(statement, parameters))
+
+/** Replaces the client until the scope closes. */
+const useIsolation = Effect.fnUntraced(function* (level: string) {
+  const usual = sql
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      sql = usual
+    })
+  )
+  sql = yield* FaultySql.connect(server.url, {
+    default_transaction_isolation: level.replace(" ", "\\ ")
+  })
+})
 
 /**
  * Takes a log through writes, a move, snapshots, encryption and a takeover. The seed chooses the writes that
@@ -173,7 +195,7 @@ const withEntries = Effect.fnUntraced(function* (database: Database) {
 const beforeCommit = Effect.fnUntraced(function* <A, E>(write: Write, work: Effect.Effect<A, E>) {
   const connection = yield* sql.reserve
   yield* connection.execute("BEGIN", [], undefined)
-  yield* Effect.addFinalizer(() => Effect.orDie(connection.execute("COMMIT", [], undefined)))
+  yield* Effect.addFinalizer(() => orRolledBack(connection.execute("COMMIT", [], undefined)))
   yield* connection.execute(write.statement, write.parameters, undefined)
   return yield* work
 }, Effect.scoped)
@@ -252,7 +274,13 @@ describe("late statements do no harm when", () => {
     )
   }
 
-  for (const [title, run] of Object.entries(cases)) live(title, () => run(new Database()))
+  for (const [title, run] of Object.entries(cases)) {
+    for (const level of ["read committed", "repeatable read", "serializable"]) {
+      live(`${title}, under ${level}`, () =>
+        Effect.flatMap(useIsolation(level), () => run(new Database()))
+      )
+    }
+  }
 
   live("a lead in a lower term arrives during a takeover", () =>
     Effect.gen(function* () {

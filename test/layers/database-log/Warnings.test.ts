@@ -1,0 +1,54 @@
+/** SPEC §25: each cause of a database failure is logged once, and without credentials. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import * as TestClock from "effect/testing/TestClock"
+import { SharedLogUnavailable } from "../../../src/domain/database-log/Errors.ts"
+import { Warnings } from "../../../src/layers/database-log/Warnings.ts"
+import { LogLines } from "../../support/LogLines.ts"
+
+const setUp = () => {
+  const [lines, warnings] = [new LogLines(), new Warnings()]
+  const fail = (text: string, code = "08P01", log = "log") => {
+    const cause = Object.assign(new Error(text), { code })
+    const failure = new SharedLogUnavailable({ log, operation: "append", cause })
+    return Effect.provide(warnings.failed(failure, "retrying"), Logger.layer([lines.logger]))
+  }
+  return { fail, lines: lines.all, succeed: warnings.succeeded }
+}
+
+it.effect("a thousand logs report each cause once, although some statements succeed", () =>
+  Effect.gen(function* () {
+    const { fail, lines, succeed } = setUp()
+    for (let nth = 0; nth < 1_000; nth++) {
+      yield* fail("SASL authentication failed", "08P01", `log ${nth}`)
+      yield* fail("no more connections allowed", "08P01")
+      yield* fail(`could not read block ${nth}`, "XX001")
+      yield* Effect.all([fail("", "ECONNREFUSED"), fail("", "ETIMEDOUT"), succeed])
+    }
+    expect(lines).toHaveLength(5)
+    expect(lines[3]?.message).toContain("ECONNREFUSED")
+  })
+)
+
+it.effect("a cause is logged again only after a quiet minute and a success", () =>
+  Effect.gen(function* () {
+    const { fail, lines, succeed } = setUp()
+    yield* Effect.replicateEffect(Effect.all([TestClock.adjust("1 hour"), fail("down")]), 2)
+    yield* Effect.replicateEffect(Effect.all([TestClock.adjust(59_000), succeed, fail("down")]), 2)
+    expect(lines).toHaveLength(1)
+    yield* Effect.all([TestClock.adjust("1 minute"), succeed, fail("down")])
+    expect(lines).toHaveLength(2)
+  })
+)
+
+it.effect("a warning holds no password and no control character", () =>
+  Effect.gen(function* () {
+    const { fail, lines } = setUp()
+    yield* fail(
+      "postgres://app:a@secret@db/app?password=secret\nor password = 'a \\' secret' port=1"
+    )
+    expect(lines[0]?.message).toMatch(/@db\/app.*port=1/)
+    expect(lines[0]?.message).not.toMatch(/secret|\n/)
+  })
+)
