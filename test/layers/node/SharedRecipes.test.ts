@@ -14,9 +14,10 @@ import { SqlClient } from "effect/sql/SqlClient"
 import * as Postgres from "../../../scripts/processes/Postgres.ts"
 import * as ProgramRun from "../../../scripts/processes/ProgramRun.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import { KekUnavailable } from "../../../src/domain/encryption/Errors.ts"
 import {
   EncryptionAdmin,
-  type KekProvider,
+  KekProvider,
   KekProviderFile,
   KeyEncryptionKey,
   Kv,
@@ -166,6 +167,31 @@ recipe("the loop goes on after a log that fails, and lists that log", function* 
     { log: "foreign", reason: expect.stringContaining("cannot decrypt data keys") }
   ])
   for (const log of logs) expect(yield* open(log, required)(read)).toBe(value)
+})
+
+recipe("the loop loads the KEK once, even if the load fails", function* () {
+  const { encryptEveryLog } = yield* loops
+  for (const log of ["a", "b", "c"]) yield* open(log, plain)(write)
+  let loadCount = 0
+  const count = Effect.sync(() => loadCount++)
+  const runWith = (load: KekProvider["Service"]["load"]) =>
+    Effect.provideService(encryptEveryLog, KekProvider, {
+      source: "token",
+      load: Effect.andThen(count, load)
+    })
+  const refusal = new KekUnavailable({ source: "token", reason: "missing" })
+  expect(yield* Effect.flip(runWith(Effect.fail(refusal)))).toBe(refusal)
+  expect(yield* runWith(Effect.sync(() => new KeyEncryptionKey(Buffer.alloc(32, 7))))).toEqual([])
+  expect(loadCount).toBe(2)
+})
+
+recipe("the client that reads its password from a file opens a log", function* (url, folder) {
+  const { path } = yield* programOf(blocksOf(reference, "Change the password")[0]!)
+  const { database } = yield* Effect.promise(() => import(path))
+  writeFileSync(join(folder, "password"), "secret\n")
+  const client: Layer.Layer<SqlClient> = database(url, join(folder, "password"))
+  yield* Effect.provide(open("a", required)(write), client)
+  expect(yield* open("a", required)(read)).toBe(value)
 })
 
 recipe("changing a KEK that many logs share loses none of them", function* () {
