@@ -170,7 +170,7 @@ export const bugs: Readonly<Record<string, Bug>> = {
   flagOnLeaderOnly: bug("write", "wrap flag", {
     setsFlag: (node, cause) => cause !== "markerApplied" || node.leads
   }),
-  noFlagAtStart: bug("write", "wrap flag", { setsFlag: (_, cause) => cause !== "start" }),
+  noFlagAtStart: bug("write", "wrap flag", { setsFlag: (_, cause) => cause !== "startUp" }),
   noFlagFromSnapshot: bug("write", "wrap flag", {
     setsFlag: (_, cause) => cause !== "snapshotInstalled"
   }),

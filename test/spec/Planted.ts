@@ -14,7 +14,7 @@ export interface Planted {
   /** Returns whether to set the wrap flag after an applied marker, an installed snapshot, or a start. */
   readonly setsFlag: (
     node: { readonly leads: boolean },
-    cause: "markerApplied" | "snapshotInstalled" | "start"
+    cause: "markerApplied" | "snapshotInstalled" | "startUp"
   ) => boolean
 }
 

@@ -76,7 +76,7 @@ const planted: Record<string, Planted> = {
     ...sound,
     setsFlag: (node, cause) => cause !== "markerApplied" || node.leads
   },
-  "the flag is not set at start-up": { ...sound, setsFlag: (_, cause) => cause !== "start" },
+  "the flag is not set at start-up": { ...sound, setsFlag: (_, cause) => cause !== "startUp" },
   "the flag is not set by a snapshot": {
     ...sound,
     setsFlag: (_, cause) => cause !== "snapshotInstalled"
