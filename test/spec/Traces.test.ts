@@ -108,17 +108,20 @@ const planted: Record<string, Planted> = {
 }
 
 describe("traces of the model", () => {
-  it.each(traces.map((trace) => [trace.name, trace] as const))("%s", (_, trace) => {
-    assert.strictEqual(departureFrom(trace), undefined)
-  })
+  it.each(traces.map((trace) => [trace.name, trace] as const))(
+    "are followed by the implementation: %s",
+    (_, trace) => {
+      assert.strictEqual(departureFrom(trace), undefined)
+    }
+  )
 
-  it("are read as they were written, and bring every move", () => {
+  it("round-trip through their text format, and cover every move", () => {
     assert.strictEqual(`${traces.map(ModelTrace.format).join("\n")}\n`, text)
     const names = new Set(traces.flatMap(({ steps }) => steps.map(({ move: { name } }) => name)))
     assert.deepStrictEqual([...names].sort(), moves)
   })
 
-  it.each(Object.entries(planted))("notice: %s", (_, bug) => {
+  it.each(Object.entries(planted))("catch a planted bug: %s", (_, bug) => {
     const departures = traces.filter((trace) => departureFrom(trace, bug) !== undefined)
     assert.isAbove(departures.length, 0)
   })
