@@ -294,7 +294,7 @@ describe("late statements do no harm when", () => {
   )
 })
 
-describe("a missing guard against late statements is noticed", () => {
+describe("the tests of late statements catch a planted bug that breaks the rule", () => {
   for (const bug of lateBugs) {
     live(bug.rule, () =>
       Effect.gen(function* () {
