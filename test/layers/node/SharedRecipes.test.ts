@@ -226,24 +226,27 @@ recipe("changing a KEK that many logs share loses none of them", function* () {
   }
 })
 
-recipe("a dump restores, and a holder starts without its directory", function* (url, folder) {
-  const [backUp, restore] = blocksOf(reference, "Back up and restore")
-  const withDirectory = { ...required, directory: join(folder, "state") }
-  yield* Effect.gen(function* () {
-    yield* Effect.all([write, compact, Kv.put("after the snapshot", "kept")])
-    yield* shell(backUp, folder, { DATABASE: url })
-    yield* Kv.put(name, "after the dump")
-  }).pipe(open("a", withDirectory))
+recipe(
+  "a database dump restores, and the log opens once its old directory is removed",
+  function* (url, folder) {
+    const [backUp, restore] = blocksOf(reference, "Back up and restore")
+    const withDirectory = { ...required, directory: join(folder, "state") }
+    yield* Effect.gen(function* () {
+      yield* Effect.all([write, compact, Kv.put("after the snapshot", "kept")])
+      yield* shell(backUp, folder, { DATABASE: url })
+      yield* Kv.put(name, "after the dump")
+    }).pipe(open("a", withDirectory))
 
-  const restored = yield* newDatabase
-  yield* shell(restore, folder, { RESTORED: restored })
-  yield* Effect.gen(function* () {
-    expect((yield* Effect.flip(open("a", withDirectory)(read)))._tag).toBe("SharedLogRolledBack")
-    rmSync(withDirectory.directory, { recursive: true })
-    const useLog = Effect.all([read, Kv.getText("after the snapshot"), Effect.asVoid(write)])
-    expect(yield* open("a", withDirectory)(useLog)).toEqual([value, "kept", undefined])
-  }).pipe(at(restored))
-})
+    const restored = yield* newDatabase
+    yield* shell(restore, folder, { RESTORED: restored })
+    yield* Effect.gen(function* () {
+      expect((yield* Effect.flip(open("a", withDirectory)(read)))._tag).toBe("SharedLogRolledBack")
+      rmSync(withDirectory.directory, { recursive: true })
+      const useLog = Effect.all([read, Kv.getText("after the snapshot"), Effect.asVoid(write)])
+      expect(yield* open("a", withDirectory)(useLog)).toEqual([value, "kept", undefined])
+    }).pipe(at(restored))
+  }
+)
 
 recipe("deleting a log removes its rows from every table, and no others", function* (url, folder) {
   const deleted = "o'brien; 100%"
