@@ -76,7 +76,7 @@ describe("the crash probe", () => {
     })
   )
 
-  it.live("finds a page that kills only a writer", () =>
+  it.live("finds a page that crashes the process only when it is written", () =>
     Effect.gen(function* () {
       const { file, path } = yield* setUp
       const bytes = readFileSync(file)

@@ -45,7 +45,7 @@ const observe = Effect.fnUntraced(function* <E>(path: string, work: Effect.Effec
 })
 
 it.live(
-  "the main thread frees neither an old log, nor an old state, nor one set aside",
+  "the main thread does not free the disk blocks of a replaced log or state file",
   (context) =>
     Effect.gen(function* () {
       if (!existsSync("/proc/self/maps")) return context.skip("this system has no /proc")

@@ -188,7 +188,7 @@ describe("a file system that refuses calls on an old file", () => {
   }
 })
 
-describe("a file stays whole", () => {
+describe("a replaced file is not emptied", () => {
   const links = {
     "a hard link": (file: string, copy: string) => fs.linkSync(file, join(copy, "data.mdb")),
     "a symbolic link": (file: string, copy: string) => {
@@ -220,7 +220,7 @@ describe("a file stays whole", () => {
     )
   }
 
-  it.live("if its replacement fails after the name is gone", () =>
+  it.live("if the replacement fails after the file was unlinked", () =>
     Effect.gen(function* () {
       const { fileIn, inherit, withStores } = yield* place
       yield* withStores(Effect.void)

@@ -40,25 +40,27 @@ it.live("a sound log opens after a kill at its opening, and if its last pages ar
   })
 )
 
-it.live("a zeroed page or a changed name is neither a bug nor damage to the state", () =>
-  Effect.gen(function* () {
-    const { file, start } = yield* setUp
-    const sound = readFileSync(file, "latin1")
-    const damages = [
-      ...["entries", "meta", "local", "the list of tables"].map(
-        (table) => () => zero(file, `leaf of ${table}`, 0)
-      ),
-      ...["local\0", "\x05\0local", "hardState"].map(
-        (name) => () =>
-          writeFileSync(file, sound.replaceAll(name, name.replace("a", "b")), "latin1")
-      )
-    ]
-    for (const damage of damages) {
-      writeFileSync(file, sound, "latin1")
-      damage()
-      const error = yield* Effect.flip(start)
-      expect(error.message).toMatch(/replace this node.*sealog recover/)
-      expect(StateDamage.isDamage(error)).toBe(false)
-    }
-  })
+it.live(
+  "a damaged log file fails the start with advice, and does not count as a damaged state",
+  () =>
+    Effect.gen(function* () {
+      const { file, start } = yield* setUp
+      const sound = readFileSync(file, "latin1")
+      const damages = [
+        ...["entries", "meta", "local", "the list of tables"].map(
+          (table) => () => zero(file, `leaf of ${table}`, 0)
+        ),
+        ...["local\0", "\x05\0local", "hardState"].map(
+          (name) => () =>
+            writeFileSync(file, sound.replaceAll(name, name.replace("a", "b")), "latin1")
+        )
+      ]
+      for (const damage of damages) {
+        writeFileSync(file, sound, "latin1")
+        damage()
+        const error = yield* Effect.flip(start)
+        expect(error.message).toMatch(/replace this node.*sealog recover/)
+        expect(StateDamage.isDamage(error)).toBe(false)
+      }
+    })
 )
