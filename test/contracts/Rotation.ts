@@ -32,7 +32,7 @@ export function suite(name: string, { findsReplaced, open }: Options): void {
       { isNamed: true, lossCount: 0 },
       { isNamed: false, lossCount: 1 },
       { isNamed: true, lossCount: 1 }
-    ])("creates one key with %j", ({ isNamed, lossCount }) =>
+    ])("creates exactly one new key, even if an answer is lost: %j", ({ isNamed, lossCount }) =>
       Effect.gen(function* () {
         const { leader, losses, rotateDek } = yield* open
         for (const purpose of ["storage", "raft"] as const) {
