@@ -306,7 +306,7 @@ describe("the errors of a client of promises", () => {
       })
   )
 
-  it.live("end a subscription at an abort, which has seen no key outside its prefix", () =>
+  it.live("end an aborted subscription, which has delivered no key outside its prefix", () =>
     withClient(async (client) => {
       const caller = new AbortController()
       const { changes } = await client.subscribe({ key: "a", prefix: "b", signal: caller.signal })
