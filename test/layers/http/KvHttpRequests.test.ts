@@ -185,7 +185,9 @@ describe("names and limits over HTTP", () => {
     expect(body.succeeded).toBe(true)
   })
 
-  test("the client port of a node points to the gateway", async ({ nodePort }) => {
+  test("an HTTP request to a node's client port gets a 400 that suggests `sealog http`", async ({
+    nodePort
+  }) => {
     const { body, status } = await askAt(nodePort)("PUT /v1/keys/a", value)
     expect([status, body.message]).toEqual([400, expect.stringContaining("sealog http")])
   })
@@ -280,7 +282,7 @@ describe("a ticket for a watch", () => {
     expect((await ask("POST /v1/tickets?prefix=a", { prefix: "a" })).status).toBe(200)
   })
 
-  test("has its own share, apart from the share of its token", async ({ ask, url }) => {
+  test("has its own limit on watches, apart from the share of its token", async ({ ask, url }) => {
     const responses: Array<Response> = []
     const countOpened = async (count: number, scope?: object) => {
       const { ticket } = (await ask("POST /v1/tickets", scope)).body
