@@ -140,7 +140,7 @@ describe("the integrity check of a cluster", () => {
     )
   }
 
-  it.effect("does not count a silent member, and only alerts without a majority", () =>
+  it.effect("ignores a silent member, and stops no member if no copy has a majority", () =>
     Effect.gen(function* () {
       const {
         alter,
