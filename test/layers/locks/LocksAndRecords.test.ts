@@ -167,12 +167,15 @@ describe("a typed view", () => {
     ["damaged", false],
     ['"another schema"', true]
   ] as const) {
-    onNode(`reports the value ${value} under a key of a waiter's form`, function* () {
-      const events = yield* follow
-      yield* Kv.put(`t/${id}`, value, { lease: isLeased ? yield* newLease : undefined })
-      expect((yield* Effect.flip(events))._tag).toBe("Malformed")
-      expect((yield* Effect.flip(list))._tag).toBe("Malformed")
-    })
+    onNode(
+      `fails with Malformed for the value ${value} under a key that looks like a waiter's`,
+      function* () {
+        const events = yield* follow
+        yield* Kv.put(`t/${id}`, value, { lease: isLeased ? yield* newLease : undefined })
+        expect((yield* Effect.flip(events))._tag).toBe("Malformed")
+        expect((yield* Effect.flip(list))._tag).toBe("Malformed")
+      }
+    )
   }
 })
 
