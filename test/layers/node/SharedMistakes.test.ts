@@ -95,20 +95,22 @@ it.live("a directory with a log of its own is not overwritten", () =>
   })
 )
 
-it.live("after a move, an earlier copy is rejected and a new directory is reported", () =>
-  Effect.gen(function* () {
-    const { movable, shared, state } = setUp()
-    const folder = yield* TemporaryDirectory.make("moved")
-    const hasReport = () => state.lines.some((line) => line.includes("has a different log"))
-    yield* movable(`${folder}/node`)(put("a", "1"))
-    copied(`${folder}/node`, `${folder}/copy`)
-    yield* movable(`${folder}/node`)(move)
-    yield* shared()(put("a", "2"))
-    expect(yield* Effect.flip(movable(`${folder}/copy`)(get("a")))).toMatchObject({
-      setting: "directory"
+it.live(
+  "after a move, an old copy of the directory is refused, and a new directory is logged",
+  () =>
+    Effect.gen(function* () {
+      const { movable, shared, state } = setUp()
+      const folder = yield* TemporaryDirectory.make("moved")
+      const hasReport = () => state.lines.some((line) => line.includes("has a different log"))
+      yield* movable(`${folder}/node`)(put("a", "1"))
+      copied(`${folder}/node`, `${folder}/copy`)
+      yield* movable(`${folder}/node`)(move)
+      yield* shared()(put("a", "2"))
+      expect(yield* Effect.flip(movable(`${folder}/copy`)(get("a")))).toMatchObject({
+        setting: "directory"
+      })
+      expect(hasReport()).toBe(false)
+      yield* movable(`${folder}/new`)(get("a"))
+      expect(hasReport()).toBe(true)
     })
-    expect(hasReport()).toBe(false)
-    yield* movable(`${folder}/new`)(get("a"))
-    expect(hasReport()).toBe(true)
-  })
 )

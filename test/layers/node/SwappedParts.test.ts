@@ -52,7 +52,7 @@ const nodes: Readonly<Record<string, (options: Options, directory: string) => No
     )
 }
 
-describe.each(Object.entries(nodes))("%s", (_, nodeOf) => {
+describe.each(Object.entries(nodes))("%s with swapped parts", (_, nodeOf) => {
   const open = (options: Options) =>
     Layer.unwrap(Effect.map(temporaryDirectory, (directory) => nodeOf(options, directory)))
 
