@@ -13,20 +13,22 @@ const stopOf = Effect.fnUntraced(function* (text: string) {
   return error
 })
 
-it.effect("no predicate matches ImportStopped, and its cause shows an outage", () =>
-  Effect.gen(function* () {
-    const bad = yield* stopOf("not JSON\n")
-    const outage = yield* Effect.updateService(
-      stopOf('{"key":"a","value":"1"}\n'),
-      KvStore,
-      (store) => ({
-        ...store,
-        txn: () => Effect.fail(new NotLeader({ leader: undefined }))
-      })
-    )
-    for (const matches of Object.values(Failure)) {
-      expect([matches(bad), matches(outage)]).toEqual([false, false])
-    }
-    expect([bad.cause, outage.cause].map(Failure.mayRepeatIdempotent)).toEqual([false, true])
-  }).pipe(Effect.provide(quietNode()))
+it.effect(
+  "no `Failure` predicate matches ImportStopped, but its cause can be tested for an outage",
+  () =>
+    Effect.gen(function* () {
+      const bad = yield* stopOf("not JSON\n")
+      const outage = yield* Effect.updateService(
+        stopOf('{"key":"a","value":"1"}\n'),
+        KvStore,
+        (store) => ({
+          ...store,
+          txn: () => Effect.fail(new NotLeader({ leader: undefined }))
+        })
+      )
+      for (const matches of Object.values(Failure)) {
+        expect([matches(bad), matches(outage)]).toEqual([false, false])
+      }
+      expect([bad.cause, outage.cause].map(Failure.mayRepeatIdempotent)).toEqual([false, true])
+    }).pipe(Effect.provide(quietNode()))
 )

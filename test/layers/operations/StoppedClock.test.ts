@@ -46,7 +46,7 @@ const nodes: Record<string, () => Layer.Layer<Services, unknown, KekProvider>> =
   "a sole member": () => Member.layerKvMemory({ cluster: new MemoryCluster(["n1"]), nodeName })
 }
 
-describe.each(Object.entries(nodes))("%s", (_, nodeOf) => {
+describe.each(Object.entries(nodes))("with a stopped test clock, %s", (_, nodeOf) => {
   const test = (
     name: string,
     body: (kek: { value: number }) => Generator<Effect.Effect<unknown, unknown, Services>, void>
