@@ -244,7 +244,7 @@ describe("the span of a slow write", () => {
     })
   )
 
-  it.effect("has the queue time of its own request, and is absent for a late one", () =>
+  it.effect("has its own request's queue time, and is absent for a fast request in the batch", () =>
     Effect.gen(function* () {
       const { figures, traced } = recording()
       const { hold, release, write } = yield* makeCluster()
