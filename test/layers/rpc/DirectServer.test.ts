@@ -148,7 +148,7 @@ describe("a frame on the direct path", () => {
     })
   )
 
-  it.live("has the server span that it has through RPC, without its answers", () =>
+  it.live("creates the same server span as through RPC, and records no answers in it", () =>
     Effect.gen(function* () {
       const spans: Array<Tracer.NativeSpan> = []
       const tracer = Tracer.make({
