@@ -15,6 +15,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Random from "effect/Random"
 import * as References from "effect/References"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as Own from "../src/index.ts"
@@ -74,9 +75,8 @@ const measure = Effect.fnUntraced(function* (
   const turnCount = Math.min(2_000, 100_000 / limit)
   const micros = sides.map((): Array<number> => [])
   for (let turn = -turnCount; turn < turnCount; turn++) {
-    const first = randomInt(sides.length)
-    for (const step of sides.keys()) {
-      const at = (first + step) % sides.length
+    // A fixed order would favour the side that follows its own build.
+    for (const at of yield* Random.shuffle(sides.keys())) {
       const { reverse, store } = sides[at]!
       const continuation = keyOf(randomInt(limit, keyCount - limit))
       const startMillis = performance.now()
@@ -96,7 +96,9 @@ const run = Effect.fnUntraced(function* (options: Options, beside: Option.Option
   ]
   if (Option.isSome(beside)) {
     const build = yield* Effect.promise(() => import(pathToFileURL(beside.value).href))
-    sides.push({ name: "other build", store: yield* open(build, options) })
+    const other = { name: "other build", store: yield* open(build, options) }
+    // Each build gets two turns, so that their caches are equally warm.
+    sides.push(other, { ...other, name: "again" })
   }
   for (const limit of [20, 1_000]) {
     const medians = yield* measure(sides, options, limit)
