@@ -37,11 +37,12 @@ const commandOf = (cluster: ProcessCluster.SealedCluster) => [
 const hasScript = (): boolean => spawnSync("script", ["--version"]).status === 0
 
 /** Where somebody sits who types this. */
-const onTerminal = (typed: string, command: ReadonlyArray<string>) =>
+const onTerminal = (typed: string, command: ReadonlyArray<string>, environment = {}) =>
   Effect.scoped(
     Effect.flatMap(
       NodeProcess.start(command, {
         wrapper: ["sh", "-c", 'exec script -qec "$*" /dev/null', "sh"],
+        environment,
         input: `${typed}\n`
       }),
       ({ end }) => end
@@ -127,20 +128,22 @@ describe("sealog encryption enable", () => {
 
         const away = yield* cluster.follower
         yield* cluster.end(away, "SIGKILL")
-        const out = join(yield* Process.temporaryDirectory, "backup")
-        const early = yield* onTerminal(`yes\n${out}`, command)
-        assert.match(early.stdout, new RegExp(`warning: the room on ${away} was not checked`))
-        assert.match(early.stdout, /Path of a new backup file.*saved revision .* to /s)
+        const early = yield* onTerminal("yes\n", command)
+        assert.notMatch(early.stdout, /Encrypt the cluster\?/)
         assert.match(early.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
-        const verified = ["snapshot", "verify", out, "--kek-file", cluster.kekFile]
-        yield* Process.succeed(...verified, "--allow-unauthenticated")
         assert.strictEqual((yield* client.encryptionStatus).phase, 0)
 
         yield* cluster.restart(away)
         yield* client.enableStorageEnvelope
         yield* cluster.end(away, "SIGKILL")
-        const refused = yield* onTerminal("yes\n", command)
-        assert.match(refused.stdout, /Path of a new backup file/)
+        const withoutBackup = yield* onTerminal("yes\n", command)
+        assert.match(withoutBackup.stdout, /Path of a new backup file.*\[2\/6\]/s)
+        const home = yield* Process.temporaryDirectory
+        const refused = yield* onTerminal("yes\n~/backup", command, { HOME: home })
+        assert.match(refused.stdout, new RegExp(`warning: the room on ${away} was not checked`))
+        assert.match(refused.stdout, /Path of a new backup file.*saved revision .* to /s)
+        const verified = ["snapshot", "verify", join(home, "backup"), "--kek-file", cluster.kekFile]
+        yield* Process.succeed(...verified, "--allow-unauthenticated")
         assert.match(refused.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
         assert.strictEqual(refused.code, 1)
         assert.strictEqual((yield* client.encryptionStatus).phase, 1)
