@@ -19,6 +19,7 @@ import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmi
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
+import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
 import { enableStorage, ready, status } from "../../support/NodeCalls.ts"
 import { until } from "../../support/Sockets.ts"
@@ -134,11 +135,12 @@ it.live(
         yield* ready
         const applied = yield* AppliedState
         const nodePin = () => [...applied.members.byId.values()][0]!.pin
-        const firstNodePin = nodePin()
+        const sealing = (yield* NodeIdentity).sealing!
+        const firstNodePin = sealing.newestPin()
         yield* enableStorage
         yield* raise
         // The node now replaces its own key in the background. That entry must not be counted below.
-        yield* until(() => nodePin() !== firstNodePin)
+        yield* until(() => nodePin() !== firstNodePin && nodePin() === sealing.newestPin())
         const admin = yield* AccessAdmin
         const retirement = yield* KeyRetirement
         const { pin } = grantOf("app")
