@@ -15,6 +15,19 @@ tests:
             exp_annotations:
               summary: n1 has repaired damage in its data within the last day
               do: Check the node's disk. The node repairs itself only once a day.
+  # The KEK file of n1 is replaced.
+  - interval: 15s
+    input_series:
+      - { series: 'sealog_restart_unsafe{job="sealog",node="n1",reason="kek"}', values: 0x8 1x8 }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: SealogRestartUnsafe }
+      - eval_time: 3m
+        alertname: SealogRestartUnsafe
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sealog, node: n1, reason: kek }
+            exp_annotations:
+              summary: n1 would not survive a restart (kek)
+              do: Do not restart the node. Run `sealog status`, and follow its advice.
   # The clock of n1 goes wrong.
   - interval: 15s
     input_series:

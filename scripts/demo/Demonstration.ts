@@ -111,6 +111,9 @@ export const run = Effect.fnUntraced(
     const verdict = yield* Verification.verify(stage, outcome)
     yield* say("all nodes have stopped; their files were compared and searched")
     const wholeWay = stage.isApart ? {} : yield* WholeWay.go(stage, outcome.control, names)
+    const [alarm] = cluster.ended.flatMap(({ stderr }) => Cluster.restartAlarmsIn(stderr))
+    if (alarm !== undefined) return yield* new NotAsItMustBe({ message: `a false alarm: ${alarm}` })
+    yield* say("the restart check has raised no alarm on any node")
     const { again, cutover } = outcome
     const { slowest } = ledger
     const before = ledger.countBefore(cutover.interval)

@@ -74,6 +74,12 @@ export const statusAt = (endpoint: Endpoint.Endpoint) =>
 export const leaderChanges = (ended: ReadonlyArray<NodeProcess.Ended>): number =>
   ended.reduce((sum, { stderr }) => sum + stderr.split("event=LeadershipGained").length - 1, -1)
 
+/** Returns the lines of a node's log in which the restart check reports something. */
+export const restartAlarmsIn = (log: string): ReadonlyArray<string> =>
+  log
+    .split("\n")
+    .filter((line) => /event=(RestartUnsafe|KekFileUnreadable|LocalSocketRebound)/.test(line))
+
 const onLoopback = Effect.fnUntraced(function* (names: ReadonlyArray<string>) {
   const ports = yield* keptPorts(2 * names.length)
   const loopback = (at: number): Endpoint.Endpoint => ({ host: "127.0.0.1", port: ports[at]! })

@@ -23,7 +23,7 @@ import { founded } from "./Founding.ts"
 import * as Healing from "./Healing.ts"
 import * as Link from "./Link.ts"
 import * as Load from "./Load.ts"
-import type { Nodes, Place } from "./Nodes.ts"
+import { falseAlarms, type Nodes, type Place } from "./Nodes.ts"
 import { type Operator, until } from "./Operator.ts"
 import * as PeerLinks from "./PeerLinks.ts"
 import type { PlantedCutoverLie } from "./Planted.ts"
@@ -130,7 +130,12 @@ const scenario = Effect.fnUntraced(function* (
   return {
     ...{ lastRevision, flowMillis: cutover.flowMillis, isToBeKept: errors.length > 0 },
     complaints: [
-      ...[...differing, ...unexpectedExits, ...Findings.findings(observations)],
+      ...[
+        ...differing,
+        ...unexpectedExits,
+        ...falseAlarms(places),
+        ...Findings.findings(observations)
+      ],
       ...[...Stopped.findings(stopped), ...LogSides.findings(logs)]
     ],
     undecided: [

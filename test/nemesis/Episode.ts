@@ -194,7 +194,12 @@ const scenario = Effect.fnUntraced(function* (
   return {
     lastRevision,
     ...{ snapshots, faults },
-    complaints: [...differing, ...unexpectedExits, ...Stopped.findings(stopped)],
+    complaints: [
+      ...differing,
+      ...unexpectedExits,
+      ...Nodes.falseAlarms(places),
+      ...Stopped.findings(stopped)
+    ],
     undecided: [...tooFew(before), ...Stopped.undecided(stopped)]
   }
 })

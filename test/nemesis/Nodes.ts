@@ -11,6 +11,7 @@ import { join } from "node:path"
 import { pathToFileURL } from "node:url"
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
+import { restartAlarmsIn } from "../../scripts/processes/Cluster.ts"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -224,3 +225,9 @@ export const told = (places: ReadonlyArray<Place>, what: string): number =>
   places
     .filter(({ log }) => existsSync(log))
     .reduce((count, { log }) => count + readFileSync(log, "utf8").split(what).length - 1, 0)
+
+/** No fault touches the files or the KEK of a running node, so each alarm of the restart check is false. */
+export const falseAlarms = (places: ReadonlyArray<Place>): ReadonlyArray<string> =>
+  places
+    .flatMap(({ log }) => (existsSync(log) ? restartAlarmsIn(readFileSync(log, "utf8")) : []))
+    .map((line) => `a false alarm: ${line}`)

@@ -31,12 +31,12 @@ const make = Effect.gen(function* () {
   let memory = Decision.initial
 
   /**
-   * Returns whether the disk is too full for any write. During a cutover the result is always false, because
-   * a leadership transfer would disturb the cutover.
+   * Returns whether the disk is too full for any write, or the log is deleted. During a cutover the result is
+   * always false, because a leadership transfer would disturb the cutover.
    */
   const isLow = (): boolean => {
     if (barrier.state().isClosed) return false
-    if (space.reserve(0) !== undefined) return true
+    if (telemetry.counters.isLogDeleted || space.reserve(0) !== undefined) return true
     space.release(0)
     return false
   }

@@ -34,6 +34,8 @@ export interface HeldKeks {
    * KEK.
    */
   readonly all: () => ReadonlyArray<KeyEncryptionKey>
+  /** True if the provider's `peek` shows the KEK that a start would load. */
+  readonly canPeek: boolean
   readonly unwrap: (rows: ReadonlyArray<AskedKey>) => Effect.Effect<Unwrapped>
   /** Reads the KEK source, and unwraps with that KEK alone, as a restart would. */
   readonly unwrapFromSource: (
@@ -68,6 +70,7 @@ export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"
   /** Reads the KEK source again. If the read fails, the node keeps the KEKs that it already has. */
   const reload = Effect.ignore(readSource)
   const held: HeldKeks = {
+    canPeek: yield* canPeek(provider, first),
     unwrapFromSource: (rows) =>
       provider.isFixed === true
         ? held.unwrap(rows)
@@ -101,6 +104,18 @@ export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"
   if (carried !== undefined) carried.keks = held
   return held
 })
+
+/** A provider that wraps the file's provider may inherit `peek`, and yet load another KEK. */
+const canPeek = (
+  { isFixed, peek }: KekProvider["Service"],
+  first: KeyEncryptionKey | undefined
+): Effect.Effect<boolean> =>
+  peek === undefined || first === undefined || isFixed === true
+    ? Effect.succeed(false)
+    : Effect.match(peek, {
+        onSuccess: ({ kek }) => kek.material.equals(first.material),
+        onFailure: () => false
+      })
 
 /** Loads the KEK. If the `KeyEncryptionKey` constructor throws `KekUnavailable`, fails with that error. */
 const loadKek = ({ load, source }: KekProvider["Service"]) =>

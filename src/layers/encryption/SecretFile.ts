@@ -23,6 +23,9 @@ const tooOpenMask = 0o026
 
 export const octal = (mode: number): string => `0${(mode & 0o777).toString(8).padStart(3, "0")}`
 
+export const problemOfMode = (mode: number): Unusable<never> | undefined =>
+  (mode & tooOpenMask) === 0 ? undefined : { reason: "tooOpen", detail: `mode ${octal(mode)}` }
+
 /** The messages for a file that is missing or whose permissions are too open. */
 export const cures = {
   missing: "there is no such file",
@@ -68,9 +71,8 @@ async function contentOf<A, Reason>(
       const stat = await file.stat()
       if (!stat.isFile()) return Result.fail({ reason: "unreadable", detail: "not a regular file" })
       const { mode } = stat
-      if (!isPublic && (mode & tooOpenMask) !== 0) {
-        return Result.fail({ reason: "tooOpen", detail: `mode ${octal(mode)}` })
-      }
+      const problem = isPublic ? undefined : problemOfMode(mode)
+      if (problem !== undefined) return Result.fail(problem)
       const { bytesRead } = await file.read(content, 0, content.length, 0)
       return Result.map(decode(content.subarray(0, bytesRead)), (value) => ({ value, mode }))
     } finally {

@@ -26,6 +26,7 @@ import { RebuildPolicy } from "../../services/integrity/RebuildPolicy.ts"
 import { Rebuilds } from "../../services/integrity/Rebuilds.ts"
 import { StatePull } from "../../services/peer/StatePull.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
+import { OpenFiles } from "../../services/storage/OpenFiles.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 
@@ -35,6 +36,8 @@ const make = Effect.gen(function* () {
   const { report } = yield* Telemetry
   const stop = yield* Deferred.make<never, RecordCorrupted>()
   const rebuilds = yield* makeRebuilds(Deferred.await(stop))
+  // A rebuild closes the files, and opens them again by their paths.
+  const canReopen = Effect.map((yield* OpenFiles).check, (detached) => detached === undefined)
   const changed = Latch.makeUnsafe(false)
   let current = storedMark(local)
   const isMarked = Latch.makeUnsafe(current !== undefined)
@@ -86,10 +89,14 @@ const make = Effect.gen(function* () {
       isMarked.closeUnsafe()
       changed.openUnsafe()
     },
-    canRebuild: Effect.sync(() => rebuilds.obstacle() === undefined),
+    canRebuild: Effect.map(
+      canReopen,
+      (isAttached) => isAttached && rebuilds.obstacle() === undefined
+    ),
     stopToRebuild: Effect.gen(function* () {
       mark.set("scan")
       yield* store
+      if (!(yield* canReopen)) return
       yield* Deferred.fail(
         stop,
         new RecordCorrupted({ record: "state", groupId, reason: "inconsistent" })

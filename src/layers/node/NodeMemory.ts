@@ -1,5 +1,6 @@
 /** The stores of one node on a {@link MemoryDisk}, for tests and embedders. */
 import * as Layer from "effect/Layer"
+import { noFiles, OpenFiles } from "../../services/storage/OpenFiles.ts"
 import * as FreeSpaceMemory from "../storage/FreeSpaceMemory.ts"
 import * as LeftoverFilesMemory from "../storage/LeftoverFilesMemory.ts"
 import * as LogEnvironmentMemory from "../storage/LogEnvironmentMemory.ts"
@@ -12,6 +13,10 @@ export const stores = (options: { readonly disk: MemoryDisk }) =>
   StateStoreMemory.layer(options).pipe(
     Layer.provideMerge(LogEnvironmentMemory.layer({ disk: options.disk, groupId })),
     Layer.provideMerge(
-      Layer.merge(FreeSpaceMemory.layer(options), LeftoverFilesMemory.layer(options))
+      Layer.mergeAll(
+        FreeSpaceMemory.layer(options),
+        LeftoverFilesMemory.layer(options),
+        Layer.succeed(OpenFiles, noFiles)
+      )
     )
   )

@@ -25,6 +25,7 @@ import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Newcomers } from "../../services/peer/Newcomers.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as Requests from "./Requests.ts"
@@ -35,16 +36,18 @@ export const layer = MemberApi.toLayer(
     const config = yield* NodeConfig
     const { expireForMember, ownMillis } = yield* KeyExpiry
     const space = yield* FreeSpace
+    const { counters } = yield* Telemetry
     const node = yield* NodeStatus
     const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
     const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
     const { serve } = yield* Requests.make
     const standingOf = yield* makeStandingOf
-    /** Whether this node could take over as leader: it has enough disk space, and may stand for election. */
+    /** Whether this node could take over as leader: it can store writes, and may stand for election. */
     const canLead = () => {
       const { candidacyRenounced, damage, halted } = node.read()
       const mayCampaign = candidacyRenounced === undefined && halted === undefined
-      return mayCampaign && damage === undefined && isAmple(space.freeBytes(), config)
+      const canWrite = !counters.isLogDeleted && isAmple(space.freeBytes(), config)
+      return mayCampaign && damage === undefined && canWrite
     }
 
     return MemberApi.of({

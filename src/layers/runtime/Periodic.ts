@@ -4,6 +4,7 @@
  * Proof: `test/layers/runtime/Periodic.test.ts`, `test/layers/node/FailedTasks.test.ts`.
  */
 import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -33,6 +34,21 @@ export const forever = <R>(name: string, step: Task<R>): Forked<R> =>
 /** Runs `task` after each pause of `millis`, until the scope closes. */
 export const every = <R>(name: string, millis: number, task: Task<R>): Forked<R> =>
   forever(name, Effect.andThen(Effect.sleep(millis), task))
+
+/** The pause of {@link watch}. A finding that needs two readings still comes well within 10 s. */
+export const WatchMillis: Context.Reference<number> = Context.Reference("sealog/WatchMillis", {
+  defaultValue: () => 2_000
+})
+
+/** Repeats a look at real files. It follows real time even on a test clock, and keeps no process alive. */
+export const watch = <R>(name: string, task: Task<R>): Forked<R> =>
+  Effect.flatMap(WatchMillis, (millis) => {
+    const pause = Effect.callback<void>((resume) => {
+      const timer = setTimeout(() => resume(Effect.void), millis).unref()
+      return Effect.sync(() => clearTimeout(timer))
+    })
+    return forever(name, Effect.andThen(pause, task))
+  })
 
 /** Forks a task that the node cannot serve without. A defect halts the node, so no request may cause one. */
 export const forkVital = <R>(name: string, task: Task<R>): Forked<R | TaskHalt> =>

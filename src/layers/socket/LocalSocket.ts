@@ -10,6 +10,7 @@ import {
   chmodSync,
   closeSync,
   existsSync,
+  linkSync,
   mkdirSync,
   mkdtempSync,
   openSync,
@@ -19,6 +20,7 @@ import {
   symlinkSync,
   unlinkSync
 } from "node:fs"
+import { stat } from "node:fs/promises"
 import { basename, dirname, join, resolve } from "node:path"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -75,13 +77,14 @@ const attempt = <A>(work: () => A): Effect.Effect<A, Error> =>
   Effect.try({ try: work, catch: (cause) => cause as Error })
 
 /**
- * Listens at `path`. The process must hold the lock on the directory, because this function removes any
- * socket that a killed process left behind. The socket is created in a private directory, and moved to `path`
- * only after its permissions are set, so other users can never connect.
+ * Listens at `path`. With `mayReplace`, the process must hold the lock on the directory, because this
+ * function removes any socket that a killed process left behind. The socket is created in a private
+ * directory, and moved to `path` only after its permissions are set, so other users can never connect.
  */
 export const listening = Effect.fnUntraced(function* <A, R>(
   path: string,
-  listen: (path: string) => Effect.Effect<A, ListenFailure, R>
+  listen: (path: string) => Effect.Effect<A, ListenFailure, R>,
+  { mayReplace }: { readonly mayReplace: boolean } = { mayReplace: true }
 ) {
   const toFailure = ({ message: cause }: Error) => new ListenFailure({ listen: path, cause })
   const run = (work: () => void) => Effect.mapError(attempt(work), toFailure)
@@ -90,18 +93,33 @@ export const listening = Effect.fnUntraced(function* <A, R>(
   const privatePath = join(privateDirectory, "S")
   const remove = (target: string) => rmSync(target, { force: true, recursive: true })
   yield* run(() => {
-    for (const leftover of [shortPath, privateDirectory]) remove(leftover)
+    if (mayReplace) for (const leftover of [shortPath, privateDirectory]) remove(leftover)
     mkdirSync(privateDirectory, { mode: 0o700 })
   })
-  yield* Effect.addFinalizer(() => Effect.ignore(attempt(() => remove(shortPath))))
-  const server = yield* listen(privatePath)
-  yield* run(() => {
+  const publish = run(() => {
     chmodSync(privatePath, ownerOnly)
-    renameSync(privatePath, shortPath)
-    remove(privateDirectory)
+    if (mayReplace) renameSync(privatePath, shortPath)
+    else linkSync(privatePath, shortPath)
   })
-  return server
+  // The path may lead to another node's socket by the time this one closes.
+  const removeOwn = (own: string | undefined) =>
+    Effect.flatMap(identityOf(shortPath), (current) =>
+      current === own ? Effect.ignore(run(() => remove(shortPath))) : Effect.void
+    )
+  return yield* listen(privatePath).pipe(
+    Effect.tap(Effect.acquireRelease(Effect.andThen(publish, identityOf(shortPath)), removeOwn)),
+    Effect.ensuring(Effect.ignore(run(() => remove(privateDirectory))))
+  )
 })
+
+/** Returns the device and inode at `path`, or `undefined` if the path leads nowhere. */
+export const identityOf = (path: string): Effect.Effect<string | undefined> =>
+  Effect.promise(() =>
+    stat(path, { bigint: true }).then(
+      ({ dev, ino }) => `${dev}:${ino}`,
+      () => undefined
+    )
+  )
 
 export const dialled = (path: string): Dial.Connect =>
   Effect.flatMap(shortPathOf(path), (shortPath) => Dial.withoutTls({ path: shortPath }))

@@ -11,7 +11,7 @@
  */
 import { createPrivateKey } from "node:crypto"
 import { existsSync, readFileSync } from "node:fs"
-import { join } from "node:path"
+import { join, resolve } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
@@ -211,6 +211,6 @@ function makePlain(keyFile: KeyFile, seed: Buffer): Buffer {
 /** Provides `NodeIdentity` from the key file. If the file is sealed, the keystore needs the cluster's KEK. */
 export const layer = (
   options: Options,
-  keyFile: KeyFile = keyFileAt(join(options.directory, fileName))
+  keyFile: KeyFile = keyFileAt(resolve(options.directory, fileName))
 ): Layer.Layer<NodeIdentity, Failure, Csprng | Keystore> =>
   Layer.effect(NodeIdentity, make(options, keyFile))

@@ -5,7 +5,7 @@
  * Earlier releases ignore this file. Proof: `test/layers/storage/PeerKeysFile.test.ts`.
  */
 import { existsSync, readFileSync } from "node:fs"
-import { join } from "node:path"
+import { resolve } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
@@ -23,7 +23,7 @@ export const layer = ({
 }: {
   readonly directory: string
 }): Layer.Layer<PeerKeys, DataDirectoryFailure> => {
-  const path = join(directory, fileName)
+  const path = resolve(directory, fileName)
   const attempt = <A>(operation: string, work: () => A) =>
     Effect.try({
       try: work,

@@ -35,5 +35,18 @@ export class KekProvider extends Context.Service<
      * Returns `undefined` if the node has no KEK. Such a node can work only with unencrypted data.
      */
     readonly load: Effect.Effect<KeyEncryptionKey | undefined, KekUnavailable>
+    /**
+     * Reads what the source holds now, without logging or changing anything. The node calls this every few
+     * seconds, to warn of a replaced KEK. Only `KekProviderFile` has it; omit it for a key service.
+     */
+    readonly peek?: Effect.Effect<
+      {
+        /** The KEK in the source. */
+        readonly kek: KeyEncryptionKey
+        /** Why `load` would refuse the source all the same. */
+        readonly refusal?: KekUnavailable | undefined
+      },
+      KekUnavailable
+    >
   }
 >()("sealog/KekProvider") {}

@@ -133,6 +133,19 @@ export class Keystore extends Context.Service<
       subject: Subject,
       keys: ReadonlyArray<AskedKey>
     ) => Effect.Effect<ReadonlyArray<KeyProof>, KekUnavailable>
+    /**
+     * Says whether a start could unwrap these keys with what `KekProvider.peek` returns. The result is
+     * `undefined` unless the previous call read the same. Without this method, the node checks nothing.
+     */
+    readonly checkSource?: (keys: ReadonlyArray<WrappedKey>) => Effect.Effect<
+      | {
+          /** Describes content that cannot unwrap the keys. */
+          readonly mismatch?: string
+          /** Describes any other reason why the source cannot be loaded. */
+          readonly problem?: string
+        }
+      | undefined
+    >
     /** Verifies another node's proofs, and returns the ids of the keys that have a valid proof. */
     readonly proven: (
       subject: Subject,

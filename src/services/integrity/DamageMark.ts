@@ -29,7 +29,10 @@ export class DamageMark extends Context.Service<
     readonly clear: (...reasons: ReadonlyArray<Mark.Reason>) => void
     /** False if this member cannot rebuild its state now, for example because it did so within a day. */
     readonly canRebuild: Effect.Effect<boolean>
-    /** Stores the mark and halts the node, so that the node rebuilds its state when it is reopened. */
+    /**
+     * Stores the mark and halts the node, so that the node rebuilds its state when it is reopened. A node
+     * whose files are detached (`OpenFiles`) keeps running.
+     */
     readonly stopToRebuild: Effect.Effect<void>
   }
 >()("sealog/DamageMark") {}

@@ -39,6 +39,10 @@ const samples: {
     hasKek: true
   },
   FoundedSealed: {},
+  LocalSocketRebound: { path: "in words" },
+  RestartUnsafe: { reason: "kek", detail: "in words", advice: "in words" },
+  RestartRiskEnded: { reason: "kek" },
+  KekFileUnreadable: { detail: "in words" },
   LocalSocketMissing: { cause: "in words" },
   Administered: { request: "MemberRemove", caller: "ops", outcome: "done" },
   ClientKnowsOldKey: { client: "app", unreportedCount: 0 },
@@ -130,6 +134,7 @@ describe("an event in the log", () => {
     const bySeverity = (severity: string) =>
       events.filter((event) => lineOf(event).severity === severity).map(({ _tag }) => _tag)
     expect(bySeverity("Error")).toEqual([
+      "RestartUnsafe",
       "CertificateNotRenewed",
       "CandidacyRenounced",
       "DekNotRotated",
@@ -142,6 +147,8 @@ describe("an event in the log", () => {
       "Halted"
     ])
     expect(bySeverity("Warn")).toEqual([
+      "LocalSocketRebound",
+      "KekFileUnreadable",
       "LocalSocketMissing",
       "ClientKnowsOldKey",
       "RequestDenied",
@@ -191,6 +198,7 @@ describe("an event in the log", () => {
       "DescriptorsEnough",
       "KekReadableByGroup",
       "PeerReached",
+      "RestartRiskEnded",
       "SpaceAboveMark"
     ])
   })

@@ -306,7 +306,7 @@ describe("FreeSpaceStatfs", () => {
         expect(freeBytes() / (bavail * bsize)).toBeCloseTo(1, 1)
         expect(reserve(Number.MAX_SAFE_INTEGER / 4)?._tag).toBe("SpaceLow")
         yield* Effect.promise(() => rm(directory, { recursive: true }))
-        expect(freeBytes(), "a disk that does not answer is full").toBe(0)
+        expect(freeBytes(), "the open files are still on that disk").toBeGreaterThan(0)
       }).pipe(Effect.provide(statfs(directory)))
     })
   )

@@ -1,0 +1,76 @@
+/**
+ * Asks periodically whether a start would find the files and the KEK that this node is using (SPEC §17).
+ *
+ * A finding never halts the node or makes it unready, because the restart is what would lose the data.
+ * Proof: `test/layers/integrity/RestartCheck.test.ts`, `test/e2e/RestartCheck.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as RestartRisk from "../../domain/telemetry/RestartRisk.ts"
+import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
+import { noFiles, OpenFiles } from "../../services/storage/OpenFiles.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as Periodic from "../runtime/Periodic.ts"
+
+const taskName = "restart check"
+
+const watchFiles = Effect.gen(function* () {
+  const files = yield* OpenFiles
+  if (files === noFiles) return
+  const telemetry = yield* Telemetry
+  const lead = Option.getOrUndefined(yield* Effect.serviceOption(SharedLead))
+  const check = Effect.gen(function* () {
+    // A start rebuilds the directory of a log that is in a database.
+    const detached = lead?.snapshotBytes() === undefined ? yield* files.check : undefined
+    telemetry.counters.isLogDeleted = detached?.isLogDeleted === true
+    publish(telemetry, "files", detached?.detail)
+  })
+  yield* Periodic.watch(taskName, check)
+})
+
+const watchKek = Effect.gen(function* () {
+  const { checkSource } = yield* Keystore
+  if (checkSource === undefined) return
+  const sidecar = yield* Sidecar
+  const telemetry = yield* Telemetry
+  const sealing = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.sealing
+  let hasWarned = false
+  const check = Effect.gen(function* () {
+    const { keys } = sidecar.state()
+    const verdict = yield* checkSource(keys)
+    if (verdict === undefined) return
+    const { mismatch, problem } = verdict
+    if (problem !== undefined && !hasWarned)
+      telemetry.report({ _tag: "KekFileUnreadable", detail: problem })
+    hasWarned = problem !== undefined
+    const isEnding = mismatch === undefined && telemetry.counters.restartRisks.has("kek")
+    // A start opens `NODE-KEY` too, which gets a new slot later than the data keys.
+    if (isEnding && keys[0] && sealing?.isSealedFor(keys[0].wrapped) === false) return
+    publish(telemetry, "kek", mismatch)
+  })
+  yield* Periodic.watch(taskName, check)
+})
+
+/** Logs only the beginning and the end of a finding. */
+function publish(
+  { counters: { restartRisks }, report }: Telemetry["Service"],
+  reason: RestartRisk.Reason,
+  detail: string | undefined
+): void {
+  if (detail === undefined) {
+    if (restartRisks.delete(reason)) report({ _tag: "RestartRiskEnded", reason })
+    return
+  }
+  const isNew = !restartRisks.has(reason)
+  restartRisks.set(reason, detail)
+  if (isNew) report({ _tag: "RestartUnsafe", reason, detail, advice: RestartRisk.remedyOf(reason) })
+}
+
+/** Each question has its own fiber, so that a KEK on a disk that hangs cannot hide the other finding. */
+export const layer: Layer.Layer<never, never, Keystore | Sidecar | Telemetry> = Layer.effectDiscard(
+  Effect.andThen(watchFiles, watchKek)
+)
