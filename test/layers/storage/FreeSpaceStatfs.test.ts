@@ -15,7 +15,7 @@ describe("the free space of a disk", () => {
     expect(FreeSpaceStatfs.reader("/", { statfs, unitOf: neverAsked })()).toBe(4096 * 1000)
   })
 
-  it("is counted in what stat says, asked once, where Node.js does not tell frsize", () => {
+  it("uses the block size from `stat`, read once, if Node.js reports no frsize", () => {
     let callCount = 0
     const unitOf = () => {
       callCount += 1
@@ -25,14 +25,14 @@ describe("the free space of a disk", () => {
     expect([read(), read(), callCount]).toEqual([512_000, 512_000, 1])
   })
 
-  it("is never more than the usual unit makes of it, where nobody tells the unit", () => {
+  it("assumes blocks of at most 4,096 bytes if the block size is unknown", () => {
     const unitOf = () => undefined
     expect(FreeSpaceStatfs.reader("/", { statfs: () => large, unitOf })()).toBe(4096 * 1000)
     const small = () => ({ bavail: 10, bsize: 1024 })
     expect(FreeSpaceStatfs.reader("/", { statfs: small, unitOf })()).toBe(10_240)
   })
 
-  it("is nothing where the file system does not answer", () => {
+  it("is 0 if statfs fails", () => {
     const statfs = () => {
       throw new Error("ENOENT")
     }
