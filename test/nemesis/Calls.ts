@@ -161,7 +161,7 @@ export const advance = (
     }
     const part = readPartIn(result, key)
     const actual = part.output._tag === "Found" ? part.output.value : "nothing"
-    const wrong = `only this client writes ${key}, where ${from ?? "nothing"} must have been; it was ${actual} when ${to} was to follow`
+    const wrong = `only this client writes ${key}, so its value must have been ${from ?? "nothing"}; it was ${actual} before the write of ${to}`
     return { parts: [part], seen: result.revision, wrong }
   })
 }

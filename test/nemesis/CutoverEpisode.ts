@@ -229,7 +229,7 @@ const viewsOf = (nodes: Nodes, operator: Operator, planted: PlantedCutoverLie | 
     Effect.gen(function* () {
       const endpoint = nodes.endpointOf(nodeName)
       const { call } = operator.way
-      const withDeadline = Healing.within(`${nodeName} says nothing of its cutover`)
+      const withDeadline = Healing.within(`${nodeName} does not report its cutover`)
       const secondAnswer = yield* withDeadline(
         answered(call((client) => client.enableRaftEnvelope, endpoint))
       )

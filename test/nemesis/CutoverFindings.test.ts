@@ -223,7 +223,7 @@ describe("the canaries", () => {
     ["log/data.mdb", () => canaries.sealedKey, "a key written after the cutover"],
     ["log/data.mdb", () => canaries.sealedValue, "a value written after the cutover"],
     ["BALLAST", () => canaries.sealedValue, "a value written after the cutover"],
-    ["../n1.log", () => canaries.sealedKey, "n1 has told a key or a value"]
+    ["../n1.log", () => canaries.sealedKey, "n1 has logged a key or a value"]
   ])("are reported if they are found as plaintext in %s", async (file, canary, finding) => {
     expect(await findingsWith({ [file]: `..${canary()}client` })).toEqual(
       expect.arrayContaining([expect.stringContaining(finding)])
@@ -245,7 +245,7 @@ describe("the canaries", () => {
     const searches = [{ ...search, sealedKey: nowhere }]
     expect(Findings.findings({ ...good, states, searches })).toEqual([])
     expect(Findings.findings({ ...good, states })).toEqual([
-      "a key is in clear in the state of n1, which seals its names"
+      "a key is in plaintext in the state of n1, which seals its names"
     ])
   })
 

@@ -62,21 +62,21 @@ function searchFindings(search: Search, sealsNames: boolean): ReadonlyArray<stri
   const { nodeName, sealedKey, sealedValue } = search
   return [
     ...(sealsNames && sealedKey.inState
-      ? [`a key is in clear in the state of ${nodeName}, which seals its names`]
+      ? [`a key is in plaintext in the state of ${nodeName}, which seals its names`]
       : []),
     ...(sealsNames || sealedKey.inState
       ? []
-      : [`a key is not found in the state of ${nodeName}: the search has no teeth`]),
+      : [`a key is not found in the state of ${nodeName}: the search proves nothing`]),
     ...(sealedValue.inState
-      ? [`a value written after the cutover is in clear in the state of ${nodeName}`]
+      ? [`a value written after the cutover is in plaintext in the state of ${nodeName}`]
       : []),
     ...(sealedValue.inLog
-      ? [`a value written after the cutover is in clear in the log of ${nodeName}`]
+      ? [`a value written after the cutover is in plaintext in the log of ${nodeName}`]
       : []),
     ...(sealedKey.inLog
-      ? [`a key written after the cutover is in clear in the log of ${nodeName}`]
+      ? [`a key written after the cutover is in plaintext in the log of ${nodeName}`]
       : []),
-    ...(search.isTold ? [`${nodeName} has told a key or a value in its messages`] : [])
+    ...(search.isTold ? [`${nodeName} has logged a key or a value`] : [])
   ]
 }
 

@@ -125,7 +125,7 @@ export const judgedOf = Effect.fnUntraced(function* <A extends Finished, E>(
   )
   const finished = Exit.isSuccess(exit) ? exit.value : undefined
   const stuck = Exit.isFailure(exit)
-    ? [`the episode came to nothing: ${Cause.pretty(exit.cause)}`]
+    ? [`the episode could not be completed: ${Cause.pretty(exit.cause)}`]
     : []
   const { historyFolder, seed } = options
   if (historyFolder !== undefined) {
@@ -134,7 +134,7 @@ export const judgedOf = Effect.fnUntraced(function* <A extends Finished, E>(
   const verdict = Judge.judge(recorder.calls, finished?.lastRevision, { witnessed })
   const violations = [...verdict.violations, ...(finished?.complaints ?? []), ...stuck]
   const undecided = [
-    ...(verdict.isUndecided ? ["the history is too much work for the checker"] : []),
+    ...(verdict.isUndecided ? ["the history exceeds the checker's work limit"] : []),
     ...(finished?.undecided ?? [])
   ]
   const isKept =

@@ -35,7 +35,7 @@ export const heal = Effect.fnUntraced(function* (
   yield* Effect.forEach(nodes.names(), (name) => nodes.signal(name, "SIGCONT"), concurrently)
   yield* Effect.forEach(nodes.names().filter(nodes.isKilled), nodes.restart, concurrently)
   yield* writeUntilAcknowledged(nodes, operator, recorder, "anybody", undefined).pipe(
-    within("no node takes a write")
+    within("no node accepts a write")
   )
   yield* Effect.forEach(leaving, (name) => completeRemoval(nodes, operator, name), {
     discard: true
@@ -49,7 +49,7 @@ export const heal = Effect.fnUntraced(function* (
       Effect.andThen(
         nodes.ready(name),
         writeUntilAcknowledged(nodes, operator, recorder, name, name)
-      ).pipe(within(`${name} takes no write`)),
+      ).pipe(within(`${name} accepts no write`)),
     concurrently
   )
 })
@@ -141,7 +141,7 @@ export const replicas = Effect.fnUntraced(function* (nodes: Nodes, { way }: Oper
     Effect.map(Effect.forEach(nodes.names(), readContents), (all) =>
       new Set(all.flatMap(({ revisions }) => revisions)).size === 1 ? all : undefined
     )
-  ).pipe(within("the members are not of one revision"))
+  ).pipe(within("the members do not reach the same revision"))
   const [first, ...others] = contents
   const lastRevision = first!.revisions[0]!
   return {

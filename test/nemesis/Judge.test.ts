@@ -36,7 +36,7 @@ describe("the judge of the store's revisions", () => {
 
   it("reports two writes with the same revision", () => {
     expect(findings([put("a", 1, [0, 3]), put("b", 1, [2, 4])], 1)).toEqual([
-      expect.stringContaining("revision 1 is of client c's call at 0.000 (Put a) and")
+      expect.stringContaining("revision 1 belongs to both client c's call at 0.000 (Put a) and")
     ])
   })
 
@@ -47,7 +47,7 @@ describe("the judge of the store's revisions", () => {
   })
 
   it("reports a final revision that the writes do not account for", () => {
-    expect(findings(both, 3)).toEqual([expect.stringContaining("so 1 changes more were made")])
+    expect(findings(both, 3)).toEqual([expect.stringContaining("so 1 more changes were made")])
     expect(findings([...both, unknownPut("c", 4)], 3)).toEqual([])
     expect(findings(both, 1)).toEqual([expect.stringContaining("the store ended at 1")])
   })

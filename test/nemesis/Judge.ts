@@ -62,6 +62,6 @@ const truncate = (findings: ReadonlyArray<string>): ReadonlyArray<string> => {
   const more = findings.length - findingsShownMax
   return [
     ...findings.slice(0, findingsShownMax),
-    ...(more > 0 ? [`… and ${more} findings more`] : [])
+    ...(more > 0 ? [`… and ${more} more findings`] : [])
   ]
 }

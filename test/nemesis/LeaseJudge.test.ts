@@ -36,7 +36,7 @@ describe("the lease judge", () => {
 
   it("reports a key that is deleted early", () => {
     expect(findings(lease, [put, removedAt(3_400)])).toEqual([
-      expect.stringContaining("was gone 100 ms before the time was over")
+      expect.stringContaining("was gone 100 ms before its lease of")
     ])
   })
 

@@ -49,7 +49,7 @@ function removedEarly(lease: Leased, goneAt: number): ReadonlyArray<string> {
   return goneAt >= promisedUntil
     ? []
     : [
-        `${key} was gone ${(promisedUntil - goneAt).toFixed(0)} ms before the time was over that its lease of ${ttlMillis} ms had`
+        `${key} was gone ${(promisedUntil - goneAt).toFixed(0)} ms before its lease of ${ttlMillis} ms could expire`
       ]
 }
 

@@ -36,8 +36,6 @@ describe("the lock judge", () => {
     const findingsFor = (fencing: number) =>
       LockJudge.findings({ turns: [turn("a", fencing, [0, 1])], watched: [watched] })
     expect(findingsFor(4)).toEqual([])
-    expect(findingsFor(5)).toEqual([
-      expect.stringContaining("nobody came into the line with that revision")
-    ])
+    expect(findingsFor(5)).toEqual([expect.stringContaining("no waiter's key has that revision")])
   })
 })

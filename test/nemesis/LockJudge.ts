@@ -26,7 +26,7 @@ export function findings({
     ...inOrder.flatMap((turn) =>
       watched.length === 0 || queueRevisions.has(turn.fencing)
         ? []
-        : [`${describe(turn)}, and nobody came into the line with that revision`]
+        : [`${describe(turn)}, but no waiter's key has that revision`]
     )
   ]
 }

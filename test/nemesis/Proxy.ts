@@ -62,7 +62,10 @@ export const open = Effect.fnUntraced(function* (
   for (const endpoint of [listen, target]) {
     invariant(Endpoint.isLoopback(endpoint), "the proxy is between addresses of this machine")
   }
-  invariant(bufferBytesMax >= headBytesMax, "there is room for what tells the origin")
+  invariant(
+    bufferBytesMax >= headBytesMax,
+    "the buffer can hold the bytes that identify the origin"
+  )
   const links = new Links()
   const connections = new Set<ProxyConnection>()
   const onClosed = (connection: ProxyConnection) => void connections.delete(connection)

@@ -93,7 +93,7 @@ export function cutoverText(outcomes: ReadonlyArray<CutoverEpisode.Outcome>): st
   return [
     ...outcomes.filter((outcome) => !isGoodCutover([outcome])).map(cutoverEpisode),
     `${cells.size} of ${CutoverPlan.cellCount} pairs of step and fault`,
-    `writes flow again after, median in election time-outs: ${medians.join(", ")}, all ${formatTimeouts(all.median)}; slowest ${formatTimeouts(all.max)}`,
+    `median time until writes resume, in election time-outs: ${medians.join(", ")}, all ${formatTimeouts(all.median)}; slowest ${formatTimeouts(all.max)}`,
     ...tooSlow(outcomes),
     `${counts(outcomes)}, client errors ${sum(outcomes, ({ clientErrors }) => clientErrors.length)}`
   ].join("\n")

@@ -40,7 +40,9 @@ function duplicateRevisions(calls: ReadonlyArray<Call>): ReadonlyArray<string> {
   return [...byRevision].flatMap(([revision, changes]) =>
     changes.length === 1
       ? []
-      : [`revision ${revision} is of ${changes.map(({ call }) => describe(call)).join(" and ")}`]
+      : [
+          `revision ${revision} belongs to both ${changes.map(({ call }) => describe(call)).join(" and ")}`
+        ]
   )
 }
 
@@ -83,6 +85,6 @@ function unexplainedRevisions(
   return unexplained <= 0
     ? []
     : [
-        `the store ended at revision ${last}; ${revisions.size} were answered and ${unknownWrites.length} writes are of unknown outcome, so ${unexplained} changes more were made than were asked for`
+        `the store ended at revision ${last}; ${revisions.size} were answered and ${unknownWrites.length} writes are of unknown outcome, so ${unexplained} more changes were made than requested`
       ]
 }

@@ -20,7 +20,7 @@ describe("the judge of stopped nodes", () => {
 
   it.each([70, null])("reports a node that exited with the code %s", (code) => {
     expect(Stopped.findings({ ...good, ends: [...ends, { nodeName: "n2", code }] })).toEqual([
-      `n2 was asked to end and did so with code ${code}`
+      `n2 was stopped, and exited with code ${code}`
     ])
   })
 

@@ -36,7 +36,7 @@ export interface Stopped {
 /** Waits until the nodes are idle, stops them, and reads their states from disk. */
 export const stop = Effect.fnUntraced(function* (nodes: Nodes, operator: Operator) {
   const leader = yield* awaitAllApplied(nodes, operator).pipe(
-    Healing.within("the members are not at one applied index")
+    Healing.within("the members do not reach the same applied index")
   )
   const names = nodes.names()
   const others = names.filter((name) => name !== leader)
@@ -71,7 +71,7 @@ const awaitAllApplied = (nodes: Nodes, operator: Operator) =>
 /** Returns one sentence for each violation. */
 export const findings = ({ ends, states }: Stopped): ReadonlyArray<string> => [
   ...ends.flatMap(({ code, nodeName }) =>
-    code === 0 ? [] : [`${nodeName} was asked to end and did so with code ${code}`]
+    code === 0 ? [] : [`${nodeName} was stopped, and exited with code ${code}`]
   ),
   ...states.flatMap((state, at) => {
     const first = states.find(({ appliedIndex }) => appliedIndex === state.appliedIndex)!

@@ -45,43 +45,43 @@ describe("the watch judge", () => {
 
   it("reports a missing or repeated revision", () => {
     expect(findings(calls, start, first, third)).toEqual([
-      "w was told revision 3 after all up to 1",
-      "w was told nothing of revision 2, with which c put b = 2"
+      "w received revision 3 after revision 1",
+      "w received nothing for revision 2, in which c put b = 2"
     ])
     expect(findings(calls, start, first, second, second, third)).toEqual([
-      "w was told revision 2 after all up to 2"
+      "w received revision 2 after revision 2"
     ])
     expect(findings(calls, start, first, event(2), third)).toContain(
-      "w was told a mark of revision 2 after all up to 1"
+      "w received a mark of revision 2 after revision 1"
     )
   })
 
   it("reports a watch that starts at the wrong revision", () => {
     const from = { ...watched(event(1), second), from: 1 }
     expect(WatchJudge.findings(calls, [from])).toEqual([
-      "w was told a mark of revision 1 after all up to 0"
+      "w received a mark of revision 1 after revision 0"
     ])
     const late = { ...watched(start, first, second, third), askedAt: 3.5 }
     expect(WatchJudge.findings(calls, [late])).toEqual([
-      "w was told what is new after revision 0, though 2 was known before"
+      "w began to watch after revision 0, though 2 was known before"
     ])
   })
 
   it("reports a wrong value, a wrong create revision, and a change that precedes its write", () => {
     const [wrong] = findings(calls, start, first, event(2, change("b", 9, 2)), third)
-    expect(wrong).toBe("w was told put b = 9 of revision 2, with which c put b = 2")
+    expect(wrong).toBe("w received put b = 9 for revision 2, in which c put b = 2")
     expect(findings(calls, start, first, second, event(3, change("a", 3)))).toEqual([
-      "w was told at revision 3 that a was created by 3, not 1"
+      "w received a at revision 3 with create revision 3, not 1"
     ])
     expect(findings(calls, start, first, { ...second, at: 1 }, third)).toEqual([
-      "w was told of revision 2 before c asked for it"
+      "w received revision 2 before c sent the write"
     ])
   })
 
   it("reports two watchers that disagree about a revision", () => {
     const other = { ...watched(event(2), event(3, change("a", 3, 2))), watcher: "v" }
     expect(WatchJudge.findings(calls, [watched(start, first, second, third), other])).toEqual([
-      "v and w were told of revision 3: put a = 3 (created by 2), and put a = 3 (created by 1)"
+      "v and w disagree about revision 3: put a = 3 (created by 2), and put a = 3 (created by 1)"
     ])
   })
 
@@ -89,11 +89,11 @@ describe("the watch judge", () => {
     const all = [start, first, second, third, event(4, change("c", 4))]
     expect(findings([...calls, unknownPut], ...all)).toEqual([])
     expect(findings([...calls, unknownPut], ...all, event(5, change("c", 4)))).toContain(
-      "revision 5 was told, put c = 4, which nobody has written so"
+      "a watcher received put c = 4 at revision 5, which matches no write"
     )
     const refused: Call = { ...unknownPut, end: { _tag: "Refused", reason: "NotLeader" } }
     expect(findings([...calls, refused], ...all)).toEqual([
-      "revision 4 was told, put c = 4, which nobody has written so"
+      "a watcher received put c = 4 at revision 4, which matches no write"
     ])
   })
 

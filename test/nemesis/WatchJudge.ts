@@ -31,7 +31,7 @@ function outOfOrder({ from, told: events, watcher }: Watched): ReadonlyArray<str
     const next = last === undefined || isMark ? (last ?? revision) : last + 1
     if (last !== undefined && revision !== next) {
       const what = isMark ? "a mark of revision" : "revision"
-      violations.push(`${watcher} was told ${what} ${revision} after all up to ${last}`)
+      violations.push(`${watcher} received ${what} ${revision} after revision ${last}`)
     }
     last = revision
   }
@@ -52,7 +52,7 @@ function staleStart(
   return startRevision >= highestSeen
     ? []
     : [
-        `${watcher} was told what is new after revision ${startRevision}, though ${highestSeen} was known before`
+        `${watcher} began to watch after revision ${startRevision}, though ${highestSeen} was known before`
       ]
 }
 
@@ -67,7 +67,7 @@ function wrongCreateRevisions({ told: events, watcher }: Watched): ReadonlyArray
       return !isKnown || value === undefined || createRevision === expected
         ? []
         : [
-            `${watcher} was told at revision ${revision} that ${key} was created by ${createRevision}, not ${expected}`
+            `${watcher} received ${key} at revision ${revision} with create revision ${createRevision}, not ${expected}`
           ]
     })
   )
@@ -97,11 +97,11 @@ function mismatchesWithAnswers(
     const receivedText = set === undefined ? "nothing" : textOf(set.changes)
     if (receivedText !== writtenText) {
       return [
-        `${watcher} was told ${receivedText} of revision ${revision}, with which ${client} ${writtenText}`
+        `${watcher} received ${receivedText} for revision ${revision}, in which ${client} ${writtenText}`
       ]
     }
     return set !== undefined && set.at < invokedAt
-      ? [`${watcher} was told of revision ${revision} before ${client} asked for it`]
+      ? [`${watcher} received revision ${revision} before ${client} sent the write`]
       : []
   })
 }
@@ -117,7 +117,7 @@ function mismatchesBetweenWatchers(watched: ReadonlyArray<Watched>): ReadonlyArr
       return other === undefined || other.text === text
         ? []
         : [
-            `${watcher} and ${other.watcher} were told of revision ${revision}: ${text}, and ${other.text}`
+            `${watcher} and ${other.watcher} disagree about revision ${revision}: ${text}, and ${other.text}`
           ]
     })
   )
@@ -147,7 +147,7 @@ function unexplainedChanges(
     unknownWrites.set(text, remaining - 1)
     return remaining > 0
       ? []
-      : [`revision ${revision} was told, ${text}, which nobody has written so`]
+      : [`a watcher received ${text} at revision ${revision}, which matches no write`]
   })
 }
 

@@ -59,7 +59,7 @@ export const begin = Effect.fnUntraced(function* (
       }),
       Effect.match({
         onFailure: ({ _tag, message }) => `${_tag}: ${message}`,
-        onSuccess: () => "nothing more is told"
+        onSuccess: () => "no more changes arrive"
       }),
       Effect.flatMap((reason) => {
         endReason = reason
@@ -77,10 +77,10 @@ export const begin = Effect.fnUntraced(function* (
       Effect.gen(function* () {
         const isDone = () => endReason !== undefined || last() >= revision
         yield* until(Effect.sync(isDone)).pipe(
-          Healing.within(`${watcher} is told no more than revision ${last()} of ${revision}`)
+          Healing.within(`${watcher} has received only up to revision ${last()} of ${revision}`)
         )
         if (endReason === undefined) return
-        yield* new Healing.NotHealed({ message: `${watcher} watches no more: ${endReason}` })
+        yield* new Healing.NotHealed({ message: `${watcher} has stopped watching: ${endReason}` })
       }),
     /** Returns whether the watcher knows at least one of these endpoints. */
     knows: (members: ReadonlyArray<Endpoint.Endpoint>) => {

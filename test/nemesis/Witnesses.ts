@@ -95,7 +95,7 @@ const runHolders = ({ nodes, recorder, seed, witnessed: { leased, turns, watched
   })
   return Effect.all(
     [
-      Watchers.returning("who comes back", nodes.clientEndpoints, watched),
+      Watchers.returning("the resuming watcher", nodes.clientEndpoints, watched),
       ...numbered(LeaseHolders.holderCount, (id) =>
         LeaseHolders.run(id, holderOptions(id), leased)
       ),
@@ -115,8 +115,8 @@ const startWatchers = ({ nodes, seed, witnessed: { watched } }: Options) => {
   const endpoint = endpoints[seed % endpoints.length]!
   return Effect.all(
     [
-      Watchers.begin({ watcher: "who watches one node", endpoints: [endpoint] }, watched),
-      Watchers.begin({ watcher: "who watches all nodes", endpoints }, watched)
+      Watchers.begin({ watcher: "the watcher of one node", endpoints: [endpoint] }, watched),
+      Watchers.begin({ watcher: "the watcher of all nodes", endpoints }, watched)
     ],
     all
   )
@@ -126,7 +126,7 @@ const watchEachNode = ({ nodes, witnessed: { watched } }: Options) =>
   Effect.forEach(
     nodes.names(),
     (name, at) => {
-      const watcher = `who asks ${name} in the end`
+      const watcher = `the final watcher of ${name}`
       const endpoints = [nodes.clientEndpoints()[at]!]
       return Watchers.begin({ watcher, from: 1, endpoints }, watched)
     },
@@ -139,7 +139,7 @@ const newestTerm = ({ nodes, operator }: Options) =>
     Effect.map(operator.statuses, (all) =>
       all.length < nodes.names().length ? undefined : Math.max(...all.map(({ term }) => term))
     )
-  ).pipe(Healing.within("not every node tells its term"))
+  ).pipe(Healing.within("not every node reports its term"))
 
 /** Polls until no lease is left, and records when each leased key was last seen. */
 const awaitLeaseExpiry = (
