@@ -123,14 +123,14 @@ describe("an event in the log", () => {
     }
   })
 
-  it("leaves out what is not known", () => {
+  it("omits fields without a value", () => {
     expect(fieldsOf({ _tag: "LeadershipLost", term, leader: undefined })).toEqual({
       event: "LeadershipLost",
       term
     })
   })
 
-  it("is an error where somebody must act, a warning where somebody should look", () => {
+  it("is an error if an operator must act, and a warning if an operator should check", () => {
     const bySeverity = (severity: string) =>
       events.filter((event) => lineOf(event).severity === severity).map(({ _tag }) => _tag)
     expect(bySeverity("Error")).toEqual([
