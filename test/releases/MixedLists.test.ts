@@ -15,7 +15,7 @@ const missing = `no history here, reason: ${commit} is not in it`
 const fill = Kv.txn({ onSuccess: [KvOperation.put("a", "1"), KvOperation.put("b", "2")] })
 
 it.live(
-  "a node of 1.4.0 serves ascending pages, and each way in refuses its answer to reverse",
+  "a node of 1.4.0 serves ascending pages, and every client fails if it asks that node for reverse order",
   (context) =>
     Effect.gen(function* () {
       if (program === undefined) return context.skip(missing)
