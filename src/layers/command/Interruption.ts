@@ -18,7 +18,7 @@ const newDirectory =
 export const lines: Readonly<Record<string, string>> = {
   "access renew-key": `no further step starts, so the old key may still be in use. ${repeat}`,
   compact: `${oldFiles}, so some space may not be returned yet. ${repeat}`,
-  "encryption enable": `if the rewrite has begun, it goes on, but no further step starts, so plaintext may be left. ${repeat}`,
+  "encryption enable": `only a step that was shown as started can go on, so plaintext may be left. ${repeat}, without --backup if the backup was saved`,
   "encryption retire-dek": `the cluster may still retire the key, or keep it. To find out, run \`sealog encryption status\`. ${repeat}`,
   "encryption rewrite": `if the rewrite has begun, the cluster goes on until no value is left. To wait for that, run the same command again`,
   "encryption rotate-kek": kekRemoval,
