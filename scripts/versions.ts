@@ -22,7 +22,10 @@ const sets: Readonly<Record<string, ReadonlyArray<string>>> = {
   lowest: [
     `node@${lowestOf(engines.node)}`,
     "@effect/vitest@~4.0",
-    ...peers.map(([name, range]) => `${name}@${lowestOf(range)}`)
+    // A program may use older types of Node, but the sources and Vite do not work with the oldest.
+    ...peers.map(
+      ([name, range]) => `${name}@${lowestOf(name === "@types/node" ? engines.node : range)}`
+    )
   ],
   newest: ["node@24", "@effect/vitest@4", ...peers.map(([name, range]) => `${name}@${range}`)]
 }
