@@ -51,7 +51,7 @@ export const fresh = Effect.gen(function* () {
 
 /** Asserts the exit code and that stdout is a single line, and parses that line as JSON. */
 export const json = (ended: NodeProcess.Ended, code = 0): unknown => {
-  assert.strictEqual(ended.code, code, ended.stderr)
+  assert.strictEqual(ended.code, code, ended.stderr + ended.stdout)
   assert.match(ended.stdout, /^[^\n]+\n$/)
   return JSON.parse(ended.stdout)
 }
