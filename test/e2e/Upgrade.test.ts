@@ -185,11 +185,14 @@ describe("an encrypted cluster of the third release", () => {
         assert.deepInclude<object>(yield* oldClient("kv", "get", "token", ...asApp), {
           value: "ada"
         })
+        assert.isUndefined(
+          keeper.ended(),
+          `the lease's keeper has ended: ${keeper.ended()?.stdout}`
+        )
         assert.deepInclude<object>(yield* oldClient("kv", "get", leasedKey, ...asApp), {
           value: "1"
         })
         assert.strictEqual((yield* oldClient("status", ...atFirst)).level, Level.newest)
-        assert.isUndefined(keeper.ended(), "the client that keeps the lease has ended")
         const changed = yield* oldClient("kv", "put", leasedKey, "2", ...asApp)
         assert.deepInclude(JSON.parse((yield* watcher.lines(2))[1]!), {
           revision: changed.revision
