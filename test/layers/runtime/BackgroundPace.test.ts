@@ -140,9 +140,9 @@ describe("on the system clock, a step of 100 ms", () => {
     }
   }
 
-  it("causes a rest for its work, and none for its wait", () => {
+  it("causes a rest for its work, and its wait counts as rest", () => {
     expect(restAfter({ rate: 160, waitMillis: 0 })).toBe(400)
-    expect(restAfter({ rate: 160, waitMillis: 50 })).toBe(200)
+    expect(restAfter({ rate: 160, waitMillis: 50 })).toBe(150)
   })
 
   it("leaves the clients half of the time if it only waits for a slow disk", () => {
