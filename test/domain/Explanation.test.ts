@@ -47,18 +47,18 @@ const damages: ReadonlyArray<[string, Error, (onDamage: string) => string]> = [
   ]
 ]
 
-describe.each(damages)("%s", (finding, damage, adviceWith) => {
+describe.each(damages)("the error for the damage '%s'", (finding, damage, adviceWith) => {
   it("has a message that gives the finding, then the advice", () => {
     expect(damage.message).toBe(`${finding}; ${adviceWith(damageAdvice)}`)
   })
 
-  it("halts a member with the advice on a rebuild", () => {
+  it("gives a halt reason that advises a rebuild if the member does not have the last copy of the data", () => {
     expect(DamageHalt.reasonOf(damage, { isLastCopy: false })).toBe(
       `${finding}; ${adviceWith(rebuildAdvice)}`
     )
   })
 
-  it("halts the last copy with the advice to recover, and no other", () => {
+  it("gives a halt reason that advises only a recovery if the member has the last copy of the data", () => {
     expect(DamageHalt.reasonOf(damage, { isLastCopy: true })).toBe(
       `${finding}; this node has the last copy, and now serves only stale reads. ${recoverAdvice}`
     )

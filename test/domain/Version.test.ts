@@ -3,7 +3,7 @@ import { join } from "node:path"
 import { expect, it } from "vitest"
 import { version } from "../../src/domain/Version.ts"
 
-it("the version is that of the package", () => {
+it("the version constant equals the version in package.json", () => {
   const manifest = readFileSync(join(import.meta.dirname, "../../package.json"), "utf8")
   expect(version).toBe(JSON.parse(manifest).version)
 })

@@ -66,7 +66,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
   ]
 }
 
-describe("a caller", () => {
+describe("under the access policy, a caller", () => {
   it("may change which members a node trusts only if it is that node's operator", () => {
     const refusal = (
       access: Parameters<typeof AccessPolicy.refusalOf>[0],

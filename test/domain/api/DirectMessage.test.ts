@@ -22,7 +22,7 @@ const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
   { _tag: "Acknowledgement", ids: [2] }
 ]
 
-describe("a direct message", () => {
+describe("a direct message, which carries puts and gets beside RPC on the same connection,", () => {
   it("encodes to the golden bytes", () => {
     expect(hex(DirectMessage.encode(messages[1]!))).toBe("000c02ffffffff0101000100016b")
     expect(hex(DirectMessage.encode(messages[2]!))).toBe("00050300000000")
@@ -32,7 +32,7 @@ describe("a direct message", () => {
   })
 
   it.each([1, 2, 7, 4_096, 100_000])(
-    "keeps its place among RPC messages, in chunks of %i",
+    "stays in order with the RPC messages if the stream arrives in chunks of %i bytes",
     (size) => {
       // This RPC message holds zeros, and its first byte is that of a direct message.
       const rpc = Buffer.of(3, 1, 0, 0)
@@ -84,10 +84,12 @@ describe("a direct message", () => {
     expect(Result.isFailure(DirectMessage.decode(Buffer.from(text, "hex")))).toBe(true)
   )
 
-  it.effect("begins with an empty frame, which RPC does not allow", () =>
-    Effect.gen(function* () {
-      const parser = (yield* RpcSerialization.RpcSerialization).makeUnsafe()
-      expect(() => parser.decode(Buffer.of(0))).toThrow(/nonzero frame length/)
-    }).pipe(Effect.provide(RpcSerialization.layerSchemaBinary()))
+  it.effect(
+    "cannot be mistaken for RPC, because the RPC parser refuses the empty frame that begins it",
+    () =>
+      Effect.gen(function* () {
+        const parser = (yield* RpcSerialization.RpcSerialization).makeUnsafe()
+        expect(() => parser.decode(Buffer.of(0))).toThrow(/nonzero frame length/)
+      }).pipe(Effect.provide(RpcSerialization.layerSchemaBinary()))
   )
 })

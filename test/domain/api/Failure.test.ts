@@ -32,7 +32,7 @@ describe("families of failures", () => {
     }
   )
 
-  it("`open` and `repeatable` contain exactly the expected tags", () => {
+  it("the families `open` and `repeatable` contain exactly the expected error tags", () => {
     const named = (family: string) =>
       rows.map(([tag]) => tag).filter((_tag) => familiesOf({ _tag }).includes(family))
     expect(named("open").sort()).toEqual([...open].sort())

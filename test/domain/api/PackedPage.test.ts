@@ -14,23 +14,26 @@ const pageOf = (count: number, lifetime = {}) => ({
   }))
 })
 
-describe("a packed page", () => {
-  it.each([0, 1, 200])("returns its %i entries, each in its own memory", (count) => {
-    const packed = pack(pageOf(count))
-    expect(packed.entries).toEqual([])
-    const page = unpack(packed)!
-    expect(page).toStrictEqual(pageOf(count))
-    for (const { value } of page.entries) expect(value.buffer.byteLength).toBe(value.length)
-  })
+describe("a page of a range read that is packed into one byte string", () => {
+  it.each([0, 1, 200])(
+    "unpacks to the same %i entries, and gives each value its own buffer",
+    (count) => {
+      const packed = pack(pageOf(count))
+      expect(packed.entries).toEqual([])
+      const page = unpack(packed)!
+      expect(page).toStrictEqual(pageOf(count))
+      for (const { value } of page.entries) expect(value.buffer.byteLength).toBe(value.length)
+    }
+  )
 
   it.each([{}, { lease: null }, { lease: "ab" }, { lease: null, expiresAt: 5 }])(
-    "keeps the lifetime %o",
+    "round-trips entries with the lease and expiry fields %o",
     (lifetime) => {
       expect(unpack(pack(pageOf(2, lifetime), true), true)).toStrictEqual(pageOf(2, lifetime))
     }
   )
 
-  it("is refused wherever it is cut", () => {
+  it("fails to unpack if it is truncated at any byte", () => {
     const page = pack(pageOf(3))
     for (let end = 0; end < page.packed!.length; end++)
       expect(unpack({ ...page, packed: page.packed!.subarray(0, end) })).toBeUndefined()

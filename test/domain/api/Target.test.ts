@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest"
 import * as Target from "../../../src/domain/api/Target.ts"
 
 describe("the target that a client connects to", () => {
-  it("is an address, or a path with a slash in it", () => {
+  it("parses only if it is a host with a port, or a socket path that contains a slash", () => {
     for (const text of [
       "127.0.0.1:7070",
       "[::1]:1",

@@ -90,7 +90,7 @@ function damaged(format: number, at: number, options?: Parameters<typeof member>
 }
 
 describe.each([2, 3, 4])("damaged rows in format %i", (format) => {
-  it("a compare halts at a flipped revision", () => {
+  it("the node halts if a transaction compares a revision that has a flipped bit", () => {
     const compares = [
       { _tag: "Revision", key, operator: "equal", revision: 1 as Revision }
     ] as const
@@ -138,14 +138,14 @@ describe.each([1, 2, 3, 4])("damaged rows in format %i", (format) => {
     }
   })
 
-  it("only a sole member deletes a key with a damaged header", () => {
+  it("deleting a key with a damaged header halts the node, unless it is the only member", () => {
     expect(damaged(format, places.header).run({ _tag: "Delete", key })).toMatchObject(halted)
     const { run, store } = damaged(format, places.header, { memberCount: 1 })
     expect(run({ _tag: "Delete", key })).toBeUndefined()
     expect(store.reader.range("kv", {})).toEqual([])
   })
 
-  it("the end of a lease halts at a key with a damaged header", () => {
+  it("the node halts if a lease ends and one of its keys has a damaged header", () => {
     const { apply, disk, run } = member(format)
     const leaseId = "ab".repeat(16) as LeaseId
     apply({ _tag: "GrantLease", leaseId, ttlMillis: 60_000 })
@@ -168,7 +168,7 @@ describe.each([1, 2, 3, 4])("damaged rows in format %i", (format) => {
   })
 
   it.each([0, places.header, places.revision])(
-    "trimming halts at a flip in byte %i, unless the member is alone",
+    "trimming the history halts the node if byte %i of a row is damaged, unless it is the only member",
     (at) => {
       expect(trimmed(at).failure).toMatchObject(halted)
       expect(trimmed(at, 1)).toMatchObject({ failure: undefined, history: { since: 3 } })
@@ -177,7 +177,7 @@ describe.each([1, 2, 3, 4])("damaged rows in format %i", (format) => {
 })
 
 it.each([1, 2, 3, 4])(
-  "the rewrite and trimming advance alike with and without checksums: seed %i",
+  "re-encrypting values and trimming the history make the same progress with and without row checksums: seed %i",
   (seed) => {
     const progressOf = (format: number) => {
       const { below } = seededNumbers(seed)

@@ -61,7 +61,7 @@ function replica(level = Level.purge) {
   return { applier, apply, begin, contents, encrypt, put, store }
 }
 
-it("a purge drops the listed results, refuses their retries, and seals the remaining results", () => {
+it("a purge drops the stored results of the listed writes, refuses their retries, and seals the remaining results", () => {
   const { applier, apply, begin, encrypt, put, store } = replica()
   put(1, 3)
   const begunIndex = begin()
@@ -90,7 +90,7 @@ it("a purge drops the history in bounded steps, including the newest revision", 
   expect([contents().history, applier.feed.since]).toEqual([[], 1_501])
 })
 
-it("a purge keeps later history, waits for a rewrite, and then clears its cursor", () => {
+it("a purge keeps history written after it began, waits for re-encryption to end, and clears the re-encryption's cursor", () => {
   const { applier, apply, begin, contents, encrypt, put } = replica()
   put(1)
   encrypt()
@@ -106,7 +106,7 @@ it("a purge keeps later history, waits for a rewrite, and then clears its cursor
   expect([applier.resealing?.next.from.length, contents().history.length]).toEqual([0, 1])
 })
 
-it("a purge step is ignored below its level, from an earlier purge, or out of order", () => {
+it("a purge command is ignored if the cluster's level is too low, it belongs to an earlier purge, or it comes too early", () => {
   const low = replica(Level.purge - 1)
   low.begin()
   expect(low.applier.purge).toBeUndefined()
@@ -117,7 +117,7 @@ it("a purge step is ignored below its level, from an earlier purge, or out of or
   expect(applier.purge?.stage).toBe("results")
 })
 
-it("a purge step is ignored if it arrives after its stage", () => {
+it("a purge command is ignored if the purge has already finished that command's stage", () => {
   const { applier, apply, begin, put } = replica()
   const result = put(1)
   const begunIndex = begin()

@@ -48,7 +48,7 @@ function lastWrites(disk: ReturnType<typeof stateOnDisk>["disk"]): ReadonlyArray
 }
 
 describe("ReplicatedState", () => {
-  it("is undefined where nothing was written", () => {
+  it("loads as undefined from an empty store", () => {
     const { store } = stateOnDisk()
     expect(Result.getOrThrow(ReplicatedState.load(store.reader, groupId))).toBeUndefined()
   })
@@ -146,7 +146,7 @@ describe("ReplicatedState", () => {
     expect(Result.getOrThrow(ReplicatedState.load(store.reader, groupId))).toEqual(next)
   })
 
-  it("a copy that changes leaves its original alone", () => {
+  it("stays unchanged when a copy of it is modified", () => {
     const state = bootstrapped()
     const copy = state.copy()
     copy.applied = { ...copy.applied, index: index(99) }
@@ -155,7 +155,7 @@ describe("ReplicatedState", () => {
     expect(state).toEqual(bootstrapped())
   })
 
-  it("names the record of every flipped bit", () => {
+  it("fails to load if any bit is flipped, and names the damaged record", () => {
     const { store } = saved()
     const damaged = (table: Table, record: RegExp) => {
       for (const { key, value } of store.reader.range(table, {})) {

@@ -100,7 +100,7 @@ const begin = ({ apply }: Replica, keyId: KeyId) => apply({ _tag: "BeginReseal",
 const step = ({ apply }: Replica, keyId: KeyId, rowsMax = 7) =>
   apply({ _tag: "Reseal", keyId, rowsMax, bytesMax: 1 << 20 })
 
-describe("a rewrite of the state", () => {
+describe("a rewrite, which re-encrypts the state under the active data key,", () => {
   it("leaves no plaintext, and changes no value", () => {
     const node = replica()
     node.apply({ _tag: "OpenSession", sessionId })
@@ -131,7 +131,7 @@ describe("a rewrite of the state", () => {
     expect(node.get("k3")).toEqual(before[3])
   })
 
-  it("starts again for a new key, and treats steps for the old key as stale", () => {
+  it("treats its remaining steps as stale after a rotation, and can begin again with the new data key", () => {
     const node = replica()
     for (let at = 0; at < 20; at++) node.put(`k${at}`, "v")
     encrypt(node)

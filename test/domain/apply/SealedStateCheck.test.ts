@@ -52,7 +52,7 @@ const enabled = () => {
   return state
 }
 
-describe("the check for sealed state in phase 0 (SPEC §17)", () => {
+describe("the check that an unencrypted cluster has no sealed state (SPEC §17)", () => {
   it.each([0, 1, 15, 16, 17, 100])("accepts %i plaintext values", (count) => {
     expect(SealedStateCheck.problemOf(initial(), readerOf({ count }))).toBeUndefined()
     expect(SealedStateCheck.problemOf(bootstrapped(), readerOf({ count }))).toBeUndefined()

@@ -5,7 +5,7 @@ import type { LogIndex } from "../../../src/domain/Ids.ts"
 
 const at = (index: number) => index as LogIndex
 
-describe("the audit of the state file", () => {
+describe("the audit of the state file for leftover plaintext", () => {
   const clean = {
     isSealedFromStart: false,
     clearCount: 0,
@@ -36,7 +36,7 @@ describe("the audit of the state file", () => {
   })
 })
 
-describe("the audit of the log file", () => {
+describe("the audit of the log file for leftover plaintext", () => {
   const clean = {
     isSealedFromStart: false,
     clearCount: 0,

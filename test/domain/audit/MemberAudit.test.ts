@@ -23,7 +23,7 @@ it.each([
     [{ what: "otherState", path: "state/1" }]
   ]
 ] as const)(
-  "a member's audit with the findings %o lists %o as remaining",
+  "a member's encryption audit with the findings %o reports %o as possible plaintext",
   (findings, remaining) => {
     expect(MemberAudit.leftOf({ ...clean, ...findings } as MemberAudit.MemberAudit)).toEqual(
       remaining

@@ -24,7 +24,7 @@ describe("ByteReader", () => {
     expect(failureOf(above.end(null))).toMatchObject({ reason: "outOfRange", offset: 1 })
   })
 
-  it("reports the first refusal, where it was, and reads nothing after it", () => {
+  it("reports the first decoding error with its offset, and reads nothing after it", () => {
     const bytes = reader("0102030405060708")
     bytes.u16()
     bytes.u64()

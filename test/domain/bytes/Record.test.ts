@@ -51,7 +51,7 @@ describe("Record", () => {
     expect(() => Record.encode({ label: "a\0b", groupId }, Buffer.from("x"))).toThrow("NUL")
   })
 
-  it("says that a body with a good checksum and another format is malformed", () => {
+  it("reports a record as malformed if its checksum is valid but its body cannot be decoded", () => {
     const read = Record.decodeAs(identity, golden, (body) => new ByteReader("sample", body).end(1))
     expect(failureOf(read)).toMatchObject({ record: "label", reason: "malformed" })
     expect(failureOf(Record.decode(identity, hex("000000")))).toMatchObject({ reason: "truncated" })

@@ -45,7 +45,7 @@ const memberBytes = hex(`5345414c4f4743 01 0102030405060708 ${"c0".repeat(16)} 0
   02 6e32 ${"20".repeat(16)} 02 00010000 ${"0e".repeat(16)} 05 302e312e30 02 0102 0904
   01 00000007 ${"bb".repeat(32)}`)
 
-describe("the answer to a challenge", () => {
+describe("a node's answer to the leader's capability challenge", () => {
   it("is the golden bytes", () => {
     expect(CapabilityAnswer.encode(newcomer)).toEqual(newcomerBytes)
     expect(CapabilityAnswer.encode(member)).toEqual(memberBytes)
@@ -66,7 +66,7 @@ describe("the answer to a challenge", () => {
     expect(Result.getOrThrow(CapabilityAnswer.decode(bytes)).proofs).toEqual(proofs)
   })
 
-  it("is never longer than its bound", () => {
+  it("encodes to exactly bytesMax bytes when every field has its maximum size", () => {
     const formats = new Map(Array.from({ length: 255 }, (_, at) => [at + 1, 255] as const))
     const proof = Buffer.alloc(32)
     const longest = CapabilityAnswer.encode({

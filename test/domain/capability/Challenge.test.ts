@@ -36,14 +36,14 @@ const reasonOf = (bytes: Uint8Array) => {
   return Result.isFailure(read) ? read.failure.reason : undefined
 }
 
-describe("a challenge", () => {
+describe("the leader's capability challenge to a node", () => {
   it("is the golden bytes", () => {
     expect(Challenge.encode(empty)).toEqual(emptyBytes)
     expect(Challenge.encode(full)).toEqual(fullBytes)
     expect(Result.getOrThrow(Challenge.decode(fullBytes))).toEqual(full)
   })
 
-  it("names one key for each purpose, ascending", () => {
+  it("is refused if its data keys are out of order, or two have the same purpose", () => {
     const [raft, storage] = full.keys as [Challenge.AskedKey, Challenge.AskedKey]
     const read = (keys: ReadonlyArray<Challenge.AskedKey>) =>
       reasonOf(Challenge.encode({ ...empty, keys }))

@@ -132,7 +132,7 @@ describe("the capability check", () => {
     expect(reasonOf(answer, known)).toEqual(reason)
   })
 
-  it("lets a node use its last epoch in the opening that has taken it", () => {
+  it("accepts a node at the maximum local epoch if the node took that epoch since its latest start", () => {
     expect(reasonOf({ epoch: 0xffff, epochTakenBy: opening("b") })).toBeUndefined()
   })
 

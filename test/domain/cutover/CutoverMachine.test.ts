@@ -96,7 +96,7 @@ const isAwaited = (state: Machine.CutoverState): boolean =>
   (Machine.mayBeInLog(state) && "isAwaited" in state && state.isAwaited)
 
 describe("the cutover machine (SPEC §12)", () => {
-  it("obeys the rule for opening the barrier in every reachable state", () => {
+  it("never opens the quiescence barrier while the marker's outcome is pending in the current term, in any reachable state", () => {
     let steps = 0
     const states = explore(Machine.transition, (step) => {
       steps += 1
@@ -131,7 +131,7 @@ describe("the cutover machine (SPEC §12)", () => {
     expect([...broken]).toEqual(["opened early"])
   })
 
-  it("ends the run and opens the barrier if the drain times out or the caller leaves before the marker", () => {
+  it("ends the cutover and opens the barrier if the drain times out or the caller leaves before the marker", () => {
     const draining: Machine.CutoverState = { _tag: "Draining", term }
     const open = { _tag: "OpenBarrier" }
     const timedOut = { _tag: "DrainTimedOut" } as const

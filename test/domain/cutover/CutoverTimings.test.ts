@@ -32,7 +32,7 @@ const cutOver: Machine.CutoverEvent = {
 }
 
 describe("the timings of a cutover", () => {
-  it("have each step once, and sum up to the time that the barrier was closed", () => {
+  it("list each step once, and drain, append and apply add up to the time that the barrier was closed", () => {
     const { ended, stepMillis } = run([
       [4, { _tag: "Drained" }],
       [9, appended],
@@ -57,7 +57,7 @@ describe("the timings of a cutover", () => {
     expect(timings.ended).toBeUndefined()
   })
 
-  it("end with the step in which a run went wrong", () => {
+  it("end with the step in which the cutover failed", () => {
     const drain = run([[5_000, { _tag: "DrainTimedOut" }]])
     expect(drain.stepMillis).toEqual({ ...preceding, drain: 5_000 })
     expect(drain.ended).toEqual({ end: "DrainTimedOut", barrierClosedMillis: 5_000 })

@@ -48,7 +48,7 @@ const spoilers: ReadonlyArray<readonly [string, (facts: Preflight.Facts) => Pref
 ]
 
 describe("the preflight of the cutover (SPEC §12)", () => {
-  it("is ready in phase 1 on a leader, with the term and the raft DEK of that moment", () => {
+  it("passes on a leader that already seals its values, and returns the current term and raft DEK", () => {
     expect(Preflight.decide(facts)).toEqual(ready)
     expect(Preflight.decideAgain(ready, facts)).toEqual(ready)
   })

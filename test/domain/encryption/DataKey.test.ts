@@ -42,7 +42,7 @@ describe("DataKey and KeyEncryptionKey", () => {
     }
   })
 
-  it("zero the bytes they were made of", () => {
+  it("overwrite their input buffer with zeros when they are created", () => {
     const dek = keyBytes(0x40)
     const kek = keyBytes(0x60)
     const key = new DataKey(identity, dek)

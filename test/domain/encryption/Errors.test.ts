@@ -110,7 +110,7 @@ describe("errors of the formats", () => {
     }
   })
 
-  it("say what happened in a sentence of their own", () => {
+  it("each have a distinct message with no undefined field", () => {
     const messages = samples.map(({ message }) => message)
     for (const message of messages) {
       expect(message.length).toBeGreaterThan(20)

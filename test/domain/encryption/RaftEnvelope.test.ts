@@ -51,7 +51,7 @@ describe("RaftEnvelope", () => {
     expect(Result.getOrThrow(open(golden))).toEqual(body)
   })
 
-  it("opens an envelope whose nonce came from a counter", () => {
+  it("decrypts a fixed sample whose nonce came from a counter instead of being derived", () => {
     expect(Result.getOrThrow(open(goldenCounted))).toEqual(body)
   })
 
@@ -116,7 +116,7 @@ describe("RaftEnvelope", () => {
     )
   })
 
-  it("refuses a tag of 4 bytes, although it is a genuine one", () => {
+  it("refuses a valid authentication tag that is only 4 bytes long", () => {
     const options = { authTagLength: 4 }
     const nonce = golden.subarray(6, 18)
     const cipher = createCipheriv("aes-256-gcm", raftKeyBytes(), nonce, options)
@@ -141,7 +141,7 @@ describe("RaftEnvelope", () => {
     expect(failureOf(open(value))).toMatchObject({ reason: "tagMismatch" })
   })
 
-  it("seals in place, touching nothing around it", () => {
+  it("seals into an existing buffer without changing the surrounding bytes", () => {
     const size = body.length + RaftEnvelope.overheadBytes
     const data = ProposalEnvelope.allocate(9n, size)
     RaftEnvelope.sealInto(data, ProposalEnvelope.headerBytes, sealOptions, body)

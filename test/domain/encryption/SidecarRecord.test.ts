@@ -104,7 +104,7 @@ describe("SidecarRecord", () => {
     })
   })
 
-  it("refuses phases that cannot have been reached", () => {
+  it("refuses storage or log encryption without a data key, and a cutover that precedes storage encryption", () => {
     const active = { storage: key(0), raft: key(0) }
     const never = index(0)
     expect(inconsistent({ active, raftEnvelopeCutoverIndex: never })).toMatchObject({

@@ -115,7 +115,7 @@ describe("SidecarState", () => {
     refuses(state, next(5), { _tag: "TooManyKeys" })
   })
 
-  it("enables the storage envelope with its index and revision, once", () => {
+  it("records the index and revision at which storage encryption is enabled, and refuses to enable it twice", () => {
     const state = stateAfter(bootstrap, enableStorage)
     expect(SidecarState.phase(state)).toBe(1)
     expect([state.storageEnvelopeIndex, state.storageEnvelopeRevision]).toEqual([2, 102])
@@ -125,7 +125,7 @@ describe("SidecarState", () => {
     refuses(stateAfter(bootstrap, rotateStorage), enableStorage, { _tag: "Stale" })
   })
 
-  it("cuts over at the marker's own index, strictly above which entries are sealed", () => {
+  it("takes the marker's index as the cutover index, and treats only later entries as sealed", () => {
     const state = stateAfter(bootstrap, enableStorage, marker)
     expect(SidecarState.phase(state)).toBe(2)
     expect(state.raftEnvelopeCutoverIndex).toBe(3)
@@ -134,13 +134,13 @@ describe("SidecarState", () => {
     expect(SidecarState.isEntrySealed(state, index(4))).toBe(true)
   })
 
-  it("answers a second marker with the original index, whichever key it names", () => {
+  it("answers a second cutover marker with AlreadyActive and the original index, whichever data key the marker names", () => {
     const state = stateAfter(bootstrap, enableStorage, marker, rotateRaft)
     refuses(state, marker, { _tag: "AlreadyActive", index: index(3) })
     refuses(state, { ...marker, raftKeyId: key(5) }, { _tag: "AlreadyActive", index: index(3) })
   })
 
-  it("refuses a marker in phase 0", () => {
+  it("refuses a cutover marker before storage encryption is enabled", () => {
     refuses(stateAfter(bootstrap), marker, { _tag: "StorageEnvelopeNotEnabled" })
   })
 

@@ -44,7 +44,7 @@ describe("StorageEnvelope", () => {
     expect(Result.getOrThrow(open(golden))).toEqual(value)
   })
 
-  it("opens an envelope whose nonce came from a counter", () => {
+  it("decrypts a fixed sample whose nonce came from a counter instead of being derived", () => {
     expect(Result.getOrThrow(open(goldenCounted))).toEqual(value)
   })
 
@@ -62,7 +62,7 @@ describe("StorageEnvelope", () => {
     { arbitrary: { runs: 100, seed: 25, size: 200 } }
   )
 
-  it("seals in place, touching nothing around it", () => {
+  it("seals into an existing buffer without changing the surrounding bytes", () => {
     const around = Buffer.alloc(golden.length + 5, 0xee)
     StorageEnvelope.sealInto(around, 3, sealOptions, value)
     expect(around).toEqual(Buffer.concat([hex("eeeeee"), golden, hex("eeee")]))
@@ -88,7 +88,7 @@ describe("StorageEnvelope", () => {
     expect(failureOf(open(longer))).toMatchObject({ reason: "tagMismatch" })
   })
 
-  it("does not open under another key of the store, revision, group or cluster", () => {
+  it("fails to decrypt under another key name, revision, group or cluster", () => {
     for (const at of [
       { storeKey: Buffer.from("kez") },
       { storeKey: Buffer.from("ke") },
@@ -115,7 +115,7 @@ describe("StorageEnvelope", () => {
     )
   })
 
-  it("refuses a tag of 4 bytes, although it is a genuine one", () => {
+  it("refuses a valid authentication tag that is only 4 bytes long", () => {
     const options = { authTagLength: 4 }
     const nonce = golden.subarray(6, 18)
     const cipher = createCipheriv("aes-256-gcm", storageKeyBytes(), nonce, options)

@@ -90,7 +90,7 @@ describe("WriterRecord", () => {
     expect(Result.getOrThrow(decodeTable([]))).toEqual(WriterRegistry.empty)
   })
 
-  it("refuses a row with epochs that go back, or that begin at zero", () => {
+  it("refuses a row whose first local epoch is zero or above its last local epoch", () => {
     for (const first of [5, 0]) {
       const rows = [{ ...registry.rows[0]!, firstEpoch: first as LocalEpoch }]
       const records = WriterRecord.changed(groupId, WriterRegistry.empty, { ...registry, rows })

@@ -62,7 +62,7 @@ describe("WriterRegistry", () => {
     expect(underOther).toEqual({ _tag: "Inserted", writerId: 1 })
   })
 
-  it("advances to a greater epoch, keeping the first", () => {
+  it("records a greater local epoch as the writer's last epoch, and keeps its first epoch", () => {
     const next = { ...registration, epoch: epoch(9), openingId: Samples.otherOpeningId }
     const { outcome, registry } = WriterRegistry.register(registryAfter(registration), next)
     expect(outcome).toEqual({ _tag: "Advanced", writerId: 1 })
@@ -77,14 +77,14 @@ describe("WriterRegistry", () => {
     ])
   })
 
-  it("changes nothing for the same epoch of the same opening", () => {
+  it("changes nothing if a node registers the same local epoch again without a restart", () => {
     expect(refuses(registryAfter(registration), registration)).toEqual({
       _tag: "Unchanged",
       writerId: 1
     })
   })
 
-  it("refuses the same epoch of another opening, and every smaller one", () => {
+  it("reports a rollback if a node registers a smaller local epoch, or the same epoch from another start", () => {
     const registry = registryAfter(registration)
     const rollback = { _tag: "LocalEpochRollback", writerId: 1, lastEpoch: 4 }
     const cloned = { ...registration, openingId: Samples.otherOpeningId }
@@ -93,7 +93,7 @@ describe("WriterRegistry", () => {
     expect(refuses(registry, { ...cloned, epoch: epoch(1) })).toEqual(rollback)
   })
 
-  it("allocates a writer id but no row for epoch 0, which registers another node", () => {
+  it("allocates a writer id but no row for epoch 0, which is a registration on behalf of another node", () => {
     const onBehalf = { ...registration, epoch: epoch(0) }
     const { outcome, registry } = WriterRegistry.register(WriterRegistry.empty, onBehalf)
     expect(outcome).toEqual({ _tag: "Allocated", writerId: 1 })
@@ -130,7 +130,7 @@ describe("WriterRegistry", () => {
     opening: int(0, 2)
   })
   it.prop(
-    "gives one (DEK, writer, epoch) to one opening only, and one id to one identity for ever",
+    "gives each (DEK, writer, epoch) to only one start of a node, and never changes a node's writer id",
     { steps: Schema.Array(anyRegistration) },
     ({ steps }) => {
       let registry = WriterRegistry.empty

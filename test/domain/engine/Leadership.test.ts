@@ -31,7 +31,7 @@ describe("leadership (SPEC §6, §13)", () => {
     expect(leadership.observe(standing(6, true))).toBe(4)
   })
 
-  it("starts one registration for a key and term, again after a change or a refusal", () => {
+  it("starts a registration only once for a data key, and again only in a new term or after a refusal", () => {
     const leadership = new Leadership()
     leadership.observe(standing(2, true))
     expect(leadership.startsRegistration(key)).toBe(false)
@@ -45,7 +45,7 @@ describe("leadership (SPEC §6, §13)", () => {
     expect(leadership.startsRegistration(key)).toBe(true)
   })
 
-  it("starts one rotation for a key and term, again after a change or a refusal", () => {
+  it("starts a rotation only once for a data key and term, unless the rotation is refused", () => {
     const leadership = new Leadership()
     leadership.observe(standing(2, true))
     expect(leadership.startsRotation(key)).toBe(false)

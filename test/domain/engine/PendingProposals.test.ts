@@ -28,7 +28,7 @@ function collect() {
 }
 
 describe("pending proposals (SPEC §7)", () => {
-  it("are answered by position and id, once", () => {
+  it("are answered exactly once, when the entry with their index, term and id is applied", () => {
     const { applied, appended, events, pending } = collect()
     appended(3, 2, 7n)
     applied(2, 2, 7n)
@@ -39,7 +39,7 @@ describe("pending proposals (SPEC §7)", () => {
     expect(pending.count).toBe(0)
   })
 
-  it("are superseded by an entry of another term, or with another id", () => {
+  it("are reported as superseded if the entry applied at their index has another term or id", () => {
     for (const [term, id] of [
       [3, 7n],
       [2, 8n],

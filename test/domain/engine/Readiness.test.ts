@@ -12,7 +12,7 @@ const well: Readiness.Standing = {
 const reasonOf = (standing: Partial<Readiness.Standing>) =>
   Readiness.unready({ ...well, ...standing })?.reason
 
-describe("readiness", () => {
+describe("a node's readiness to serve requests", () => {
   it("survives an election, but ends after a long time without a leader", () => {
     expect(reasonOf({})).toBeUndefined()
     expect(reasonOf({ leaderlessMillis: 9_999 })).toBeUndefined()
@@ -28,11 +28,11 @@ describe("readiness", () => {
     })
   })
 
-  it("begins with the first entry", () => {
+  it("is denied with the reason Empty before the node has its first entry", () => {
     expect(reasonOf({ isEmpty: true })).toBe("Empty")
   })
 
-  it("ends for good with a removal or a halt, and names the halt first", () => {
+  it("is denied to a removed or halted node, with the reason Halted if both apply", () => {
     expect(reasonOf({ isRemoved: true })).toBe("Removed")
     const halted = { error: "LogWriteFailure", reason: "the disk" }
     expect(reasonOf({ isRemoved: true, halted })).toBe("Halted")

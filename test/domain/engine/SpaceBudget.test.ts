@@ -84,7 +84,7 @@ describe("a disk below freeBytesMin (SPEC §8)", () => {
     })
   })
 
-  it("never results from writing all requests that reserved space", () => {
+  it("cannot be caused by admitted requests, even if all of them are written", () => {
     const { budget, disk } = budgetOn(marks.freeBytesMin + 100 * Limits.mebibyte)
     const sizes: Array<number> = []
     for (let size = 1; budget.reserve(size) === undefined; size = (size * 7) % 1_000_003) {

@@ -27,8 +27,8 @@ const written = (commit = 4) => {
   return { rounds, timeline }
 }
 
-describe("a timeline", () => {
-  it("rounds its phases to whole numbers that add up to the total", () => {
+describe("the timeline of a write's phases on the leader", () => {
+  it("rounds the duration of each phase to whole milliseconds that add up to the total", () => {
     const numbers = seededNumbers(1)
     for (let run = 0; run < 1_000; run++) {
       const timeline = new Timeline()
@@ -48,7 +48,7 @@ describe("a timeline", () => {
     }
   })
 
-  it("stays in the phase in which it failed", () => {
+  it("enters no further phase once the write has failed", () => {
     const timeline = new Timeline()
     timeline.enter("sync", 10)
     timeline.fail()
@@ -57,12 +57,12 @@ describe("a timeline", () => {
   })
 })
 
-describe("the timing of an entry across engine rounds", () => {
+describe("the timing of an entry across rounds of the engine's loop", () => {
   it("counts no commit time for an entry that is committed before it is durable here", () => {
     expect(phasesOf(written(5).timeline, 100)).toEqual([10, 20, 0, 70, 0])
   })
 
-  it("counts the entry's own write once", () => {
+  it("counts the entry's own disk write as sync time, and not again as commit time", () => {
     const { rounds, timeline } = written()
     rounds.roundEnded(30)
     rounds.roundStarted(hardState(5), 100)

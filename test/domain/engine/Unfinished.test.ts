@@ -20,7 +20,7 @@ const of = ({ clearUntil = 0, files = {}, members = {}, sidecar = {} }) =>
     writtenAnew: () => files
   } as unknown as Unfinished.Facts)
 
-describe("the list of unfinished steps", () => {
+describe("the list of administrative steps that a cluster has not finished", () => {
   const rewritten = { sidecar: sealed, clearUntil: 12 }
   it.each([
     ["has not begun", {}, []],
@@ -32,12 +32,12 @@ describe("the list of unfinished steps", () => {
     ["has ended", { ...rewritten, files: { log: 9, state: 12 } }, []],
     ["was on from the start", { sidecar: sealed, members: { isSealedFromStart: true } }, []],
     ["would raise the level", { sidecar: sealed, members: { level: Level.rewrite - 1 } }, []]
-  ])("is correct for an encryption that %s", (_, facts, steps) => {
+  ])("names exactly the remaining steps if the cluster's encryption %s", (_, facts, steps) => {
     expect(of(facts).map(({ step }) => step)).toEqual(steps)
   })
 })
 
-it("the unfinished steps name the command that replaces each exposed key in use", () => {
+it("the list of unfinished steps gives the command that replaces each key in use that a removed KEK could unwrap", () => {
   const slots = [{ name: "kek", kind: "node", publicKey: Samples.kek.slotKey }] as const
   const commandsWith = (exposed: ReadonlyArray<number>) => {
     const keys = (["storage", "raft", "storage", "raft"] as const).map((purpose, at) => ({
@@ -67,7 +67,7 @@ it("the unfinished steps list only those learners that are to become voters", ()
   ])
 })
 
-it("a cluster's unfinished steps combine every member's scrubs with the newest member's other steps", () => {
+it("a cluster's list of unfinished steps takes pending scrubs from every member, and other steps from the most up-to-date member", () => {
   const step = (step: string, detail = "") => ({ step, detail, command: "" })
   const statuses = [
     { appliedIndex: 3, unfinished: [step("rewrite")] },

@@ -48,7 +48,7 @@ describe("the record of the cluster keys that a client uses", () => {
     expect(stateOf(undefined, second, 9_000)).toBe("unknown")
   })
 
-  it("says that both keys are needed while a client uses two files, with one write a day", () => {
+  it("says that both keys are needed while a client uses two access files, and is updated only once a day", () => {
     let seen = withUses(UsedClusterKeys.given(first), second, [second, 100], [first, 100])
     expect(stateOf(seen, second, 100)).toBe("both")
     let writeCount = 0
@@ -63,7 +63,7 @@ describe("the record of the cluster keys that a client uses", () => {
     expect(stateOf(seen, second, 116)).toBe("current")
   })
 
-  it("has no key for a scraper that trusts the certificate of the operator", () => {
+  it("says that a metrics scraper needs no cluster key if it trusts the operator's certificate", () => {
     const { certificate } = UsedClusterKeys
     const scraper = withUses(UsedClusterKeys.given(first), first, [certificate, 100])
     expect(scraper).toEqual([{ keyId: certificate, day: 100 }])

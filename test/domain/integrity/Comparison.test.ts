@@ -70,7 +70,7 @@ it.each([
   [false, [1], undefined],
   [false, [2, 3], undefined]
 ])(
-  "with a difference: %s, and the agreeing members %j, the verdict is %s",
+  "if member 1 of three has differing rows (%s) and the members %j agree, its integrity verdict is %s",
   (hasDifference, agreeing, verdict) => {
     const cluster = { agreeing: ids(...agreeing), memberCount: 3 }
     expect(Comparison.verdictOf({ id: 1 as MemberId, hasDifference }, cluster, three)).toBe(verdict)

@@ -127,7 +127,7 @@ describe("KV command", () => {
     { arbitrary: { runs: 200, seed: 51, size: 30 } }
   )
 
-  it("knows which requests change nothing", () => {
+  it("counts as read-only exactly if it cannot change the store", () => {
     const isReadOnly = golden.map(([command]) => Command.isReadOnly(command))
     expect(isReadOnly).toEqual([
       false,

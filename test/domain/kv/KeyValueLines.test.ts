@@ -16,8 +16,8 @@ const hexOf = (entries: ReadonlyArray<ExportedEntry>) =>
     [key, value].map((bytes) => Buffer.from(bytes).toString("hex")).join(" ")
   )
 
-describe("lines of keys and values", () => {
-  it("are text or base64, in any order, the last one with or without its end", () => {
+describe("JSON lines of keys and values", () => {
+  it("are parsed as text or base64, with fields in any order, and with or without a final line break", () => {
     const lines = [
       '{"key":"b","value":"Zürich"}',
       '{"value":"1","key":"a"}',

@@ -122,7 +122,7 @@ for (const { name, plainUntil } of stores) {
       ])
     })
 
-    it("pages of a range hold every key once, also those that others write in between", () => {
+    it("a paged range read repeats no key and misses no key that exists throughout, despite writes between pages", () => {
       for (let seed = 1; seed <= 20; seed++) {
         const numbers = seededNumbers(seed)
         const real = machine({ plainUntil })
@@ -152,7 +152,7 @@ for (const { name, plainUntil } of stores) {
       }
     })
 
-    it("a page ends before its bytes pass the bound, and says that there is more", () => {
+    it("a page of a range read ends before its byte limit, and reports that more keys remain", () => {
       const real = machine({ plainUntil })
       const value = Buffer.alloc(Limits.valueBytesMax, 7)
       for (const key of ["a", "b", "c", "d", "e"]) real.apply(put(key, value))

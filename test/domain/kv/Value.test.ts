@@ -30,7 +30,7 @@ describe("value header", () => {
     expect(goldenLeased.length).toBe(Value.headerBytesOf({ lease }) + 1)
   })
 
-  it("lets its bytes be written in place", () => {
+  it("can be allocated with room for the value, which the caller then writes in place", () => {
     const stored = Value.allocate(sealed, 1)
     stored.write("v", Value.headerBytes)
     expect(stored).toEqual(golden)

@@ -64,7 +64,7 @@ it("a lease expires sooner once its stored time is shortened, and leases are cou
   expect(times.countLike(leaseId)).toBe(0)
 })
 
-it("an idle lease's remaining time is recorded, and a renewal waits until that record is cleared", () => {
+it("the leader records the remaining time of a lease that is not renewed, and accepts a renewal only after clearing that record", () => {
   const times = running()
   const next = new LeaseTimes({ stepMillisMax: 1_000 })
   /** Advances a leader's clock until it records a remaining time, and returns that record. */

@@ -41,8 +41,8 @@ const adding = (described: Member) =>
 const reasonOf = ({ outcome }: ReturnType<typeof Members.apply>) =>
   outcome._tag === "Refused" ? outcome.reason : undefined
 
-describe("the level of a cluster", () => {
-  it("rises by one step at a time, and only with the pins of exactly its members", () => {
+describe("the format level of a cluster", () => {
+  it("rises by one step at a time, and only if the command lists exactly the members' pins", () => {
     expect(raised(2, 1, 2).outcome).toEqual({ _tag: "Applied" })
     expect([pinned.level, pinned.byId.get(id(2))?.pin]).toEqual([2, pin(2)])
     for (const stale of [raised(3, 1, 2), raised(2, 1), raised(2, 1, 2, 3), raised(2, 1, 3)]) {
@@ -113,7 +113,7 @@ describe("the level of a cluster", () => {
     expect(Members.renewed(renewed, keyId).outcome._tag).toBe("AlreadySo")
   })
 
-  it("decides whether the cluster stays closed without grants, until an operator opens it", () => {
+  it("decides whether access stays restricted after the last grant is revoked, until an operator opens it", () => {
     const grant = { name: "app", role: "write", prefix: Buffer.alloc(0), pin: pin(7) } as const
     const closedAfter = (members: Members.Members, ...commands: ReadonlyArray<AccessCommand>) => {
       const last = commands.reduce(

@@ -14,7 +14,7 @@ const extent = (first: number, last: number, bytes = 100) => ({
 })
 
 describe("Compaction", () => {
-  it("waits until the log is too long, then keeps a tail below what is durable", () => {
+  it("drops entries only once the log exceeds its limit, and keeps some entries before the durable state's index", () => {
     expect(Compaction.through(extent(1, 20), at(20), limits)).toBeUndefined()
     expect(Compaction.through(extent(1, 21), at(21), limits)).toBe(16)
     expect(Compaction.through(extent(1, 21), at(12), limits)).toBe(7)

@@ -74,7 +74,7 @@ describe("EntryRecord", () => {
     }
   })
 
-  it("names an unknown kind and a term out of range although the checksum holds", () => {
+  it("reports an unknown entry kind or a term out of range, even if the checksum is valid", () => {
     const signed = (digits: string) => {
       const record = hex(`${digits} 00000000`)
       const place = hex("0102 0000000304050607")

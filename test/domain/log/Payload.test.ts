@@ -129,7 +129,7 @@ describe("Payload", () => {
     }
   })
 
-  it("refuses a flag it does not know, in either form", () => {
+  it("refuses an unknown flag, both in a single request and in a batch", () => {
     expect(failureOf(Payload.decode(hex("00 02")))).toMatchObject({ reason: "unknownFlag" })
     const batch = Payload.decode(hex("01 00000001 00000001 80"))
     expect(failureOf(batch)).toMatchObject({ reason: "unknownFlag" })

@@ -34,8 +34,8 @@ const answerTo = (introduction: Introduction, before = having()) => {
   return answer._tag === "Refused" ? answer.reason : answer._tag
 }
 
-describe("a founding", () => {
-  it("tells a node that did not present its key that it is not counted yet", () => {
+describe("the founding of a cluster", () => {
+  it("tells a node to wait, and does not count it, until the node presents its public key", () => {
     const before = Founding.begin(list, { ...founder, pin: "a".repeat(64) as never })
     const softwareVersion = FounderCapabilities.format("1", { level: 11, kekId: undefined })
     const { answer, founding } = Founding.introduce(before, introductionOf(2, { softwareVersion }))
@@ -43,7 +43,7 @@ describe("a founding", () => {
     expect(answer).toMatchObject({ _tag: "Waiting", why: expect.stringContaining("key") })
   })
 
-  it("needs every other node of the list once, whatever the order", () => {
+  it("waits until every other node of the bootstrap list has introduced itself, in any order", () => {
     expect(Founding.missing(having())).toEqual(["n2", "n3"])
     expect(Founding.missing(having(introductionOf(3)))).toEqual(["n2"])
     expect(Founding.voters(having(introductionOf(3), introductionOf(3)))).toBeUndefined()
@@ -54,13 +54,13 @@ describe("a founding", () => {
     ])
   })
 
-  it("takes the newest data directory of a name", () => {
+  it("uses the latest incarnation if a node introduces itself again with a new data directory", () => {
     const wiped = introductionOf(2, { incarnation: incarnationOf(9) })
     const voters = Founding.voters(having(introductionOf(2), introductionOf(3), wiped))
     expect(voters?.map(({ incarnation }) => incarnation)).toEqual([1, 9, 3].map(incarnationOf))
   })
 
-  it("waits for the key of a node that has one, and gives all members pins or none", () => {
+  it("waits for the pin of each node that supports pins, and gives pins to all members or to none", () => {
     const [pinned, second, third] = [1, 2, 3].map((id) => identityOf(id)) as [Id, Id, Id]
     const initial = Founding.begin(list, { ...founder, pin: pinned.pin })
     const founded = (...introductions: ReadonlyArray<Introduction>) =>

@@ -31,7 +31,7 @@ const founded = (...numbers: ReadonlyArray<number>): Members.Members =>
   )
 
 describe("the members of a group", () => {
-  it("are founded one after the other, all as voters", () => {
+  it("all become voters when they found the group", () => {
     const members = founded(1, 2, 3)
     expect(members.configuration).toEqual(Membership.make([id(1), id(2), id(3)]))
     expect([...members.byId.values()]).toEqual([member(1), member(2), member(3)])
@@ -114,7 +114,7 @@ describe("the members of a group", () => {
     }
   })
 
-  it("keep their invariants, and the core's configuration, under 3,000 random changes", () => {
+  it("stay valid, and match the Raft core's configuration, through 3,000 random changes", () => {
     const numbers = seededNumbers(5)
     const actions: ReadonlyArray<Action> = ["addVoter", "addLearner", "remove", "update"]
     let members = founded(1)

@@ -71,13 +71,13 @@ describe("the envelopes of a sealed file", () => {
   const node = keys.sealNode(258, leaf)
   const record = keys.sealRecord("members", grantKey, grant)
 
-  it("a leaf has the golden bytes, and shows its count and key", () => {
+  it("a leaf of the name tree encrypts to the golden bytes, with its name count and key id readable in the header", () => {
     expect(node.toString("hex")).toBe(`0001${envelopeOf(7, "T", "0000000001020001", leaf)}`)
     expect(NameKeys.headerOf(node)).toEqual({ names: 1, keyId: 7 })
     expect(keys.openNode(258, node)).toEqual(leaf)
   })
 
-  it("a branch has the golden bytes, and counts no names", () => {
+  it("a branch node of the name tree encrypts to the golden bytes, with a name count of 0 in its header", () => {
     const row = keys.sealNode(0, branch)
     expect(row.toString("hex")).toBe(`0000${envelopeOf(7, "T", "0000000000000000", branch)}`)
     expect(keys.openNode(0, row)).toEqual(branch)
@@ -97,7 +97,7 @@ describe("the envelopes of a sealed file", () => {
     }
   })
 
-  it("a row is refused at another id, table or key, and with another count", () => {
+  it("a row fails to decrypt if it is moved to another node id, table or row key, or its name count is changed", () => {
     const recounted = Buffer.concat([hex("0002"), node.subarray(2)])
     const asRecord = Buffer.concat([hex("80"), node.subarray(2)])
     const attempts = [
@@ -111,11 +111,14 @@ describe("the envelopes of a sealed file", () => {
     for (const attempt of attempts) expect(attempt).toThrow(RecordCorrupted)
   })
 
-  it.each(strangers)("nothing opens with another %s", (_, other) => {
-    expect(() => other.openNode(258, node)).toThrow(RecordCorrupted)
-    expect(() => other.openRecord("members", grantKey, record)).toThrow(RecordCorrupted)
-    expect(() => other.withCarriedOf(recordOf(keys))).toThrow(RecordCorrupted)
-  })
+  it.each(strangers)(
+    "neither a name tree node nor a record decrypts with another %s",
+    (_, other) => {
+      expect(() => other.openNode(258, node)).toThrow(RecordCorrupted)
+      expect(() => other.openRecord("members", grantKey, record)).toThrow(RecordCorrupted)
+      expect(() => other.withCarriedOf(recordOf(keys))).toThrow(RecordCorrupted)
+    }
+  )
 
   it("a plaintext private record is never mistaken for a sealed record", () => {
     const index = 1 as LogIndex
@@ -143,7 +146,7 @@ describe("the earlier name keys that a sealed file carries", () => {
     expect(bodyOf(keys)).toBe(headHex + envelopeOf(7, "K", headHex, hex("")))
   })
 
-  it("open the nodes of every earlier key, given only the active data key", () => {
+  it("decrypt the name tree nodes of every earlier key, given only the active data key", () => {
     const reopened = newest.withCarriedOf(recordOf(third))
     for (const source of [keys, second, third]) {
       expect(reopened.openNode(1, source.sealNode(1, leaf))).toEqual(leaf)
@@ -151,13 +154,13 @@ describe("the earlier name keys that a sealed file carries", () => {
     expect(NameKeys.headerOf(reopened.sealNode(1, leaf)).keyId).toBe(9)
   })
 
-  it("still open their nodes if an earlier cluster created the key", () => {
+  it("still decrypt their name tree nodes if an earlier cluster created the key", () => {
     const earlier = NameKeys.make(groupId, head, likeKey("cd".repeat(16), 7))
     const reopened = newest.withCarriedOf(recordOf(earlier.rotated(dataKeyOf(9))))
     expect(reopened.openNode(1, earlier.sealNode(1, leaf))).toEqual(leaf)
   })
 
-  it("are gone from the record after the sweep", () => {
+  it("can no longer decrypt name tree nodes once they are dropped from the file's record", () => {
     const reopened = newest.withCarriedOf(recordOf(third.withoutCarried()))
     expect(() => reopened.openNode(1, keys.sealNode(1, leaf))).toThrow(RecordCorrupted)
   })

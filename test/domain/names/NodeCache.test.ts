@@ -12,7 +12,7 @@ function heldBytes(cache: NodeCache): number {
     .reduce((sum, { node }) => sum + node.length + 256, 0)
 }
 
-describe("NodeCache", () => {
+describe("the cache of name tree nodes", () => {
   it.each([10_000, 100_000])("holds at most %i bytes, and only the newest nodes", (bytesMax) => {
     const { below } = seededNumbers(bytesMax)
     const cache = new NodeCache(bytesMax)

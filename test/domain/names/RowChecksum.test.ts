@@ -18,7 +18,7 @@ function flipped(bytes: Uint8Array, bit: number): Buffer {
   return copy
 }
 
-describe("a row", () => {
+describe("a stored row with a checksum", () => {
   // Computed with Python's zlib.
   it.each([
     ["kv", "6b6579", `00${revisions}76616c7565`, "5b186d18cfd1ddfe00000016"],
@@ -67,7 +67,7 @@ const open = (disk = new FakeDisk()) => new FakeStore(disk, keysOf(1), { nodeByt
 describe.each([
   ["plaintext", [], 1, 3],
   ["sealed", [sidecarRow(1)], 2, 4]
-])("a %s file", (_, sealing, bareVersion, checkedVersion) => {
+])("a %s state file", (_, sealing, bareVersion, checkedVersion) => {
   const filled = (level: number) => {
     const store = open()
     store.write([...sealing, levelRow(level), ...inKv])
@@ -98,7 +98,7 @@ describe.each([
     }
   })
 
-  it("refuses a damaged body until a pending change replaces it", () => {
+  it("fails to read a row with a damaged body until a pending write replaces the row", () => {
     const store = filled(Level.rowChecksums)
     const { disk, file, reader } = store
     const stored = disk.range("kv", {})[5]!
@@ -122,7 +122,7 @@ it("a file with checksums keeps its leases when it becomes sealed", () => {
   expect([file.version, reader.range("leases", {})]).toEqual([4, [rows[0]]])
 })
 
-describe("a tolerant read of a sealed file", () => {
+describe("a read of a sealed file that tolerates damage", () => {
   const filled = () => {
     const store = open()
     const inHistory = rows.map((row) => ({ table: "history" as const, ...row }))
@@ -141,7 +141,7 @@ describe("a tolerant read of a sealed file", () => {
   })
 
   it.each([1, 7])(
-    "reports each damaged node, even if cached, and goes on: pages of %i",
+    "reports the keys under a damaged name tree node as lost, even if cached, and returns the rest, %i rows at a time",
     (limit) => {
       const { disk, reader } = filled()
       for (const node of disk.range("names", {})) {

@@ -24,12 +24,12 @@ import { plantedBugs } from "./PlantedBugs.ts"
 const tiny = { nodeBytesMax: 200, sweepCount: 6 }
 const harsh = { ...tiny, cacheBytes: 0, repeats: true }
 
-describe("a model of the store", () => {
+describe("a random simulation of a sealed state file", () => {
   it.each<[string, FileOptions]>([
     ["real nodes", { sweepCount: 1 }],
     ["tiny nodes", tiny],
     ["a tiny cache, and random numbers that repeat", harsh]
-  ])("agrees with a plaintext file: %s", (_, options) => {
+  ])("reads the same as a plaintext file through crashes and rotations, with %s", (_, options) => {
     const reached = new Set<string>()
     for (let seed = 1; seed <= 4; seed++) {
       const model = new FileModel(seed, { ...options, seed }).run(250)
@@ -43,7 +43,7 @@ describe("a model of the store", () => {
     ])
   })
 
-  it("two running copies of one file never seal two things with one nonce", () => {
+  it("never reuses a nonce for different data, even in two running copies of one file", () => {
     const original = new FileModel(6, tiny).run(150)
     for (const seed of [7, 8]) new FileModel(seed, tiny, original).run(150).finish()
   })
@@ -78,7 +78,7 @@ function storeAfter(...writes: ReadonlyArray<Parameters<FakeStore["write"]>[0]>)
   return store
 }
 
-describe("the decision to seal a file", () => {
+describe("the decision to encrypt the key names in a state file", () => {
   const removal = { ...put(1), value: undefined }
   const older = levelRow(Level.sealedNames - 1)
   const newer = levelRow(Level.sealedNames)
@@ -92,12 +92,12 @@ describe("the decision to seal a file", () => {
     ["the file holds a key", false, [[put(1)], sealingRows(1)]],
     ["the file has held a key", false, [[put(1)], [removal], sealingRows(1)]],
     ["a key precedes encryption in one commit", false, [[put(1), sidecarRow(1, 1), newer]]]
-  ])("%s: sealed is %s", (_, isSealed, writes) => {
+  ])("if %s, the file's isSealed is %s", (_, isSealed, writes) => {
     const { disk, file } = storeAfter(...writes)
     expect([disk.isSealed, file.head !== undefined]).toEqual([isSealed, isSealed])
   })
 
-  it("a key that is still being written keeps the file plaintext", () => {
+  it("the file stays plaintext if a put is still being written when encryption begins", () => {
     const store = storeAfter()
     store.commit([put(1)])
     store.step()
@@ -107,13 +107,13 @@ describe("the decision to seal a file", () => {
     expect(store.reader.get("kv", keyOf(1))).toEqual(put(1).value)
   })
 
-  it("a reopened file knows from its revision that it has held a key", () => {
+  it("a reopened empty file stays plaintext if its revision shows that it once held a key", () => {
     const { disk } = storeAfter([put(1)], [removal, appliedRow(9, 2, 2)])
     new FakeStore(disk, keysOf(1)).write(sealingRows(1))
     expect(disk.isSealed).toBe(false)
   })
 
-  it("a copy is sealed although encryption began after the first key", () => {
+  it("a new copy of the file is sealed even if encryption began after the first put", () => {
     const file = fileOn(new FakeDisk())
     file.unlock(keysOf(1))
     const changes = changesOf([sidecarRow(1, 5), newer, put(1)])
@@ -122,7 +122,7 @@ describe("the decision to seal a file", () => {
     expect(file.head?.plaintextUntil).toBe(0)
   })
 
-  it("a file that stored more than the founding needs a scrub", () => {
+  it("a file that is sealed after the cluster's first term counts as possibly holding plaintext names", () => {
     const headAfter = (term: number) => storeAfter([appliedRow(9, term)], sealingRows(1)).file.head
     expect([headAfter(1)?.plaintextUntil, headAfter(2)?.plaintextUntil]).toEqual([0, 9])
     const heads = [headAfter(1), headAfter(2), undefined]
@@ -137,7 +137,7 @@ describe("the decision to seal a file", () => {
 })
 
 describe("a sealed file", () => {
-  it("opens without reading a node", () => {
+  it("opens without reading a name tree node", () => {
     const { disk } = storeAfter([...sealingRows(1), ...puts(100)])
     const tablesRead = new Set<string>()
     const noting = <A>(table: string, result: A) => tablesRead.add(table) && result
@@ -157,7 +157,7 @@ describe("a sealed file", () => {
     expect(() => fileOn(disk)).toThrow(RecordCorrupted)
   })
 
-  it("writes no node for a new value of an existing key", () => {
+  it("writes no name tree node for a new value of an existing key", () => {
     const createRevision = 3 as Revision
     const valueAt = (revision: number) => {
       const header = { isSealed: false, revision: revision as Revision, createRevision }
@@ -180,7 +180,7 @@ describe("a sealed file", () => {
     }
   })
 
-  it("reseals a bounded number of nodes in each write, then drops the earlier key", () => {
+  it("reseals a bounded number of name tree nodes in each write, then drops the earlier name key", () => {
     const store = storeAfter([...sealingRows(1), ...puts(300)])
     const { disk, file } = store
     const recordBytes = () => disk.get("meta", NamesRecord.key)!.length
@@ -194,7 +194,7 @@ describe("a sealed file", () => {
     expect(disk.range("names", {}).filter(({ value }) => headerOf(value).keyId !== 2)).toEqual([])
   })
 
-  it("still answers from the undamaged nodes after a write has met a damaged node", () => {
+  it("still reads from undamaged name tree nodes after a write has hit a damaged node", () => {
     const { disk } = storeAfter([...sealingRows(1), ...puts(300)])
     const leaf = disk.range("names", {}).find(({ value }) => headerOf(value).names > 0)!
     disk.write([{ table: "names", key: leaf.key, value: leaf.value.subarray(0, -1) }])

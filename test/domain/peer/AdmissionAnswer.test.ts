@@ -43,7 +43,7 @@ const golden: ReadonlyArray<readonly [AdmissionAnswer.AdmissionAnswer, Buffer]> 
   [{ _tag: "Refused", reason: "invitationUnknown" }, hex("5345414c4f4741 01 03 05")]
 ]
 
-describe("an admission", () => {
+describe("the answer to a node's request for admission", () => {
   it("replaces control characters in the reason for a wait, so that the reason can be read", () => {
     const waiting = { _tag: "Waiting", leader: undefined } as const
     const bytes = AdmissionAnswer.encode({ ...waiting, why: "one\ntwo\u001b" })

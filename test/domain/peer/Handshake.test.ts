@@ -50,7 +50,7 @@ const local = (changed: Partial<Handshake.Local> = {}): Handshake.Local => ({
 const refusal = (changed: Partial<Handshake.Local>) =>
   Handshake.refusalOf(greeting, local(changed))?.reason
 
-describe("a greeting", () => {
+describe("the greeting that starts a peer connection", () => {
   it("is the golden bytes", () => {
     expect(Handshake.encode(greeting)).toEqual(golden)
     expect(Result.getOrThrow(Handshake.decode(golden))).toEqual(greeting)
@@ -83,7 +83,7 @@ describe("a greeting", () => {
     expect(refusal({ memberOf: () => unknown })).toBeUndefined()
   })
 
-  it("from a newer member is accepted, but not from this node's own id", () => {
+  it("is accepted from a member that joined too recently to be known here, but not from this node's own id", () => {
     const unknown = { memberOf: () => undefined, isNewer: (id: number) => id >= 2 }
     expect(refusal(unknown)).toBeUndefined()
     expect(refusal({ ...unknown, isNewer: (id) => id >= 3 })).toBe("notAMember")
@@ -102,9 +102,12 @@ describe("a greeting", () => {
     ["notAMember", { memberOf: () => undefined }],
     ["otherName", { memberOf: () => renamed }],
     ["otherIncarnation", { memberOf: () => remade }]
-  ])("is refused as %s", (reason, changed) => {
-    expect(refusal(changed)).toBe(reason)
-  })
+  ])(
+    "is refused with the reason %s if it names an unexpected cluster, group or member",
+    (reason, changed) => {
+      expect(refusal(changed)).toBe(reason)
+    }
+  )
 
   it("is refused as diskRolledBack if its boot count is older, or was used by another start", () => {
     const seen = (bootCount: number, other = openingId) =>
@@ -115,7 +118,7 @@ describe("a greeting", () => {
   })
 })
 
-describe("a refusal", () => {
+describe("the refusal of a peer connection", () => {
   it("round-trips, and has a message that explains it", () => {
     for (const reason of PeerRefused.fields.reason.literals) {
       const refused = new PeerRefused({ reason, peer: "n2", memberId: 2 })

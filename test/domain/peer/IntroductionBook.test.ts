@@ -41,7 +41,7 @@ const answer = (
 const waitingFor = (leader: number) => ({ _tag: "Waiting", leader: { host: "h", port: leader } })
 
 describe("the answer to an introduction", () => {
-  it("admits a member, whoever leads", () => {
+  it("admits a node that is already a member, whichever node is the leader", () => {
     for (const leader of [0, 1, 2]) {
       const admitted = { _tag: "Admitted", clusterId, memberId: 2 }
       expect(answer(introductionOf(2), leader)).toEqual(admitted)
@@ -59,7 +59,7 @@ describe("the answer to an introduction", () => {
     expect(answer(introductionWithKey(2), 1)).toEqual({ _tag: "Waiting", leader: undefined })
   })
 
-  it("lets a stranger wait, and names the leader", () => {
+  it("tells a node that is not a member to wait, and names the leader if there is one", () => {
     expect(answer(introductionOf(4), 1)).toEqual(waitingFor(1))
     expect(answer(introductionOf(4), 2)).toEqual(waitingFor(2))
     expect(answer(introductionOf(4), 0)).toEqual({ _tag: "Waiting", leader: undefined })
@@ -82,7 +82,7 @@ describe("the answer to an introduction", () => {
     expect(answer(late, 0, [])).toEqual({ _tag: "Waiting", leader: undefined })
   })
 
-  it("refuses no founder while the founders are being applied, one after the other", () => {
+  it("tells an unknown node with a bootstrap list to wait while no leader is known, since the founding may be incomplete", () => {
     const second = introductionOf(4, { listDigest: "d".repeat(32) })
     expect(answer(second, 0)).toEqual({ _tag: "Waiting", leader: undefined })
   })

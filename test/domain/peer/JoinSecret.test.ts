@@ -58,7 +58,7 @@ describe("an invitation", () => {
   const { pin } = identityOf(2)
   const { text } = secretFilledWith(7)
 
-  it("is one word with address, pin and secret", () => {
+  it("is formatted without white space, and parses back to the same address and pin", () => {
     for (const address of [
       { host: "n1.example", port: 7170 },
       { host: "::1", port: 1 }
@@ -89,7 +89,7 @@ const place: SignedMessage.Place = {
 }
 const said = Buffer.from("hello")
 
-describe("a proof", () => {
+describe("a message signed with a join secret", () => {
   it("is valid only for its connection, direction, node and message", () => {
     const proven = SignedMessage.by(secretFilledWith(7).key, place, said)
     expect(SignedMessage.isGood(proven, place)).toBe(true)
@@ -106,7 +106,7 @@ describe("a proof", () => {
     expect(SignedMessage.isGood(claimed, place)).toBe(false)
   })
 
-  it("is read as it was written", () => {
+  it("round-trips through its encoding", () => {
     const proven = SignedMessage.by(secretFilledWith(7).key, place, said)
     expect(Result.getOrThrow(SignedMessage.decode(SignedMessage.encode(proven)))).toEqual(proven)
   })

@@ -10,7 +10,7 @@ const keyOf = (fill: number) => NodeKey.ofSeed(Buffer.alloc(NodeKey.seedBytes, f
 const certificateOf = (fill: number) => NodeKey.certificateOf(keyOf(fill))
 
 describe("the key of a node", () => {
-  it("has one certificate and one pin", () => {
+  it("always yields the same certificate, whose pin equals the key's pin", () => {
     expect(certificateOf(1)).toEqual(certificateOf(1))
     expect(certificateOf(1)).not.toEqual(certificateOf(2))
     const parsed = new X509Certificate(certificateOf(1))

@@ -71,16 +71,19 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ role: "Follower", term: 7 })
   })
 
-  it.each([1, 3])("a grant for term %i does not count in the pre-vote for term 2", (inTerm) => {
-    const node = new Node({ ...options, hardState: { term: term(1) } })
-    node.tick(10)
-    expect(node.receive(preVoteResponse(2, inTerm, true))).toEqual([])
-    expect(node.status).toMatchObject({ role: "PreCandidate", term: 1 })
-    node.receive(preVoteResponse(2, 2, true))
-    expect(node.status).toMatchObject({ role: "Candidate", term: 2 })
-  })
+  it.each([1, 3])(
+    "a pre-vote granted for term %i does not count in the pre-vote for term 2",
+    (inTerm) => {
+      const node = new Node({ ...options, hardState: { term: term(1) } })
+      node.tick(10)
+      expect(node.receive(preVoteResponse(2, inTerm, true))).toEqual([])
+      expect(node.status).toMatchObject({ role: "PreCandidate", term: 1 })
+      node.receive(preVoteResponse(2, 2, true))
+      expect(node.status).toMatchObject({ role: "Candidate", term: 2 })
+    }
+  )
 
-  it("a late grant does not hide the same voter's refusal", () => {
+  it("a granted pre-vote that arrives late does not hide the same voter's refusal", () => {
     const node = new Node({ ...options, voters: [1, 2, 3, 4], hardState: { term: term(1) } })
     node.tick(10)
     node.receive(preVoteResponse(2, 1, true))

@@ -147,7 +147,7 @@ describe("term", () => {
   })
 })
 
-describe("isUpToDate", () => {
+describe("isUpToDate, which checks that a candidate's log is at least as recent as this log,", () => {
   const { log } = logOf(entriesFrom(1, 1, 2, 3))
   it.each([
     [at(4, 1), true],
@@ -160,7 +160,7 @@ describe("isUpToDate", () => {
   })
 })
 
-describe("lastAgreement", () => {
+describe("lastAgreement, which finds the last entry that may match a peer's log,", () => {
   const { log, store } = logOf(entriesFrom(1, 1, 1, 2, 2, 4, 4))
   it.each([
     [at(4, 6), at(4, 6)],
@@ -169,11 +169,11 @@ describe("lastAgreement", () => {
     [at(1, 6), at(1, 2)],
     [at(0, 6), at(0, 0)],
     [at(4, 9), at(0, 9)]
-  ])("for the position %o returns %o", (other, expected) => {
+  ])("given the peer's position %o, returns %o", (other, expected) => {
     expect(log.lastAgreement(other)).toEqual(expected)
   })
 
-  it("stops where the log is compacted", () => {
+  it("stops searching at a compacted entry, and returns its index with term 0", () => {
     store.compactThrough(index(3))
     expect(log.lastAgreement(at(1, 6))).toEqual(at(0, 2))
   })
@@ -200,7 +200,7 @@ describe("slice", () => {
     expect(log.slice(index(3), index(4), 100)).toHaveLength(1)
   })
 
-  it("equals the slice of the whole, however the log is split", () => {
+  it("returns the same entries however the log is split between stored and unpersisted entries", () => {
     for (let seed = 0; seed < 500; seed++) {
       const random = Random.make(seed)
       const all = Array.from({ length: 12 }, (_, offset) =>
@@ -218,7 +218,7 @@ describe("slice", () => {
 })
 
 describe("persistedThrough", () => {
-  it("drops what is stored from the tail", () => {
+  it("removes the stored entries from those waiting to be persisted, and keeps them readable", () => {
     const { log, store } = logOf([], entriesFrom(1, 1, 1, 1))
     store.append(entriesFrom(1, 1, 1))
     log.persistedThrough(at(1, 2))
@@ -244,7 +244,7 @@ describe("persistedThrough", () => {
   })
 })
 
-describe("the cursors", () => {
+describe("the commit index and the applied index", () => {
   it("commit only rises, and never beyond the log", () => {
     const { log } = logOf(entriesFrom(1, 1, 1))
     log.commitThrough(index(2))
@@ -253,7 +253,7 @@ describe("the cursors", () => {
     expect(() => log.commitThrough(index(3))).toThrow("has the log been lost?")
   })
 
-  it("applied follows commit, in order", () => {
+  it("only committed entries can be applied, and only in order", () => {
     const { log } = logOf(entriesFrom(1, 1, 1, 1))
     expect(log.hasToApply).toBe(false)
     log.commitThrough(index(2))
@@ -280,7 +280,7 @@ describe("the cursors", () => {
     expect(log.toInstall).toBeUndefined()
   })
 
-  it("a snapshot never takes back a commit", () => {
+  it("restoring a snapshot throws unless it is above the commit index", () => {
     const { log } = logOf(entriesFrom(1, 1, 1))
     log.commitThrough(index(2))
     expect(() => log.restore(snapshotAt(term(1), 2))).toThrow("above the commit index")

@@ -13,8 +13,8 @@ const progressAt = (
   limits = { messagesMax: 3, bytesMax: unlimited }
 ) => new Progress({ match: index(match), next: index(next), isRecentlyActive: true, limits })
 
-describe("Progress, probing", () => {
-  it("sends one append, and then waits for a sign of life", () => {
+describe("a leader that probes for the point where a follower's log matches", () => {
+  it("sends one append with entries, and then pauses until the follower responds", () => {
     const progress = progressAt(0, 5)
     expect(progress.isPaused).toBe(false)
     progress.appendSent({ count: 0, bytes: 0 })
@@ -25,7 +25,7 @@ describe("Progress, probing", () => {
     expect(progress.isPaused).toBe(false)
   })
 
-  it("goes back to the hint when the last probe is refused", () => {
+  it("moves back to the index that the follower suggests, but only if the latest append was refused", () => {
     const progress = progressAt(2, 10)
     expect(progress.rejected(index(7), index(3))).toBe(false)
     expect(progress.next).toBe(10)
@@ -36,8 +36,8 @@ describe("Progress, probing", () => {
   })
 })
 
-describe("Progress, replicating", () => {
-  it("sends appends without waiting for answers, until the window is full", () => {
+describe("a leader that streams entries to a follower", () => {
+  it("sends appends without waiting for answers, up to the limit on unacknowledged appends", () => {
     const progress = progressAt(4, 9)
     progress.becomeReplicate()
     expect(progress.next).toBe(5)
@@ -52,7 +52,7 @@ describe("Progress, replicating", () => {
     expect(peerStatusOf(progress)).toMatchObject({ inflightCount: 3, isInflightFull: true })
   })
 
-  it("sends an empty append into a full window after a sign of life, and pauses again", () => {
+  it("may send one empty append at the limit on unacknowledged appends if the follower responds, and then pauses again", () => {
     const progress = progressAt(4, 5, { messagesMax: 1, bytesMax: unlimited })
     progress.becomeReplicate()
     progress.appendSent({ count: 1, bytes: 10 })
@@ -71,7 +71,7 @@ describe("Progress, replicating", () => {
     expect(progress.isPaused).toBe(true)
   })
 
-  it("falls back to what is acknowledged when a recent append is refused", () => {
+  it("resumes after the last acknowledged entry if the follower refuses a later append", () => {
     const progress = progressAt(4, 5)
     progress.becomeReplicate()
     progress.appendSent({ count: 3, bytes: 10 })
@@ -81,8 +81,8 @@ describe("Progress, replicating", () => {
   })
 })
 
-describe("Progress, awaiting a snapshot", () => {
-  it("sends nothing", () => {
+describe("a leader whose follower is waiting for a snapshot", () => {
+  it("sends that follower no appends", () => {
     const progress = progressAt(1, 5)
     progress.becomeSnapshot(index(20))
     progress.resume()
@@ -106,7 +106,7 @@ describe("Progress, awaiting a snapshot", () => {
   })
 })
 
-describe("Progress", () => {
+describe("the leader's tracking of a follower's progress", () => {
   it("ignores a repeated or older acknowledgement", () => {
     const progress = progressAt(3, 5)
     expect(progress.matched(index(3))).toBe(false)
@@ -140,7 +140,7 @@ describe("Progress", () => {
     expect(progress.canLearnCommit(index(8))).toBe(true)
   })
 
-  it("keeps match below next, whatever happens", () => {
+  it("never lowers the matched index, and keeps it below the next index to send, over random events", () => {
     for (let seed = 0; seed < 500; seed++) {
       const random = Random.make(seed)
       const progress = progressAt(0, 1)
@@ -168,8 +168,8 @@ describe("Progress", () => {
   })
 })
 
-describe("Inflights", () => {
-  it("frees what ends at or before an acknowledged index", () => {
+describe("the list of unacknowledged appends", () => {
+  it("drops the appends that end at or before an acknowledged index", () => {
     const inflights = new Inflights({ messagesMax: 3, bytesMax: 100 })
     inflights.add(index(4), 30)
     inflights.add(index(7), 30)

@@ -39,7 +39,7 @@ const installSnapshot = (from: number, inTerm: number, indexOf: number) =>
     snapshot: snapshot(inTerm, indexOf, 1, 2, 3, 4)
   }) as const
 
-describe("Ready", () => {
+describe("a Ready, the batch of work that the Raft core hands out,", () => {
   it("is available exactly when there is work to do", () => {
     const node = new Node()
     expect(node.raft.hasReady()).toBe(false)
@@ -72,7 +72,7 @@ describe("Ready", () => {
     ])
   })
 
-  it("hands out committed entries in portions", () => {
+  it("limits its committed entries to committedBytesPerReadyMax, but holds at least one", () => {
     const node = new Node({ committedBytesPerReadyMax: 0 })
     node.receive(append(2, 1, { entries: entriesFrom(1, 1, 1, 1), commit: index(3) }))
     expect(node.readies.map(({ committedEntries }) => committedEntries.length)).toEqual([1, 1, 1])
@@ -276,7 +276,7 @@ describe("messages that come late", () => {
     expect(node.raft.step({ ...answer, from: member(2) })).toBe("stepped")
   })
 
-  it("a leader's own vote does not elect it after it has lost", () => {
+  it("a candidate stays a follower if its own vote is persisted after it has lost the election", () => {
     const node = new Node()
     node.raft.campaign()
     const ready = node.raft.ready()

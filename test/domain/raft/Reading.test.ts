@@ -58,7 +58,7 @@ describe("readIndex", () => {
     expect(answers(node)).toEqual([])
   })
 
-  it("asks the only voter, if that is another member", () => {
+  it("on a leader that was removed waits for confirmation from the only remaining voter", () => {
     const node = new Node({ voters: [1, 2], stepDownOnRemoval: false }).lead()
     const change = { transition: "auto", context: new Uint8Array(0) } as const
     const data = MembershipChange.encode({

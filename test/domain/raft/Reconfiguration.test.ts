@@ -130,7 +130,7 @@ describe("a joint configuration", () => {
     expect(node.status.commit).toBe(3)
   })
 
-  it("is left by another change if it is explicit", () => {
+  it("that was entered in explicit mode lasts until another membership change ends it", () => {
     const node = leading()
     change(node, "explicit", ["remove", 3])
     node.tick(5)
@@ -139,7 +139,7 @@ describe("a joint configuration", () => {
     expect(node.status.membership).toEqual(Membership.make(members(1, 2)))
   })
 
-  it("is left by the leader itself if it is implicit", () => {
+  it("that was entered in implicit mode is ended automatically by the leader", () => {
     const node = leading()
     propose(node, "implicit", ["addVoter", 4])
     node.work()
@@ -150,7 +150,7 @@ describe("a joint configuration", () => {
     expect(node.status.membership).toEqual(Membership.make(members(1, 2, 3, 4)))
   })
 
-  it("is left by the next leader, if the first one did not get to it", () => {
+  it("is ended by the next leader if the previous leader did not end it", () => {
     const membership: Membership.Membership = {
       ...Membership.make(members(1, 2, 3, 4)),
       votersOutgoing: members(1, 2, 3),
@@ -161,18 +161,21 @@ describe("a joint configuration", () => {
     expect(node.status.membership).toEqual(Membership.make(members(1, 2, 3, 4)))
   })
 
-  it.each(["expires", "is cancelled"])("is left without another write if a transfer %s", (end) => {
-    const node = leading()
-    propose(node, "implicit", ["addVoter", 4])
-    node.work()
-    node.raft.transferLeadership(member(3))
-    node.acknowledge(2, 2)
-    if (end === "is cancelled") node.raft.transferLeadership(node.id)
-    node.tick(30)
-    expect(node.status.lastIndex).toBe(3)
-    node.acknowledgeAll()
-    expect(Membership.isJoint(node.status.membership)).toBe(false)
-  })
+  it.each(["expires", "is cancelled"])(
+    "is ended without a further client write if a pending leadership transfer %s",
+    (end) => {
+      const node = leading()
+      propose(node, "implicit", ["addVoter", 4])
+      node.work()
+      node.raft.transferLeadership(member(3))
+      node.acknowledge(2, 2)
+      if (end === "is cancelled") node.raft.transferLeadership(node.id)
+      node.tick(30)
+      expect(node.status.lastIndex).toBe(3)
+      node.acknowledgeAll()
+      expect(Membership.isJoint(node.status.membership)).toBe(false)
+    }
+  )
 
   it("is left after a leadership transfer that timed out", () => {
     const node = leading()

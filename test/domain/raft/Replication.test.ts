@@ -54,8 +54,8 @@ const heartbeatResponse = (from: number, inTerm = 1): Incoming => ({
   readPosition: 0
 })
 
-describe("a probed member", () => {
-  it("gets one append per sign of life", () => {
+describe("a follower whose log the leader is probing for a matching entry", () => {
+  it("gets one append for each heartbeat that it answers, and none for a new proposal", () => {
     const node = elected()
     expect(flowOf(node, 2)).toMatchObject({ flow: "Probe", isPaused: true })
     expect(only("Append", node.propose("a"))).toEqual([])
@@ -93,7 +93,7 @@ describe("a probed member", () => {
     expect(most).toBeLessThan(burstBytesMax + 2 * mebibyte)
   })
 
-  it("that refuses is probed at its hint, skipping whole terms", () => {
+  it("is next probed at or before the position that its refusal suggests, skipping whole terms", () => {
     const stored = entriesFrom(1, 1, 3, 3, 3, 5, 5, 5, 5, 5)
     const node = elected({ stored, hardState: { term: term(5) } })
     const [probe] = only("Append", node.receive(reject(2, 9, at(2, 6), 6)))
@@ -108,14 +108,14 @@ describe("a probed member", () => {
   })
 })
 
-describe("a replicating member", () => {
+describe("a follower to which the leader streams entries", () => {
   const replicating = (start: Start = {}) => {
     const node = new Node({ inflightMessagesMax: 3, ...start }).lead()
     expect(flowOf(node, 2)).toMatchObject({ flow: "Replicate", match: 1 })
     return node
   }
 
-  it("gets appends ahead of its answers until the window is full", () => {
+  it("gets appends without answering them, up to the limit on unacknowledged appends", () => {
     const node = replicating()
     const counts = ["a", "b", "c", "d", "e"].map(
       (content) => only("Append", node.propose(content)).filter(({ to }) => to === 2).length
@@ -128,7 +128,7 @@ describe("a replicating member", () => {
     })
   })
 
-  it("gets the rest when it acknowledges", () => {
+  it("gets the entries that were held back once it acknowledges earlier appends", () => {
     const node = replicating({ messageBytesMax: 0 })
     for (const content of ["a", "b", "c", "d", "e"]) node.propose(content)
     const appends = only("Append", node.acknowledge(2, 3)).filter(
@@ -138,7 +138,7 @@ describe("a replicating member", () => {
     expect(flowOf(node, 2)).toMatchObject({ inflightCount: 3 })
   })
 
-  it("with a full window gets an empty append after a sign of life", () => {
+  it("gets an empty append if it responds while at the limit on unacknowledged appends", () => {
     const node = replicating()
     for (const content of ["a", "b", "c", "d"]) node.propose(content)
     const appends = only("Append", node.receive(heartbeatResponse(2)))
@@ -148,7 +148,7 @@ describe("a replicating member", () => {
     expect(node.receive(heartbeatResponse(2))).toHaveLength(1)
   })
 
-  it("is limited by bytes as well", () => {
+  it("gets no more appends once its unacknowledged entries exceed inflightBytesMax", () => {
     const node = replicating({ messageBytesMax: 4, inflightBytesMax: 5 })
     const count = () => only("Append", node.propose("xxxx")).filter(({ to }) => to === 2).length
     expect([count(), count(), count()]).toEqual([1, 1, 0])

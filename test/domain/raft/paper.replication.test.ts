@@ -76,13 +76,16 @@ describe("§3.5 log replication", () => {
     [[1], 1],
     [[1, 1], 2],
     [[1, 1], 1]
-  ])("a follower applies what it learns is committed: %j up to %i", (terms, commit) => {
-    const node = new Node()
-    const entries = entriesFrom(1, ...terms)
-    node.receive(append(2, 1, { entries, commit: index(commit) }))
-    expect(node.status.commit).toBe(commit)
-    expect(node.applied).toEqual(entries.slice(0, commit))
-  })
+  ])(
+    "a follower that receives entries of the terms %j applies them up to the commit index %i",
+    (terms, commit) => {
+      const node = new Node()
+      const entries = entriesFrom(1, ...terms)
+      node.receive(append(2, 1, { entries, commit: index(commit) }))
+      expect(node.status.commit).toBe(commit)
+      expect(node.applied).toEqual(entries.slice(0, commit))
+    }
+  )
 
   const stored = entriesFrom(1, 1, 2)
   const matches: Array<[ReturnType<typeof at>, number, ReturnType<typeof at> | undefined]> = [
@@ -92,17 +95,20 @@ describe("§3.5 log replication", () => {
     [at(1, 2), 2, at(1, 1)],
     [at(3, 3), 3, at(2, 2)]
   ]
-  it.each(matches)("an append after %o is answered with %i, hint %o", (previous, answer, hint) => {
-    const node = new Node({ stored, hardState: { commit: index(1) } })
-    const [response] = node.receive(append(2, 2, { previous }))
-    expect(response).toMatchObject({
-      _tag: "AppendResponse",
-      to: 2,
-      term: 2,
-      index: answer,
-      rejectionHint: hint
-    })
-  })
+  it.each(matches)(
+    "a follower answers an append after the position %o with the index %i and the rejection hint %o",
+    (previous, answer, hint) => {
+      const node = new Node({ stored, hardState: { commit: index(1) } })
+      const [response] = node.receive(append(2, 2, { previous }))
+      expect(response).toMatchObject({
+        _tag: "AppendResponse",
+        to: 2,
+        term: 2,
+        index: answer,
+        rejectionHint: hint
+      })
+    }
+  )
 
   const conflicts: Array<
     [ReturnType<typeof at>, ReadonlyArray<number>, ReadonlyArray<number>, ReadonlyArray<number>]
@@ -132,7 +138,7 @@ describe("§3.5 log replication", () => {
     [[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7]],
     [[1, 1, 1, 4, 4, 4, 4]],
     [[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3]]
-  ])("figure 3.6: a leader brings a follower with %j to its own log", (terms) => {
+  ])("figure 3.6: a leader makes a follower's log with the terms %j equal to its own", (terms) => {
     const leader = new Node({
       stored: leaderLog,
       hardState: { term: term(8), commit: index(10) }

@@ -117,13 +117,16 @@ describe("§3.4 leader election", () => {
     [5, "y___", "Candidate"],
     [5, "nn__", "Candidate"]
   ]
-  it.each(elections)("of %i voters, after '%s', the candidate is %s", (count, answers, role) => {
-    const node = campaigning({ voters: voters(count) })
-    for (const [position, answer] of [...answers].entries()) {
-      if (answer !== "_") node.receive(vote(position + 2, 1, answer === "y"))
+  it.each(elections)(
+    "with %i voters and the votes '%s' (y grants, n refuses, _ is silent), the candidate's role is %s",
+    (count, answers, role) => {
+      const node = campaigning({ voters: voters(count) })
+      for (const [position, answer] of [...answers].entries()) {
+        if (answer !== "_") node.receive(vote(position + 2, 1, answer === "y"))
+      }
+      expect(node.status).toMatchObject({ role, term: 1 })
     }
-    expect(node.status).toMatchObject({ role, term: 1 })
-  })
+  )
 
   it("a voter's second answer does not count", () => {
     const node = campaigning({ voters: voters(5) })
@@ -141,7 +144,7 @@ describe("§3.4 leader election", () => {
     [3, 2, false]
   ]
   it.each(ballots)(
-    "a server that voted for %s, asked by %i, grants: %s",
+    "a server that voted for %s answers a vote request from %i in the same term with granted: %s",
     (voted, candidateId, granted) => {
       const vote = voted === undefined ? undefined : member(voted)
       const node = new Node({ hardState: { term: term(1), vote } })
@@ -224,10 +227,15 @@ describe("§3.6.1 election restriction", () => {
     [[2], at(1, 2), false],
     [[1, 2], at(1, 3), false]
   ]
-  it.each(restrictions)("a voter with %j grants a candidate at %o: %s", (terms, last, granted) => {
-    const node = new Node({ stored: entriesFrom(1, ...terms) })
-    expect(node.receive(requestVote(2, 3, last))).toMatchObject([{ _tag: "VoteResponse", granted }])
-  })
+  it.each(restrictions)(
+    "a voter whose log has the terms %j answers a candidate whose log ends at %o with granted: %s",
+    (terms, last, granted) => {
+      const node = new Node({ stored: entriesFrom(1, ...terms) })
+      expect(node.receive(requestVote(2, 3, last))).toMatchObject([
+        { _tag: "VoteResponse", granted }
+      ])
+    }
+  )
 })
 
 describe("§3.6.2 committing entries from previous terms", () => {
@@ -243,7 +251,7 @@ describe("§3.6.2 committing entries from previous terms", () => {
     [2, 0],
     [3, 3]
   ])(
-    "a majority that holds %i commits %i: only entries of the leader's term count",
+    "if a majority holds index %i, the commit index is %i: only entries of the leader's term count",
     (held, commit) => {
       const node = elected()
       node.acknowledge(2, held)
@@ -327,7 +335,7 @@ describe("§3.3 a whole cluster", () => {
     }
   })
 
-  it("a deterministic machine: equal inputs, equal outputs", () => {
+  it("two clusters that get the same inputs produce the same outputs", () => {
     const outputs = [1, 2].map(() => {
       const nodes = cluster(3)
       nodes[1]!.raft.campaign()

@@ -24,7 +24,7 @@ describe("idle sessions", () => {
     expect(look(idle, 9, 1_200)).toEqual([at(2, 5), at(1, 7)])
   })
 
-  it("restart their idle time after `forget`", () => {
+  it("start their idle time again after `forget` clears the tracker", () => {
     const idle = new IdleSessions({ idleMillis: 100 })
     look(idle, 5, 900)
     look(idle, 7, 1_000)

@@ -34,7 +34,7 @@ describe("ResultEnvelope", () => {
     expect(Result.getOrThrow(open({}))).toEqual(result)
   })
 
-  it("opens an envelope whose nonce came from a counter", () => {
+  it("decrypts a fixed sample whose nonce came from a counter instead of being derived", () => {
     expect(Result.getOrThrow(open({}, goldenCounted))).toEqual(result)
   })
 
@@ -63,7 +63,7 @@ describe("ResultEnvelope", () => {
 })
 
 describe("a derived key", () => {
-  it("is made once for each use, and is not the key it comes from", () => {
+  it("is cached for each purpose, and differs from its parent key and from the keys for other purposes", () => {
     const { storageKey } = Samples
     expect(storageKey.derived("a")).toBe(storageKey.derived("a"))
     const [a, b] = [storageKey.derived("a"), storageKey.derived("b")]

@@ -21,26 +21,26 @@ function replay(hasLostRows = false) {
   return { doubts, write }
 }
 
-it("a replay with damaged sessions applies a write once, even if its entry is rolled back and repeated", () => {
+it("a recovery's log replay with damaged sessions applies a write once, even if its entry is rolled back and repeated", () => {
   const { doubts, write } = replay()
   for (let attempt = 0; attempt < 2; attempt++)
     expect([write(5, 1), write(6, 2), write(7, 1)]).toEqual(["applied", "applied", "Repeated"])
   expect([5, 7].map((index) => doubts.countThrough(index as LogIndex))).toEqual([1, 2])
 })
 
-it("a replay applies the write of an unknown session if damage made it skip the session's opening", () => {
+it("a recovery's log replay applies the write of an unknown session if damage made it skip the OpenSession command", () => {
   const { doubts, write } = replay()
   expect(write(4, 1, unknown)).toBe("Refused")
   doubts.around({ _tag: "OpenSession", sessionId }, 5 as LogIndex, damageIn("sessions"))
   expect(write(6, 1, unknown)).toBe("applied")
 })
 
-it("a replay applies the write of an unknown session if the session table has lost rows", () => {
+it("a recovery's log replay applies the write of an unknown session if the session table has lost rows", () => {
   const { write } = replay(true)
   expect([write(4, 1, () => ({ _tag: "New" })), write(5, 2, unknown)]).toEqual(["New", "applied"])
 })
 
-it("a replay applies a sequence number again after the session has ended", () => {
+it("a recovery's log replay treats a repeated sequence number as a new write once its session has expired", () => {
   const { doubts, write } = replay()
   write(5, 1)
   const sessions = [{ sessionId, lastIndex: 5 as LogIndex }]

@@ -37,13 +37,16 @@ function salvage(layout: string, { hasSealedNames = false, limit = 9 } = {}): st
   return words.sort().join(" ")
 }
 
-it.each([1, 2, 9])("a salvage reports each loss once, in pages of %i rows", (limit) => {
-  expect(salvage("a! b c! d! e f!", { limit })).toBe("(a) (c) (d) (f) b e")
-  expect(salvage("a? b c? d e~", { limit })).toBe("(-b) (b-d) (d-) b d")
-  expect(salvage("a b? c d~ e", { limit, hasSealedNames: true })).toBe("(b) (c-e) a c e")
-})
+it.each([1, 2, 9])(
+  "salvaging a damaged table returns the intact rows and reports each lost key or range once, reading %i rows at a time",
+  (limit) => {
+    expect(salvage("a! b c! d! e f!", { limit })).toBe("(a) (c) (d) (f) b e")
+    expect(salvage("a? b c? d e~", { limit })).toBe("(-b) (b-d) (d-) b d")
+    expect(salvage("a b? c d~ e", { limit, hasSealedNames: true })).toBe("(b) (c-e) a c e")
+  }
+)
 
-it("a salvage leaves out a key that is out of order", () => {
+it("salvaging a damaged table leaves out a key that is out of order", () => {
   expect(salvage("b z d e")).toBe("(b-d) b d e")
   expect(salvage("b c a e")).toBe("(c-e) b c e")
 })

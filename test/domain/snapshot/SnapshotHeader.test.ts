@@ -17,7 +17,7 @@ const v2Longer = hex("5345414c534e5032 0013 0000000000010203 0000000000000405 aa
 const decode = (bytes: Uint8Array) => Result.getOrThrow(SnapshotHeader.decode(bytes))
 
 describe("SnapshotHeader", () => {
-  it("is v1 while nothing is cut over, v2 ever after", () => {
+  it("is encoded as version 1 without a cutover index, and as version 2 with one", () => {
     expect(SnapshotHeader.encode(header(0x010203, 0))).toEqual(v1)
     expect(SnapshotHeader.encode(header(0x010203, 0x0405))).toEqual(v2)
   })
@@ -31,7 +31,7 @@ describe("SnapshotHeader", () => {
     })
   })
 
-  it("skips the fields of a newer release inside the length", () => {
+  it("skips extra header fields of a newer release, and still finds the start of the body", () => {
     const read = decode(Buffer.concat([v2Longer, Buffer.from("body")]))
     expect(read).toEqual({ header: header(0x010203, 0x0405), bodyFrom: 29 })
     const longest = Buffer.alloc(SnapshotHeader.bytesMax)
@@ -78,7 +78,7 @@ describe("SnapshotHeader", () => {
   })
 
   it.prop(
-    "round-trips; a snapshot exactly at the cutover included",
+    "round-trips, even if the snapshot's index equals the cutover index",
     { ceiling: int(1, Number.MAX_SAFE_INTEGER), below: int(0, 1000) },
     ({ below, ceiling }) => {
       for (const cutover of [0, Math.max(1, ceiling - below), ceiling]) {

@@ -49,8 +49,8 @@ const readHead = (bytes: Uint8Array): Head => {
   return Result.getOrThrow(reader.head())!
 }
 
-describe("the proof of a snapshot file", () => {
-  it("has these bytes, as another implementation computes them", () => {
+describe("the proof of a snapshot file's origin", () => {
+  it("equals the HMAC that another implementation computes", () => {
     // Computed with Python's hmac.
     const proof = SnapshotProof.prove(SnapshotProof.keyOf(kek), Buffer.from("SEALFIL"))
     expect(proof.toString("hex")).toBe(
@@ -62,7 +62,7 @@ describe("the proof of a snapshot file", () => {
     )
   })
 
-  it("is read back from the file, and checked by its own KEK alone", () => {
+  it("is read back from the file, and is valid only for the KEK that made it", () => {
     const head = { ...unproven, origin: { proofs: [prove(unproven)] } }
     const parsedHead = readHead(new SnapshotFileWriter(head, key).begin)
     expect(parsedHead.origin.proofs.map((proof) => Buffer.from(proof))).toEqual(head.origin.proofs)
@@ -73,7 +73,7 @@ describe("the proof of a snapshot file", () => {
     expect(isProven(unproven)).toBe(false)
   })
 
-  it("covers every field of the head and the key of the file, as the signature does", () => {
+  it("becomes invalid, as does the signature, if any header field or the file's encryption key changes", () => {
     const origin = {
       proofs: [prove(unproven)],
       signature: SnapshotProof.sign(clusterKey, provable(unproven))

@@ -62,7 +62,7 @@ describe("StateCopy", () => {
     expect(copy.next()).toEqual([])
   })
 
-  it("equals the state in the end, whatever is committed between its pages", () => {
+  it("ends up equal to the original state, whatever is committed while the copy is in progress", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const numbers = seededNumbers(seed)
       const { commit, copied, copy, reader, take } = make()

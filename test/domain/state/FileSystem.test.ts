@@ -23,10 +23,13 @@ describe("file systems (SPEC §17)", () => {
     ["Coda", 0x73757245],
     ["NCP", 0x564c],
     ["9P", 0x01021997]
-  ])("%s (%i) is refused, whatever its mount says", (name, type) => {
-    expect(FileSystem.problemOf({ type, mount: undefined })).toContain(name)
-    expect(FileSystem.problemOf({ type, mount: mount("rw,sync") })).toContain(name)
-  })
+  ])(
+    "the network file system %s (type %i) is refused, whatever its mount options are",
+    (name, type) => {
+      expect(FileSystem.problemOf({ type, mount: undefined })).toContain(name)
+      expect(FileSystem.problemOf({ type, mount: mount("rw,sync") })).toContain(name)
+    }
+  )
 
   it.each(["volatile", "fsync=volatile", "nobarrier", "barrier=0"])(
     "a mount with %s is refused",
@@ -53,7 +56,7 @@ describe("file systems (SPEC §17)", () => {
     expect(FileSystem.problemOf({ type: plan9, mount: gvisor })).toBeUndefined()
   })
 
-  it.each([ext4, overlay, tmpfs, 0])("type %i is accepted", (type) => {
+  it.each([ext4, overlay, tmpfs, 0])("a local file system of type %i is accepted", (type) => {
     expect(FileSystem.problemOf({ type, mount: undefined })).toBeUndefined()
     expect(
       FileSystem.problemOf({ type, mount: mount("rw,relatime,barrier=1,fsync=strict") })

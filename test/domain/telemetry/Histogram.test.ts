@@ -15,7 +15,7 @@ describe("a histogram", () => {
     })
   })
 
-  it("counts a sample in every bucket it is at or below, as counting by hand does", () => {
+  it("counts a sample in every bucket whose bound is at or above the sample", () => {
     const numbers = seededNumbers(5)
     const bounds = [1, 2, 4, 8, 16]
     for (let round = 0; round < 50; round++) {

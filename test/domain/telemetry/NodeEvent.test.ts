@@ -184,7 +184,7 @@ describe("an event in the log", () => {
     expect(isRoutine(requested)).toBe(true)
   })
 
-  it("is not routine if a person may need it", () => {
+  it("is not classed as routine if it is a warning, an error, or a listed notice for operators", () => {
     const isInfo = (event: NodeEvent) => lineOf(event).severity === "Info"
     expect(events.filter((event) => isRoutine(event) && !isInfo(event))).toEqual([])
     const visible = events.filter((event) => isInfo(event) && !isRoutine(event))

@@ -27,7 +27,7 @@ const counted = (key: string) => {
 const name = (at: number) => `tiny/${String(at).padStart(6, "0")}`
 
 describe("the intervals that contain a key", () => {
-  it("are those that a search through all of them finds, in order", () => {
+  it("equal the result of a linear search, in sorted order", () => {
     const numbers = seededNumbers(11)
     const text = () =>
       Array.from({ length: numbers.below(4) }, () => "ab\u00ff"[numbers.below(3)]).join("")

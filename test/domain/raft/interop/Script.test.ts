@@ -25,7 +25,7 @@ describe("the runner of etcd's test scripts", () => {
     ])
   })
 
-  it("is stateful within a file", () => {
+  it("carries the state from one command of a script to the next", () => {
     const script = [
       "simple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=1\n",
       "simple\nv2\n----\nvoters=(1 2)\n1: StateProbe match=0 next=1\n2: StateProbe match=0 next=1\n",
@@ -61,7 +61,7 @@ describe("the runner of etcd's test scripts", () => {
     expect(only(text)).toMatchObject({ verdict: "failed", line: 1 })
   })
 
-  it("reads framed output and continued lines", () => {
+  it("parses expected output between double separator lines, and commands continued with a backslash", () => {
     const framed = "committed cfg=(1) \\\n  idx=(5)\n----\n----\na picture\n\n5\n----\n----\n"
     expect(verdicts(`${framed}\n${right}`)).toEqual(["passed", "passed"])
   })
