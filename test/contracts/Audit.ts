@@ -266,7 +266,7 @@ export function suite(name: string, make: () => AuditedNode): void {
       }).pipe(Effect.provide(node.open()))
     })
 
-    it.live("reports a leftover state beside the current state", () => {
+    it.live("reports the path of a leftover copy of the state beside the current state", () => {
       const node = make()
       return Effect.gen(function* () {
         yield* ready

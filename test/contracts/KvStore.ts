@@ -81,10 +81,10 @@ export function describeKvStore<E>(
     it.live(title, () => Effect.flatMap(calls, body))
 
   describe(name, () => {
-    test("pages in both directions equal a sorted list, with writes between them", (store) =>
+    test("paged range reads in either direction match a sorted list of the keys, even with writes between the pages", (store) =>
       Effect.flatMap(KvLists.fill(store, 60), (model) => KvLists.check(store, model, 16)))
 
-    test("ranges by prefix and by bounds, in pages that carry their revision", (store) =>
+    test("a range read selects keys by prefix or by bounds, and returns them in pages with the store's revision", (store) =>
       Effect.gen(function* () {
         for (const key of ["a", "b1", "b2", "b3", "c"]) yield* store.put(bytes(key), bytes(key))
         const page = yield* store.range({ span: prefix("b"), limit: 2 })

@@ -58,7 +58,7 @@ export function describeRateLimiterStore(name: string, programs: Programs): void
   const bucket = { algorithm: "token-bucket" } as const
 
   describe(`a rate limiter on ${name}`, () => {
-    test("opens a window with the first call, and a refusal uses no token", (first, second, adjust) =>
+    test("starts a time window at the first call, and takes no token for a refused call", (first, second, adjust) =>
       Effect.gen(function* () {
         expect(yield* consume(first, { tokens: 2 })).toBe("1 left")
         yield* adjust(1_200)
@@ -70,7 +70,7 @@ export function describeRateLimiterStore(name: string, programs: Programs): void
         expect(yield* consume(first)).toBe("2 left")
       }))
 
-    test("keeps keys and algorithms apart", (first, second) =>
+    test("counts tokens separately for each key and each algorithm", (first, second) =>
       Effect.gen(function* () {
         expect(yield* consume(first, { tokens: 3 })).toBe("0 left")
         expect(yield* consume(second, bucket)).toBe("2 left")
@@ -102,7 +102,7 @@ export function describeRateLimiterStore(name: string, programs: Programs): void
         expect(yield* consume(first, bucket)).toBe("2 left")
       }))
 
-    test("has limits that never refill, and limits that never refuse", (first, second, adjust) =>
+    test("never refills if the time window is infinite, and never refuses if the limit is infinite", (first, second, adjust) =>
       Effect.gen(function* () {
         for (const algorithm of ["fixed-window", "token-bucket"] as const) {
           const once = { algorithm, limit: 1, window: Duration.infinity }
@@ -127,7 +127,7 @@ export function describeRateLimiterStore(name: string, programs: Programs): void
         }
       }))
 
-    test("learns the pace of a server from its refusals", (first, second, adjust) =>
+    test("adapts its delays after a server answers with HTTP 429, and stops delaying a minute later", (first, second, adjust) =>
       Effect.gen(function* () {
         const call = { key: "a", tokens: 1, fallbackLimit: 9, fallbackWindow: Duration.seconds(9) }
         const ask = Effect.map(
@@ -218,7 +218,7 @@ export function describeCircuitBreakerStore(name: string, programs: Programs): v
       })
     )
 
-    test("lets one probe through, and another if the probe is interrupted", (first, second, adjust) =>
+    test("allows one trial call while it is half-open, and another if that call is interrupted", (first, second, adjust) =>
       Effect.gen(function* () {
         yield* trip(first)
         yield* adjust(1_000)
@@ -230,7 +230,7 @@ export function describeCircuitBreakerStore(name: string, programs: Programs): v
         expect(yield* first.state("a")).toMatchObject({ _tag: "Closed" })
       }))
 
-    test("picks one probe among concurrent callers", (first, second, adjust) =>
+    test("allows only one of many concurrent calls while it is half-open", (first, second, adjust) =>
       Effect.gen(function* () {
         yield* trip(first)
         yield* adjust(1_000)
@@ -240,7 +240,7 @@ export function describeCircuitBreakerStore(name: string, programs: Programs): v
         expect(admitted).toEqual(["bad"])
       }))
 
-    test("backs off until the circuit was closed as long as it was open", (first, second, adjust) =>
+    test("stays open twice as long if it trips again, unless it was closed for as long as it had been open", (first, second, adjust) =>
       Effect.gen(function* () {
         yield* trip(first)
         yield* adjust(1_000)
@@ -266,7 +266,7 @@ export function describeCircuitBreakerStore(name: string, programs: Programs): v
         expect(yield* second.state("a")).toMatchObject({ _tag: "Closed" })
       }))
 
-    test("forgets an idle circuit, and the calls that began before", (first, second, adjust) =>
+    test("forgets its failures after an idle hour, and ignores the failure of a call that began before that hour", (first, second, adjust) =>
       Effect.gen(function* () {
         const late = yield* running(first)
         yield* through(first, bad)

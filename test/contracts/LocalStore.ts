@@ -54,22 +54,25 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("keeps a note through a scrub of the log and a restart, until it is removed", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          yield* (yield* LocalStore).writeNote("note/a", Buffer.from("body"))
-          yield* (yield* RaftLogStore).writeAnew
-        }).pipe(Effect.provide(stores.open()))
-        yield* Effect.gen(function* () {
-          const { readNote, writeNote } = yield* LocalStore
-          expect(readNote("note/a")).toEqual(Buffer.from("body"))
-          expect(readNote("note/b")).toBeUndefined()
-          yield* writeNote("note/a", undefined)
-          expect(readNote("note/a")).toBeUndefined()
-        }).pipe(Effect.provide(stores.open()))
-      })
-    })
+    it.live(
+      "keeps the bytes from `writeNote` through a scrub of the log and a restart, until they are removed",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          yield* Effect.gen(function* () {
+            yield* (yield* LocalStore).writeNote("note/a", Buffer.from("body"))
+            yield* (yield* RaftLogStore).writeAnew
+          }).pipe(Effect.provide(stores.open()))
+          yield* Effect.gen(function* () {
+            const { readNote, writeNote } = yield* LocalStore
+            expect(readNote("note/a")).toEqual(Buffer.from("body"))
+            expect(readNote("note/b")).toBeUndefined()
+            yield* writeNote("note/a", undefined)
+            expect(readNote("note/a")).toBeUndefined()
+          }).pipe(Effect.provide(stores.open()))
+        })
+      }
+    )
 
     it.live("reports a flipped bit as RecordCorrupted, never as an empty store", () => {
       const stores = makeStores()

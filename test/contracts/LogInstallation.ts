@@ -161,23 +161,26 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("sets a generation that later compactions keep, along with the cutover index", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          const log = yield* RaftLogStore
-          yield* install(snapshotAt(7, 1))
-          yield* log.persist({ entries: entries(8, 20), hardState: undefined })
-          yield* log.compact({ through: at(12), cutover: at(15) })
-          expect(log.snapshotPointer()).toMatchObject({ index: 12, cutover: 0, generation: 1 })
-          yield* log.compact({ through: at(16), cutover: at(15) })
-        }).pipe(Effect.provide(stores.open()))
-        const pointer = yield* Effect.map(RaftLogStore, (log) => log.snapshotPointer()).pipe(
-          Effect.provide(stores.open())
-        )
-        expect(pointer).toEqual({ index: 16, term: 1, cutover: 15, generation: 1 })
-      })
-    })
+    it.live(
+      "records the state's generation, which survives later compactions and a restart along with the cutover index",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          yield* Effect.gen(function* () {
+            const log = yield* RaftLogStore
+            yield* install(snapshotAt(7, 1))
+            yield* log.persist({ entries: entries(8, 20), hardState: undefined })
+            yield* log.compact({ through: at(12), cutover: at(15) })
+            expect(log.snapshotPointer()).toMatchObject({ index: 12, cutover: 0, generation: 1 })
+            yield* log.compact({ through: at(16), cutover: at(15) })
+          }).pipe(Effect.provide(stores.open()))
+          const pointer = yield* Effect.map(RaftLogStore, (log) => log.snapshotPointer()).pipe(
+            Effect.provide(stores.open())
+          )
+          expect(pointer).toEqual({ index: 16, term: 1, cutover: 15, generation: 1 })
+        })
+      }
+    )
 
     it.live("is a defect if it moves the log backwards, or drops committed entries", () => {
       const stores = makeStores()

@@ -88,14 +88,16 @@ export function suite(name: string, open: Open): void {
     )
 
   describe(`MemberChallenge: ${name}`, () => {
-    live("returns a member's identity and its proof of the keys", ({ challenges, member }) =>
-      Effect.gen(function* () {
-        const challenge = (yield* question)(3n)
-        const answer = yield* challenges.ask(member, challenge)
-        expect(answer).toMatchObject({ requestId: 3n, epoch: 7 })
-        expect(answer.member).toEqual({ clusterId: openingOf(2).clusterId, id: 2 })
-        yield* proves(2, challenge, answer)
-      })
+    live(
+      "a challenged member returns its identity, and proves that it can unwrap the data keys",
+      ({ challenges, member }) =>
+        Effect.gen(function* () {
+          const challenge = (yield* question)(3n)
+          const answer = yield* challenges.ask(member, challenge)
+          expect(answer).toMatchObject({ requestId: 3n, epoch: 7 })
+          expect(answer.member).toEqual({ clusterId: openingOf(2).clusterId, id: 2 })
+          yield* proves(2, challenge, answer)
+        })
     )
 
     live("returns the proof of a node that is not a member yet", ({ challenges, newcomer }) =>
@@ -109,13 +111,15 @@ export function suite(name: string, open: Open): void {
     )
 
     for (const [held, which] of ["lower", "higher"].entries()) {
-      live(`proves both keys if the member holds only the key with the ${which} id`, (asking) =>
-        Effect.gen(function* () {
-          const challenge = (yield* questionFor(["storage", "raft"]))(6n)
-          const heldKey = { ...challenge.keys[held]!, createdIndex: LogIndex.make(1) }
-          yield* asking.memberKeystore.unwrap([heldKey])
-          yield* proves(2, challenge, yield* asking.challenges.ask(asking.member, challenge))
-        })
+      live(
+        `a member proves that it can unwrap both data keys, even if its keystore holds only the one with the ${which} id`,
+        (asking) =>
+          Effect.gen(function* () {
+            const challenge = (yield* questionFor(["storage", "raft"]))(6n)
+            const heldKey = { ...challenge.keys[held]!, createdIndex: LogIndex.make(1) }
+            yield* asking.memberKeystore.unwrap([heldKey])
+            yield* proves(2, challenge, yield* asking.challenges.ask(asking.member, challenge))
+          })
       )
     }
 

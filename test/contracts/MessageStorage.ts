@@ -256,7 +256,7 @@ export function describeMessageStorage<E>(
 
     if (!isDurable) return
 
-    test("refuses a second reply, and accepts the first again", (storage) =>
+    test("refuses a different second reply to a request, but accepts a repeat of the first reply", (storage) =>
       Effect.gen(function* () {
         yield* save(storage, request(1))
         yield* storage.saveReply(exit(8, 1, "first"))

@@ -132,7 +132,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("replaces everything from the first new entry on", () => {
+    it.live("drops all later entries when a write overwrites an existing index", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* persist([1, 2, 3, 4, 5].map((index) => entryOf(index, 1, "old")))

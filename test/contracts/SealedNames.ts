@@ -132,7 +132,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
 
   describe(`sealed names: ${name}`, () => {
     test(
-      "a file below the level keeps plaintext names, and the audit counts them",
+      "a state file from before the format level of sealed names keeps plaintext names, and the audit counts them",
       true,
       Effect.andThen(unlock(1), write([sidecarRow(1), levelRow(Level.sealedNames - 1), ...named])),
       Effect.gen(function* () {
@@ -145,7 +145,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "a locked store throws for every name, and is audited without a key",
+      "a store that lacks its data key throws on every read of a name, but can still be audited",
       false,
       fill,
       Effect.gen(function* () {
@@ -166,7 +166,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "a locked store writes no name",
+      "a store that lacks its data key refuses to write a name",
       false,
       fill,
       Effect.gen(function* () {
@@ -191,7 +191,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
 
     const lease = { table: "leases", key: Buffer.alloc(16, 1), value: Buffer.of(7) } as const
     test(
-      "a file that never held a key is sealed in place, with its leases and grants",
+      "a state file that never held a key-value pair is sealed in place, with its leases and grants",
       false,
       write([levelRow(Level.sealedNames), lease, grantRow("old", Buffer.from("a prefix"))]),
       Effect.gen(function* () {
@@ -211,7 +211,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "a staged copy of a plaintext file is sealed, and replaces that file",
+      "copying a plaintext state into a replacement file seals all its names",
       false,
       write(named),
       Effect.gen(function* () {
@@ -231,7 +231,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "a staged file is unlocked with its own keys while the store is locked",
+      "a replacement state file can be written with its own data keys, even if the current store has none",
       false,
       Effect.gen(function* () {
         const store = yield* StateStore
@@ -245,7 +245,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "a staged file without its key writes no name",
+      "writing a name to a replacement state file fails if its data key is missing",
       false,
       Effect.gen(function* () {
         const outcome = yield* Effect.exit(install(sealingRows(1), named))
@@ -254,7 +254,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "a staged file follows a rotation during the copy",
+      "a replacement state file is readable with the new data key alone if a rotation happens during the copy",
       false,
       Effect.andThen(unlock(1, 2), install(sealingRows(1), named, [sidecarRow(2)])),
       Effect.andThen(unlock(2), expectNamed)

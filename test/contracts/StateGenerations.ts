@@ -141,83 +141,92 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("a staged state leaves the current state alone, and ends with its scope", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const store = yield* StateStore
-        yield* put(1, 1)
-        const generation = yield* Effect.scoped(
-          Effect.gen(function* () {
-            const staging = yield* store.stage
-            yield* staging.write([rowOf(5, 5), rowOf(6, 6)])
-            expect(rows(yield* staging.complete)).toEqual([
-              [5, 5],
-              [6, 6]
-            ])
-            expect(rows(store.reader)).toEqual([[1, 1]])
-            return staging.generation
-          })
-        )
-        expect(rows(store.reader)).toEqual([[1, 1]])
-        const next = yield* Effect.scoped(store.stage)
-        expect(next.generation).toBeGreaterThan(generation)
-        yield* Effect.scoped(
-          Effect.gen(function* () {
-            const earlier = yield* Scope.make()
-            const first = yield* Scope.provide(store.stage, earlier)
-            const second = yield* store.stage
-            expect([first.isFirst(), second.isFirst()]).toEqual([true, false])
-            yield* Scope.close(earlier, Exit.void)
-            expect(second.isFirst()).toBe(true)
-          })
-        )
-        const empty = Effect.gen(function* () {
-          const { complete } = yield* store.stage
-          return rows(yield* complete)
-        })
-        expect(yield* Effect.scoped(empty)).toEqual([])
-      }).pipe(Effect.provide(stores.open()))
-    })
-
-    it.live("an install keeps another staged state, which can be installed next", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
+    it.live(
+      "preparing a replacement state does not change the current state, and closing its scope discards the replacement",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
           const store = yield* StateStore
-          const log = yield* RaftLogStore
-          const stagings = [yield* store.stage, yield* store.stage]
-          for (const [at, staging] of stagings.entries()) {
-            yield* staging.write([rowOf(at, at)])
-            yield* staging.complete
-            yield* store.install(staging, log.install(installation(9 + at, staging.generation)))
-            yield* store.removeOld
-          }
-        }).pipe(Effect.scoped, Effect.provide(stores.open()))
-        const stored = Effect.map(StateStore, ({ reader }) => rows(reader))
-        expect(yield* Effect.provide(stored, stores.open())).toEqual([[1, 1]])
-      })
-    })
-
-    it.live("a staged state can remove a key, and records the index at which it began", () => {
-      const stores = makeStores()
-      const since = Effect.map(StateStore, ({ writtenAnew }) => writtenAnew())
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          const store = yield* StateStore
-          const log = yield* RaftLogStore
           yield* put(1, 1)
-          expect(yield* since).toBeUndefined()
-          const staging = yield* store.stage
-          staging.begunAt(7 as LogIndex)
-          yield* staging.write([rowOf(5, 5), rowOf(6, 6)])
-          yield* staging.write([{ table: "kv", key: bytes(5), value: undefined }])
-          expect(rows(yield* staging.complete)).toEqual([[6, 6]])
-          yield* store.install(staging, log.install(installation(9, staging.generation)))
-          expect(yield* since).toBe(7)
-        }).pipe(Effect.scoped, Effect.provide(stores.open()))
-        expect(yield* Effect.provide(since, stores.open())).toBe(7)
-      })
-    })
+          const generation = yield* Effect.scoped(
+            Effect.gen(function* () {
+              const staging = yield* store.stage
+              yield* staging.write([rowOf(5, 5), rowOf(6, 6)])
+              expect(rows(yield* staging.complete)).toEqual([
+                [5, 5],
+                [6, 6]
+              ])
+              expect(rows(store.reader)).toEqual([[1, 1]])
+              return staging.generation
+            })
+          )
+          expect(rows(store.reader)).toEqual([[1, 1]])
+          const next = yield* Effect.scoped(store.stage)
+          expect(next.generation).toBeGreaterThan(generation)
+          yield* Effect.scoped(
+            Effect.gen(function* () {
+              const earlier = yield* Scope.make()
+              const first = yield* Scope.provide(store.stage, earlier)
+              const second = yield* store.stage
+              expect([first.isFirst(), second.isFirst()]).toEqual([true, false])
+              yield* Scope.close(earlier, Exit.void)
+              expect(second.isFirst()).toBe(true)
+            })
+          )
+          const empty = Effect.gen(function* () {
+            const { complete } = yield* store.stage
+            return rows(yield* complete)
+          })
+          expect(yield* Effect.scoped(empty)).toEqual([])
+        }).pipe(Effect.provide(stores.open()))
+      }
+    )
+
+    it.live(
+      "if two replacement states are being prepared, the second can still be installed after the first",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          yield* Effect.gen(function* () {
+            const store = yield* StateStore
+            const log = yield* RaftLogStore
+            const stagings = [yield* store.stage, yield* store.stage]
+            for (const [at, staging] of stagings.entries()) {
+              yield* staging.write([rowOf(at, at)])
+              yield* staging.complete
+              yield* store.install(staging, log.install(installation(9 + at, staging.generation)))
+              yield* store.removeOld
+            }
+          }).pipe(Effect.scoped, Effect.provide(stores.open()))
+          const stored = Effect.map(StateStore, ({ reader }) => rows(reader))
+          expect(yield* Effect.provide(stored, stores.open())).toEqual([[1, 1]])
+        })
+      }
+    )
+
+    it.live(
+      "a replacement state can delete a key before it is installed, and records the log index at which its copy began",
+      () => {
+        const stores = makeStores()
+        const since = Effect.map(StateStore, ({ writtenAnew }) => writtenAnew())
+        return Effect.gen(function* () {
+          yield* Effect.gen(function* () {
+            const store = yield* StateStore
+            const log = yield* RaftLogStore
+            yield* put(1, 1)
+            expect(yield* since).toBeUndefined()
+            const staging = yield* store.stage
+            staging.begunAt(7 as LogIndex)
+            yield* staging.write([rowOf(5, 5), rowOf(6, 6)])
+            yield* staging.write([{ table: "kv", key: bytes(5), value: undefined }])
+            expect(rows(yield* staging.complete)).toEqual([[6, 6]])
+            yield* store.install(staging, log.install(installation(9, staging.generation)))
+            expect(yield* since).toBe(7)
+          }).pipe(Effect.scoped, Effect.provide(stores.open()))
+          expect(yield* Effect.provide(since, stores.open())).toBe(7)
+        })
+      }
+    )
 
     it.live("a watcher is notified of each commit at once, until it unsubscribes", () => {
       const stores = makeStores()
@@ -304,44 +313,50 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("only a complete state is installed, once, and nothing is added to it", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const store = yield* StateStore
-        const staging = yield* store.stage
-        const isBug = <A, E>(effect: Effect.Effect<A, E>) =>
-          Effect.map(Effect.exit(effect), (exit) => JSON.stringify(exit).includes("Invariant"))
-        expect(yield* isBug(store.install(staging, Effect.void))).toBe(true)
-        yield* staging.complete
-        expect(yield* isBug(staging.write([rowOf(1, 1)]))).toBe(true)
-        yield* store.install(staging, Effect.void)
-        expect(yield* isBug(store.install(staging, Effect.void))).toBe(true)
-      }).pipe(Effect.scoped, Effect.provide(stores.open()))
-    })
-
-    it.live("a staged state is kept if the log's commit fails, because the log may name it", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const decided = yield* Effect.gen(function* () {
+    it.live(
+      "it is a defect to install a replacement state twice or before it is complete, or to write to a complete one",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
           const store = yield* StateStore
-          const log = yield* RaftLogStore
-          yield* put(1, 1)
           const staging = yield* store.stage
-          yield* staging.write([rowOf(5, 5)])
+          const isBug = <A, E>(effect: Effect.Effect<A, E>) =>
+            Effect.map(Effect.exit(effect), (exit) => JSON.stringify(exit).includes("Invariant"))
+          expect(yield* isBug(store.install(staging, Effect.void))).toBe(true)
           yield* staging.complete
-          const decide = Effect.andThen(
-            log.install(installation(7, staging.generation)),
-            Effect.fail("after it was durable")
-          )
-          return yield* Effect.flip(store.install(staging, decide))
+          expect(yield* isBug(staging.write([rowOf(1, 1)]))).toBe(true)
+          yield* store.install(staging, Effect.void)
+          expect(yield* isBug(store.install(staging, Effect.void))).toBe(true)
         }).pipe(Effect.scoped, Effect.provide(stores.open()))
-        expect(decided).toBe("after it was durable")
-        const storedRows = yield* Effect.map(StateStore, ({ reader }) => rows(reader)).pipe(
-          Effect.provide(stores.open())
-        )
-        expect(storedRows).toEqual([[5, 5]])
-      })
-    })
+      }
+    )
+
+    it.live(
+      "a replacement state is used after a restart if the log recorded its installation, even if that write reported a failure",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          const decided = yield* Effect.gen(function* () {
+            const store = yield* StateStore
+            const log = yield* RaftLogStore
+            yield* put(1, 1)
+            const staging = yield* store.stage
+            yield* staging.write([rowOf(5, 5)])
+            yield* staging.complete
+            const decide = Effect.andThen(
+              log.install(installation(7, staging.generation)),
+              Effect.fail("after it was durable")
+            )
+            return yield* Effect.flip(store.install(staging, decide))
+          }).pipe(Effect.scoped, Effect.provide(stores.open()))
+          expect(decided).toBe("after it was durable")
+          const storedRows = yield* Effect.map(StateStore, ({ reader }) => rows(reader)).pipe(
+            Effect.provide(stores.open())
+          )
+          expect(storedRows).toEqual([[5, 5]])
+        })
+      }
+    )
 
     it.live("a staged state keeps many large rows and several tables, whole and in order", () => {
       const stores = makeStores()

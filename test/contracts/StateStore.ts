@@ -167,27 +167,30 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("computes the value of `putLate` once, for readers and for the disk", () => {
-      const stores = makeStores()
-      let madeCount = 0
-      const make = () => {
-        madeCount += 1
-        return bytes(7, madeCount)
+    it.live(
+      "calls the function that supplies a value to `putLate` only once, and both returns and stores its result",
+      () => {
+        const stores = makeStores()
+        let madeCount = 0
+        const make = () => {
+          madeCount += 1
+          return bytes(7, madeCount)
+        }
+        return Effect.gen(function* () {
+          yield* Effect.gen(function* () {
+            const { reader, transact } = yield* StateStore
+            transact((transaction) => {
+              transaction.putLate("kv", bytes(1), 2, make)
+              expect(transaction.get("kv", bytes(1))).toEqual(bytes(7, 1))
+            })
+            expect(rows(reader)).toEqual([["01", "0701"]])
+          }).pipe(Effect.provide(stores.open()))
+          const readRows = Effect.map(StateStore, ({ reader }) => rows(reader))
+          expect(yield* Effect.provide(readRows, stores.open())).toEqual([["01", "0701"]])
+          expect(madeCount).toBe(1)
+        })
       }
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          const { reader, transact } = yield* StateStore
-          transact((transaction) => {
-            transaction.putLate("kv", bytes(1), 2, make)
-            expect(transaction.get("kv", bytes(1))).toEqual(bytes(7, 1))
-          })
-          expect(rows(reader)).toEqual([["01", "0701"]])
-        }).pipe(Effect.provide(stores.open()))
-        const readRows = Effect.map(StateStore, ({ reader }) => rows(reader))
-        expect(yield* Effect.provide(readRows, stores.open())).toEqual([["01", "0701"]])
-        expect(madeCount).toBe(1)
-      })
-    })
+    )
 
     it.live("is durable after a flush, and in the order of the commits before it", () => {
       const stores = makeStores()

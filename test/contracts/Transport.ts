@@ -81,7 +81,7 @@ export function suite(name: string, open: Open): void {
       )
     )
 
-    it.live("carries every direction at once", () =>
+    it.live("delivers messages in both directions between all three members at the same time", () =>
       Effect.scoped(
         Effect.gen(function* () {
           const posts = yield* open(3)
@@ -120,29 +120,31 @@ export function suite(name: string, open: Open): void {
       )
     )
 
-    it.live("exchanges messages with a newer member, until it learns of its removal", () =>
-      Effect.scoped(
-        Effect.gen(function* () {
-          const [one, two] = (yield* open(2)) as [Post, Post]
-          // Member 1's configuration predates member 2.
-          one.transport.setPeers([], { nextMemberId: member(2) })
-          yield* until(
-            () => one.numbersFrom(2).includes(1),
-            () => two.transport.send([numbered(2, 1, 1)])
-          )
-          yield* until(
-            () => two.numbersFrom(1).includes(2),
-            () => one.transport.send([numbered(1, 2, 2)])
-          )
-          one.transport.setPeers([], { nextMemberId: member(3) })
-          const receivedCount = one.messages.length
-          const failures = two.unreachable.length
-          const sending = () => two.transport.send([numbered(2, 1, 3)])
-          yield* until(() => two.unreachable.length > failures, sending)
-          yield* until(() => two.unreachable.length > failures + 1, sending)
-          expect(one.messages.slice(receivedCount)).toEqual([])
-        })
-      )
+    it.live(
+      "exchanges messages with a member that joined after its last known configuration, until it learns that this member was removed",
+      () =>
+        Effect.scoped(
+          Effect.gen(function* () {
+            const [one, two] = (yield* open(2)) as [Post, Post]
+            // Member 1's configuration predates member 2.
+            one.transport.setPeers([], { nextMemberId: member(2) })
+            yield* until(
+              () => one.numbersFrom(2).includes(1),
+              () => two.transport.send([numbered(2, 1, 1)])
+            )
+            yield* until(
+              () => two.numbersFrom(1).includes(2),
+              () => one.transport.send([numbered(1, 2, 2)])
+            )
+            one.transport.setPeers([], { nextMemberId: member(3) })
+            const receivedCount = one.messages.length
+            const failures = two.unreachable.length
+            const sending = () => two.transport.send([numbered(2, 1, 3)])
+            yield* until(() => two.unreachable.length > failures, sending)
+            yield* until(() => two.unreachable.length > failures + 1, sending)
+            expect(one.messages.slice(receivedCount)).toEqual([])
+          })
+        )
     )
 
     it.live("accepts no more messages from a member that is no longer a peer", () =>
