@@ -9,7 +9,7 @@ import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.
 
 const root = join(import.meta.dirname, "../..")
 
-it.live("the image's context builds a command that runs", () =>
+it.live("the files that .dockerignore allows are enough to build a working `sealog` command", () =>
   Effect.gen(function* () {
     const context = yield* TemporaryDirectory.make("image")
     const rules = readFileSync(join(root, ".dockerignore"), "utf8").match(/^[^#\n].*/gm) ?? []
