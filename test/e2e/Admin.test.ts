@@ -90,62 +90,64 @@ const throughAllPhases = Effect.fnUntraced(function* (endpoint: Endpoint.Endpoin
 }, Effect.scoped)
 
 describe("sealog status, encryption, log dump and sidecar dump", () => {
-  it.live("cuts over, and the dumps of the stopped node show where", () =>
-    Effect.gen(function* () {
-      const options = yield* Process.fresh
-      const at = ["--data-dir", options.directory]
-      const node = yield* Process.serve(options)
-      const { cutoverIndex, storageEnvelopeIndex } = yield* throughAllPhases(node.endpoint)
-      const [log, state, nowhere] = yield* Effect.all(
-        [
-          sealog("log", "dump", ...at),
-          sealog("sidecar", "dump", ...at),
-          sealog("log", "dump", "--data-dir", `${options.directory}-none`)
-        ],
-        { concurrency: 3 }
-      )
-      assertRefused(log, /in use by another process/)
-      assertRefused(state, /in use by another process/)
-      assertRefused(nowhere, /does not contain a node's data/)
-      yield* stop(node, "SIGTERM")
-
-      const entries = lines(yield* sealog("log", "dump", ...at, "--json", "--raw"))
-      assert.deepStrictEqual(
-        entries.map(({ index }) => index),
-        entries.map((_, position) => position + 1)
-      )
-      for (const { data, index, keyId, kind, sealed } of entries) {
-        assert.strictEqual(sealed, kind === "normal" && index > cutoverIndex)
-        assert.strictEqual(sealed, keyId !== 0)
-        assert.isFalse(Buffer.from(data!, "base64").includes("sealed value"))
-      }
-      assert.isTrue(
-        entries.some(({ data }) => Buffer.from(data!, "base64").includes("plain value"))
-      )
-      const [marker] = lines(
-        yield* sealog(
-          ...["log", "dump", ...at, "--json"],
-          ...["--from", `${cutoverIndex}`, "--until", `${cutoverIndex + 1}`]
+  it.live(
+    "take a node through the cutover, and show the cutover index in the dumps of the stopped node",
+    () =>
+      Effect.gen(function* () {
+        const options = yield* Process.fresh
+        const at = ["--data-dir", options.directory]
+        const node = yield* Process.serve(options)
+        const { cutoverIndex, storageEnvelopeIndex } = yield* throughAllPhases(node.endpoint)
+        const [log, state, nowhere] = yield* Effect.all(
+          [
+            sealog("log", "dump", ...at),
+            sealog("sidecar", "dump", ...at),
+            sealog("log", "dump", "--data-dir", `${options.directory}-none`)
+          ],
+          { concurrency: 3 }
         )
-      )
-      assert.include(marker, { index: cutoverIndex, kind: "normal", sealed: false, keyId: 0 })
-      assert.isFalse("data" in marker!)
+        assertRefused(log, /in use by another process/)
+        assertRefused(state, /in use by another process/)
+        assertRefused(nowhere, /does not contain a node's data/)
+        yield* stop(node, "SIGTERM")
 
-      const sidecar = json(yield* sealog("sidecar", "dump", ...at, "--json")) as DumpedSidecar
-      assert.include(sidecar, {
-        groupId: 0,
-        raftEnvelopeCutoverIndex: cutoverIndex,
-        storageEnvelopeIndex
+        const entries = lines(yield* sealog("log", "dump", ...at, "--json", "--raw"))
+        assert.deepStrictEqual(
+          entries.map(({ index }) => index),
+          entries.map((_, position) => position + 1)
+        )
+        for (const { data, index, keyId, kind, sealed } of entries) {
+          assert.strictEqual(sealed, kind === "normal" && index > cutoverIndex)
+          assert.strictEqual(sealed, keyId !== 0)
+          assert.isFalse(Buffer.from(data!, "base64").includes("sealed value"))
+        }
+        assert.isTrue(
+          entries.some(({ data }) => Buffer.from(data!, "base64").includes("plain value"))
+        )
+        const [marker] = lines(
+          yield* sealog(
+            ...["log", "dump", ...at, "--json"],
+            ...["--from", `${cutoverIndex}`, "--until", `${cutoverIndex + 1}`]
+          )
+        )
+        assert.include(marker, { index: cutoverIndex, kind: "normal", sealed: false, keyId: 0 })
+        assert.isFalse("data" in marker!)
+
+        const sidecar = json(yield* sealog("sidecar", "dump", ...at, "--json")) as DumpedSidecar
+        assert.include(sidecar, {
+          groupId: 0,
+          raftEnvelopeCutoverIndex: cutoverIndex,
+          storageEnvelopeIndex
+        })
+        assert.includeMembers(
+          sidecar.keys.map(({ id }) => id),
+          [sidecar.active.storage, sidecar.active.raft]
+        )
+        for (const { wrapped } of sidecar.keys) {
+          assert.strictEqual(Buffer.from(wrapped, "base64").length, 61)
+        }
+        assert.strictEqual(sidecar.writers.length, 1)
       })
-      assert.includeMembers(
-        sidecar.keys.map(({ id }) => id),
-        [sidecar.active.storage, sidecar.active.raft]
-      )
-      for (const { wrapped } of sidecar.keys) {
-        assert.strictEqual(Buffer.from(wrapped, "base64").length, 61)
-      }
-      assert.strictEqual(sidecar.writers.length, 1)
-    })
   )
 
   it.live("dump the same log even if the state lags behind it, as after a crash", () =>

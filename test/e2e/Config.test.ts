@@ -80,7 +80,7 @@ describe("a configuration file", () => {
   )
 
   live(
-    "or the environment: an unknown SEALOG_ variable stops only a node that has no data yet",
+    "or the environment with an unknown SEALOG_ variable stops a new node, but only causes a warning on a node with data",
     () =>
       Effect.gen(function* () {
         const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
@@ -138,16 +138,18 @@ describe("a configuration file", () => {
     })
   )
 
-  live("may empty one KEK variable in favour of another source", () =>
-    Effect.gen(function* () {
-      const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-      const environment = {
-        SEALOG_BEGIN_IN_PLAINTEXT: "",
-        SEALOG_KEK_FILE: "",
-        SEALOG_KEK_COMMAND: `echo ${"1f".repeat(32)}`
-      }
-      yield* (yield* ProcessCluster.serveAt(place, [], { environment })).said(/FoundedSealed/)
-    })
+  live(
+    "may leave SEALOG_KEK_FILE empty, so that the node gets its KEK from SEALOG_KEK_COMMAND",
+    () =>
+      Effect.gen(function* () {
+        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+        const environment = {
+          SEALOG_BEGIN_IN_PLAINTEXT: "",
+          SEALOG_KEK_FILE: "",
+          SEALOG_KEK_COMMAND: `echo ${"1f".repeat(32)}`
+        }
+        yield* (yield* ProcessCluster.serveAt(place, [], { environment })).said(/FoundedSealed/)
+      })
   )
 
   live("is refused if it is missing or names an unknown setting", () =>

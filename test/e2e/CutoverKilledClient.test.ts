@@ -65,7 +65,7 @@ describe("a client that is killed in the middle of a cutover", () => {
     })
   )
 
-  it.live("together with the node leaves phase 1 after the restart, and a retry cuts over", () =>
+  it.live("can retry the cutover if the node is also killed and restarts in phase 1", () =>
     Effect.gen(function* () {
       const { node, options } = yield* killedInMidCutover
       yield* stop(node, "SIGKILL")

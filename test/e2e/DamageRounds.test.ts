@@ -3,8 +3,10 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DamageRounds from "../damage-rounds/DamageRounds.ts"
 
-it.live("a damage round fails on a planted change to a value in a file without checksums", () =>
-  Effect.map(DamageRounds.run({ seed: 1, roundCount: 1, isPlanted: true }), (rounds) => {
-    expect(rounds).toMatchObject([{ outcome: "wrong", text: expect.stringContaining("valuE") }])
-  })
+it.live(
+  "the file-damage test reports a wrong value if a value is deliberately changed in a file without checksums",
+  () =>
+    Effect.map(DamageRounds.run({ seed: 1, roundCount: 1, isPlanted: true }), (rounds) => {
+      expect(rounds).toMatchObject([{ outcome: "wrong", text: expect.stringContaining("valuE") }])
+    })
 )

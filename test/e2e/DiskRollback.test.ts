@@ -44,7 +44,7 @@ const assertNoncesUnique = Effect.fnUntraced(function* (directories: ReadonlyArr
 })
 
 describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
-  it.live("is refused by its peers for good, and returns only as another writer", () =>
+  it.live("is refused by its peers permanently, and can rejoin only with a new writer id", () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek()
       yield* cluster.cutOver

@@ -74,59 +74,67 @@ describePersistedQueue(
   )
 )
 
-it.live("no shard is held by two runners at once, by fencing number", () =>
-  Effect.gen(function* () {
-    const prefix = yield* prefixed
-    const expirationMillis = 1_200
-    /** A lease is renewed every sixth of its time to live, so at least five sixths always remain. */
-    const sureMillis = (5 / 6) * expirationMillis
-    const store = Context.get(yield* client, KvStore)
-    const shards = Array.from({ length: 6 }, (_, at) => ShardId.make("default", at + 1))
-    /**
-     * For each shard, the last runner that acquired it, and the time until which that runner is sure to
-     * hold it.
-     */
-    const held = new Map<string, { readonly runner: string; readonly untilMillis: number }>()
-    const owners = new Map<string, string>()
-    const numbers = seededNumbers(1)
-    let [turns, times] = [0, 0]
+it.live(
+  "no shard is held by two runners at once, even if runners pause until their leases expire",
+  () =>
+    Effect.gen(function* () {
+      const prefix = yield* prefixed
+      const expirationMillis = 1_200
+      /** A lease is renewed every sixth of its time to live, so at least five sixths always remain. */
+      const sureMillis = (5 / 6) * expirationMillis
+      const store = Context.get(yield* client, KvStore)
+      const shards = Array.from({ length: 6 }, (_, at) => ShardId.make("default", at + 1))
+      /**
+       * For each shard, the last runner that acquired it, and the time until which that runner is sure to
+       * hold it.
+       */
+      const held = new Map<string, { readonly runner: string; readonly untilMillis: number }>()
+      const owners = new Map<string, string>()
+      const numbers = seededNumbers(1)
+      let [turns, times] = [0, 0]
 
-    const recordOwner = Effect.fnUntraced(function* (
-      runner: string,
-      shard: string,
-      askedAt: number
-    ) {
-      const other = held.get(shard)
-      const isOthers = other !== undefined && other.runner !== runner
-      if (isOthers) {
-        turns += 1
-        assert.isAtMost(other.untilMillis, performance.now(), `${shard} is still ${other.runner}'s`)
-      }
-      const untilMillis = askedAt + sureMillis
-      held.set(shard, { runner, untilMillis })
-      const entry = yield* store.get(Buffer.from(`${prefix}shard/${shard}`))
-      if (performance.now() >= untilMillis) return
-      times += 1
-      const number = `${shard} ${entry?.revision}`
-      assert.strictEqual(owners.get(number) ?? runner, runner, `${number} is of two runners`)
-      owners.set(number, runner)
-    })
-
-    const run = Effect.fnUntraced(function* (runner: string) {
-      const storage = yield* runnerStorage(prefix, expirationMillis)
-      const address = RunnerAddress.make(runner, 1)
-      while (turns < 12) {
-        for (const ask of [storage.acquire, storage.refresh, storage.refresh, storage.refresh]) {
-          const askedAt = performance.now()
-          const ownedShards = yield* ask(address, shards)
-          yield* Effect.forEach(ownedShards, (shard) => recordOwner(runner, String(shard), askedAt))
-          yield* Effect.sleep(expirationMillis / 8)
+      const recordOwner = Effect.fnUntraced(function* (
+        runner: string,
+        shard: string,
+        askedAt: number
+      ) {
+        const other = held.get(shard)
+        const isOthers = other !== undefined && other.runner !== runner
+        if (isOthers) {
+          turns += 1
+          assert.isAtMost(
+            other.untilMillis,
+            performance.now(),
+            `${shard} is still ${other.runner}'s`
+          )
         }
-        // The runner pauses, often for long enough that the other runners take its shards.
-        yield* Effect.sleep((numbers.below(20) / 10) * expirationMillis)
-      }
-    })
-    yield* Effect.forEach(["a", "b", "c"], run, { concurrency: "unbounded" })
-    assert.isAbove(times, turns)
-  }).pipe(Effect.scoped)
+        const untilMillis = askedAt + sureMillis
+        held.set(shard, { runner, untilMillis })
+        const entry = yield* store.get(Buffer.from(`${prefix}shard/${shard}`))
+        if (performance.now() >= untilMillis) return
+        times += 1
+        const number = `${shard} ${entry?.revision}`
+        assert.strictEqual(owners.get(number) ?? runner, runner, `${number} is of two runners`)
+        owners.set(number, runner)
+      })
+
+      const run = Effect.fnUntraced(function* (runner: string) {
+        const storage = yield* runnerStorage(prefix, expirationMillis)
+        const address = RunnerAddress.make(runner, 1)
+        while (turns < 12) {
+          for (const ask of [storage.acquire, storage.refresh, storage.refresh, storage.refresh]) {
+            const askedAt = performance.now()
+            const ownedShards = yield* ask(address, shards)
+            yield* Effect.forEach(ownedShards, (shard) =>
+              recordOwner(runner, String(shard), askedAt)
+            )
+            yield* Effect.sleep(expirationMillis / 8)
+          }
+          // The runner pauses, often for long enough that the other runners take its shards.
+          yield* Effect.sleep((numbers.below(20) / 10) * expirationMillis)
+        }
+      })
+      yield* Effect.forEach(["a", "b", "c"], run, { concurrency: "unbounded" })
+      assert.isAbove(times, turns)
+    }).pipe(Effect.scoped)
 )

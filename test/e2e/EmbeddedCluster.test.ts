@@ -118,7 +118,7 @@ describe("a member inside a program", () => {
   )
 
   live(
-    "with a machine beside the store serves clients, which cannot write the machine's keys",
+    "with both its own state machine and the key-value store serves clients, but refuses their writes to the state machine's keys",
     () =>
       Effect.gen(function* () {
         const founders = yield* places(2)

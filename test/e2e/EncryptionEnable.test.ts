@@ -150,51 +150,53 @@ describe("sealog encryption enable", () => {
       })
   )
 
-  it.live("leaves a backup in every phase, and never overwrites a file", () =>
-    Effect.gen(function* () {
-      const { all, fileOf, kek } = yield* ProcessCluster.setUp(2)
-      const [own, other] = [all[0]!, all[1]!]
-      const at = ProcessCluster.socketOf(own)
-      for (const place of all)
-        yield* ProcessCluster.serveAt(place, [...kek, "--begin-in-plaintext"])
-      const enable = (name: string) =>
-        Process.sealog("encryption", "enable", "--yes", "--json", "--backup", fileOf(name), ...at)
-      const phase = Effect.map(
-        Process.sealog("status", "--json", ...at),
-        (ended) => (Process.json(ended) as { phase: number }).phase
-      )
-      yield* Process.succeed("snapshot", "save", "--out", fileOf("own"), ...at)
-      yield* Process.succeed(
-        "snapshot",
-        "save",
-        "--out",
-        fileOf("foreign"),
-        ...ProcessCluster.socketOf(other)
-      )
-      const whole = readFileSync(fileOf("own"))
-      writeFileSync(fileOf("cut"), whole.subarray(0, -1))
-      writeFileSync(fileOf("empty"), "")
-      assert.match((yield* enable("own")).stderr, /choose another path \(SnapshotNotWritten/)
-      assert.strictEqual(yield* phase, 0)
-
-      yield* Process.succeed("encryption", "enable-storage-envelope", ...at)
-      for (const name of ["cut", "empty", "foreign"]) {
-        assert.match(
-          (yield* enable(name)).stderr,
-          /not a complete backup of this cluster.*SnapshotNotWritten/
+  it.live(
+    "saves a backup with --backup even if encryption has already begun, and never overwrites a file",
+    () =>
+      Effect.gen(function* () {
+        const { all, fileOf, kek } = yield* ProcessCluster.setUp(2)
+        const [own, other] = [all[0]!, all[1]!]
+        const at = ProcessCluster.socketOf(own)
+        for (const place of all)
+          yield* ProcessCluster.serveAt(place, [...kek, "--begin-in-plaintext"])
+        const enable = (name: string) =>
+          Process.sealog("encryption", "enable", "--yes", "--json", "--backup", fileOf(name), ...at)
+        const phase = Effect.map(
+          Process.sealog("status", "--json", ...at),
+          (ended) => (Process.json(ended) as { phase: number }).phase
         )
-      }
-      assert.strictEqual(yield* phase, 1)
-      assert.containSubset(Process.json(yield* enable("new")), { backup: { out: fileOf("new") } })
-      yield* Process.succeed("snapshot", "verify", fileOf("new"), ...kek)
+        yield* Process.succeed("snapshot", "save", "--out", fileOf("own"), ...at)
+        yield* Process.succeed(
+          "snapshot",
+          "save",
+          "--out",
+          fileOf("foreign"),
+          ...ProcessCluster.socketOf(other)
+        )
+        const whole = readFileSync(fileOf("own"))
+        writeFileSync(fileOf("cut"), whole.subarray(0, -1))
+        writeFileSync(fileOf("empty"), "")
+        assert.match((yield* enable("own")).stderr, /choose another path \(SnapshotNotWritten/)
+        assert.strictEqual(yield* phase, 0)
 
-      assert.containSubset(Process.json(yield* enable("own")), { backup: { wasKept: true } })
-      const warned = yield* enable("cut")
-      assert.notProperty(Process.json(warned), "backup")
-      assert.match(warned.stderr, /warning: no backup was saved/)
-      assert.deepStrictEqual(readFileSync(fileOf("own")), whole)
-      assert.lengthOf(readFileSync(fileOf("cut")), whole.length - 1)
-    })
+        yield* Process.succeed("encryption", "enable-storage-envelope", ...at)
+        for (const name of ["cut", "empty", "foreign"]) {
+          assert.match(
+            (yield* enable(name)).stderr,
+            /not a complete backup of this cluster.*SnapshotNotWritten/
+          )
+        }
+        assert.strictEqual(yield* phase, 1)
+        assert.containSubset(Process.json(yield* enable("new")), { backup: { out: fileOf("new") } })
+        yield* Process.succeed("snapshot", "verify", fileOf("new"), ...kek)
+
+        assert.containSubset(Process.json(yield* enable("own")), { backup: { wasKept: true } })
+        const warned = yield* enable("cut")
+        assert.notProperty(Process.json(warned), "backup")
+        assert.match(warned.stderr, /warning: no backup was saved/)
+        assert.deepStrictEqual(readFileSync(fileOf("own")), whole)
+        assert.lengthOf(readFileSync(fileOf("cut")), whole.length - 1)
+      })
   )
 
   it.live("says in its last line that the store has ended over its quota", () =>

@@ -29,46 +29,48 @@ const inAnotherProcess = (line: ReadonlyArray<string>) =>
   })
 
 describe("a command in the process of a test", () => {
-  it.live("prints what a real process prints, and has its exit code: 0, 1, 130, a child's", () =>
-    Effect.gen(function* () {
-      const directory = yield* Process.temporaryDirectory
-      const node = yield* Process.serve({ directory: join(directory, "data"), nodeName: "a" })
-      const at = ["--endpoint", node.address]
-      yield* Process.sealog("kv", "put", "k", "v", ...at)
-      const misspelt = join(directory, "misspelt.env")
-      writeFileSync(misspelt, "SEALOG_LISTN=127.0.0.1:7070\n")
-      const lines: ReadonlyArray<readonly [code: number, line: ReadonlyArray<string>]> = [
-        [0, ["--version"]],
-        [0, ["kv", "--help"]],
-        [0, ["--completions", "bash"]],
-        [0, ["kv", "get", "k", ...at]],
-        [0, ["kv", "get", "k", "--json", ...at]],
-        [1, ["kv", "get", "none", "--json", ...at]],
-        [1, ["kv", "gte", "k"]],
-        [1, ["kv", "get", "--json"]],
-        [1, ["kv", "put", "k", "a\u{fffd}", ...at]],
-        [1, ["status", "--json", "--config", misspelt]],
-        [1, ["encryption", "enable", ...at]],
-        [7, ["lock", "job", ...at, "--", "sh", "-c", "exit 7"]]
-      ]
-      for (const [code, line] of lines) {
-        const ended = yield* CommandInProcess.run(line)
-        expect(ended, line.join(" ")).toEqual(yield* Process.sealogProcess(...line))
-        expect(ended, line.join(" ")).toMatchObject({ code, signal: null })
-      }
+  it.live(
+    "has the same output and exit code as a separate process, on success, failure and interruption",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* Process.temporaryDirectory
+        const node = yield* Process.serve({ directory: join(directory, "data"), nodeName: "a" })
+        const at = ["--endpoint", node.address]
+        yield* Process.sealog("kv", "put", "k", "v", ...at)
+        const misspelt = join(directory, "misspelt.env")
+        writeFileSync(misspelt, "SEALOG_LISTN=127.0.0.1:7070\n")
+        const lines: ReadonlyArray<readonly [code: number, line: ReadonlyArray<string>]> = [
+          [0, ["--version"]],
+          [0, ["kv", "--help"]],
+          [0, ["--completions", "bash"]],
+          [0, ["kv", "get", "k", ...at]],
+          [0, ["kv", "get", "k", "--json", ...at]],
+          [1, ["kv", "get", "none", "--json", ...at]],
+          [1, ["kv", "gte", "k"]],
+          [1, ["kv", "get", "--json"]],
+          [1, ["kv", "put", "k", "a\u{fffd}", ...at]],
+          [1, ["status", "--json", "--config", misspelt]],
+          [1, ["encryption", "enable", ...at]],
+          [7, ["lock", "job", ...at, "--", "sh", "-c", "exit 7"]]
+        ]
+        for (const [code, line] of lines) {
+          const ended = yield* CommandInProcess.run(line)
+          expect(ended, line.join(" ")).toEqual(yield* Process.sealogProcess(...line))
+          expect(ended, line.join(" ")).toMatchObject({ code, signal: null })
+        }
 
-      const history = Process.json(yield* Process.sealog("kv", "history", "16", "--json", ...at))
-      const { since } = history as { readonly since: number }
-      yield* Process.sealog("kv", "put", "k", "w", ...at)
-      const watch = ["kv", "watch", "--revision", `${since}`, ...at]
-      const [here, there] = [yield* CommandInProcess.start(watch), yield* Process.start(watch)]
-      yield* Effect.all([here.lines(1), there.lines(1)])
-      yield* here.interrupt
-      const ended = yield* here.end
-      expect(ended).toEqual(yield* Process.stop(there, "SIGINT"))
-      const stdout = `${since}\tput\tk\tw\n`
-      expect(ended).toEqual({ code: 130, signal: null, stdout, stderr: "" })
-    })
+        const history = Process.json(yield* Process.sealog("kv", "history", "16", "--json", ...at))
+        const { since } = history as { readonly since: number }
+        yield* Process.sealog("kv", "put", "k", "w", ...at)
+        const watch = ["kv", "watch", "--revision", `${since}`, ...at]
+        const [here, there] = [yield* CommandInProcess.start(watch), yield* Process.start(watch)]
+        yield* Effect.all([here.lines(1), there.lines(1)])
+        yield* here.interrupt
+        const ended = yield* here.end
+        expect(ended).toEqual(yield* Process.stop(there, "SIGINT"))
+        const stdout = `${since}\tput\tk\tw\n`
+        expect(ended).toEqual({ code: 130, signal: null, stdout, stderr: "" })
+      })
   )
 
   it.live("has exit code 70 as a real process has, where a node halts", () =>

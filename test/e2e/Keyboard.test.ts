@@ -69,10 +69,12 @@ describe.each([
     ["in a terminal", "", ""],
     ["with stdin from a file", "", "</dev/null"],
     ["in a process group of its own", "os.setpgid(0, 0);", ""]
-  ] as const)("passes one Ctrl-C to a command %s, and ends the script", ([, setup, redirection]) =>
-    Effect.map(outputOf(start, counter(`${setup}print("type")`), redirection), (output) =>
-      expect(output).toBe("<SIGINT>")
-    )
+  ] as const)(
+    "delivers Ctrl-C exactly once to a child command %s, and stops the calling shell script",
+    ([, setup, redirection]) =>
+      Effect.map(outputOf(start, counter(`${setup}print("type")`), redirection), (output) =>
+        expect(output).toBe("<SIGINT>")
+      )
   )
 
   it.live("does not mistake `kill -INT` for Ctrl-C", () =>

@@ -56,21 +56,23 @@ it.live("kv range prints all pages, only keys, or their number", () =>
   })
 )
 
-it.live("a reader that stops early is not an error, and ends the command", () =>
-  Effect.gen(function* () {
-    // The output is larger than the buffer of a pipe, so a write always finds the pipe closed.
-    const value = "v".repeat(1_000)
-    const at = ["--endpoint", (yield* servedNode).address]
-    const { since } = Process.json(yield* sealog("kv", "history", "16", "--json", ...at)) as {
-      readonly since: number
-    }
-    const input = Array.from({ length: 1_500 }, (_, key) => `k${1_000 + key},${value}\n`).join("")
-    yield* Process.sealogReading(`key,value\n${input}`, "kv", "import", "--format", "csv", ...at)
-    const wrapper = ["bash", "-c", 'set -o pipefail; "$@" | head -n 1', "bash"]
-    for (const line of [["range"], ["range", "--all"], ["watch", "--revision", `${since}`]]) {
-      const ended = yield* (yield* Process.start(["kv", ...line, ...at], { wrapper })).end
-      expect(ended, line.join(" ")).toMatchObject({ code: 0, stderr: "" })
-      expect(ended.stdout).toContain(`k1000\t${value}\n`)
-    }
-  })
+it.live(
+  "`kv range` and `kv watch` exit with 0 if the reader of their output closes the pipe early",
+  () =>
+    Effect.gen(function* () {
+      // The output is larger than the buffer of a pipe, so a write always finds the pipe closed.
+      const value = "v".repeat(1_000)
+      const at = ["--endpoint", (yield* servedNode).address]
+      const { since } = Process.json(yield* sealog("kv", "history", "16", "--json", ...at)) as {
+        readonly since: number
+      }
+      const input = Array.from({ length: 1_500 }, (_, key) => `k${1_000 + key},${value}\n`).join("")
+      yield* Process.sealogReading(`key,value\n${input}`, "kv", "import", "--format", "csv", ...at)
+      const wrapper = ["bash", "-c", 'set -o pipefail; "$@" | head -n 1', "bash"]
+      for (const line of [["range"], ["range", "--all"], ["watch", "--revision", `${since}`]]) {
+        const ended = yield* (yield* Process.start(["kv", ...line, ...at], { wrapper })).end
+        expect(ended, line.join(" ")).toMatchObject({ code: 0, stderr: "" })
+        expect(ended.stdout).toContain(`k1000\t${value}\n`)
+      }
+    })
 )

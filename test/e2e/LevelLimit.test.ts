@@ -9,20 +9,24 @@ import * as Level from "../../src/domain/level/Level.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 describe("`upgrade finish`", () => {
-  it.live("ends at the newest level or at the limit of a test, and never goes down", () =>
-    Effect.gen(function* () {
-      const options = yield* Process.fresh
-      const finishedAt = Effect.fnUntraced(function* (launch: Launch) {
-        const node = yield* Process.serve({ ...options, launch })
-        const line = ["upgrade", "finish", "--json", "--endpoint", node.address]
-        const { level } = Process.json(yield* Process.sealog(...line)) as { readonly level: number }
-        yield* Process.stop(node, "SIGKILL")
-        return level
+  it.live(
+    "raises the format level to the newest one, or to a maximum that a test sets, and never lowers it",
+    () =>
+      Effect.gen(function* () {
+        const options = yield* Process.fresh
+        const finishedAt = Effect.fnUntraced(function* (launch: Launch) {
+          const node = yield* Process.serve({ ...options, launch })
+          const line = ["upgrade", "finish", "--json", "--endpoint", node.address]
+          const { level } = Process.json(yield* Process.sealog(...line)) as {
+            readonly level: number
+          }
+          yield* Process.stop(node, "SIGKILL")
+          return level
+        })
+        const earlier = atLevel(Level.newest - 1)
+        assert.strictEqual(yield* finishedAt(earlier), Level.newest - 1)
+        assert.strictEqual(yield* finishedAt({}), Level.newest)
+        assert.strictEqual(yield* finishedAt(earlier), Level.newest)
       })
-      const earlier = atLevel(Level.newest - 1)
-      assert.strictEqual(yield* finishedAt(earlier), Level.newest - 1)
-      assert.strictEqual(yield* finishedAt({}), Level.newest)
-      assert.strictEqual(yield* finishedAt(earlier), Level.newest)
-    })
   )
 })

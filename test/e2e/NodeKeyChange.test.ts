@@ -58,52 +58,56 @@ it.live("the members stay connected, and serve every request, until the key chan
   })
 )
 
-it.live("a member that misses the key change and a join follows the newcomer", () =>
-  Effect.gen(function* () {
-    const cluster = yield* ProcessCluster.startWithKek()
-    const away = yield* cluster.follower
-    const others = cluster.othersThan(away)
-    const client = yield* cluster.clientOf(...others)
-    const enable = yield* Effect.forkChild(client.enableStorageEnvelope)
-    yield* cluster.said(others[0]!, /event=PhaseEntered phase=1/)
-    // The leader records the new keys a few ticks later. `Trust.test.ts` has this case without timing.
-    yield* cluster.end(away, "SIGKILL")
-    yield* Fiber.join(enable)
-    yield* cluster.said(others[0]!, changesInPhaseOne(others.length))
+it.live(
+  "a member that was down while the node keys changed and a new member joined accepts that member as its leader",
+  () =>
+    Effect.gen(function* () {
+      const cluster = yield* ProcessCluster.startWithKek()
+      const away = yield* cluster.follower
+      const others = cluster.othersThan(away)
+      const client = yield* cluster.clientOf(...others)
+      const enable = yield* Effect.forkChild(client.enableStorageEnvelope)
+      yield* cluster.said(others[0]!, /event=PhaseEntered phase=1/)
+      // The leader records the new keys a few ticks later. `Trust.test.ts` has this case without timing.
+      yield* cluster.end(away, "SIGKILL")
+      yield* Fiber.join(enable)
+      yield* cluster.said(others[0]!, changesInPhaseOne(others.length))
 
-    const nodeName = cluster.newcomer.nodeName as NodeName
-    yield* cluster.join(cluster.newcomer, others[0])
-    const address = Endpoint.parse(cluster.newcomer.peer)!
-    yield* answered(client.addMember({ nodeName, address, learner: false }))
-    yield* cluster.handTo(nodeName)
-    yield* client.put("k", "from the newcomer's term")
+      const nodeName = cluster.newcomer.nodeName as NodeName
+      yield* cluster.join(cluster.newcomer, others[0])
+      const address = Endpoint.parse(cluster.newcomer.peer)!
+      yield* answered(client.addMember({ nodeName, address, learner: false }))
+      yield* cluster.handTo(nodeName)
+      yield* client.put("k", "from the newcomer's term")
 
-    yield* cluster.restart(away)
-    yield* cluster.holds(away, "k", "from the newcomer's term")
-  })
+      yield* cluster.restart(away)
+      yield* cluster.holds(away, "k", "from the newcomer's term")
+    })
 )
 
-it.live("a KEK is removed only after the node keys of the previous removal are recorded", () =>
-  Effect.gen(function* () {
-    const cluster = yield* ProcessCluster.startWithKek()
-    const { names } = cluster
-    const client = yield* cluster.clientOf(...names)
-    yield* client.enableStorageEnvelope
-    for (const name of ["a", "b"]) {
-      const { kekFile } = yield* Process.fresh
-      const endpoint = ["--endpoint", cluster.placeOf("n1").listen]
-      const line = ["encryption", "slot", "add", name, "--kek-file", kekFile, ...endpoint]
-      const added = yield* Process.sealog(...line)
-      assert.strictEqual(added.code, 0, added.stderr)
-    }
-    yield* cluster.said("n1", changesInPhaseOne(names.length))
+it.live(
+  "removing a second KEK waits until the new node keys that the first removal caused are recorded",
+  () =>
+    Effect.gen(function* () {
+      const cluster = yield* ProcessCluster.startWithKek()
+      const { names } = cluster
+      const client = yield* cluster.clientOf(...names)
+      yield* client.enableStorageEnvelope
+      for (const name of ["a", "b"]) {
+        const { kekFile } = yield* Process.fresh
+        const endpoint = ["--endpoint", cluster.placeOf("n1").listen]
+        const line = ["encryption", "slot", "add", name, "--kek-file", kekFile, ...endpoint]
+        const added = yield* Process.sealog(...line)
+        assert.strictEqual(added.code, 0, added.stderr)
+      }
+      yield* cluster.said("n1", changesInPhaseOne(names.length))
 
-    yield* client.removeSlots(["a"])
-    yield* client.removeSlots(["b"])
+      yield* client.removeSlots(["a"])
+      yield* client.removeSlots(["b"])
 
-    // Each removal rotates the storage key. All three new node keys must be recorded between the rotations.
-    const log = yield* cluster.said("n1", /(?:event=DekRotated purpose=storage.*){2}/s)
-    const [, between = ""] = log.split("event=DekRotated purpose=storage")
-    assert.lengthOf(between.match(/event=MembershipChanged/g) ?? [], names.length)
-  })
+      // Each removal rotates the storage key. All three new node keys must be recorded between the rotations.
+      const log = yield* cluster.said("n1", /(?:event=DekRotated purpose=storage.*){2}/s)
+      const [, between = ""] = log.split("event=DekRotated purpose=storage")
+      assert.lengthOf(between.match(/event=MembershipChanged/g) ?? [], names.length)
+    })
 )

@@ -104,93 +104,103 @@ it.live.each([1, 3])(
     })
 )
 
-it.live.each([1, 3])("a new slot saves %d nodes whose KEK file was replaced", (count) =>
-  Effect.gen(function* () {
-    const { all, fileOf, kek, kekFile, nodes, place } = yield* start(count)
-    yield* succeed("kek", "generate", "--out", fileOf("new"))
-    Fs.renameSync(fileOf("new"), kekFile)
-    for (const node of nodes) expect(yield* finding(node, "kek")).toContain("encryption slot add")
-    yield* put(all, "after", "2")
-    yield* succeed("encryption", "slot", "add", "rescue", ...kek, ...socketOf(place))
-    yield* untilCheckPasses(place)
-    yield* Effect.forEach(nodes, (node) => stop(node, "SIGKILL"))
-    yield* Effect.forEach(all, (each) => serveAt(each, kek), { concurrency: "unbounded" })
-    expect([yield* get(place, "before"), yield* get(place, "after")]).toEqual(["1", "2"])
-  })
-)
-
-it.live("a leader without a log hands over, and its replacement raises no alarm", () =>
-  Effect.gen(function* () {
-    const { all, kek, node, nodes, place } = yield* start(3)
-    const other = all[1]!
-    yield* succeed("leader", "transfer", "n1", ...socketOf(other))
-    wipe(node)
-    yield* node.said(/event=HandedOverForSpace/)
-    expect(yield* finding(node, "files")).toContain("member replace n1")
-    yield* put(all, "after", "2")
-    yield* stop(node, "SIGTERM")
-    const replace = ["member", "replace", "n1", "--json", ...socketOf(other)]
-    const { join: token } = json(yield* sealog(...replace)) as { readonly join: string }
-    const joined = yield* serveAt(place, [...kek, "--join", token, "--peer-listen", place.peer])
-    expect([yield* get(place, "before"), yield* get(place, "after")]).toEqual(["1", "2"])
-    yield* untilCheckPasses(other)
-    // A scrub checks the files at once.
-    yield* succeed("compact", ...socketOf(other))
-    yield* stop(joined, "SIGTERM")
-    const rebuilt = yield* serveAt(place, [...kek, "--rebuild-state"])
-    yield* get(place, "after")
-    yield* succeed("compact", ...socketOf(other))
-    const logs = [joined, rebuilt, ...nodes.slice(1)].map(({ stderr }) => stderr())
-    expect(logs.flatMap(restartAlarmsIn)).toEqual([])
-  })
-)
-
-it.live("a moved directory can be put back, and is still locked", () =>
-  Effect.gen(function* () {
-    const { all, kek, node, place } = yield* start(1)
-    Fs.renameSync(place.directory, `${place.directory}.moved`)
-    const socket = yield* newSocketOf(node)
-    yield* finding(node, "files")
-    yield* succeed("kv", "put", "after", "2", "--endpoint", socket)
-    expect(Fs.existsSync(place.directory)).toBe(false)
-    Fs.renameSync(`${place.directory}.moved`, place.directory)
-    yield* untilCheckPasses(place)
-    yield* succeed("status", ...socketOf(place))
-    const second = yield* ProcessCluster.startAt({ ...place, listen: "127.0.0.1:0" }, kek)
-    expect((yield* second.end).stderr).toContain("DataDirectoryLocked")
-    yield* stop(node, "SIGTERM")
-    expect(Fs.existsSync(join(socket, ".."))).toBe(false)
-    yield* serveAt(place, kek)
-    expect(yield* get(all[0]!, "after")).toBe("2")
-  })
-)
-
-it.live("the socket of another node in the same directory is neither replaced nor removed", () =>
-  Effect.gen(function* () {
-    const { node, place } = yield* start(1)
-    node.kill("SIGSTOP")
-    Fs.rmSync(place.directory, { recursive: true })
-    yield* serveAt({ ...place, nodeName: "other", listen: "127.0.0.1:0" })
-    node.kill("SIGCONT")
-    const socket = yield* newSocketOf(node)
-    expect(yield* succeed("kv", "get", "before", "--endpoint", socket)).toMatch(/^1/)
-    yield* stop(node, "SIGTERM")
-    expect(yield* succeed("status", ...socketOf(place))).toContain("other (member 1)")
-  })
-)
-
-it.live("a small mount over the directory does not halt the node", (context) =>
-  Effect.gen(function* () {
-    const { all, node, place } = yield* start(1)
-    yield* Effect.gen(function* () {
-      const mount = yield* Mount.tmpfsAt(place.directory, { sizeMebibytes: 1 })
-      context.skip(typeof mount === "string", `cannot mount: ${mount}`)
-      yield* finding(node, "files")
-      yield* newSocketOf(node)
+it.live.each([1, 3])(
+  "`encryption slot add` lets %d nodes restart with their data after their KEK file was replaced while they ran",
+  (count) =>
+    Effect.gen(function* () {
+      const { all, fileOf, kek, kekFile, nodes, place } = yield* start(count)
+      yield* succeed("kek", "generate", "--out", fileOf("new"))
+      Fs.renameSync(fileOf("new"), kekFile)
+      for (const node of nodes) expect(yield* finding(node, "kek")).toContain("encryption slot add")
       yield* put(all, "after", "2")
-      expect(Fs.readdirSync(place.directory)).toEqual([])
-    }).pipe(Effect.scoped)
-    yield* untilCheckPasses(place)
-    yield* stop(node, "SIGTERM")
-  })
+      yield* succeed("encryption", "slot", "add", "rescue", ...kek, ...socketOf(place))
+      yield* untilCheckPasses(place)
+      yield* Effect.forEach(nodes, (node) => stop(node, "SIGKILL"))
+      yield* Effect.forEach(all, (each) => serveAt(each, kek), { concurrency: "unbounded" })
+      expect([yield* get(place, "before"), yield* get(place, "after")]).toEqual(["1", "2"])
+    })
+)
+
+it.live(
+  "a leader whose files are deleted transfers its leadership, and the member that replaces it logs no warning about restarting",
+  () =>
+    Effect.gen(function* () {
+      const { all, kek, node, nodes, place } = yield* start(3)
+      const other = all[1]!
+      yield* succeed("leader", "transfer", "n1", ...socketOf(other))
+      wipe(node)
+      yield* node.said(/event=HandedOverForSpace/)
+      expect(yield* finding(node, "files")).toContain("member replace n1")
+      yield* put(all, "after", "2")
+      yield* stop(node, "SIGTERM")
+      const replace = ["member", "replace", "n1", "--json", ...socketOf(other)]
+      const { join: token } = json(yield* sealog(...replace)) as { readonly join: string }
+      const joined = yield* serveAt(place, [...kek, "--join", token, "--peer-listen", place.peer])
+      expect([yield* get(place, "before"), yield* get(place, "after")]).toEqual(["1", "2"])
+      yield* untilCheckPasses(other)
+      // A scrub checks the files at once.
+      yield* succeed("compact", ...socketOf(other))
+      yield* stop(joined, "SIGTERM")
+      const rebuilt = yield* serveAt(place, [...kek, "--rebuild-state"])
+      yield* get(place, "after")
+      yield* succeed("compact", ...socketOf(other))
+      const logs = [joined, rebuilt, ...nodes.slice(1)].map(({ stderr }) => stderr())
+      expect(logs.flatMap(restartAlarmsIn)).toEqual([])
+    })
+)
+
+it.live(
+  "a node keeps serving while its data directory is moved away and back, and still holds the directory's lock",
+  () =>
+    Effect.gen(function* () {
+      const { all, kek, node, place } = yield* start(1)
+      Fs.renameSync(place.directory, `${place.directory}.moved`)
+      const socket = yield* newSocketOf(node)
+      yield* finding(node, "files")
+      yield* succeed("kv", "put", "after", "2", "--endpoint", socket)
+      expect(Fs.existsSync(place.directory)).toBe(false)
+      Fs.renameSync(`${place.directory}.moved`, place.directory)
+      yield* untilCheckPasses(place)
+      yield* succeed("status", ...socketOf(place))
+      const second = yield* ProcessCluster.startAt({ ...place, listen: "127.0.0.1:0" }, kek)
+      expect((yield* second.end).stderr).toContain("DataDirectoryLocked")
+      yield* stop(node, "SIGTERM")
+      expect(Fs.existsSync(join(socket, ".."))).toBe(false)
+      yield* serveAt(place, kek)
+      expect(yield* get(all[0]!, "after")).toBe("2")
+    })
+)
+
+it.live(
+  "a node whose data directory was deleted neither replaces nor removes the socket of a new node at that path",
+  () =>
+    Effect.gen(function* () {
+      const { node, place } = yield* start(1)
+      node.kill("SIGSTOP")
+      Fs.rmSync(place.directory, { recursive: true })
+      yield* serveAt({ ...place, nodeName: "other", listen: "127.0.0.1:0" })
+      node.kill("SIGCONT")
+      const socket = yield* newSocketOf(node)
+      expect(yield* succeed("kv", "get", "before", "--endpoint", socket)).toMatch(/^1/)
+      yield* stop(node, "SIGTERM")
+      expect(yield* succeed("status", ...socketOf(place))).toContain("other (member 1)")
+    })
+)
+
+it.live(
+  "a node keeps accepting writes while a 1 MiB file system is mounted over its data directory",
+  (context) =>
+    Effect.gen(function* () {
+      const { all, node, place } = yield* start(1)
+      yield* Effect.gen(function* () {
+        const mount = yield* Mount.tmpfsAt(place.directory, { sizeMebibytes: 1 })
+        context.skip(typeof mount === "string", `cannot mount: ${mount}`)
+        yield* finding(node, "files")
+        yield* newSocketOf(node)
+        yield* put(all, "after", "2")
+        expect(Fs.readdirSync(place.directory)).toEqual([])
+      }).pipe(Effect.scoped)
+      yield* untilCheckPasses(place)
+      yield* stop(node, "SIGTERM")
+    })
 )

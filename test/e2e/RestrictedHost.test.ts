@@ -37,26 +37,28 @@ it.live("a node refuses to start under a low `ulimit -v`, and names that limit",
   })
 )
 
-it.live("a node without /proc has its SOCKET at a long path, and serves metrics", (context) =>
-  Effect.gen(function* () {
-    const hiding = ["-m", "sh", "-c", 'mount -t tmpfs none /proc && exec "$@"', "sh"]
-    if (spawnSync("unshare", [...hiding, "true"]).status !== 0)
-      return context.skip("hiding /proc needs root and `unshare`")
-    const directory = join(yield* Process.temporaryDirectory, "d".repeat(120))
-    const node = yield* Process.serve({
-      directory,
-      nodeName: "a",
-      flags: ["--metrics-listen", "127.0.0.1:0"],
-      launch: { wrapper: ["unshare", ...hiding] }
+it.live(
+  "a node on a host without /proc answers on its Unix socket even if the path is long, and serves metrics",
+  (context) =>
+    Effect.gen(function* () {
+      const hiding = ["-m", "sh", "-c", 'mount -t tmpfs none /proc && exec "$@"', "sh"]
+      if (spawnSync("unshare", [...hiding, "true"]).status !== 0)
+        return context.skip("hiding /proc needs root and `unshare`")
+      const directory = join(yield* Process.temporaryDirectory, "d".repeat(120))
+      const node = yield* Process.serve({
+        directory,
+        nodeName: "a",
+        flags: ["--metrics-listen", "127.0.0.1:0"],
+        launch: { wrapper: ["unshare", ...hiding] }
+      })
+      yield* Process.succeed("status", "--endpoint", join(directory, "SOCKET"))
+      const url = `http://${JSON.parse(node.readyLine).metrics}/metrics`
+      const metrics = yield* Effect.promise(async () => (await fetch(url)).text())
+      expect(metrics).toMatch(/^nodejs_heap_size_used_bytes\S* [1-9]/m)
+      yield* Process.stop(node, "SIGTERM")
+      expect(["SOCKET", "log"].map((name) => existsSync(join(directory, name)))).toEqual([
+        false,
+        true
+      ])
     })
-    yield* Process.succeed("status", "--endpoint", join(directory, "SOCKET"))
-    const url = `http://${JSON.parse(node.readyLine).metrics}/metrics`
-    const metrics = yield* Effect.promise(async () => (await fetch(url)).text())
-    expect(metrics).toMatch(/^nodejs_heap_size_used_bytes\S* [1-9]/m)
-    yield* Process.stop(node, "SIGTERM")
-    expect(["SOCKET", "log"].map((name) => existsSync(join(directory, name)))).toEqual([
-      false,
-      true
-    ])
-  })
 )

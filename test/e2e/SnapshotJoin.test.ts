@@ -24,35 +24,37 @@ const putMany = ({ listen }: ProcessCluster.Place, keys: ReadonlyArray<string>) 
 const keysOf = (prefix: string) => Array.from({ length: 15 }, (_, at) => `${prefix}-${at}`)
 
 describe("a member that needs compacted entries", () => {
-  it.live("joins by snapshot, comes back by snapshot, and serves", () =>
-    Effect.gen(function* () {
-      const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
-      yield* serveAt(one, ["--peer-listen", one.peer, ...compacting])
-      yield* putMany(one, [...keysOf("a"), ...keysOf("b")])
+  it.live(
+    "catches up from a snapshot when it joins and again after downtime, and then serves reads and writes",
+    () =>
+      Effect.gen(function* () {
+        const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
+        yield* serveAt(one, ["--peer-listen", one.peer, ...compacting])
+        yield* putMany(one, [...keysOf("a"), ...keysOf("b")])
 
-      const joining = yield* startAt(two, [...joinFlags(two, one), ...compacting])
-      yield* ProcessCluster.addMember(one, two, ["--learner"])
-      yield* joining.firstLine
-      assert.strictEqual(yield* get(two, "a-0"), "value of a-0")
-      joining.kill("SIGKILL")
-      const { stderr } = yield* joining.end
-      assert.match(stderr, /event=SnapshotInstalled/, "its log began behind the snapshot")
+        const joining = yield* startAt(two, [...joinFlags(two, one), ...compacting])
+        yield* ProcessCluster.addMember(one, two, ["--learner"])
+        yield* joining.firstLine
+        assert.strictEqual(yield* get(two, "a-0"), "value of a-0")
+        joining.kill("SIGKILL")
+        const { stderr } = yield* joining.end
+        assert.match(stderr, /event=SnapshotInstalled/, "its log began behind the snapshot")
 
-      yield* putMany(one, [...keysOf("c"), ...keysOf("d")])
-      const again = yield* serveAt(two, compacting)
-      for (const key of ["a-14", "b-0", "c-0", "d-14"]) {
-        assert.strictEqual(yield* get(two, key), `value of ${key}`)
-      }
-      yield* put([two], "through", "the newcomer")
-      assert.strictEqual(yield* get(one, "through"), "the newcomer")
-      const [first, second] = [yield* statusOf(one), yield* statusOf(two)]
-      assert.strictEqual(first.appliedIndex, second.appliedIndex)
-      const ended = yield* stop(again, "SIGTERM")
-      assert.match(ended.stderr, /event=SnapshotInstalled/, "it had been away for too long")
+        yield* putMany(one, [...keysOf("c"), ...keysOf("d")])
+        const again = yield* serveAt(two, compacting)
+        for (const key of ["a-14", "b-0", "c-0", "d-14"]) {
+          assert.strictEqual(yield* get(two, key), `value of ${key}`)
+        }
+        yield* put([two], "through", "the newcomer")
+        assert.strictEqual(yield* get(one, "through"), "the newcomer")
+        const [first, second] = [yield* statusOf(one), yield* statusOf(two)]
+        assert.strictEqual(first.appliedIndex, second.appliedIndex)
+        const ended = yield* stop(again, "SIGTERM")
+        assert.match(ended.stderr, /event=SnapshotInstalled/, "it had been away for too long")
 
-      const dump = yield* sealog("log", "dump", "--data-dir", two.directory, "--json")
-      const { index } = JSON.parse(dump.stdout.split("\n")[0]!) as { readonly index: number }
-      assert.isAbove(index, first.appliedIndex - 30, "its log begins at the snapshot")
-    })
+        const dump = yield* sealog("log", "dump", "--data-dir", two.directory, "--json")
+        const { index } = JSON.parse(dump.stdout.split("\n")[0]!) as { readonly index: number }
+        assert.isAbove(index, first.appliedIndex - 30, "its log begins at the snapshot")
+      })
   )
 })

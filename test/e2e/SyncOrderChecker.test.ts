@@ -129,7 +129,7 @@ describe("the sync-order checker", () => {
     })
   })
 
-  it("sealed entries: everything written since the request must be on disk", () => {
+  it("requires every write since the request to be synced before the acknowledgement if entries are encrypted", () => {
     const since = (...lines: ReadonlyArray<string>) =>
       checked(lines, "everything since").violations.map(({ lack }) => lack)
     expect(since(request("c1"), page("?"), sync, meta, answer())).toEqual([])

@@ -72,22 +72,24 @@ const started = Effect.fnUntraced(function* (environment: Readonly<Record<string
 })
 
 describe("sealog ui", () => {
-  it.live("shows a newcomer that everything is sealed, and how much is written", (context) =>
-    Effect.gen(function* () {
-      context.skip(Browser.missing !== undefined, Browser.missing)
-      const { address, connect } = yield* started()
-      const page = yield* Browser.open({ width: 1_100, height: 930 })
-      const url = yield* address
-      const client = yield* connect
-      const written = client.put("greeting", Buffer.from("hello"))
-      yield* Effect.forkScoped(Effect.forever(Effect.andThen(written, Effect.sleep(5))))
-      yield* Effect.promise(async () => {
-        await page.goto(url)
-        await page.getByText("Values sealed").waitFor()
-        await page.getByText("Log sealed").waitFor()
-        await page.getByText("All is well").waitFor()
-      })
-    }).pipe(Effect.scoped)
+  it.live(
+    "shows that a new cluster is healthy, and that its values and log are sealed",
+    (context) =>
+      Effect.gen(function* () {
+        context.skip(Browser.missing !== undefined, Browser.missing)
+        const { address, connect } = yield* started()
+        const page = yield* Browser.open({ width: 1_100, height: 930 })
+        const url = yield* address
+        const client = yield* connect
+        const written = client.put("greeting", Buffer.from("hello"))
+        yield* Effect.forkScoped(Effect.forever(Effect.andThen(written, Effect.sleep(5))))
+        yield* Effect.promise(async () => {
+          await page.goto(url)
+          await page.getByText("Values sealed").waitFor()
+          await page.getByText("Log sealed").waitFor()
+          await page.getByText("All is well").waitFor()
+        })
+      }).pipe(Effect.scoped)
   )
 
   it.live("shows how a cluster is sealed, while a node is killed", (context) =>
@@ -169,29 +171,34 @@ describe("sealog ui", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("shows the steps that the README's command completed, but claims no audit", (context) =>
-    Effect.gen(function* () {
-      context.skip(Browser.missing !== undefined, Browser.missing)
-      const { address, connect, endpoint } = yield* started({ SEALOG_BEGIN_IN_PLAINTEXT: "true" })
-      const page = yield* Browser.open({ width: 1_100, height: 880 })
-      const url = yield* address
-      yield* (yield* connect).put("greeting", "hello, world")
-      yield* Effect.promise(async () => {
-        await page.goto(url)
-        await page.getByText("Log in plaintext").waitFor()
-        assert.isFalse(await page.locator("#run").isVisible())
-        const line = ["encryption", "enable", "--yes", "--endpoint", endpoint]
-        await promisify(execFile)(process.execPath, [BuiltPrograms.pathOf("src/main.ts"), ...line])
-        await page.locator("#run-steps .done", { hasText: "Scrub old files" }).waitFor()
-        await page.getByText("All is well").waitFor()
-        await page.getByText("nothing left to do").waitFor()
-        assert.strictEqual(await page.getByText("values, log, names").count(), 3)
-        assert.strictEqual(await page.locator("#run-steps .done").count(), 5)
-        assert.notMatch(await page.locator("#run").innerText(), /no plaintext|clean/)
-        const picture = process.env.PICTURE
-        if (picture !== undefined) await page.screenshot({ path: picture, fullPage: true })
-      })
-    }).pipe(Effect.scoped)
+  it.live(
+    "shows the steps that `encryption enable` completed on the command line, but shows no audit result",
+    (context) =>
+      Effect.gen(function* () {
+        context.skip(Browser.missing !== undefined, Browser.missing)
+        const { address, connect, endpoint } = yield* started({ SEALOG_BEGIN_IN_PLAINTEXT: "true" })
+        const page = yield* Browser.open({ width: 1_100, height: 880 })
+        const url = yield* address
+        yield* (yield* connect).put("greeting", "hello, world")
+        yield* Effect.promise(async () => {
+          await page.goto(url)
+          await page.getByText("Log in plaintext").waitFor()
+          assert.isFalse(await page.locator("#run").isVisible())
+          const line = ["encryption", "enable", "--yes", "--endpoint", endpoint]
+          await promisify(execFile)(process.execPath, [
+            BuiltPrograms.pathOf("src/main.ts"),
+            ...line
+          ])
+          await page.locator("#run-steps .done", { hasText: "Scrub old files" }).waitFor()
+          await page.getByText("All is well").waitFor()
+          await page.getByText("nothing left to do").waitFor()
+          assert.strictEqual(await page.getByText("values, log, names").count(), 3)
+          assert.strictEqual(await page.locator("#run-steps .done").count(), 5)
+          assert.notMatch(await page.locator("#run").innerText(), /no plaintext|clean/)
+          const picture = process.env.PICTURE
+          if (picture !== undefined) await page.screenshot({ path: picture, fullPage: true })
+        })
+      }).pipe(Effect.scoped)
   )
 
   it.live(

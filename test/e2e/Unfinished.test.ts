@@ -23,53 +23,55 @@ const missingSteps = Effect.fnUntraced(function* (place: ProcessCluster.Place) {
   return unfinished.map(({ step }) => step)
 })
 
-it.live("the status names each unfinished step, and none for a new member or a restored node", () =>
-  Effect.gen(function* () {
-    const places = yield* ProcessCluster.places(4)
-    const [first, newcomer, restored] = [places[0]!, places[2]!, places[3]!]
-    const founders = places.slice(0, 2)
-    const kek = ["--kek-file", (yield* Process.fresh).kekFile]
-    const flags = [...ProcessCluster.bootstrapFlags(founders), ...kek]
-    yield* Effect.forEach(founders, (place) => ProcessCluster.serveAt(place, flags), {
-      concurrency: "unbounded"
+it.live(
+  "the status lists each encryption step that is still missing, and none for a new member or a restored node",
+  () =>
+    Effect.gen(function* () {
+      const places = yield* ProcessCluster.places(4)
+      const [first, newcomer, restored] = [places[0]!, places[2]!, places[3]!]
+      const founders = places.slice(0, 2)
+      const kek = ["--kek-file", (yield* Process.fresh).kekFile]
+      const flags = [...ProcessCluster.bootstrapFlags(founders), ...kek]
+      yield* Effect.forEach(founders, (place) => ProcessCluster.serveAt(place, flags), {
+        concurrency: "unbounded"
+      })
+      const run = (...line: ReadonlyArray<string>) =>
+        Process.succeed(...line, ...ProcessCluster.socketOf(first))
+      yield* ProcessCluster.put(founders, "k", "written in plaintext")
+      assert.deepStrictEqual(yield* missingSteps(first), [])
+
+      yield* run("encryption", "enable-storage-envelope")
+      assert.deepStrictEqual(yield* missingSteps(first), ["cutover"])
+      yield* run("encryption", "enable-raft-envelope")
+      assert.deepStrictEqual(yield* missingSteps(first), ["rewrite"])
+      yield* run("encryption", "rewrite")
+      assert.include(yield* missingSteps(first), "scrub")
+      yield* run("encryption", "enable", "--yes")
+      assert.deepStrictEqual(yield* missingSteps(first), [])
+
+      const joinFlags = [...ProcessCluster.joinFlags(newcomer, first), ...kek]
+      const joining = yield* ProcessCluster.startAt(newcomer, joinFlags)
+      yield* ProcessCluster.addMember(first, newcomer)
+      yield* joining.firstLine
+      assert.deepStrictEqual(yield* missingSteps(newcomer), [])
+      yield* run("encryption", "audit")
+
+      const backup = join(yield* Process.temporaryDirectory, "backup")
+      yield* run("snapshot", "save", "--out", backup)
+      const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
+      yield* Process.succeed("snapshot", "restore", backup, ...into, ...kek)
+      yield* ProcessCluster.serveAt(restored, kek)
+      assert.deepStrictEqual(yield* missingSteps(restored), [])
+
+      // A program carries on while a member is down, but the command must not report success.
+      yield* Process.stop(joining, "SIGKILL")
+      const again = yield* Process.sealog(
+        "encryption",
+        "enable",
+        "--yes",
+        ...ProcessCluster.socketOf(first)
+      )
+      assert.strictEqual(again.code, 1)
+      assert.include(again.stderr, newcomer.nodeName)
     })
-    const run = (...line: ReadonlyArray<string>) =>
-      Process.succeed(...line, ...ProcessCluster.socketOf(first))
-    yield* ProcessCluster.put(founders, "k", "written in plaintext")
-    assert.deepStrictEqual(yield* missingSteps(first), [])
-
-    yield* run("encryption", "enable-storage-envelope")
-    assert.deepStrictEqual(yield* missingSteps(first), ["cutover"])
-    yield* run("encryption", "enable-raft-envelope")
-    assert.deepStrictEqual(yield* missingSteps(first), ["rewrite"])
-    yield* run("encryption", "rewrite")
-    assert.include(yield* missingSteps(first), "scrub")
-    yield* run("encryption", "enable", "--yes")
-    assert.deepStrictEqual(yield* missingSteps(first), [])
-
-    const joinFlags = [...ProcessCluster.joinFlags(newcomer, first), ...kek]
-    const joining = yield* ProcessCluster.startAt(newcomer, joinFlags)
-    yield* ProcessCluster.addMember(first, newcomer)
-    yield* joining.firstLine
-    assert.deepStrictEqual(yield* missingSteps(newcomer), [])
-    yield* run("encryption", "audit")
-
-    const backup = join(yield* Process.temporaryDirectory, "backup")
-    yield* run("snapshot", "save", "--out", backup)
-    const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
-    yield* Process.succeed("snapshot", "restore", backup, ...into, ...kek)
-    yield* ProcessCluster.serveAt(restored, kek)
-    assert.deepStrictEqual(yield* missingSteps(restored), [])
-
-    // A program carries on while a member is down, but the command must not report success.
-    yield* Process.stop(joining, "SIGKILL")
-    const again = yield* Process.sealog(
-      "encryption",
-      "enable",
-      "--yes",
-      ...ProcessCluster.socketOf(first)
-    )
-    assert.strictEqual(again.code, 1)
-    assert.include(again.stderr, newcomer.nodeName)
-  })
 )

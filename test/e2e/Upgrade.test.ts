@@ -71,7 +71,7 @@ describe("a cluster of the first release", () => {
 
 describe("an encrypted cluster of the second release", () => {
   it.live(
-    "keeps its access files, a lease and its values through an upgrade under load, and a step back",
+    "keeps its access files, a lease and its values through an upgrade under load, and a downgrade",
     (context) =>
       Effect.gen(function* () {
         if (secondBefore === undefined)
@@ -207,28 +207,30 @@ describe("an encrypted cluster of the third release", () => {
 })
 
 describe("an upgraded leader of two voters", () => {
-  it.live("leaves its removal to a member of the third release, and can be killed", (context) =>
-    Effect.gen(function* () {
-      if (thirdBefore === undefined)
-        return context.skip(`no history here, reason: ${thirdReleased} is not in it`)
-      const cluster = yield* ProcessCluster.start({ program: thirdBefore })
-      const old = yield* cluster.leader
-      const [upgraded, spare] = cluster.names.filter((name) => name !== old)
-      const at = (name: string) => ["--endpoint", cluster.placeOf(name).listen]
-      yield* cluster.end(upgraded!, "SIGTERM")
-      yield* cluster.restart(upgraded!, now)
-      for (const line of [
-        ["kv", "put", "before", "1"],
-        ["leader", "transfer", upgraded!],
-        ["member", "remove", spare!],
-        ["member", "remove", upgraded!]
-      ]) {
-        yield* Process.succeed(...line, ...at(upgraded!))
-      }
-      for (const name of [upgraded!, spare!]) yield* cluster.end(name, "SIGKILL")
-      yield* Process.succeed("kv", "put", "after", "2", ...at(old))
-      assert.strictEqual((yield* Process.sealog("kv", "get", "before", ...at(old))).stdout, "1\n")
-    })
+  it.live(
+    "can be removed and then killed, and the remaining voter, which runs the third release, keeps serving",
+    (context) =>
+      Effect.gen(function* () {
+        if (thirdBefore === undefined)
+          return context.skip(`no history here, reason: ${thirdReleased} is not in it`)
+        const cluster = yield* ProcessCluster.start({ program: thirdBefore })
+        const old = yield* cluster.leader
+        const [upgraded, spare] = cluster.names.filter((name) => name !== old)
+        const at = (name: string) => ["--endpoint", cluster.placeOf(name).listen]
+        yield* cluster.end(upgraded!, "SIGTERM")
+        yield* cluster.restart(upgraded!, now)
+        for (const line of [
+          ["kv", "put", "before", "1"],
+          ["leader", "transfer", upgraded!],
+          ["member", "remove", spare!],
+          ["member", "remove", upgraded!]
+        ]) {
+          yield* Process.succeed(...line, ...at(upgraded!))
+        }
+        for (const name of [upgraded!, spare!]) yield* cluster.end(name, "SIGKILL")
+        yield* Process.succeed("kv", "put", "after", "2", ...at(old))
+        assert.strictEqual((yield* Process.sealog("kv", "get", "before", ...at(old))).stdout, "1\n")
+      })
   )
 })
 
