@@ -54,7 +54,7 @@ it.effect("the cutover example stores every write with the default layers", () =
 )
 
 it.effect(
-  "a barrier that drains late provokes CutoverInFlight, and the refused write is not stored",
+  "a write fails with CutoverInFlight and is not stored while the cutover's barrier is still draining",
   () =>
     Effect.gen(function* () {
       const [closed, mayDrain] = [yield* Latch.make(), yield* Latch.make()]
@@ -79,7 +79,7 @@ it.effect(
 )
 
 it.effect(
-  "a keystore that loses the log's key provokes RaftUnwrapFailed, and the others go on",
+  "a follower whose keystore loses the raft DEK halts with RaftUnwrapFailed, and the leader keeps serving",
   () =>
     Effect.gen(function* () {
       let hasLostKey = (_name: string) => false

@@ -149,27 +149,29 @@ describe("the embedded example, in memory", () => {
     }).pipe(Effect.provide(ledgerOn(disk)))
   })
 
-  it.effect("refusals are typed and change nothing", () =>
-    Effect.gen(function* () {
-      yield* open("ada", 5)
-      expect(yield* Effect.flip(open("ada", 7))).toBeInstanceOf(LedgerMachine.AccountExists)
-      expect(yield* Effect.flip(transfer("a", 1))).toMatchObject({ account: "carl" })
-      yield* open("carl", 0)
-      expect(yield* Effect.flip(transfer("b", 6))).toMatchObject({
-        _tag: "InsufficientFunds",
-        balance: 5
-      })
-      expect(yield* Effect.flip(balance("emmy"))).toBeInstanceOf(LedgerMachine.AccountUnknown)
-      const refusals = [
-        Effect.flip(open("Emmy!", 1)),
-        Effect.flip(open("emmy", -1)),
-        Effect.flip(transfer("c", 0.5))
-      ]
-      for (const refused of refusals) {
-        expect(yield* refused).toMatchObject({ _tag: "SchemaError" })
-      }
-      expect(yield* Effect.flatMap(Ledger.Ledger, (ledger) => ledger.total)).toBe(5)
-    }).pipe(Effect.provide(ledgerOn(new MemoryDisk())))
+  it.effect(
+    "refuses invalid account operations with typed errors, and keeps the total balance",
+    () =>
+      Effect.gen(function* () {
+        yield* open("ada", 5)
+        expect(yield* Effect.flip(open("ada", 7))).toBeInstanceOf(LedgerMachine.AccountExists)
+        expect(yield* Effect.flip(transfer("a", 1))).toMatchObject({ account: "carl" })
+        yield* open("carl", 0)
+        expect(yield* Effect.flip(transfer("b", 6))).toMatchObject({
+          _tag: "InsufficientFunds",
+          balance: 5
+        })
+        expect(yield* Effect.flip(balance("emmy"))).toBeInstanceOf(LedgerMachine.AccountUnknown)
+        const refusals = [
+          Effect.flip(open("Emmy!", 1)),
+          Effect.flip(open("emmy", -1)),
+          Effect.flip(transfer("c", 0.5))
+        ]
+        for (const refused of refusals) {
+          expect(yield* refused).toMatchObject({ _tag: "SchemaError" })
+        }
+        expect(yield* Effect.flatMap(Ledger.Ledger, (ledger) => ledger.total)).toBe(5)
+      }).pipe(Effect.provide(ledgerOn(new MemoryDisk())))
   )
 })
 

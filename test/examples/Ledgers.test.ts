@@ -8,7 +8,7 @@ import * as FaultySql from "../support/FaultySql.ts"
 import * as LedgersFailover from "./LedgersFailover.ts"
 
 it.live(
-  "ledgers are encrypted under writes, and those of a killed process lose nothing",
+  "the ledgers example encrypts its logs during writes, and loses no entry when a process is killed",
   (context) =>
     Effect.gen(function* () {
       if (Postgres.missing !== undefined) return context.skip(Postgres.missing)

@@ -116,17 +116,19 @@ describe("a keystore of the program", () => {
   it.live.each([
     ["in memory", () => NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName })],
     ["on LMDB", () => NodeWithParts.layerKv({ directory: directory(), nodeName })]
-  ] as const)("seals and opens %s, over a restart", ([, nodeOf]) =>
-    Effect.gen(function* () {
-      const node = nodeOf()
-      yield* Effect.provide(program, Layer.provide(node, partsOf(barrier)))
-      const result = yield* Effect.provide(read, Layer.provide(node, partsOf(barrier)))
-      expect(result).toMatchObject({ value: "written", phase: 2, bootCount: 2 })
-      const refused = yield* Effect.flip(
-        Effect.provide(read, Layer.provide(node, partsOf(barrier, 2)))
-      )
-      expect(refused).toMatchObject({ _tag: "KekMismatch" })
-      expect(refused).toHaveProperty("keyIds.length", 2)
-    })
+  ] as const)(
+    "encrypts the data of a node %s, and decrypts it after a restart only with the same KEK",
+    ([, nodeOf]) =>
+      Effect.gen(function* () {
+        const node = nodeOf()
+        yield* Effect.provide(program, Layer.provide(node, partsOf(barrier)))
+        const result = yield* Effect.provide(read, Layer.provide(node, partsOf(barrier)))
+        expect(result).toMatchObject({ value: "written", phase: 2, bootCount: 2 })
+        const refused = yield* Effect.flip(
+          Effect.provide(read, Layer.provide(node, partsOf(barrier, 2)))
+        )
+        expect(refused).toMatchObject({ _tag: "KekMismatch" })
+        expect(refused).toHaveProperty("keyIds.length", 2)
+      })
   )
 })

@@ -65,7 +65,7 @@ describe.concurrent("an example", () => {
     ])
   })
 
-  it("three processes share a limit, and a killed process gets no new allowance", async () => {
+  it("three processes share one rate limit, and killing one of them does not reset the limit", async () => {
     const ports = await Effect.runPromise(keptPorts(3))
     const lines = await run("limits/main.ts", ...ports.map(String))
     const linesWith = (text: string) => lines.filter((line) => line.includes(text))
