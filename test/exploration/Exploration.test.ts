@@ -54,7 +54,7 @@ describe("the exploration", () => {
     assert.notInclude(text, "exhausted")
   })
 
-  it("fails if it misses a witness that its bounds allow", () => {
+  it("fails if it never reaches a required situation, such as a truncated cutover marker, that is possible within its search limits", () => {
     const lines: Array<string> = []
     const result = Exploration.search(tiny, limits)
     assert.isTrue(Exploration.report(result, tiny, () => {}))

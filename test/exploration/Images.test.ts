@@ -173,7 +173,7 @@ const constantsText = () =>
   })
 
 describe("nodes with equal fingerprints", () => {
-  it("have equal successors, whatever their history, and change no shared constant", () => {
+  it("reach equal next states however they were reached themselves, and modify no shared constant", () => {
     const constantsBefore = constantsText()
     const states = new ShadowedStates(plant(wide))
     assert.includeMembers(
@@ -184,7 +184,7 @@ describe("nodes with equal fingerprints", () => {
     assert.strictEqual(constantsText(), constantsBefore)
   })
 
-  it("are seen to differ if some state is outside the fingerprint", () => {
+  it("fail the comparison with a live node if their behaviour depends on state that the fingerprint omits", () => {
     const seen = new WeakSet<object>()
     const setsFlag = (node: object) => {
       const wasSeen = seen.has(node)
