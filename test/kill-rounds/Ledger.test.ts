@@ -44,7 +44,7 @@ describe("the ledger of the kill rounds", () => {
     ]).toEqual(["right", "right", "lost", "lost", "wrong"])
   })
 
-  it("fixes the outcome of an unanswered write at the first read", () => {
+  it("treats the first read after an unanswered write as its outcome, and reports a later read that disagrees", () => {
     const applied = acknowledging("a")
     applied.leaveOpen("k", "b")
     expect(applied.judge("k", "b")).toBe("right")
