@@ -201,7 +201,7 @@ it("a leader steps down when a heartbeat reaches a member of a later term", () =
 })
 
 // https://github.com/hashicorp/raft/issues/695
-it("a new leader's heartbeat during a write does not give the write the new term", () => {
+it("an entry keeps its old term if a new leader's heartbeat arrives while the entry is being stored", () => {
   const group = Group.led(3)
   group.partition(1)
   group.tick(12, [2, 3])

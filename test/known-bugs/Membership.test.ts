@@ -47,7 +47,7 @@ it("members that missed the commit of two removals elect no second leader", () =
 
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/nuraft/overview.md
 // https://github.com/specula-org/specula-case-studies/blob/2be08a1/systems/etcd/overview.md
-it("a second change is refused until the first is applied", () => {
+it("a second membership change is refused until the first is applied", () => {
   const group = Group.led(3)
   const leader = group.node(1)
   group.isCut = ({ _tag }) => _tag === "AppendResponse"
@@ -61,7 +61,7 @@ it("a second change is refused until the first is applied", () => {
 
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/ra/overview.md
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/willemt-raft/overview.md
-it("an overwritten change leaves no trace and blocks no later change", () => {
+it("a membership change that a new leader overwrites has no effect, and blocks no later change", () => {
   const group = Group.led(3)
   group.partition(1)
   group.change(1, [["remove", 3]])

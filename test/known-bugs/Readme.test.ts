@@ -12,7 +12,7 @@ const testPattern = /((?:^\/\/ .*\n)*)^ *it\b(?:(?:\.effect)?\("([^"]+)")?/gm
 
 const rowPattern = /^\| (.+?) \| .+ \| \[\w+\]\((\w+\.test\.ts)\): (.+) \| .+ \|$/gm
 
-it("every test has a link and a row, and every row has a test", () => {
+it("every known-bug test links to a bug report and has a row in the README, and every row has a test", () => {
   const tests = readdirSync(import.meta.dirname)
     .filter((file) => file.endsWith(".test.ts") && file !== "Readme.test.ts")
     .flatMap((file) =>

@@ -87,7 +87,7 @@ it("an acknowledgement beyond the end of the log is rejected as implausible", ()
 })
 
 // https://github.com/etcd-io/raft/commit/42419da
-it("a full window is not exceeded, and recovers from the loss of all its appends", () => {
+it("a leader keeps to its limit on unacknowledged appends, and recovers if all of them are lost", () => {
   const group = Group.led(3, { inflightMessagesMax: 2 })
   group.isCut = ({ _tag, to }) => _tag === "Append" && to === 3
   group.write(1, "a", "b", "c", "d")
@@ -99,7 +99,7 @@ it("a full window is not exceeded, and recovers from the loss of all its appends
 })
 
 // https://github.com/etcd-io/raft/commit/e419ba5
-it("lost appends do not use up the byte limit of the window", () => {
+it("lost appends do not use up a leader's limit on unacknowledged bytes", () => {
   const group = Group.led(3, { messageBytesMax: 4, inflightBytesMax: 4 })
   group.partition(3)
   group.write(1, "aaaa")
@@ -121,7 +121,7 @@ it("applied writes free the whole quota for uncommitted data", () => {
 })
 
 // https://github.com/etcd-io/raft/commit/8ecce32
-it("a restarted member applies every committed entry when they come in pages", () => {
+it("a restarted member applies every committed entry even if Raft returns them one at a time", () => {
   const group = Group.led(3, { committedBytesPerReadyMax: 1 })
   group.write(1, "a", "b", "c")
   const node = group.restart(2)
