@@ -159,7 +159,7 @@ describe("a folder of histories", () => {
     ["a file that breaks off", { "x-ok.txt": rightLog.slice(0, -20) }, /^line 4 /],
     ["a file without an expected verdict", { "x.txt": rightLines }, /no expected verdict/],
     ["a verdict for a missing file", { "verdicts.json": '{"x.log": true}' }, /ENOENT/]
-  ])("with %s has a finding", (_name, files, why) => {
+  ])("with %s reports that file as unreadable", (_name, files, why) => {
     const folder = folderOf(files as unknown as Record<string, string>)
     const findings = HistoryFiles.filesOf(folder).map((name) => HistoryFiles.judge(folder, name))
     expect(findings).toEqual([{ _tag: "Unreadable", why: expect.stringMatching(why) }])
@@ -176,7 +176,7 @@ describe("the recorded histories", () => {
   const folder = process.env.HISTORIES
   const files = folder === undefined ? [] : HistoryFiles.filesOf(folder)
 
-  it("are in the folder", (context) => {
+  it("exist in the folder that the variable HISTORIES names", (context) => {
     context.skip(folder === undefined, "HISTORIES is not set; see docs/internals/testing.md")
     expect(files, `the histories in ${folder}`).not.toEqual([])
   })
