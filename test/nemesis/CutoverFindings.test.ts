@@ -231,7 +231,7 @@ describe("the canaries", () => {
     await write("BALLAST", "")
   })
 
-  it("fail the search itself if they are missing where plaintext is expected", async () => {
+  it("make the plaintext search count as broken if it does not find them where plaintext is expected", async () => {
     expect(await findingsWith({ "state/data.mdb": "" })).toEqual([
       expect.stringContaining("a key is not found")
     ])
@@ -249,7 +249,7 @@ describe("the canaries", () => {
     ])
   })
 
-  it("differ by phase, and a planted bug writes the sealed canaries too early", () => {
+  it("differ in each encryption phase, and a planted bug writes those for after the cutover in phase 1", () => {
     const { plainValue, sealedKey, sealedValue } = canaries
     expect(canaries.marks()).toEqual({ key: "", value: plainValue })
     canaries.time = "phase 1"

@@ -53,7 +53,7 @@ describe("a flow through the fault proxy", () => {
   })
 
   it.each([end, reset, { _tag: "Open" } as const])(
-    "also buffers a lone $_tag while it is held",
+    "buffers a connection event $_tag without data while traffic is held, and delivers it afterwards",
     (content) => {
       const flow = new Flow()
       flow.push(content, at(0))
@@ -62,7 +62,7 @@ describe("a flow through the fault proxy", () => {
     }
   )
 
-  it("that lost something is reset, never continued", () => {
+  it("resets its connection after it has dropped data, instead of delivering later data", () => {
     const flow = new Flow()
     flow.push(send("a"), at(0))
     expect(drain(flow, drop, 0)).toEqual([])
@@ -76,7 +76,7 @@ describe("a flow through the fault proxy", () => {
   it.each([
     ["an end", end],
     ["an opening", { _tag: "Open" } as const]
-  ])("that lost %s is reset as well", (_name, content) => {
+  ])("resets its connection if it has dropped %s of that connection", (_name, content) => {
     const flow = new Flow()
     flow.push(content, at(0))
     expect(drain(flow, drop, 0)).toEqual([])

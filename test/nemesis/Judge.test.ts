@@ -110,7 +110,7 @@ describe("a recorder", () => {
     expect(recorder.calls).toMatchObject([{ ...request, end: { _tag: "Unknown" } }])
   })
 
-  it("leaves a write open unless it is certain that it was not applied", async () => {
+  it("records a failed write's outcome as unknown, unless the error proves that it was not applied", async () => {
     const recorder = new Recorder()
     const endOf = async (tag: string, writes: Call["writes"]) => {
       const failure = Effect.fail({ _tag: tag, message: "" })

@@ -95,7 +95,7 @@ describe("the links between clients and nodes", () => {
     expect(all()).toEqual([Link.joined(), Link.joined(), Link.joined()])
   })
 
-  it("get a fault from every random draw, and each of the seven faults from some draw", () => {
+  it("map every random number to one of seven faults, and use all seven", () => {
     const links = Array.from({ length: 100 }, (_, at) => ClientLinks.linkOf(at / 100))
     expect(new Set(links).size).toBe(7)
     expect(links).not.toContain(undefined)

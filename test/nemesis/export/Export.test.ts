@@ -119,7 +119,7 @@ describe("the history for porcupine", () => {
     ["a lost delete", [call(2, 3, remove("a", true)), call(4, 5, get("a", "1"))]],
     ["a delete that misses a key", [call(2, 3, remove("a", false))]],
     ["a refused write that is read", [call(2, "Refused", put("a", "2")), call(4, 5, get("a", "2"))]]
-  ])("shows %s", (_, calls) => {
+  ])("is judged not linearizable if it contains %s", (_, calls) => {
     expect(verdictOf([call(0, 1, put("a", "1")), ...calls])).toBe("Violation")
   })
 
