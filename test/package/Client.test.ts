@@ -68,7 +68,7 @@ describe("the client", () => {
     expect(packagesOf("src/index.ts")).toContain("lmdb")
   })
 
-  it("procedures let the UI server run without importing LMDB", () => {
+  it("is enough for the UI server, which therefore does not import LMDB", () => {
     expect(packagesOf("src/layers/http/UiServer.ts")).toEqual(["@effect/platform-node", "effect"])
   })
 
@@ -80,7 +80,7 @@ describe("the client", () => {
     expect(node.stderr).toContain("refused: lmdb")
   })
 
-  it("needs Effect's CircuitBreaker only to build its store, as does the main entry", () => {
+  it("and the main entry load without Effect's CircuitBreaker module, which only SealogCircuitBreakerStore needs", () => {
     const program = `
       import { registerHooks } from "node:module"
       registerHooks({

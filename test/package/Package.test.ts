@@ -237,7 +237,7 @@ describe("the package", () => {
     expect(Consumer.examplesIn(consumer).toSorted()).toEqual(Object.keys(Consumer.examples))
   })
 
-  it("has no program in its manual that this file misses, and only the multi-machine program is not run", () => {
+  it("has every program of its manual run by these tests, except the one that needs several machines", () => {
     expect(pagePrograms).toHaveLength(page.match(/^```ts/gm)!.length)
     expect(printing).toHaveLength(pagePrograms.length - 1)
     expect(clients).toHaveLength(4)
@@ -321,7 +321,7 @@ describe("the package in use", () => {
   )
 
   it.each(Object.keys(Results.projects))(
-    "lets a program export every result: %s",
+    "type-checks a program that exports the results of the API's calls: %s",
     async (project) => {
       expect(await tsc(consumer, Results.write(consumer, project))).toEqual(Consumer.clean)
     }
@@ -407,17 +407,20 @@ describe("the package in use", () => {
     expect(await start("n1", "n2")).toEqual(["false", "false"])
   })
 
-  it.each(embedding)("runs what docs/embed shows: $printed.0", async ({ name, printed }) => {
-    const { code, stderr, stdout } = await node(name)
-    const lines = [...stdout.split("\n"), `exit code ${code}`]
-    const expected = printed.some((line) => line.startsWith("exit code"))
-      ? printed
-      : [...printed, "exit code 0"]
-    expect(lines, stderr).toEqual(expect.arrayContaining(expected))
-  })
+  it.each(embedding)(
+    "runs a program from docs/embed, which prints the documented output: $printed.0",
+    async ({ name, printed }) => {
+      const { code, stderr, stdout } = await node(name)
+      const lines = [...stdout.split("\n"), `exit code ${code}`]
+      const expected = printed.some((line) => line.startsWith("exit code"))
+        ? printed
+        : [...printed, "exit code 0"]
+      expect(lines, stderr).toEqual(expect.arrayContaining(expected))
+    }
+  )
 
   it.for(clients)(
-    "serves a client of docs/embed: $printed.0",
+    "serves a client program from docs/embed, which prints the documented output: $printed.0",
     async ({ name, printed }, { onTestFinished }) => {
       const data = join(folder, `served-${name}`)
       const flags = ["--data-dir", data, "--name", "n1", "--listen", "127.0.0.1:0"]
