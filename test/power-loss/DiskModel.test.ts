@@ -115,7 +115,7 @@ describe("the model of the disk", () => {
     }
   })
 
-  it("shows a removed name until the removal is durable", () => {
+  it("may bring a deleted file back after a crash, until its directory is synced", () => {
     const removed = [...durableFile, `1 unlink("${path("d/f")}") = 0`]
     expect(
       new Set(contents(historyOf(...removed), "d/f").map((content) => content !== undefined)).size
@@ -124,7 +124,7 @@ describe("the model of the disk", () => {
     expect(contents(durable, "d/f").every((content) => content === undefined)).toBe(true)
   })
 
-  it("shows an emptied file under its name until the removal is durable", () => {
+  it("may bring a deleted and then truncated file back empty after a crash, until its directory is synced", () => {
     const removed = [
       ...durableFile,
       write(4, 0, page(1)),
@@ -167,7 +167,7 @@ describe("the model of the disk", () => {
     for (const content of durable) expect(content).toEqual(page(2))
   })
 
-  it("records the position of each mark among the writes", () => {
+  it("records where each progress line of the traced program falls among its disk writes", () => {
     const history = historyOf(...durableFile, mark("one\n"), write(4, 0, page(1)), mark("two\n"))
     const at = durableFile.length
     expect(history.marks).toEqual([
