@@ -88,8 +88,11 @@ describe("a log", () => {
     ["is compacted beyond the marker", good.slice(3)],
     ["is compacted up to the marker", good.slice(2)],
     ["ends at the marker", good.slice(0, 3)]
-  ])("that %s leaves the check undecided, unless another node has both sides", (_what, entries) => {
-    expect(LogSides.undecided([sidesOf(entries)])).toHaveLength(1)
-    expect(LogSides.undecided([sidesOf(entries), sidesOf(good)])).toEqual([])
-  })
+  ])(
+    "that %s leaves the encryption check undecided, unless another node has entries before and after the cutover marker",
+    (_what, entries) => {
+      expect(LogSides.undecided([sidesOf(entries)])).toHaveLength(1)
+      expect(LogSides.undecided([sidesOf(entries), sidesOf(good)])).toEqual([])
+    }
+  )
 })
