@@ -22,16 +22,18 @@ const collect = (claims: ReadonlyArray<Claims.Claim>, minutes: number) =>
   })
 
 describe("the proof", () => {
-  it.effect("runs each claim and each control once, however long that takes", () =>
-    Effect.gen(function* () {
-      for (const { claim, control, runs } of yield* collect(anywhere, 1)) {
-        expect(runs).toHaveLength(1)
-        expect(control?.line).toEqual(claim.control?.line)
-      }
-    })
+  it.effect(
+    "runs the check of each claim, and its counter-check that must fail, once even if that exceeds the time budget",
+    () =>
+      Effect.gen(function* () {
+        for (const { claim, control, runs } of yield* collect(anywhere, 1)) {
+          expect(runs).toHaveLength(1)
+          expect(control?.line).toEqual(claim.control?.line)
+        }
+      })
   )
 
-  it.effect("fills further minutes with new seeds", () =>
+  it.effect("uses the rest of its time budget to repeat the randomised checks with new seeds", () =>
     Effect.gen(function* () {
       const evidence = yield* collect(anywhere, 60)
       const runs = evidence.flatMap((entry) => entry.runs)

@@ -57,7 +57,7 @@ describe("a claim", () => {
     ["fails for another reason", run("cannot start", { code: 1 })],
     ["was stopped", { ...found, code: undefined }],
     ["did not run", undefined]
-  ])("fails if its control %s", (_, control) => {
+  ])("fails if its control run, which must detect a planted bug, %s", (_, control) => {
     expect(Verdict.of(evidence({ control })).status).toBe("FAILED")
   })
 })
