@@ -54,23 +54,30 @@ it.live(`\`check\` finds no problem in a cluster with a member of ${commit}`, (c
   })
 )
 
-it.live("a member of 1.4.0, which has no summaries, is compared and can lead a check", (context) =>
-  Effect.gen(function* () {
-    const program = yield* Effect.promise(() => ReleasedPrograms.commandOf("9f9640bb"))
-    if (program === undefined) return context.skip("no history here, reason: 9f9640bb is not in it")
-    const places = yield* ProcessCluster.places(2)
-    const flags = ProcessCluster.bootstrapFlags(places)
-    yield* Effect.forEach(
-      places,
-      (place, at) => ProcessCluster.serveAt(place, flags, at === 0 ? { program } : {}),
-      { concurrency: 2 }
-    )
-    yield* ProcessCluster.put(places, "a", "1")
-    for (const place of places) {
-      const { stdout } = yield* Process.sealog("check", "--json", ...ProcessCluster.socketOf(place))
-      const { comparedCount, members }: ClusterCheck = JSON.parse(stdout)
-      expect(members.map(({ reason, result }) => reason ?? result)).toEqual(["clean", "clean"])
-      expect(comparedCount).toBeGreaterThan(0)
-    }
-  })
+it.live(
+  "`check` compares the data of a member of 1.4.0 with that of a current member, whichever of them is asked",
+  (context) =>
+    Effect.gen(function* () {
+      const program = yield* Effect.promise(() => ReleasedPrograms.commandOf("9f9640bb"))
+      if (program === undefined)
+        return context.skip("no history here, reason: 9f9640bb is not in it")
+      const places = yield* ProcessCluster.places(2)
+      const flags = ProcessCluster.bootstrapFlags(places)
+      yield* Effect.forEach(
+        places,
+        (place, at) => ProcessCluster.serveAt(place, flags, at === 0 ? { program } : {}),
+        { concurrency: 2 }
+      )
+      yield* ProcessCluster.put(places, "a", "1")
+      for (const place of places) {
+        const { stdout } = yield* Process.sealog(
+          "check",
+          "--json",
+          ...ProcessCluster.socketOf(place)
+        )
+        const { comparedCount, members }: ClusterCheck = JSON.parse(stdout)
+        expect(members.map(({ reason, result }) => reason ?? result)).toEqual(["clean", "clean"])
+        expect(comparedCount).toBeGreaterThan(0)
+      }
+    })
 )

@@ -30,7 +30,7 @@ const chain = Effect.gen(function* () {
 })
 
 it.live(
-  "transactions with gets pass through either release to a leader of either release",
+  "transactions with gets work in a cluster of two releases, whichever member leads and whichever receives them",
   (context) =>
     Effect.gen(function* () {
       if (program === undefined)

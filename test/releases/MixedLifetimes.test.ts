@@ -46,39 +46,41 @@ const writeAndRead = Effect.gen(function* () {
   ])
 })
 
-it.live("lifetimes pass through either release to a leader of either release", (context) =>
-  Effect.gen(function* () {
-    if (program === undefined)
-      return context.skip(`no history here, reason: ${commit} is not in it`)
-    const places = yield* ProcessCluster.places(2)
-    const flags = [
-      ...ProcessCluster.bootstrapFlags(places),
-      "--kek-file",
-      (yield* Process.fresh).kekFile
-    ]
-    const nodes = yield* Effect.forEach(
-      places,
-      (place, at) => ProcessCluster.serveAt(place, flags, at === 0 ? { program } : {}),
-      together
-    )
-    const run = (...line: Array<string>) =>
-      Process.succeed(...line, ...ProcessCluster.socketOf(places[1]!))
-    yield* ProcessCluster.put(places, "first", "v")
-    yield* run("upgrade", "finish")
-    for (const { nodeName } of places) {
-      yield* run("leader", "transfer", nodeName)
-      for (const { address } of nodes) {
-        // A new leader delays puts with a lifetime until it knows the clocks, so other puts overtake them.
-        yield* Effect.provide(
-          Kv.put("first", "v", { ttl: "1d" }),
-          SealogClient.layer({ endpoints: [address] })
-        )
-        // The first round learns what the nodes offer, and the later rounds use that.
-        yield* Effect.provide(
-          Effect.replicateEffect(writeAndRead, 3),
-          SealogClient.layer({ endpoints: [address] })
-        )
+it.live(
+  "puts with a time to live work in a cluster of two releases, whichever member leads and whichever receives them",
+  (context) =>
+    Effect.gen(function* () {
+      if (program === undefined)
+        return context.skip(`no history here, reason: ${commit} is not in it`)
+      const places = yield* ProcessCluster.places(2)
+      const flags = [
+        ...ProcessCluster.bootstrapFlags(places),
+        "--kek-file",
+        (yield* Process.fresh).kekFile
+      ]
+      const nodes = yield* Effect.forEach(
+        places,
+        (place, at) => ProcessCluster.serveAt(place, flags, at === 0 ? { program } : {}),
+        together
+      )
+      const run = (...line: Array<string>) =>
+        Process.succeed(...line, ...ProcessCluster.socketOf(places[1]!))
+      yield* ProcessCluster.put(places, "first", "v")
+      yield* run("upgrade", "finish")
+      for (const { nodeName } of places) {
+        yield* run("leader", "transfer", nodeName)
+        for (const { address } of nodes) {
+          // A new leader delays puts with a lifetime until it knows the clocks, so other puts overtake them.
+          yield* Effect.provide(
+            Kv.put("first", "v", { ttl: "1d" }),
+            SealogClient.layer({ endpoints: [address] })
+          )
+          // The first round learns what the nodes offer, and the later rounds use that.
+          yield* Effect.provide(
+            Effect.replicateEffect(writeAndRead, 3),
+            SealogClient.layer({ endpoints: [address] })
+          )
+        }
       }
-    }
-  })
+    })
 )

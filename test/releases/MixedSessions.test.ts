@@ -16,7 +16,7 @@ const ids = Array.from({ length: ownedSessionsMax }, (_, at) =>
 )
 
 it.live(
-  "a follower of 1.1.0 forwards a request that waits for a free session, and ends the same sessions",
+  "a write through a follower of 1.1.0 succeeds if the session table is full, and that follower drops the same sessions as the leader",
   (context) =>
     Effect.gen(function* () {
       if (program === undefined)

@@ -22,7 +22,7 @@ const released = (...line: ReadonlyArray<string>) =>
 
 describe("a backup", () => {
   it.live(
-    "of cb64c79 restores, needs --allow-unauthenticated if it has slots, and gets a proof from `rewrap`",
+    "of cb64c79 restores, but with several KEK slots it needs --allow-unauthenticated until `rewrap` authenticates it",
     (context) =>
       Effect.gen(function* () {
         if (program === undefined) return context.skip(missing)

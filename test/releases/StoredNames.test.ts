@@ -206,58 +206,60 @@ const leadAndCompact = Effect.fnUntraced(function* (leader: Place, pairs: Map<st
 })
 
 describe("a snapshot to a member", () => {
-  it.live("has plaintext names between two releases, and sealed names at level 11", (context) =>
-    Effect.gen(function* () {
-      if (program === undefined) return context.skip(missing)
-      const { all, kek } = yield* ProcessCluster.setUp(3)
-      const [n1, n2, n3] = all as [Place, Place, Place]
-      const flags = [...kek, ...compacting]
-      const limited = NodeProcess.atLevel(Level.sealedNames)
-      const pairs = new Map<string, string>()
-      const joinBySnapshot = Effect.fnUntraced(function* (
-        [leader, newcomer]: readonly [Place, Place],
-        launch: NodeProcess.Launch
-      ) {
-        yield* leadAndCompact(leader, pairs)
-        const joinFlags = ProcessCluster.joinFlags(newcomer, leader)
-        const node = yield* ProcessCluster.startAt(newcomer, [...flags, ...joinFlags], launch)
-        yield* ProcessCluster.addMember(leader, newcomer)
-        yield* Effect.all([node.said(/event=SnapshotInstalled/), node.firstLine])
-        yield* expectReadable(newcomer, pairs)
-        expect(showsNames(newcomer, pairs)).toBe(true)
-        return node
+  it.live(
+    "is stored with plaintext key names while the cluster runs two releases, and with sealed names from level 11",
+    (context) =>
+      Effect.gen(function* () {
+        if (program === undefined) return context.skip(missing)
+        const { all, kek } = yield* ProcessCluster.setUp(3)
+        const [n1, n2, n3] = all as [Place, Place, Place]
+        const flags = [...kek, ...compacting]
+        const limited = NodeProcess.atLevel(Level.sealedNames)
+        const pairs = new Map<string, string>()
+        const joinBySnapshot = Effect.fnUntraced(function* (
+          [leader, newcomer]: readonly [Place, Place],
+          launch: NodeProcess.Launch
+        ) {
+          yield* leadAndCompact(leader, pairs)
+          const joinFlags = ProcessCluster.joinFlags(newcomer, leader)
+          const node = yield* ProcessCluster.startAt(newcomer, [...flags, ...joinFlags], launch)
+          yield* ProcessCluster.addMember(leader, newcomer)
+          yield* Effect.all([node.said(/event=SnapshotInstalled/), node.firstLine])
+          yield* expectReadable(newcomer, pairs)
+          expect(showsNames(newcomer, pairs)).toBe(true)
+          return node
+        })
+        const returnBySnapshot = Effect.fnUntraced(function* (leader: Place, place: Place) {
+          yield* leadAndCompact(leader, pairs)
+          yield* (yield* serveAt(place, flags, limited)).said(/event=SnapshotInstalled/)
+          yield* expectReadable(place, pairs)
+        })
+
+        const founder = yield* serveAt(n1, [...flags, "--peer-listen", n1.peer], { program })
+        for (const step of ["enable-storage-envelope", "enable-raft-envelope"]) {
+          yield* succeed("encryption", step, ...socketOf(n1))
+        }
+        yield* joinBySnapshot([n1, n2], limited)
+        const third = yield* joinBySnapshot([n2, n3], { program })
+
+        yield* stop(founder, "SIGTERM")
+        const first = yield* serveAt(n1, flags, limited)
+        yield* stop(third, "SIGTERM")
+        const last = yield* serveAt(n3, flags, limited)
+        yield* expectReadable(n3, pairs)
+        yield* finishUpgrade(n2, Level.sealedNames)
+        for (const place of all) yield* expectReadable(place, pairs)
+        expect(yield* blamedForNames(n2)).toEqual(["n1", "n2", "n3"])
+
+        // A member with a plaintext file sends the snapshot, and the receiver seals the names.
+        yield* stop(last, "SIGTERM")
+        yield* returnBySnapshot(n2, n3)
+        expect(yield* blamedForNames(n2)).toEqual(["n1", "n2"])
+        // A member with a sealed file sends the snapshot, which replaces a plaintext file.
+        yield* stop(first, "SIGKILL")
+        yield* returnBySnapshot(n3, n1)
+        expect(yield* blamedForNames(n2)).toEqual(["n2"])
+        expect(all.map((place) => showsNames(place, pairs))).toEqual([false, true, false])
       })
-      const returnBySnapshot = Effect.fnUntraced(function* (leader: Place, place: Place) {
-        yield* leadAndCompact(leader, pairs)
-        yield* (yield* serveAt(place, flags, limited)).said(/event=SnapshotInstalled/)
-        yield* expectReadable(place, pairs)
-      })
-
-      const founder = yield* serveAt(n1, [...flags, "--peer-listen", n1.peer], { program })
-      for (const step of ["enable-storage-envelope", "enable-raft-envelope"]) {
-        yield* succeed("encryption", step, ...socketOf(n1))
-      }
-      yield* joinBySnapshot([n1, n2], limited)
-      const third = yield* joinBySnapshot([n2, n3], { program })
-
-      yield* stop(founder, "SIGTERM")
-      const first = yield* serveAt(n1, flags, limited)
-      yield* stop(third, "SIGTERM")
-      const last = yield* serveAt(n3, flags, limited)
-      yield* expectReadable(n3, pairs)
-      yield* finishUpgrade(n2, Level.sealedNames)
-      for (const place of all) yield* expectReadable(place, pairs)
-      expect(yield* blamedForNames(n2)).toEqual(["n1", "n2", "n3"])
-
-      // A member with a plaintext file sends the snapshot, and the receiver seals the names.
-      yield* stop(last, "SIGTERM")
-      yield* returnBySnapshot(n2, n3)
-      expect(yield* blamedForNames(n2)).toEqual(["n1", "n2"])
-      // A member with a sealed file sends the snapshot, which replaces a plaintext file.
-      yield* stop(first, "SIGKILL")
-      yield* returnBySnapshot(n3, n1)
-      expect(yield* blamedForNames(n2)).toEqual(["n2"])
-      expect(all.map((place) => showsNames(place, pairs))).toEqual([false, true, false])
-    })
   )
 })
