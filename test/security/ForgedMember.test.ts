@@ -133,21 +133,23 @@ const programs = Effect.gen(function* () {
 })
 
 describe("members without pins", () => {
-  it.live("forward the requests of their programs, and go on when they get pins", () =>
-    Effect.gen(function* () {
-      const all = yield* programs
-      let expected = 0
-      const addAtEach = Effect.gen(function* () {
-        for (const services of all) {
-          expected += 1
-          const sum = yield* Effect.provideContext(CounterMachine.add(1), services)
-          assert.strictEqual(sum, expected)
-        }
-      })
-      yield* addAtEach
-      const upgrade = Effect.flatMap(ClusterAdmin, ({ raiseLevel }) => raiseLevel)
-      yield* Effect.provideContext(upgrade, all[0]!)
-      yield* addAtEach
-    }).pipe(Effect.scoped, Effect.provideService(References.MinimumLogLevel, "Error"))
+  it.live(
+    "forward their embedding programs' requests to the leader, both before and after an upgrade gives them pins",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* programs
+        let expected = 0
+        const addAtEach = Effect.gen(function* () {
+          for (const services of all) {
+            expected += 1
+            const sum = yield* Effect.provideContext(CounterMachine.add(1), services)
+            assert.strictEqual(sum, expected)
+          }
+        })
+        yield* addAtEach
+        const upgrade = Effect.flatMap(ClusterAdmin, ({ raiseLevel }) => raiseLevel)
+        yield* Effect.provideContext(upgrade, all[0]!)
+        yield* addAtEach
+      }).pipe(Effect.scoped, Effect.provideService(References.MinimumLogLevel, "Error"))
   )
 })

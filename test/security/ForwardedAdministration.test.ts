@@ -11,7 +11,7 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog } from "../support/ProcessSealog.ts"
 
 it.live(
-  "the leader logs a change that another member forwarded, and no member forwards for another",
+  "the leader logs an administrative request that a follower forwarded, and a follower refuses to forward another member's request",
   () =>
     Effect.gen(function* () {
       const all = yield* ProcessCluster.places(3)

@@ -66,42 +66,44 @@ const thiefOf = Effect.fnUntraced(function* (place: Place) {
   return { greet }
 })
 
-it.live("a member that was away does not follow one that joined and was removed meanwhile", () =>
-  Effect.gen(function* () {
-    const all = yield* ProcessCluster.places(4)
-    const [one, two, three, four] = all as unknown as readonly [Place, Place, Place, Place]
-    const { flags, nodes } = yield* ProcessCluster.founded([one, two, three])
-    yield* ProcessCluster.put([one, two, three], "k", "1")
-    const { memberId: third } = yield* statusOf(three)
-    yield* stop(nodes[2]!, "SIGTERM")
-    const newcomer = yield* ProcessCluster.serveAt(four, [
-      ...["--join", yield* ProcessCluster.invited(one), "--peer-listen", four.peer]
-    ])
-    yield* ProcessCluster.put([four], "k", "2")
-    const thief = yield* thiefOf(four)
-    const removed = yield* sealog("member", "remove", "n4", "--endpoint", one.listen)
-    assert.strictEqual(removed.code, 0, removed.stderr)
-    yield* stop(newcomer, "SIGKILL")
-    for (const node of nodes.slice(0, 2)) yield* stop(node, "SIGTERM")
+it.live(
+  "a returning member does not accept as its leader a node that joined and was removed while it was down",
+  () =>
+    Effect.gen(function* () {
+      const all = yield* ProcessCluster.places(4)
+      const [one, two, three, four] = all as unknown as readonly [Place, Place, Place, Place]
+      const { flags, nodes } = yield* ProcessCluster.founded([one, two, three])
+      yield* ProcessCluster.put([one, two, three], "k", "1")
+      const { memberId: third } = yield* statusOf(three)
+      yield* stop(nodes[2]!, "SIGTERM")
+      const newcomer = yield* ProcessCluster.serveAt(four, [
+        ...["--join", yield* ProcessCluster.invited(one), "--peer-listen", four.peer]
+      ])
+      yield* ProcessCluster.put([four], "k", "2")
+      const thief = yield* thiefOf(four)
+      const removed = yield* sealog("member", "remove", "n4", "--endpoint", one.listen)
+      assert.strictEqual(removed.code, 0, removed.stderr)
+      yield* stop(newcomer, "SIGKILL")
+      for (const node of nodes.slice(0, 2)) yield* stop(node, "SIGTERM")
 
-    const returning = yield* ProcessCluster.startAt(three, flags)
-    yield* returning.firstLine
-    assert.strictEqual(yield* answered(thief.greet(three, third)), "notConfirmed")
-    yield* returning.said(
-      /node n4 \(member 4\) is refused: .*no known member has confirmed its membership/
-    )
-    const { unconfirmed } = yield* statusOf(three)
-    assert.deepStrictEqual(unconfirmed, [{ nodeName: "n4", memberId: 4 }])
-    const text = yield* sealog("status", "--endpoint", three.listen)
-    assert.match(text.stdout, /n4 \(member 4\) joined while n3 was offline/)
+      const returning = yield* ProcessCluster.startAt(three, flags)
+      yield* returning.firstLine
+      assert.strictEqual(yield* answered(thief.greet(three, third)), "notConfirmed")
+      yield* returning.said(
+        /node n4 \(member 4\) is refused: .*no known member has confirmed its membership/
+      )
+      const { unconfirmed } = yield* statusOf(three)
+      assert.deepStrictEqual(unconfirmed, [{ nodeName: "n4", memberId: 4 }])
+      const text = yield* sealog("status", "--endpoint", three.listen)
+      assert.match(text.stdout, /n4 \(member 4\) joined while n3 was offline/)
 
-    yield* ProcessCluster.startAt(one, flags)
-    const refusedForGood = Effect.map(thief.greet(three, third), (answer) =>
-      answer === "notAMember" ? answer : undefined
-    )
-    yield* answered(refusedForGood)
-    yield* ProcessCluster.put([one, three], "k", "3")
-    assert.strictEqual(yield* ProcessCluster.get(three, "k"), "3")
-    assert.isUndefined((yield* statusOf(three)).unconfirmed)
-  }).pipe(Effect.scoped)
+      yield* ProcessCluster.startAt(one, flags)
+      const refusedForGood = Effect.map(thief.greet(three, third), (answer) =>
+        answer === "notAMember" ? answer : undefined
+      )
+      yield* answered(refusedForGood)
+      yield* ProcessCluster.put([one, three], "k", "3")
+      assert.strictEqual(yield* ProcessCluster.get(three, "k"), "3")
+      assert.isUndefined((yield* statusOf(three)).unconfirmed)
+    }).pipe(Effect.scoped)
 )

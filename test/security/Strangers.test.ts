@@ -22,60 +22,62 @@ const residentMebibytes = (pid: number) =>
 const frameHead = Buffer.from([0xff, 0xff, 0xff, 0x03])
 
 describe("strangers at the client port", () => {
-  it.live("leave room for a client with access, and fill no memory", () =>
-    Effect.gen(function* () {
-      const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-      const { kekFile } = yield* fresh
-      const { host, port } = Endpoint.parse(place.listen)!
-      const everywhere = { ...place, listen: `0.0.0.0:${port}` }
-      const flags = [
-        "--kek-file",
-        kekFile,
-        "--advertise",
-        place.listen,
-        "--peer-listen",
-        place.peer
-      ]
-      const node = yield* ProcessCluster.serveAt(everywhere, flags)
-      const operator = ["--endpoint", join(place.directory, "SOCKET")]
-      const runOk = (...line: ReadonlyArray<string>) =>
-        Effect.map(sealog(...line), (result) => assert.strictEqual(result.code, 0, result.stderr))
-      yield* runOk("encryption", "enable-storage-envelope", ...operator)
-      const out = join(yield* temporaryDirectory, "app")
-      yield* runOk("access", "add", "app", "--role", "write", "--out", out, ...operator)
+  it.live(
+    "cannot lock out a client with access by opening many connections, or exhaust memory with unfinished requests",
+    () =>
+      Effect.gen(function* () {
+        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+        const { kekFile } = yield* fresh
+        const { host, port } = Endpoint.parse(place.listen)!
+        const everywhere = { ...place, listen: `0.0.0.0:${port}` }
+        const flags = [
+          "--kek-file",
+          kekFile,
+          "--advertise",
+          place.listen,
+          "--peer-listen",
+          place.peer
+        ]
+        const node = yield* ProcessCluster.serveAt(everywhere, flags)
+        const operator = ["--endpoint", join(place.directory, "SOCKET")]
+        const runOk = (...line: ReadonlyArray<string>) =>
+          Effect.map(sealog(...line), (result) => assert.strictEqual(result.code, 0, result.stderr))
+        yield* runOk("encryption", "enable-storage-envelope", ...operator)
+        const out = join(yield* temporaryDirectory, "app")
+        yield* runOk("access", "add", "app", "--role", "write", "--out", out, ...operator)
 
-      const sockets: Array<tls.TLSSocket> = []
-      yield* Effect.addFinalizer(() =>
-        Effect.sync(() => {
-          for (const socket of sockets) socket.destroy()
-        })
-      )
-      const keys = Array.from({ length: 5 }, () =>
-        NodeTls.keysOf(NodeKey.ofSeed(randomBytes(32)), ["sealog/1"])
-      )
-      const dial = (at: number) =>
-        Effect.callback<void>((resume) => {
-          const socket = tls.connect({ ...keys[at % keys.length], host, port })
-          sockets.push(socket)
-          const opened = () => resume(Effect.void)
-          socket.on("error", opened).once("close", opened).once("secureConnect", opened)
-        })
-      const before = residentMebibytes(node.pid)
-      yield* Effect.forEach(Array(120).keys(), dial, { concurrency: 8 })
-      // 120 requests of 8 MiB that never end would take 960 MiB.
-      const body = Buffer.alloc(8 * 1024 * 1024 - 4096)
-      for (const socket of sockets) {
-        socket.write(frameHead)
-        socket.write(body)
-      }
-      yield* Sockets.until(() => sockets.every(({ destroyed }) => destroyed))
-      assert.isBelow(residentMebibytes(node.pid) - before, 200)
+        const sockets: Array<tls.TLSSocket> = []
+        yield* Effect.addFinalizer(() =>
+          Effect.sync(() => {
+            for (const socket of sockets) socket.destroy()
+          })
+        )
+        const keys = Array.from({ length: 5 }, () =>
+          NodeTls.keysOf(NodeKey.ofSeed(randomBytes(32)), ["sealog/1"])
+        )
+        const dial = (at: number) =>
+          Effect.callback<void>((resume) => {
+            const socket = tls.connect({ ...keys[at % keys.length], host, port })
+            sockets.push(socket)
+            const opened = () => resume(Effect.void)
+            socket.on("error", opened).once("close", opened).once("secureConnect", opened)
+          })
+        const before = residentMebibytes(node.pid)
+        yield* Effect.forEach(Array(120).keys(), dial, { concurrency: 8 })
+        // 120 requests of 8 MiB that never end would take 960 MiB.
+        const body = Buffer.alloc(8 * 1024 * 1024 - 4096)
+        for (const socket of sockets) {
+          socket.write(frameHead)
+          socket.write(body)
+        }
+        yield* Sockets.until(() => sockets.every(({ destroyed }) => destroyed))
+        assert.isBelow(residentMebibytes(node.pid) - before, 200)
 
-      yield* Effect.forEach(Array(1_100).keys(), dial, { concurrency: 16 })
-      yield* runOk("kv", "put", "k", "v", "--access", out)
-      const open = sockets.filter(({ destroyed }) => !destroyed).length
-      assert.isAtLeast(open, 1)
-      assert.isAtMost(open, 300)
-    })
+        yield* Effect.forEach(Array(1_100).keys(), dial, { concurrency: 16 })
+        yield* runOk("kv", "put", "k", "v", "--access", out)
+        const open = sockets.filter(({ destroyed }) => !destroyed).length
+        assert.isAtLeast(open, 1)
+        assert.isAtMost(open, 300)
+      })
   )
 })

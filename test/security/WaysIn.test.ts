@@ -245,20 +245,22 @@ const allowed = Effect.fnUntraced(function* (
 const where = (predicate: (tag: Tag) => boolean) => tags.filter(predicate).toSorted()
 
 describe("every operation", () => {
-  it.live("needs its role at the client port, and for a request that a member forwards", () =>
-    Effect.gen(function* () {
-      const { asClient, asMember, grant } = yield* startServer
-      for (const [at, role] of roles.entries()) {
-        const pin = grant(role, at + 1, role)
-        const expected = where((tag) => mayClient(role, tag))
-        assert.deepStrictEqual(yield* allowed(yield* asClient(at + 1)), expected, role)
-        const forwarded = yield* allowed(yield* asMember, { _tag: "Client", pin })
-        const expectedForwarded = where(
-          (tag) => mayClient(role, tag) || (role === "admin" && requiredRoles[tag] === "members")
-        )
-        assert.deepStrictEqual(forwarded, expectedForwarded, `${role}, by way of a member`)
-      }
-    })
+  it.live(
+    "is allowed only to clients with the required role, whether it is sent directly or forwarded by a member",
+    () =>
+      Effect.gen(function* () {
+        const { asClient, asMember, grant } = yield* startServer
+        for (const [at, role] of roles.entries()) {
+          const pin = grant(role, at + 1, role)
+          const expected = where((tag) => mayClient(role, tag))
+          assert.deepStrictEqual(yield* allowed(yield* asClient(at + 1)), expected, role)
+          const forwarded = yield* allowed(yield* asMember, { _tag: "Client", pin })
+          const expectedForwarded = where(
+            (tag) => mayClient(role, tag) || (role === "admin" && requiredRoles[tag] === "members")
+          )
+          assert.deepStrictEqual(forwarded, expectedForwarded, `${role}, by way of a member`)
+        }
+      })
   )
 
   it.live("needs a prefix that covers its keys", () =>
@@ -357,20 +359,22 @@ describe("a call on the direct path", () => {
     })
   )
 
-  it.live("is not served to a member, which must name the caller", () =>
-    Effect.gen(function* () {
-      let writeCount = 0
-      const writeAll = () => Effect.sync(() => (writeCount += 1)).pipe(Effect.as([]))
-      const { asMember, memberAt } = yield* startServerWith({
-        together: { ...Stub.framesAccepted, writeAll }
+  it.live(
+    "is not executed if it comes from another member, because a forwarded request must name its caller",
+    () =>
+      Effect.gen(function* () {
+        let writeCount = 0
+        const writeAll = () => Effect.sync(() => (writeCount += 1)).pipe(Effect.as([]))
+        const { asMember, memberAt } = yield* startServerWith({
+          together: { ...Stub.framesAccepted, writeAll }
+        })
+        const response = yield* (yield* asMember).ask((rpc) => rpc.KvGetAll(payloads.KvGetAll))
+        assert.isUndefined(response.hasDirectPath)
+        const { socket } = yield* Sockets.connecting(memberAt)
+        socket.write(DirectMessage.encode({ _tag: "Writes", id: 1, writes: [putOf("own/a")] }))
+        // The RPC parser rejects the bytes.
+        yield* Sockets.until(() => socket.bytesRead > 0)
+        assert.strictEqual(writeCount, 0)
       })
-      const response = yield* (yield* asMember).ask((rpc) => rpc.KvGetAll(payloads.KvGetAll))
-      assert.isUndefined(response.hasDirectPath)
-      const { socket } = yield* Sockets.connecting(memberAt)
-      socket.write(DirectMessage.encode({ _tag: "Writes", id: 1, writes: [putOf("own/a")] }))
-      // The RPC parser rejects the bytes.
-      yield* Sockets.until(() => socket.bytesRead > 0)
-      assert.strictEqual(writeCount, 0)
-    })
   )
 })
