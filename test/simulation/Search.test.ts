@@ -3,7 +3,7 @@ import { expect, it } from "vitest"
 import * as Seed from "./campaign/Seed.ts"
 import * as Search from "./Search.ts"
 
-it("a search for a planted bug tries 31 schedules, then other programs, and ends", async () => {
+it("a search for a planted bug tries 31 fibre schedules of its first seed, then further seeds up to its limit", async () => {
   const runs: Array<Search.Run> = []
   const match = await Search.find({ seed: 7, stride: 10, seedsMax: 3 }, (run) => {
     runs.push(run)
@@ -17,12 +17,12 @@ it("a search for a planted bug tries 31 schedules, then other programs, and ends
   ])
 })
 
-it("a search returns the first match", async () => {
+it("a search for a planted bug returns the first seed and fibre schedule that match", async () => {
   const match = await Search.find({ seed: 7 }, async ({ schedule }) => schedule >= 2)
   expect(Search.flagsOf(match!)).toBe("--seed 7 --schedule 2")
 })
 
-it("another schedule gives another repeatable run of the same program", () => {
+it("the same seed with another fibre schedule plans the same faults, but gives a different, repeatable simulation", () => {
   const first = { seed: 5, nodes: 3, isOnce: true }
   const second = { seed: 5, nodes: 3, schedule: 1 }
   expect(Seed.programOf(second)).toEqual({ ...Seed.programOf(first), schedule: 1 })

@@ -77,7 +77,7 @@ function isShownBy(seed: Search.Run, bug: Planted, { refused, standsStill }: Cos
 
 describe("with the append guard on, a planted bug in another rule of the cutover", () => {
   it.for(Object.entries(PlantedCutoverBugs.secondLine))(
-    "costs only availability: %s",
+    "reduces availability, but breaks no safety invariant: %s",
     async ([name, planted]) => {
       const { alone, program } = planted
       const bug = { ...alone!, ...(program && { program }) }
@@ -87,7 +87,7 @@ describe("with the append guard on, a planted bug in another rule of the cutover
     }
   )
 
-  it("always has its expected cost listed", () => {
+  it("always has an entry in the list of expected effects on availability", () => {
     const names = Object.keys(PlantedCutoverBugs.secondLine)
     expect(Object.keys(costs).sort()).toEqual(names.sort())
   })

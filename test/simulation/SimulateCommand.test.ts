@@ -117,7 +117,7 @@ describe("a replay of one seed", () => {
     expect(countsOf(lastLine)!.slice(0, 3)).toEqual([1, 0, 0])
   })
 
-  it("fails with a violation, and shows the fewest faults", () => {
+  it("exits with 1 on a violation, and prints a command that reproduces it with the fewest faults", () => {
     const { lastLine, lines, status } = run("--seed", "2", "--bug", bug)
     expect(status).toBe(1)
     expect(countsOf(lastLine)!.slice(0, 3)).toEqual([1, 1, 0])

@@ -62,7 +62,7 @@ describe("a simulated cluster", () => {
     }
   )
 
-  it("of three meets the faults and reaches the states that it should", async () => {
+  it("of three covers the expected kinds of fault, cutover steps and states across all its seeds", async () => {
     const findings: Array<Finding> = []
     for (const portion of portions) findings.push(...(await portion.run()))
     expect(findings.map(({ seed }) => seed)).toEqual(seedsOfThree)
@@ -118,7 +118,7 @@ describe("a simulated cluster", () => {
 })
 
 describe("a failing program", () => {
-  it("is shortened to the faults that matter, in bounded tries", () => {
+  it("is reduced to only the injected faults that cause its violation, within 60 attempts", () => {
     const program = Program.drawn(7, 3)
     const matter = [1, 4].map((at) => program.faults[at]!)
     let tries = 0
@@ -132,7 +132,7 @@ describe("a failing program", () => {
     expect(Shrink.only(program, kept).faults).toEqual(matter)
   })
 
-  it("is not shortened to one that violates something else", () => {
+  it("is never reduced to a set of faults that violates a different invariant", () => {
     const program = Program.drawn(7, 3)
     const matters = program.faults[3]!
     const violationOf = ({ faults }: Program.Program) =>

@@ -65,11 +65,11 @@ function deposeLeader(replacing: Entry) {
 }
 
 describe("a leader that steps down and accepts its successor's committed entry in the same round", () => {
-  it("is checked against the entry in its core, not the outdated entry on its disk", () => {
+  it("causes no violation, because the simulator checks the entry in its memory, not the outdated entry on its disk", () => {
     expect(deposeLeader(entry(2, 2, "of term 2"))).toBeUndefined()
   })
 
-  it("violates I3 if the entry in its core differs from the committed entry", () => {
+  it("violates I3 (committed entries never change) if the entry in its memory differs from the committed entry", () => {
     expect(deposeLeader(entry(2, 2, "another one"))).toMatch(/^I3: 2 is committed in term 2 at n1/)
   })
 })

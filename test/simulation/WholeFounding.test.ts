@@ -79,7 +79,7 @@ const twoCommits: typeof NodeMemory.stores = (options) => {
 const smallAppends: MakeCore = (options) => Raft.make({ ...options, messageBytesMax: 400 })
 
 describe("the founding of a sealed cluster", () => {
-  it("reaches every log as a whole", () => {
+  it("never leaves a node's log with only some of the founding entries", () => {
     expect(partlyFounded({})).toEqual([])
   })
 

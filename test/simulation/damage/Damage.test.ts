@@ -3,7 +3,9 @@ import { expect, it } from "vitest"
 import { StoryThread } from "../story/StoryThread.ts"
 import { stories } from "./Stories.ts"
 
-it("every story of damage ends with healthy members", async ({ onTestFinished }) => {
+it("every simulated scenario of damaged data ends with healthy members", async ({
+  onTestFinished
+}) => {
   const thread = new StoryThread({ parts: ["damage"] })
   onTestFinished(() => thread.end())
   const names = Object.keys(stories)

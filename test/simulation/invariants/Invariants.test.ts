@@ -192,7 +192,7 @@ describe("the state", () => {
     })
   })
 
-  it("once: a write has one revision", () => {
+  it("the exactly-once check reports a write that is seen with two different revisions", () => {
     const findings = none()
     const once = new AppliedOnce(findings)
     shows("once", {
@@ -237,7 +237,7 @@ describe("the state", () => {
 })
 
 describe("encryption", () => {
-  it("I9: a nonce is used for one thing under one key", () => {
+  it("I9: the check reports a nonce that encrypts two different contents under one data key", () => {
     const findings = none()
     const nonces = new NoncesOnce(findings)
     const envelope = (nonce: number, text: string) =>

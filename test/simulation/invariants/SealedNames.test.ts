@@ -94,7 +94,7 @@ describe("the checker of sealed names", () => {
   })
 })
 
-it("I9: a nonce of a sealed file seals one thing, and files with other salts have other keys", () => {
+it("I9: the check reports a nonce that encrypts two contents in one sealed file, but allows it in files with different salts", () => {
   const findings = none()
   const nonces = new NoncesOnce(findings)
   const envelopeOf = (tag: number) => Buffer.concat([Buffer.alloc(18, 1), Buffer.alloc(16, tag)])

@@ -22,7 +22,7 @@ async function expectReached(
   expect(run, `no run reaches ${what}`).toBeDefined()
 }
 
-it("two operators get true answers under faults", async () => {
+it("the administrative procedures of two simulated operators report correct results under faults", async () => {
   const reached: Array<string> = []
   for (let seed = 1; seed <= 25; seed++) reached.push(...(await operators.reachedBy(seed)))
   // Many procedures are interrupted. Each of these must reach its end in a program of its theme.
@@ -41,7 +41,7 @@ it("two operators get true answers under faults", async () => {
   }
 })
 
-it("an operator gets correct answers in the scripted situations", async () => {
+it("administrative procedures report correct results in each hand-written fault scenario", async () => {
   for (const seed of Directed.seeds) await operators.reachedBy(seed)
 })
 

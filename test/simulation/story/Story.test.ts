@@ -8,11 +8,11 @@ const seeds = [232, 54, 6]
 const thread = new StoryThread()
 afterAll(() => thread.end())
 
-it("a run that does not end in time is a violation", async () => {
+it("a simulation that exceeds its time limit is reported as a violation", async () => {
   expect((await thread.answer(1, 0)).violation).toMatch(/^thread: the run has not ended/)
 })
 
-it("the story keeps every invariant with every feature switch, on one, three and five nodes", async () => {
+it("simulated clusters of one, three and five nodes keep every invariant, with all features turned on for three nodes", async () => {
   const plans = seeds.map((seed) => Plan.of({ seed, schedule: 0 }, {}))
   expect(plans.map(({ program }) => program.founders)).toEqual([1, 3, 5])
   expect(plans[1]!.on).toEqual(new Set(Plan.switches))
@@ -21,7 +21,7 @@ it("the story keeps every invariant with every feature switch, on one, three and
   )
 })
 
-it("a campaign must complete every procedure only if it has 200 seeds or more", () => {
+it("a simulation of many seeds reports procedures that never completed only if it has 200 seeds or more", () => {
   const reached = new Map([["purge", 1]])
   expect(missingOf({ seeds: 200, parts: ["purge"] }, reached)).toEqual(["compact"])
   expect(missingOf({ seeds: 200 }, reached)).toContain("removeSlot")
