@@ -36,7 +36,7 @@ const allCaught = "safe 1000 traces, gaps 2 of 2 caught"
 const halfHeld = "safe 500 traces, gaps 2 of 2 caught"
 
 describe("a run of the model", () => {
-  it("succeeds if every check passes and every witness is reached", () => {
+  it("succeeds if every check passes and every required situation is reached", () => {
     assert.deepStrictEqual(verdictWith({}), { lastLine: allCaught, exitCode: 0 })
   })
 
@@ -70,25 +70,28 @@ describe("a run of the model", () => {
     )
   })
 
-  it("fails with a witness that no safe variant has reached", () => {
+  it("fails if no safe variant of the protocol reaches one of the required situations", () => {
     const witnessed = reached(7, [...Verdict.witnessesOfWholeProtocol])
     const safes = [safe, other].map((variant) => ({ ...variant, witnessed }))
     assert.deepStrictEqual(verdictWith({ safes }), failed(allCaught))
     assert.strictEqual(verdictWith({ safes: [{ ...safe, witnessed }, other] }).exitCode, 0)
   })
 
-  it.each(Verdict.witnessesOfWholeProtocol)("fails if only another variant reaches %s", (name) => {
-    const witnessed = reached(
-      7,
-      witnesses.filter((witness) => witness !== name)
-    )
-    assert.deepStrictEqual(
-      verdictWith({ safes: [{ ...safe, witnessed }, other] }),
-      failed(allCaught)
-    )
-  })
+  it.each(Verdict.witnessesOfWholeProtocol)(
+    "fails if the complete protocol never reaches the situation %s, even if another variant does",
+    (name) => {
+      const witnessed = reached(
+        7,
+        witnesses.filter((witness) => witness !== name)
+      )
+      assert.deepStrictEqual(
+        verdictWith({ safes: [{ ...safe, witnessed }, other] }),
+        failed(allCaught)
+      )
+    }
+  )
 
-  it("fails without the variant of the whole protocol", () => {
+  it("fails if the complete protocol is not among the checked variants", () => {
     assert.deepStrictEqual(verdictWith({ safes: [other] }), failed(halfHeld))
   })
 
