@@ -38,7 +38,7 @@ it("the verdict reports a result that is replaced, or used without being stored"
   ])
 })
 
-it("the verdict accepts an interrupted call only if a runner stopped during the order", () => {
+it("the verdict accepts an interrupted workflow call only if a runner stopped while that workflow was running", () => {
   const interrupted: Event = { _tag: "Interrupted", runner: "r1", order: "o1" }
   const events = [...stored, interrupted, answered]
   expect(judge(...events)).toEqual(["interrupted: o1 at r1"])
