@@ -92,41 +92,43 @@ it.live("clients know the cluster by one fingerprint, through rotations and rest
   })
 )
 
-it.live("the data key behind the fingerprint of the clients is not retired", () =>
-  Effect.gen(function* () {
-    const directory = yield* temporary
-    const rotate = Effect.flatMap(EncryptionAdmin, (admin) =>
-      admin.rotateDek({ purpose: "storage" })
-    )
-    const retire = (keyId: KeyId) =>
-      Effect.flatMap(KeyRetirement, (retirement) => retirement.retire(keyId))
-    yield* Effect.gen(function* () {
-      yield* ready
-      yield* enableStorage
-      const { replacedKeyId: unused } = yield* rotate
-      // Without clients, nothing needs the key.
-      yield* retire(unused)
+it.live(
+  "the data key from which the cluster's fingerprint derives cannot be retired while a client has access",
+  () =>
+    Effect.gen(function* () {
+      const directory = yield* temporary
+      const rotate = Effect.flatMap(EncryptionAdmin, (admin) =>
+        admin.rotateDek({ purpose: "storage" })
+      )
+      const retire = (keyId: KeyId) =>
+        Effect.flatMap(KeyRetirement, (retirement) => retirement.retire(keyId))
+      yield* Effect.gen(function* () {
+        yield* ready
+        yield* enableStorage
+        const { replacedKeyId: unused } = yield* rotate
+        // Without clients, nothing needs the key.
+        yield* retire(unused)
 
-      const { fingerprint } = yield* add(grantOf("app"))
-      const { keyId, replacedKeyId: first } = yield* rotate
-      const refused = yield* Effect.flip(retire(first))
-      expect(refused).toMatchObject({ _tag: "DekNeeded", places: [{ reason: "clients" }] })
-      expect((yield* add(grantOf("second"))).fingerprint).toBe(fingerprint)
+        const { fingerprint } = yield* add(grantOf("app"))
+        const { keyId, replacedKeyId: first } = yield* rotate
+        const refused = yield* Effect.flip(retire(first))
+        expect(refused).toMatchObject({ _tag: "DekNeeded", places: [{ reason: "clients" }] })
+        expect((yield* add(grantOf("second"))).fingerprint).toBe(fingerprint)
 
-      const admin = yield* AccessAdmin
-      expect(yield* admin.renewKey(keyId)).not.toBe(fingerprint)
-      yield* rotate
-      expect((yield* Effect.flip(retire(keyId)))._tag).toBe("DekNeeded")
-      yield* admin.remove("app")
-      yield* admin.remove("second")
-      yield* retire(keyId)
-      expect((yield* add(grantOf("third"))).fingerprint).toHaveLength(64)
-    }).pipe(Effect.provide(nodeAt(directory)))
-  })
+        const admin = yield* AccessAdmin
+        expect(yield* admin.renewKey(keyId)).not.toBe(fingerprint)
+        yield* rotate
+        expect((yield* Effect.flip(retire(keyId)))._tag).toBe("DekNeeded")
+        yield* admin.remove("app")
+        yield* admin.remove("second")
+        yield* retire(keyId)
+        expect((yield* add(grantOf("third"))).fingerprint).toHaveLength(64)
+      }).pipe(Effect.provide(nodeAt(directory)))
+    })
 )
 
 it.live(
-  "at level 10 a client is recorded once for each key that it uses, until that is retired",
+  "at level 10 the cluster records once that a client uses a cluster key, and keeps the record until that key is retired",
   () =>
     Effect.gen(function* () {
       const directory = yield* temporary
@@ -197,7 +199,7 @@ it.live(
 )
 
 it.effect(
-  "an earlier cluster key is not retired while a client without a record might need it",
+  "an earlier cluster key is not retired if the cluster has no record of which key a client uses",
   () =>
     Effect.gen(function* () {
       yield* Effect.all([ready, enableStorage, add(grantOf("app"))])
@@ -211,30 +213,34 @@ it.effect(
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
 )
 
-it.effect("the cluster key is renewed only for a storage key", () =>
-  Effect.gen(function* () {
-    yield* Effect.all([ready, enableStorage])
-    const { id } = (yield* status).keys.find(({ purpose }) => purpose === "raft")!
-    expect((yield* Effect.flip((yield* AccessAdmin).renewKey(id)))._tag).toBe("DekUnknown")
-  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+it.effect(
+  "`renewKey` fails with DekUnknown if it is given a raft data key instead of a storage data key",
+  () =>
+    Effect.gen(function* () {
+      yield* Effect.all([ready, enableStorage])
+      const { id } = (yield* status).keys.find(({ purpose }) => purpose === "raft")!
+      expect((yield* Effect.flip((yield* AccessAdmin).renewKey(id)))._tag).toBe("DekUnknown")
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
 )
 
-it.effect("the port is not opened while a client has access, or gets it meanwhile", () =>
-  Effect.gen(function* () {
-    yield* Effect.all([ready, enableStorage, add(grantOf("app"))])
-    const { open, remove } = yield* AccessAdmin
-    expect(yield* Effect.flip(open)).toMatchObject({ reason: "clientsLeft" })
+it.effect(
+  "opening the client port to everyone is refused if a client has a grant, even a grant that is added during the request",
+  () =>
+    Effect.gen(function* () {
+      yield* Effect.all([ready, enableStorage, add(grantOf("app"))])
+      const { open, remove } = yield* AccessAdmin
+      expect(yield* Effect.flip(open)).toMatchObject({ reason: "clientsLeft" })
 
-    yield* (yield* ClusterAdmin).raiseLevel
-    yield* remove("app")
-    const coordinator = yield* Coordinator
-    const { changeAccess } = coordinator
-    const grantFirst: typeof changeAccess = (command, options) =>
-      Effect.andThen(
-        changeAccess({ _tag: "GrantAccess", grant: grantOf("late") }, options),
-        changeAccess(command, options)
-      )
-    Object.assign(coordinator, { changeAccess: grantFirst })
-    expect(yield* Effect.flip(open)).toMatchObject({ reason: "clientsLeft" })
-  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+      yield* (yield* ClusterAdmin).raiseLevel
+      yield* remove("app")
+      const coordinator = yield* Coordinator
+      const { changeAccess } = coordinator
+      const grantFirst: typeof changeAccess = (command, options) =>
+        Effect.andThen(
+          changeAccess({ _tag: "GrantAccess", grant: grantOf("late") }, options),
+          changeAccess(command, options)
+        )
+      Object.assign(coordinator, { changeAccess: grantFirst })
+      expect(yield* Effect.flip(open)).toMatchObject({ reason: "clientsLeft" })
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
 )

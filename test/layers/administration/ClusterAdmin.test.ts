@@ -146,7 +146,7 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("waits for a change that a member has started, and then makes its own", () =>
+  it.effect("delays a removal until another pending membership change has ended", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         // Another change arrives after this change was decided but before it is appended.
@@ -166,20 +166,22 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("still succeeds after many changes by members have overtaken it", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        leader.until = Effect.sync(() => {
-          const isOvertaken = leader.changes <= 6
-          leader.refusal = isOvertaken
-            ? new MembershipChangeRefused({ reason: "pending" })
-            : undefined
-          leader.members = { ...leader.members, byId: new Map(leader.members.byId) }
+  it.effect(
+    "retries a removal until it succeeds, although six other membership changes get in first",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          leader.until = Effect.sync(() => {
+            const isOvertaken = leader.changes <= 6
+            leader.refusal = isOvertaken
+              ? new MembershipChangeRefused({ reason: "pending" })
+              : undefined
+            leader.members = { ...leader.members, byId: new Map(leader.members.byId) }
+          })
+          assert.deepStrictEqual(yield* admin.remove(name(2)), { id: 2 as MemberId })
+          assert.strictEqual(leader.changes, 7)
         })
-        assert.deepStrictEqual(yield* admin.remove(name(2)), { id: 2 as MemberId })
-        assert.strictEqual(leader.changes, 7)
-      })
-    )
+      )
   )
 
   it.effect("adds and promotes no member while encryption holds the administration lock", () =>
@@ -222,20 +224,22 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("decides by the latest configuration, and in the term it began in", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        leader.isPending = true
-        const adding = yield* start(admin.add({ ...newcomer, learner: true }))
-        yield* TestClock.adjust("1 second")
-        assert.strictEqual(leader.changes, 0)
-        leader.isPending = false
-        leader.intake = { _tag: "Open", term: 3 as Term }
-        yield* TestClock.adjust("1 second")
-        yield* Fiber.join(adding)
-        assert.deepStrictEqual(leader.terms, [1 as Term])
-      })
-    )
+  it.effect(
+    "adds a node only after a pending configuration is applied, and proposes for the term in which the request began",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          leader.isPending = true
+          const adding = yield* start(admin.add({ ...newcomer, learner: true }))
+          yield* TestClock.adjust("1 second")
+          assert.strictEqual(leader.changes, 0)
+          leader.isPending = false
+          leader.intake = { _tag: "Open", term: 3 as Term }
+          yield* TestClock.adjust("1 second")
+          yield* Fiber.join(adding)
+          assert.deepStrictEqual(leader.terms, [1 as Term])
+        })
+      )
   )
 
   it.effect("proposes nothing for a refused change, or after it has lost the leadership", () =>
@@ -291,18 +295,20 @@ describe("a leader that changes its cluster", () => {
 })
 
 describe("a leader that is not connected to a voter", () => {
-  it.effect("hands its own removal over once the remaining voter has reconnected", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        leader.disconnected.add(2)
-        yield* start(admin.remove(name(1)))
-        yield* TestClock.adjust(2_000)
-        assert.deepStrictEqual([leader.changes, leader.transferred], [0, []])
-        leader.disconnected.clear()
-        yield* TestClock.adjust(100)
-        assert.deepStrictEqual([leader.changes, leader.transferred], [0, [2 as MemberId]])
-      })
-    )
+  it.effect(
+    "waits for that voter to reconnect if asked to remove itself, and then transfers the leadership to it",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          leader.disconnected.add(2)
+          yield* start(admin.remove(name(1)))
+          yield* TestClock.adjust(2_000)
+          assert.deepStrictEqual([leader.changes, leader.transferred], [0, []])
+          leader.disconnected.clear()
+          yield* TestClock.adjust(100)
+          assert.deepStrictEqual([leader.changes, leader.transferred], [0, [2 as MemberId]])
+        })
+      )
   )
 
   it.effect("refuses the removal if the remaining voter stays away", () =>

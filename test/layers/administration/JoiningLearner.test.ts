@@ -75,19 +75,21 @@ describe("a learner whose addition was interrupted", () => {
     )
   )
 
-  it.effect("stays a learner if the operator then asks for that, even after it has moved", () =>
-    afterInterruption((leader, admin) =>
-      Effect.gen(function* () {
-        const outdated = { ...leader.members.byId.get(id)!, address: address(7009) }
-        yield* admin.add({ ...newcomer, learner: true })
-        const steps = [{ action: "update", member: id }] as const
-        const move = Members.changeOf({ transition: "auto", steps }, [outdated])
-        leader.members = Members.apply(leader.members, move).members
-        assert.deepStrictEqual(leader.members.byId.get(id)!.address, address(7009))
-        leader.matches[3] = 500
-        assert.strictEqual(yield* roleLater(admin), "n3 learner")
-      })
-    )
+  it.effect(
+    "is not promoted if the operator adds it again as a permanent learner, even after its address changes",
+    () =>
+      afterInterruption((leader, admin) =>
+        Effect.gen(function* () {
+          const outdated = { ...leader.members.byId.get(id)!, address: address(7009) }
+          yield* admin.add({ ...newcomer, learner: true })
+          const steps = [{ action: "update", member: id }] as const
+          const move = Members.changeOf({ transition: "auto", steps }, [outdated])
+          leader.members = Members.apply(leader.members, move).members
+          assert.deepStrictEqual(leader.members.byId.get(id)!.address, address(7009))
+          leader.matches[3] = 500
+          assert.strictEqual(yield* roleLater(admin), "n3 learner")
+        })
+      )
   )
 
   it.effect("stays a learner at level 11, which has no `isJoining` mark", () =>
@@ -103,32 +105,36 @@ describe("a learner whose addition was interrupted", () => {
   )
 })
 
-it.effect("a slow learner's addition says that the leader promotes the learner later", () =>
-  withLeader((leader, admin) =>
-    Effect.gen(function* () {
-      leader.raise(Level.joiningLearners)
-      const adding = yield* start(Effect.flip(admin.add(newcomer)))
-      yield* TestClock.adjust("6 seconds")
-      assert.match((yield* Fiber.join(adding)).message, /The leader promotes it once/)
-    })
-  )
+it.effect(
+  "if `add` times out on a slow learner, its error says that the leader will promote the learner later",
+  () =>
+    withLeader((leader, admin) =>
+      Effect.gen(function* () {
+        leader.raise(Level.joiningLearners)
+        const adding = yield* start(Effect.flip(admin.add(newcomer)))
+        yield* TestClock.adjust("6 seconds")
+        assert.match((yield* Fiber.join(adding)).message, /The leader promotes it once/)
+      })
+    )
 )
 
-it.effect.each([11, 12])("no command promotes a silent learner, at level %i", (level) =>
-  afterInterruption(
-    (leader, admin) =>
-      Effect.gen(function* () {
-        leader.frozen.add(3)
-        leader.matches[3] = 500
-        const refusals = [
-          yield* Effect.flip(admin.promote(newcomer.nodeName)),
-          yield* Effect.flip(admin.add(newcomer))
-        ]
-        for (const { _tag } of refusals) assert.strictEqual(_tag, "PeerNotEncryptionCapable")
-        assert.strictEqual((yield* admin.add({ ...newcomer, learner: true })).role, "learner")
-        leader.frozen.clear()
-        assert.strictEqual((yield* admin.promote(newcomer.nodeName)).role, "voter")
-      }),
-    level
-  )
+it.effect.each([11, 12])(
+  "neither `promote` nor `add` promotes a learner that does not answer, at level %i",
+  (level) =>
+    afterInterruption(
+      (leader, admin) =>
+        Effect.gen(function* () {
+          leader.frozen.add(3)
+          leader.matches[3] = 500
+          const refusals = [
+            yield* Effect.flip(admin.promote(newcomer.nodeName)),
+            yield* Effect.flip(admin.add(newcomer))
+          ]
+          for (const { _tag } of refusals) assert.strictEqual(_tag, "PeerNotEncryptionCapable")
+          assert.strictEqual((yield* admin.add({ ...newcomer, learner: true })).role, "learner")
+          leader.frozen.clear()
+          assert.strictEqual((yield* admin.promote(newcomer.nodeName)).role, "voter")
+        }),
+      level
+    )
 )

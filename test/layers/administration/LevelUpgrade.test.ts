@@ -104,17 +104,19 @@ it.effect("an upgrade that stops halfway names the level that it has reached", (
   })
 )
 
-it.effect("no level above the wanted one is proposed, whatever is applied meanwhile", () =>
-  Effect.gen(function* () {
-    const leader = new Leader()
-    leader.members = { ...leader.members, level: 2 }
-    leader.meanwhile = () => {
-      leader.members = { ...leader.members, level: 3 }
-    }
-    leader.outcomes.push("AlreadyActive")
-    expect(yield* leader.raised).toMatchObject({ level: 3 })
-    expect(leader.proposed).toEqual([{ level: 3, pins, term }])
-  })
+it.effect(
+  "an upgrade proposes no format level above its target, even if the cluster reaches the target in the meantime",
+  () =>
+    Effect.gen(function* () {
+      const leader = new Leader()
+      leader.members = { ...leader.members, level: 2 }
+      leader.meanwhile = () => {
+        leader.members = { ...leader.members, level: 3 }
+      }
+      leader.outcomes.push("AlreadyActive")
+      expect(yield* leader.raised).toMatchObject({ level: 3 })
+      expect(leader.proposed).toEqual([{ level: 3, pins, term }])
+    })
 )
 
 it.effect("no level is proposed if a member cannot read it, or the leader is not ready", () =>

@@ -48,13 +48,15 @@ it.effect("the last voter recovers from a power loss right after a removal", () 
   })
 )
 
-it.effect("the leader of two voters stays if the other does not take over", () =>
-  Effect.gen(function* () {
-    const { at, cluster, leader } = yield* twoVoters
-    cluster.network.fate = ({ _tag }) => (_tag === "TimeoutNow" ? [] : [0])
-    const failure = yield* inTime(Effect.flip(at(leader, remove(leader))))
-    expect(failure._tag).toBe("QuorumWouldBeLost")
-    expect(failure.message).toContain("leader transfer")
-    expect(cluster.applier(leader).members.byId.size).toBe(2)
-  })
+it.effect(
+  "removing the leader of two voters fails with QuorumWouldBeLost if the other voter does not take over",
+  () =>
+    Effect.gen(function* () {
+      const { at, cluster, leader } = yield* twoVoters
+      cluster.network.fate = ({ _tag }) => (_tag === "TimeoutNow" ? [] : [0])
+      const failure = yield* inTime(Effect.flip(at(leader, remove(leader))))
+      expect(failure._tag).toBe("QuorumWouldBeLost")
+      expect(failure.message).toContain("leader transfer")
+      expect(cluster.applier(leader).members.byId.size).toBe(2)
+    })
 )

@@ -64,7 +64,7 @@ for (const [title, pin, statusOf] of [
   ["sends no status", newPin, () => Effect.undefined]
 ] as const) {
   it.effect(
-    `refuses to remove a KEK, and names the member after a change, if the member ${title}`,
+    `a KEK removal is refused, and the result of a KEK change lists a member in \`waitsFor\`, if that member ${title}`,
     () =>
       Effect.gen(function* () {
         const { after, requireEnded } = yield* waitsWith(pin)
@@ -82,13 +82,15 @@ for (const [title, pin, statusOf] of [
   )
 }
 
-it.effect("adds no `waitsFor` to the result once the members' keys have changed", () =>
-  Effect.gen(function* () {
-    const { after } = yield* waitsWith(newPin)
-    const change = after(Effect.succeed({ level: 11 }))
-    const result = yield* Effect.provideService(change, MemberKeyStatus, statusWith({}))
-    assert.deepStrictEqual(result, { level: 11 })
-  })
+it.effect(
+  "the result of a KEK change has no `waitsFor` if every member already has its new node key",
+  () =>
+    Effect.gen(function* () {
+      const { after } = yield* waitsWith(newPin)
+      const change = after(Effect.succeed({ level: 11 }))
+      const result = yield* Effect.provideService(change, MemberKeyStatus, statusWith({}))
+      assert.deepStrictEqual(result, { level: 11 })
+    })
 )
 
 it.effect("a KEK change names an unreachable member instead of waiting for it", () =>
