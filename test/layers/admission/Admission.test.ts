@@ -161,24 +161,26 @@ describe("AdmissionBootstrap", () => {
     })
   )
 
-  live("reports a different list once on both sides, and waits for the right list", () =>
-    Effect.gen(function* () {
-      const ports = yield* keptPorts(3)
-      const list = listOf(ports)
-      const one = yield* start(1, bootstrapping(1, list))
-      const short = listOf(ports.slice(0, 2))
-      for (const id of [2, 2]) {
-        const wrong = yield* start(id, bootstrapping(id, short))
-        expect((yield* Effect.flip(wrong.admitted)).message).toMatch(
-          /--bootstrap list is different/
-        )
-      }
-      const refusals = one.told.filter((line) => line.startsWith("IntroductionRefused"))
-      expect(refusals).toHaveLength(1)
-      yield* start(2, bootstrapping(2, list))
-      yield* start(3, bootstrapping(3, list))
-      expect((yield* one.admitted).founding).toHaveLength(3)
-    })
+  live(
+    "refuses a node with a different bootstrap list, logs that once, and founds the cluster when the lists match",
+    () =>
+      Effect.gen(function* () {
+        const ports = yield* keptPorts(3)
+        const list = listOf(ports)
+        const one = yield* start(1, bootstrapping(1, list))
+        const short = listOf(ports.slice(0, 2))
+        for (const id of [2, 2]) {
+          const wrong = yield* start(id, bootstrapping(id, short))
+          expect((yield* Effect.flip(wrong.admitted)).message).toMatch(
+            /--bootstrap list is different/
+          )
+        }
+        const refusals = one.told.filter((line) => line.startsWith("IntroductionRefused"))
+        expect(refusals).toHaveLength(1)
+        yield* start(2, bootstrapping(2, list))
+        yield* start(3, bootstrapping(3, list))
+        expect((yield* one.admitted).founding).toHaveLength(3)
+      })
   )
 
   live("logs a refusal at both of two founders with different lists", () =>
@@ -211,31 +213,33 @@ describe("AdmissionJoin", () => {
       hasKek: true
     })
 
-  live("asks the member it was given, and the leader, until it is admitted", () =>
-    Effect.gen(function* () {
-      const [target, leader, own] = (yield* keptPorts(3)) as [number, number, number]
-      const four = yield* start(4, joining(target, own))
-      yield* until(() => four.told.length > 0)
-      expect(four.told[0]).toMatch(/ECONNREFUSED/)
-      const waiting = { _tag: "Waiting", leader: { host: "127.0.0.1", port: leader } } as const
-      yield* listening(target, () => waiting)
-      const received = yield* Deferred.make<Introduction>()
-      let isAdded = false
-      yield* listening(leader, (introduction) => {
-        Deferred.doneUnsafe(received, Effect.succeed(introduction))
-        return isAdded ? admittedAs(4) : waiting
+  live(
+    "sends its join request to the given member and then to the leader, until the node is admitted",
+    () =>
+      Effect.gen(function* () {
+        const [target, leader, own] = (yield* keptPorts(3)) as [number, number, number]
+        const four = yield* start(4, joining(target, own))
+        yield* until(() => four.told.length > 0)
+        expect(four.told[0]).toMatch(/ECONNREFUSED/)
+        const waiting = { _tag: "Waiting", leader: { host: "127.0.0.1", port: leader } } as const
+        yield* listening(target, () => waiting)
+        const received = yield* Deferred.make<Introduction>()
+        let isAdded = false
+        yield* listening(leader, (introduction) => {
+          Deferred.doneUnsafe(received, Effect.succeed(introduction))
+          return isAdded ? admittedAs(4) : waiting
+        })
+        expect(yield* Deferred.await(received)).toMatchObject({
+          ...{ nodeName: "n4", incarnation: incarnationOf(4), hasKek: true, listDigest: undefined },
+          address: { host: "127.0.0.1", port: own }
+        })
+        const sentence = `127.0.0.1:${leader} received the request to join; to approve the request, run: sealog member add n4=127.0.0.1:${own}`
+        yield* until(() => four.told.includes(`AdmissionWaiting: ${sentence}`))
+        isAdded = true
+        expect(yield* four.admitted).toEqual({ clusterId, memberId: 4, founding: undefined })
+        // Each change is reported once.
+        expect(new Set(four.told).size).toBe(four.told.length)
       })
-      expect(yield* Deferred.await(received)).toMatchObject({
-        ...{ nodeName: "n4", incarnation: incarnationOf(4), hasKek: true, listDigest: undefined },
-        address: { host: "127.0.0.1", port: own }
-      })
-      const sentence = `127.0.0.1:${leader} received the request to join; to approve the request, run: sealog member add n4=127.0.0.1:${own}`
-      yield* until(() => four.told.includes(`AdmissionWaiting: ${sentence}`))
-      isAdded = true
-      expect(yield* four.admitted).toEqual({ clusterId, memberId: 4, founding: undefined })
-      // Each change is reported once.
-      expect(new Set(four.told).size).toBe(four.told.length)
-    })
   )
 
   live("answers a challenge for the cluster's keys while it waits", () =>
@@ -269,17 +273,22 @@ describe("AdmissionJoin", () => {
     })
   )
 
-  live("waits at a founder that has not founded yet, and is not a founding member", () =>
-    Effect.gen(function* () {
-      const ports = yield* keptPorts(3)
-      const list = listOf(ports.slice(0, 2))
-      const one = yield* start(1, bootstrapping(1, list))
-      const four = yield* start(4, joining(ports[0]!, ports[2]!))
-      yield* until(() => four.told.some((line) => /request to join/.test(line)))
-      yield* start(2, bootstrapping(2, list))
-      expect((yield* one.admitted).founding?.map(({ nodeName }) => nodeName)).toEqual(["n1", "n2"])
-      yield* four.stop
-    })
+  live(
+    "waits if the node that it asks has not founded the cluster yet, and does not become a founding member",
+    () =>
+      Effect.gen(function* () {
+        const ports = yield* keptPorts(3)
+        const list = listOf(ports.slice(0, 2))
+        const one = yield* start(1, bootstrapping(1, list))
+        const four = yield* start(4, joining(ports[0]!, ports[2]!))
+        yield* until(() => four.told.some((line) => /request to join/.test(line)))
+        yield* start(2, bootstrapping(2, list))
+        expect((yield* one.admitted).founding?.map(({ nodeName }) => nodeName)).toEqual([
+          "n1",
+          "n2"
+        ])
+        yield* four.stop
+      })
   )
 
   live("gives up when it is refused", () =>

@@ -41,18 +41,20 @@ const answerAfterPause = Effect.fnUntraced(function* (address: Endpoint, { body,
   return (yield* Fiber.join(answer))?.type
 })
 
-it.live("a joining node answers a challenge that arrived during a pause", () =>
-  Effect.gen(function* () {
-    const address = loopback((yield* keptPorts(1))[0]!)
-    const opening = openingOf(1)
-    yield* AdmissionChallenge.listen(address, opening)
-    const { clusterId } = opening
-    const body = Challenge.encode({ requestId: 1n, nonce: Buffer.alloc(32), clusterId, keys: [] })
-    expect(yield* answerAfterPause(address, { type: "challenge", body })).toBe("capability")
-  }).pipe(Effect.provide(parts))
+it.live(
+  "a joining node answers a challenge for its keys that arrived while its process was paused",
+  () =>
+    Effect.gen(function* () {
+      const address = loopback((yield* keptPorts(1))[0]!)
+      const opening = openingOf(1)
+      yield* AdmissionChallenge.listen(address, opening)
+      const { clusterId } = opening
+      const body = Challenge.encode({ requestId: 1n, nonce: Buffer.alloc(32), clusterId, keys: [] })
+      expect(yield* answerAfterPause(address, { type: "challenge", body })).toBe("capability")
+    }).pipe(Effect.provide(parts))
 )
 
-it.live("a founder answers an introduction that arrived during a pause", () =>
+it.live("a founder answers an introduction that arrived while its process was paused", () =>
   Effect.gen(function* () {
     const ports = yield* keptPorts(3)
     const list = BootstrapList.parse(

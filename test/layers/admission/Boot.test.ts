@@ -157,7 +157,7 @@ describe("the identity of a data directory (SPEC §3)", () => {
 })
 
 describe("the boot count (SPEC §3)", () => {
-  it.effect("goes up by one with each opening, and each opening has an id of its own", () =>
+  it.effect("goes up by one at each start of the node, and each start gets a unique id", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const ids = new Set<string>()
@@ -210,8 +210,8 @@ describe("the boot count (SPEC §3)", () => {
   )
 })
 
-describe("the epochs of an opening (SPEC §6)", () => {
-  it.effect("go up once per opening and per key, and are durable before they are returned", () =>
+describe("the local epochs of a node (SPEC §6)", () => {
+  it.effect("go up once per start and per data key, and are durable before they are returned", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       for (let boot = 1; boot <= 3; boot++) {
@@ -288,7 +288,7 @@ describe("the epochs of an opening (SPEC §6)", () => {
     })
   )
 
-  it.effect("end at 65535: then LocalEpochExhausted, and never 0 again", () =>
+  it.effect("fail with LocalEpochExhausted after 65535, instead of wrapping around to 0", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* during(disk, {}, () => Effect.void)
@@ -313,7 +313,7 @@ describe("the epochs of an opening (SPEC §6)", () => {
   )
 })
 
-describe("the openings of peers (SPEC §3)", () => {
+describe("the starts of peer nodes (SPEC §3)", () => {
   const incarnation = (number: number) => number.toString(16).padStart(32, "0") as Incarnation
   const greetingFrom = (number: number, memberId: number) => ({
     incarnation: incarnation(number),
@@ -330,7 +330,7 @@ describe("the openings of peers (SPEC §3)", () => {
       )
     }).pipe(Effect.provide(opened(disk, { seed })))
 
-  it.effect("are recorded for a limited number of strangers, and always for members", () =>
+  it.effect("are recorded for a limited number of non-members, and always for members", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const many = Array.from({ length: 1000 }, (_, at) => at + 10)
