@@ -30,14 +30,16 @@ it.effect("a damaged history stops the purge, and not the leader", () =>
   })
 )
 
-it.effect("below its level, a purge writes no entry", () =>
-  Effect.gen(function* () {
-    const { cluster, leader } = yield* elected({ level: Level.purge - 1 })
-    const { begin } = Context.get(cluster.services(leader), Purger)
-    const { index } = cluster.applier(leader).position
-    expect(yield* inTime(begin(0))).toEqual({ refusal: "level" })
-    expect(cluster.applier(leader).position.index).toBe(index)
-  })
+it.effect(
+  "a purge is refused, and writes no log entry, if the cluster's format level is too low",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, leader } = yield* elected({ level: Level.purge - 1 })
+      const { begin } = Context.get(cluster.services(leader), Purger)
+      const { index } = cluster.applier(leader).position
+      expect(yield* inTime(begin(0))).toEqual({ refusal: "level" })
+      expect(cluster.applier(leader).position.index).toBe(index)
+    })
 )
 
 it.effect("a re-elected leader restarts the grace period of a purge", () =>

@@ -34,16 +34,18 @@ const rewriteEnd = Effect.gen(function* () {
   return yield* progress
 })
 
-describe("a rewrite", () => {
-  it.effect("needs the storage envelope, and is begun once", () =>
-    Effect.gen(function* () {
-      yield* ready
-      expect(yield* Effect.flip(rewrite)).toMatchObject({ _tag: "StorageEnvelopeNotEnabled" })
-      yield* enableStorage
-      const firstAnswer = yield* rewrite
-      expect(firstAnswer.wasAlreadyBegun).toBe(false)
-      expect(yield* rewrite).toEqual({ ...firstAnswer, wasAlreadyBegun: true })
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+describe("the rewrite that encrypts existing values", () => {
+  it.effect(
+    "is refused until the storage envelope is enabled, and a second request does not start it again",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        expect(yield* Effect.flip(rewrite)).toMatchObject({ _tag: "StorageEnvelopeNotEnabled" })
+        yield* enableStorage
+        const firstAnswer = yield* rewrite
+        expect(firstAnswer.wasAlreadyBegun).toBe(false)
+        expect(yield* rewrite).toEqual({ ...firstAnswer, wasAlreadyBegun: true })
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("never sleeps on an idle node", () =>
@@ -79,7 +81,7 @@ describe("a rewrite", () => {
       }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("ends while others write all the time, and every node logs that", () => {
+  it.effect("finishes despite constant writes, and the node logs RewriteEnded", () => {
     const lines = new LogLines()
     return Effect.gen(function* () {
       yield* ready

@@ -76,30 +76,32 @@ describe("Scrub", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("with `again` leaves no entry under a raft key that was rotated under load", () =>
-    Effect.gen(function* () {
-      yield* inTime(sealed)
-      const { rotateDek } = yield* EncryptionAdmin
-      const writes = Array.from({ length: 20 }, (_, at) => Effect.exit(put(`k${at}`, "1")))
-      const all = Effect.all([rotateDek({ purpose: "raft" }), ...writes], {
-        concurrency: "unbounded"
-      })
-      const [{ replacedKeyId }] = yield* inTime(all)
-      yield* inTime(Effect.flatMap(RaftEngine, (engine) => engine.sealingReady))
-      yield* inTime(put("k", "under the new key"))
-      const { reader } = yield* RaftLogStore
-      const countOld = Effect.sync(() => {
-        const until = Position.after(reader.lastIndex())
-        const entries = reader.entries(reader.firstIndex(), until, 1 << 30)
-        return entries.filter(
-          (entry) => entry.kind === "normal" && keyIdOf(entry) === replacedKeyId
-        ).length
-      })
-      expect(yield* countOld).toBeGreaterThan(2)
-      yield* inTime(scrub(true))
-      expect(yield* countOld).toBe(0)
-      expect(yield* inTime(get("k"))).toBe("under the new key")
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "with the option `again` removes every log entry that is sealed with a replaced raft key, also if writes raced the rotation",
+    () =>
+      Effect.gen(function* () {
+        yield* inTime(sealed)
+        const { rotateDek } = yield* EncryptionAdmin
+        const writes = Array.from({ length: 20 }, (_, at) => Effect.exit(put(`k${at}`, "1")))
+        const all = Effect.all([rotateDek({ purpose: "raft" }), ...writes], {
+          concurrency: "unbounded"
+        })
+        const [{ replacedKeyId }] = yield* inTime(all)
+        yield* inTime(Effect.flatMap(RaftEngine, (engine) => engine.sealingReady))
+        yield* inTime(put("k", "under the new key"))
+        const { reader } = yield* RaftLogStore
+        const countOld = Effect.sync(() => {
+          const until = Position.after(reader.lastIndex())
+          const entries = reader.entries(reader.firstIndex(), until, 1 << 30)
+          return entries.filter(
+            (entry) => entry.kind === "normal" && keyIdOf(entry) === replacedKeyId
+          ).length
+        })
+        expect(yield* countOld).toBeGreaterThan(2)
+        yield* inTime(scrub(true))
+        expect(yield* countOld).toBe(0)
+        expect(yield* inTime(get("k"))).toBe("under the new key")
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("fails with ScrubSpaceLow before it starts if the disk lacks space", () => {
