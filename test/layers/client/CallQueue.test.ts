@@ -8,7 +8,7 @@ const namesOf = (frame: ReadonlyArray<{ readonly name: string }>) =>
   frame.map(({ name }) => name).join("")
 
 describe("the queue of a client's calls", () => {
-  it("returns frames in order, with retried calls first", () => {
+  it("returns batches of calls in order, with retried calls first", () => {
     const queue = new CallQueue<ReturnType<typeof call>>()
     const [a, b, c] = [call("a"), call("b"), call("c")]
     for (const each of [a, b, c]) queue.add(each)
@@ -19,7 +19,7 @@ describe("the queue of a client's calls", () => {
     expect([queue.count, queue.bytes]).toEqual([0, 0])
   })
 
-  it("limits a frame by calls and bytes, and gives an `isAlone` call its own frame", () => {
+  it("limits each batch of calls by count and bytes, and puts an `isAlone` call in a batch of its own", () => {
     const queue = new CallQueue<ReturnType<typeof call>>()
     for (let at = 0; at <= KvFrame.countMax; at++) queue.add(call("x"))
     expect(queue.takeFrame()).toHaveLength(KvFrame.countMax)

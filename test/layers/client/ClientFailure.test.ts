@@ -32,7 +32,7 @@ describe("a connection failure, as a client reports it", () => {
     expect(ClientFailure.ofQuestion(failure).message).toBe(failure.message)
   })
 
-  it("is quoted without the advice that the quoting error gives again", () => {
+  it("is shortened by `causeOf` to what happened, so that an error that quotes it does not repeat its advice", () => {
     const failures = [
       new Errors.ConnectionLost({ endpoint: "/a; b/SOCKET", cause: "cut" }),
       new Errors.WriteOutcomeUnknown({ afterMillis: 5, cause: "cut" }),

@@ -17,22 +17,24 @@ const clientAt = (address: string) =>
   )
 
 describe("the operations of a cluster", () => {
-  it.live("each have a method, except those for members only or in another service", () =>
-    Effect.gen(function* () {
-      const { address } = yield* servedNode
-      const methods = Object.keys(yield* clientAt(address)).toSorted()
-      const left = Object.keys(operations).filter(
-        (tag) => !methods.some((method) => method.toLowerCase() === tag.toLowerCase())
-      )
-      expect(left.filter((tag) => !/^(Kv|Lease|Purge|Watch)/.test(tag)).toSorted()).toEqual([
-        ...["AccessSeen", "AccessUsers", "CheckHealth", "CheckPage", "CheckScan", "CheckVerdict"],
-        // `encryptEverything` asks for these.
-        ...["EncryptionPreflight", "EncryptionRoom"],
-        ...["MemberClock", "MemberExpire", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
-        ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"]
-      ])
-      expect(methods).toContain("accessList")
-    })
+  it.live(
+    "each have a client method, except those that only members call or that another service provides",
+    () =>
+      Effect.gen(function* () {
+        const { address } = yield* servedNode
+        const methods = Object.keys(yield* clientAt(address)).toSorted()
+        const left = Object.keys(operations).filter(
+          (tag) => !methods.some((method) => method.toLowerCase() === tag.toLowerCase())
+        )
+        expect(left.filter((tag) => !/^(Kv|Lease|Purge|Watch)/.test(tag)).toSorted()).toEqual([
+          ...["AccessSeen", "AccessUsers", "CheckHealth", "CheckPage", "CheckScan", "CheckVerdict"],
+          // `encryptEverything` asks for these.
+          ...["EncryptionPreflight", "EncryptionRoom"],
+          ...["MemberClock", "MemberExpire", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
+          ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"]
+        ])
+        expect(methods).toContain("accessList")
+      })
   )
 
   it.live("return their results and typed refusals", () =>

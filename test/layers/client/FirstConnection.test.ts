@@ -24,42 +24,51 @@ import { rogue } from "../../support/SocketMembers.ts"
 const failureOf = (options: SealogClient.Options) =>
   Effect.flip(Effect.scoped(Layer.build(SealogClient.layer(options))))
 
-it.live("the manual's recipe for servers and `connect` wait for a node that starts later", () =>
-  Effect.gen(function* () {
-    const socketPath = `${yield* temporaryDirectory}/SOCKET`
-    const [, recipe] = /### In a server.*?```ts\n(.*?)```/s.exec(Manual.page("embed/clients"))!
-    const body = recipe!.replaceAll(/^import .*$/gm, "").replace("]!.", "].")
-    const lines: Array<string> = []
-    const names = {
-      ManagedRuntime: yield* Effect.promise(() => import("effect/ManagedRuntime")),
-      Effect,
-      Kv,
-      SealogClient,
-      process: { env: { SEALOG_ENDPOINT: socketPath } },
-      console: { log: (line: string) => lines.push(line) }
-    }
-    const run = new Function(...Object.keys(names), `return (async () => {${body}})()`)
-    const server: Promise<void> = run(...Object.values(names))
-    const client = connect({ endpoints: [socketPath], deadline: "60 seconds" })
-    // The attempts that began earlier have failed by the time this one has.
-    expect(yield* failureOf({ endpoints: [socketPath] })).toMatchObject({
-      _tag: "EndpointUnreachable"
+it.live(
+  "both `connect` and the manual's example for use in a server wait for a node that starts later",
+  () =>
+    Effect.gen(function* () {
+      const socketPath = `${yield* temporaryDirectory}/SOCKET`
+      const [, recipe] = /### In a server.*?```ts\n(.*?)```/s.exec(Manual.page("embed/clients"))!
+      const body = recipe!.replaceAll(/^import .*$/gm, "").replace("]!.", "].")
+      const lines: Array<string> = []
+      const names = {
+        ManagedRuntime: yield* Effect.promise(() => import("effect/ManagedRuntime")),
+        Effect,
+        Kv,
+        SealogClient,
+        process: { env: { SEALOG_ENDPOINT: socketPath } },
+        console: { log: (line: string) => lines.push(line) }
+      }
+      const run = new Function(...Object.keys(names), `return (async () => {${body}})()`)
+      const server: Promise<void> = run(...Object.values(names))
+      const client = connect({ endpoints: [socketPath], deadline: "60 seconds" })
+      // The attempts that began earlier have failed by the time this one has.
+      expect(yield* failureOf({ endpoints: [socketPath] })).toMatchObject({
+        _tag: "EndpointUnreachable"
+      })
+      yield* servedNodeAt({ socketPath })
+      yield* Effect.promise(async () => {
+        await server
+        await using connected = await client
+        expect([lines, await connected.getText("visits")]).toEqual([
+          ["the request was served"],
+          "1"
+        ])
+      })
     })
-    yield* servedNodeAt({ socketPath })
-    yield* Effect.promise(async () => {
-      await server
-      await using connected = await client
-      expect([lines, await connected.getText("visits")]).toEqual([["the request was served"], "1"])
-    })
-  })
 )
 
-it.live.each(["127.0.0.1", "localhost"])("a refused connection to %s names `deadline`", (host) =>
-  Effect.gen(function* () {
-    const endpoints = [`${host}:${yield* keptPorts(1)}`]
-    expect((yield* failureOf({ endpoints })).message).toContain("pass the option `deadline`")
-    expect((yield* failureOf({ endpoints, deadline: 50 })).message).toContain("`deadline` of 50 ms")
-  })
+it.live.each(["127.0.0.1", "localhost"])(
+  "the error for a refused connection to %s mentions the option `deadline`",
+  (host) =>
+    Effect.gen(function* () {
+      const endpoints = [`${host}:${yield* keptPorts(1)}`]
+      expect((yield* failureOf({ endpoints })).message).toContain("pass the option `deadline`")
+      expect((yield* failureOf({ endpoints, deadline: 50 })).message).toContain(
+        "`deadline` of 50 ms"
+      )
+    })
 )
 
 /** Forwards connections as a published port does: it accepts first, and hangs up while it has no target. */
@@ -85,7 +94,7 @@ const hangUps = {
 const credentials = { key: identityOf(1).privateKey, fingerprint: identityOf(2).pin }
 
 it.live.each(["closes", "resets"] as const)(
-  "a client with a deadline waits behind a forwarder that %s its connections",
+  "a client with a deadline keeps trying to connect through a proxy that %s its connections",
   (how) =>
     Effect.gen(function* () {
       const { endpoints, forwardTo, sockets } = yield* forwarder(hangUps[how])
@@ -113,20 +122,22 @@ it.live("without a deadline, a closed connection fails the client after one atte
   })
 )
 
-it.live("a client with an access file waits behind a forwarder, until a wrong fingerprint", () =>
-  Effect.gen(function* () {
-    const { forwardTo, port, sockets } = yield* forwarder(close)
-    const other = yield* rogue((socket) => {
-      const keys = NodeTls.keysOf(identityOf(3).privateKey, ["sealog/1"])
-      new TLSSocket(socket, { ...keys, isServer: true }).on("error", () => {}).resume()
+it.live(
+  "a client with an access file keeps trying to connect through a proxy, but gives up at once on a wrong fingerprint",
+  () =>
+    Effect.gen(function* () {
+      const { forwardTo, port, sockets } = yield* forwarder(close)
+      const other = yield* rogue((socket) => {
+        const keys = NodeTls.keysOf(identityOf(3).privateKey, ["sealog/1"])
+        new TLSSocket(socket, { ...keys, isServer: true }).on("error", () => {}).resume()
+      })
+      const options = { credentials, startMillis: 3_600_000, absenceAdvice: "wait longer" }
+      const client = yield* Effect.forkChild(Endpoints.make([{ host: "127.0.0.1", port }], options))
+      yield* until(() => sockets.length > 3 || client.pollUnsafe() !== undefined)
+      forwardTo({ host: "127.0.0.1", port: other.port })
+      const { cause } = yield* Effect.flip(Fiber.join(client))
+      expect([cause, other.sockets.length]).toEqual([otherFingerprint, 1])
     })
-    const options = { credentials, startMillis: 3_600_000, absenceAdvice: "wait longer" }
-    const client = yield* Effect.forkChild(Endpoints.make([{ host: "127.0.0.1", port }], options))
-    yield* until(() => sockets.length > 3 || client.pollUnsafe() !== undefined)
-    forwardTo({ host: "127.0.0.1", port: other.port })
-    const { cause } = yield* Effect.flip(Fiber.join(client))
-    expect([cause, other.sockets.length]).toEqual([otherFingerprint, 1])
-  })
 )
 
 it.effect.each([
@@ -134,21 +145,23 @@ it.effect.each([
   { causes: ["no connection within 3000 ms"], isRetried: true },
   { causes: ["no answer: it was closed", "an error of a new kind"], isRetried: true },
   { causes: ["connect ECONNREFUSED", otherFingerprint], isRetried: false }
-])("$causes is retried until the deadline: $isRetried", ({ causes, isRetried }) =>
-  Effect.gen(function* () {
-    let count = 0
-    const open = (endpoint: string) => {
-      count += 1
-      return Effect.fail(
-        new EndpointUnreachable({ endpoint, cause: causes[Number(endpoint.at(-1))]! })
-      )
-    }
-    const targets = causes.map((_, port) => ({ host: "n", port }))
-    const start = yield* Effect.forkChild(Endpoints.make(targets, { open, startMillis: 5_000 }))
-    yield* TestClock.adjust(4_999)
-    expect(start.pollUnsafe() === undefined).toBe(isRetried)
-    yield* TestClock.adjust(501)
-    yield* Effect.flip(Fiber.join(start))
-    expect(count > causes.length).toBe(isRetried)
-  })
+])(
+  "whether a first connection that fails with $causes is retried until the deadline: $isRetried",
+  ({ causes, isRetried }) =>
+    Effect.gen(function* () {
+      let count = 0
+      const open = (endpoint: string) => {
+        count += 1
+        return Effect.fail(
+          new EndpointUnreachable({ endpoint, cause: causes[Number(endpoint.at(-1))]! })
+        )
+      }
+      const targets = causes.map((_, port) => ({ host: "n", port }))
+      const start = yield* Effect.forkChild(Endpoints.make(targets, { open, startMillis: 5_000 }))
+      yield* TestClock.adjust(4_999)
+      expect(start.pollUnsafe() === undefined).toBe(isRetried)
+      yield* TestClock.adjust(501)
+      yield* Effect.flip(Fiber.join(start))
+      expect(count > causes.length).toBe(isRetried)
+    })
 )

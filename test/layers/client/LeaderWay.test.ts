@@ -75,14 +75,16 @@ const start = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.forkChild(effect, { startImmediately: true })
 
 describe("a client's route to the leader", () => {
-  it.effect("moves to the leader, and leaves other requests where they were", () =>
-    Effect.gen(function* () {
-      const { callFor, cluster, home } = yield* three
-      assert.deepStrictEqual(yield* callFor(60), [1, 3])
-      assert.strictEqual(yield* home, 1)
-      assert.deepStrictEqual(cluster.dialled, [1, 2, 3])
-      assert.deepStrictEqual([...cluster.open], [1, 3])
-    })
+  it.effect(
+    "switches to the leader, while requests that do not use the route stay at the first node",
+    () =>
+      Effect.gen(function* () {
+        const { callFor, cluster, home } = yield* three
+        assert.deepStrictEqual(yield* callFor(60), [1, 3])
+        assert.strictEqual(yield* home, 1)
+        assert.deepStrictEqual(cluster.dialled, [1, 2, 3])
+        assert.deepStrictEqual([...cluster.open], [1, 3])
+      })
   )
 
   it.effect("asks nothing while the client is idle", () =>
@@ -114,18 +116,20 @@ describe("a client's route to the leader", () => {
     })
   )
 
-  it.effect("stays while the leader is out of reach, and tries less and less often", () =>
-    Effect.gen(function* () {
-      const { callFor, cluster } = yield* three
-      cluster.unreachable.add(3)
-      assert.deepStrictEqual(yield* callFor(100), [1])
-      assert.lengthOf(
-        cluster.dialled.filter((member) => member === 3),
-        4
-      )
-      cluster.unreachable.clear()
-      assert.deepStrictEqual(yield* callFor(80), [1, 3])
-    })
+  it.effect(
+    "stays at the first node while the leader is unreachable, and dials the leader less and less often",
+    () =>
+      Effect.gen(function* () {
+        const { callFor, cluster } = yield* three
+        cluster.unreachable.add(3)
+        assert.deepStrictEqual(yield* callFor(100), [1])
+        assert.lengthOf(
+          cluster.dialled.filter((member) => member === 3),
+          4
+        )
+        cluster.unreachable.clear()
+        assert.deepStrictEqual(yield* callFor(80), [1, 3])
+      })
   )
 
   it.effect("does not move to the leader of another cluster", () =>

@@ -26,23 +26,27 @@ const withClient = (body: (client: ConnectedClient, address: string) => Promise<
     })
   })
 
-describe("the modify of a client of promises", () => {
+describe("`modify` of the promise client", () => {
   const increment = (value = "0") => `${Number(value) + 1}`
 
-  it.live("loses no write of two clients, and keeps a deadline on request", () =>
-    withClient(async (client, address) => {
-      await using other = await connect({ endpoints: [address] })
-      const calls = Array.from({ length: 20 }, (_, at) =>
-        at % 2 === 0 ? client.modify("n", increment) : other.modify("n", async (n) => increment(n))
-      )
-      expect(new Set(await Promise.all(calls)).size).toBe(20)
-      expect(await client.modify("n", () => undefined)).toBeUndefined()
-      expect(await client.getText("n")).toBe("20")
-      const { leaseId: lease } = await client.leases.grant("1 minute")
-      await client.modify("n", increment, { lease })
-      await client.modify("n", increment, { keepExpiry: true })
-      expect(await client.find("n", { withExpiry: true })).toMatchObject({ value: "22", lease })
-    })
+  it.live(
+    "loses no update if two clients run it concurrently, and keeps the key's lease with `keepExpiry`",
+    () =>
+      withClient(async (client, address) => {
+        await using other = await connect({ endpoints: [address] })
+        const calls = Array.from({ length: 20 }, (_, at) =>
+          at % 2 === 0
+            ? client.modify("n", increment)
+            : other.modify("n", async (n) => increment(n))
+        )
+        expect(new Set(await Promise.all(calls)).size).toBe(20)
+        expect(await client.modify("n", () => undefined)).toBeUndefined()
+        expect(await client.getText("n")).toBe("20")
+        const { leaseId: lease } = await client.leases.grant("1 minute")
+        await client.modify("n", increment, { lease })
+        await client.modify("n", increment, { keepExpiry: true })
+        expect(await client.find("n", { withExpiry: true })).toMatchObject({ value: "22", lease })
+      })
   )
 
   it.live("writes nothing after an error, a wrong result or a nested call", () =>
@@ -80,18 +84,20 @@ it.live("`close` inside a lock's function does not wait for that function", () =
   )
 )
 
-describe("a client of promises", () => {
-  it.live("delivers a write that follows a subscription", () =>
-    withClient(async (client) => {
-      const { changes, firstRevision } = await client.subscribe({ key: "a" })
-      const { revision } = await client.put("a", "1")
-      const sets = changes[Symbol.asyncIterator]()
-      assert.deepStrictEqual(
-        [firstRevision, (await sets.next()).value.revision],
-        [revision, revision]
-      )
-      await sets.return?.()
-    })
+describe("the promise client", () => {
+  it.live(
+    "delivers a write to a subscriber if the write is made right after `subscribe` resolves",
+    () =>
+      withClient(async (client) => {
+        const { changes, firstRevision } = await client.subscribe({ key: "a" })
+        const { revision } = await client.put("a", "1")
+        const sets = changes[Symbol.asyncIterator]()
+        assert.deepStrictEqual(
+          [firstRevision, (await sets.next()).value.revision],
+          [revision, revision]
+        )
+        await sets.return?.()
+      })
   )
 
   it.live("writes, reads and compares, with text or bytes", () =>
@@ -223,18 +229,20 @@ describe("a client of promises", () => {
       })
     )
 
-    it.live("keeps only the lock of a function that outlasts `close`", () =>
-      withClient(async (client, address) => {
-        await using other = await connect({ endpoints: [address] })
-        const { finish } = await hold(client)
-        await using lease = await client.leases.keep("1 minute")
-        const watch = tagOf(client.watch({ key: "a" })[Symbol.asyncIterator]().next())
-        await client.close()
-        expect([await watch, await tagOf(client.get("a"))]).toEqual(["NotLeader", "NotLeader"])
-        expect([lease.signal.aborted, await isFree(other)]).toEqual([true, false])
-        finish()
-        await other.withLock("job", async () => {})
-      })
+    it.live(
+      "keeps the lock if its function still runs after `close`, while the client's watches and other leases end",
+      () =>
+        withClient(async (client, address) => {
+          await using other = await connect({ endpoints: [address] })
+          const { finish } = await hold(client)
+          await using lease = await client.leases.keep("1 minute")
+          const watch = tagOf(client.watch({ key: "a" })[Symbol.asyncIterator]().next())
+          await client.close()
+          expect([await watch, await tagOf(client.get("a"))]).toEqual(["NotLeader", "NotLeader"])
+          expect([lease.signal.aborted, await isFree(other)]).toEqual([true, false])
+          finish()
+          await other.withLock("job", async () => {})
+        })
     )
   })
 
@@ -270,7 +278,7 @@ describe("a client of promises", () => {
   )
 })
 
-describe("the errors of a client of promises", () => {
+describe("the errors of the promise client", () => {
   const first = <A>(items: AsyncIterable<A>) => items[Symbol.asyncIterator]().next()
   const errorsOf = async (calls: ReadonlyArray<Promise<unknown>>) =>
     (await Promise.allSettled(calls)).flatMap((end) =>

@@ -98,7 +98,7 @@ describe("two clients of one program", () => {
   )
 })
 
-it.live("each call of a client is a span of the kind `client`", () =>
+it.live("each call of a client creates a tracing span of the kind `client`", () =>
   Effect.gen(function* () {
     const { address } = yield* servedNode
     const spans: Array<string> = []

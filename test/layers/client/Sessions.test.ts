@@ -276,15 +276,17 @@ describe("a client among many", () => {
     })
   )
 
-  it.effect("carries on, however many of its sessions were ended", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode(Effect.sleep(200))
-      const writer = yield* writerOf(node)
-      yield* burst(writer)
-      expect(node.sessions.size).toBeGreaterThan(3)
-      node.sessions.clear()
-      expect(yield* withTimePassing(writer.put("a"))).toEqual({ revision: 1_501 })
-    })
+  it.effect(
+    "still writes successfully after the node has dropped all of the client's sessions",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode(Effect.sleep(200))
+        const writer = yield* writerOf(node)
+        yield* burst(writer)
+        expect(node.sessions.size).toBeGreaterThan(3)
+        node.sessions.clear()
+        expect(yield* withTimePassing(writer.put("a"))).toEqual({ revision: 1_501 })
+      })
   )
 
   it.effect("lets each write wait for a free session until its own deadline", () =>

@@ -110,31 +110,33 @@ describe("the writes of a client", () => {
     })
   )
 
-  it.effect("share a frame if they are made together, as far as their sessions allow", () =>
-    Effect.gen(function* () {
-      const node = new LossyNode(seededNumbers(1), { percent: 0, expiryPercent: 0 })
-      const scope = yield* Scope.make()
-      const write = yield* Scope.provide(Writes.make(node.way, options), scope)
-      const put = (at: number) =>
-        write({ _tag: "Put", key: Buffer.from(`k${at}`), value: Buffer.alloc(1) })
-      const all = (count: number) =>
-        withTimePassing(
-          Effect.all(
-            Array.from({ length: count }, (_, at) => put(at)),
-            { concurrency: count }
-          ),
-          1
-        )
-      yield* all(10)
-      expect(node.frameSizes).toEqual([10])
-      expect(node.sessionCount).toBe(1)
-      yield* all(3 * openMax)
-      expect(node.frameSizes[1]).toBe(openMax)
-      expect(node.sessionCount).toBeGreaterThan(1)
-      expect(node.frameSizes.length).toBeLessThan(10)
-      yield* withTimePassing(Scope.close(scope, Exit.void))
-      expect(node.sessionCount).toBe(0)
-    })
+  it.effect(
+    "are sent in one message if they are concurrent, up to a session's limit on writes in flight",
+    () =>
+      Effect.gen(function* () {
+        const node = new LossyNode(seededNumbers(1), { percent: 0, expiryPercent: 0 })
+        const scope = yield* Scope.make()
+        const write = yield* Scope.provide(Writes.make(node.way, options), scope)
+        const put = (at: number) =>
+          write({ _tag: "Put", key: Buffer.from(`k${at}`), value: Buffer.alloc(1) })
+        const all = (count: number) =>
+          withTimePassing(
+            Effect.all(
+              Array.from({ length: count }, (_, at) => put(at)),
+              { concurrency: count }
+            ),
+            1
+          )
+        yield* all(10)
+        expect(node.frameSizes).toEqual([10])
+        expect(node.sessionCount).toBe(1)
+        yield* all(3 * openMax)
+        expect(node.frameSizes[1]).toBe(openMax)
+        expect(node.sessionCount).toBeGreaterThan(1)
+        expect(node.frameSizes.length).toBeLessThan(10)
+        yield* withTimePassing(Scope.close(scope, Exit.void))
+        expect(node.sessionCount).toBe(0)
+      })
   )
 })
 
