@@ -58,10 +58,12 @@ describe("the node that a command asks", () => {
     })
   )
 
-  it.live("is not asked if the user has left out `kv`", () =>
-    Effect.map(Process.sealog("get", "a"), (ended) =>
-      Process.assertRefused(ended, /did you mean `sealog kv get`\?/)
-    )
+  it.live(
+    "is not asked if the user types `sealog get`, which fails and suggests `sealog kv get`",
+    () =>
+      Effect.map(Process.sealog("get", "a"), (ended) =>
+        Process.assertRefused(ended, /did you mean `sealog kv get`\?/)
+      )
   )
 })
 

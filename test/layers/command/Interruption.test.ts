@@ -8,7 +8,7 @@ import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 it.each(Object.keys(Interruption.lines))(
-  "the line of `%s` belongs to an existing command",
+  "`%s`, which has a message for when it is interrupted, is an existing command",
   (name) => {
     expect(Usage.of(CommandLine.tree, name.split(" ")).command.path.join(" ")).toBe(
       `sealog ${name}`

@@ -11,21 +11,23 @@ const commandOfNode = Effect.map(
       CommandInProcess.run(`kv ${line} --endpoint ${address}`.split(" "))
 )
 
-it.live("another tool's way to list a prefix points to kv range --prefix", () =>
-  Effect.gen(function* () {
-    const kv = yield* commandOfNode
-    for (const line of [
-      "get --prefix user/",
-      "get user/ --prefix",
-      "get --prefix=user/",
-      "range user/"
-    ]) {
-      const { code, stderr } = yield* kv(line)
-      expect([code, stderr], line).toEqual([1, expect.stringContaining("kv range --prefix")])
-      expect(stderr).not.toContain("user/")
-    }
-    expect((yield* kv("range --prefix two words")).stderr).toContain("quote a value")
-  })
+it.live(
+  "`kv get --prefix` and `kv range` with a bare prefix fail, and suggest `kv range --prefix`",
+  () =>
+    Effect.gen(function* () {
+      const kv = yield* commandOfNode
+      for (const line of [
+        "get --prefix user/",
+        "get user/ --prefix",
+        "get --prefix=user/",
+        "range user/"
+      ]) {
+        const { code, stderr } = yield* kv(line)
+        expect([code, stderr], line).toEqual([1, expect.stringContaining("kv range --prefix")])
+        expect(stderr).not.toContain("user/")
+      }
+      expect((yield* kv("range --prefix two words")).stderr).toContain("quote a value")
+    })
 )
 
 it.live("the help of kv delete does not offer all keys as a default", () =>

@@ -19,9 +19,12 @@ it.each([
   ["VVvv", false],
   ["VvvLL", false],
   ["", false]
-])("a quorum is a majority of the voters: %j, %s", (letters, hasQuorum) => {
-  expect(Health.hasQuorum(membersOf(letters))).toBe(hasQuorum)
-})
+])(
+  "`hasQuorum` is true only if a majority of the voters is reachable: %j, %s",
+  (letters, hasQuorum) => {
+    expect(Health.hasQuorum(membersOf(letters))).toBe(hasQuorum)
+  }
+)
 
 it("the diagnosis of a quorum names every absent member", () => {
   const sentenceOf = (letters: string) => QuorumDiagnosis.sentenceOf("n1", membersOf(letters))

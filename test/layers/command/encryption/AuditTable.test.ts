@@ -116,7 +116,7 @@ describe("the printed audit", () => {
   })
 
   it.each(FileHistory.reasons)(
-    "has a sentence for a file that may keep old bytes: %s",
+    "explains why a log or state file might still hold old plaintext: %s",
     (reason) => {
       for (const found of [{ logMayKeep: reason }, { stateMayKeep: reason }]) {
         const cluster = clusterOf(member("n1", found))

@@ -40,17 +40,19 @@ describe("retire-dek", () => {
     })
   )
 
-  it.live("names access renew-key if clients know the cluster by the active key", () =>
-    Effect.gen(function* () {
-      const { activeKeyOf, retire, run } = yield* clusterWithKeys
-      const out = join(yield* Process.temporaryDirectory, "admin.access")
-      const key = yield* activeKeyOf("storage")
-      yield* run("access", "add", "ops", "--role", "admin", "--out", out)
-      const refused = yield* Process.sealog("encryption", "retire-dek", key, "--access", out)
-      expect(refused.stderr).toBe(
-        `sealog: key ${key} is not retired: it is the active storage key, and the cluster's fingerprint is derived from it; run \`sealog access renew-key\` to replace the key and the fingerprint, then give clients the new fingerprint (DekNeeded)\n`
-      )
-      expect((yield* retire(key)).stderr).toMatch(/AccessDenied/)
-    })
+  it.live(
+    "refuses the active key, and suggests `access renew-key`, if the cluster's fingerprint derives from that key",
+    () =>
+      Effect.gen(function* () {
+        const { activeKeyOf, retire, run } = yield* clusterWithKeys
+        const out = join(yield* Process.temporaryDirectory, "admin.access")
+        const key = yield* activeKeyOf("storage")
+        yield* run("access", "add", "ops", "--role", "admin", "--out", out)
+        const refused = yield* Process.sealog("encryption", "retire-dek", key, "--access", out)
+        expect(refused.stderr).toBe(
+          `sealog: key ${key} is not retired: it is the active storage key, and the cluster's fingerprint is derived from it; run \`sealog access renew-key\` to replace the key and the fingerprint, then give clients the new fingerprint (DekNeeded)\n`
+        )
+        expect((yield* retire(key)).stderr).toMatch(/AccessDenied/)
+      })
   )
 })

@@ -11,7 +11,7 @@ it("slot remove names the slots that it did not find", () => {
   expect(SlotTables.removalText(["a", "typo"], ["a"])).toContain("no such slot: typo")
 })
 
-it("slot add promises a start only if every member has the slot", () => {
+it("`slot add` says that nodes can start with the new KEK only if every member has its slot", () => {
   expect(SlotTables.additionText("b", [])).toContain("can now be started")
   expect(SlotTables.additionText("b", ["n3"])).not.toContain("can now be started")
 })

@@ -73,20 +73,22 @@ it.each([
   expect(Object.fromEntries(ConfigLines.of(text).values)).toEqual({ ...parseEnv(text) })
 })
 
-it.live("keeps # in a configured path, unless the path before the # is in use", () =>
-  Effect.gen(function* () {
-    const folder = yield* temporaryDirectory
-    const [data, kek] = [join(folder, "data"), join(folder, "kek")]
-    const read = () => {
-      const { findings, values } = ConfigLines.of(
-        `SEALOG_DATA_DIR=${data}#1 # c\nSEALOG_KEK_FILE=${kek}#1\nSEALOG_KEK_COMMAND=cat ${kek}#1`
-      )
-      return [...values.values(), findings.length]
-    }
-    mkdirSync(join(data, "log"), { recursive: true })
-    writeFileSync(`${kek}#1`, "")
-    expect(read()).toEqual([`${data}#1`, `${kek}#1`, `cat ${kek}#1`, 0])
-    for (const file of [kek, join(data, "log/data.mdb")]) writeFileSync(file, "")
-    expect(read()).toEqual([data, kek, `cat ${kek}`, 3])
-  })
+it.live(
+  "a # in a configured path is part of the path, but starts a comment if the path before it holds data or a KEK",
+  () =>
+    Effect.gen(function* () {
+      const folder = yield* temporaryDirectory
+      const [data, kek] = [join(folder, "data"), join(folder, "kek")]
+      const read = () => {
+        const { findings, values } = ConfigLines.of(
+          `SEALOG_DATA_DIR=${data}#1 # c\nSEALOG_KEK_FILE=${kek}#1\nSEALOG_KEK_COMMAND=cat ${kek}#1`
+        )
+        return [...values.values(), findings.length]
+      }
+      mkdirSync(join(data, "log"), { recursive: true })
+      writeFileSync(`${kek}#1`, "")
+      expect(read()).toEqual([`${data}#1`, `${kek}#1`, `cat ${kek}#1`, 0])
+      for (const file of [kek, join(data, "log/data.mdb")]) writeFileSync(file, "")
+      expect(read()).toEqual([data, kek, `cat ${kek}`, 3])
+    })
 )
