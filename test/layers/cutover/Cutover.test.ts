@@ -137,16 +137,18 @@ describe("the phases of encryption (SPEC §2, §12)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("a marker for another key is stale: nothing is sealed and the barrier opens", () =>
-    Effect.gen(function* () {
-      yield* ready
-      yield* enableStorage
-      const marker = Command.encode({ _tag: "EnableRaftEnvelope", raftKeyId: 1 as KeyId })
-      expect(yield* administer(marker)).toEqual({ _tag: "Stale" })
-      expect(yield* status).toMatchObject({ phase: 1, isWrapFlagSet: false })
-      yield* put("a", "1")
-      expect(yield* cutOver).toMatchObject({ wasAlreadyActive: false })
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "a cutover marker that names the wrong raft key has no effect, and writes and a later cutover still succeed",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        yield* enableStorage
+        const marker = Command.encode({ _tag: "EnableRaftEnvelope", raftKeyId: 1 as KeyId })
+        expect(yield* administer(marker)).toEqual({ _tag: "Stale" })
+        expect(yield* status).toMatchObject({ phase: 1, isWrapFlagSet: false })
+        yield* put("a", "1")
+        expect(yield* cutOver).toMatchObject({ wasAlreadyActive: false })
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect(

@@ -7,7 +7,7 @@ import { cutOver, enableStorage, entriesOf, put } from "../../support/NodeCalls.
 import { isMarker } from "../../support/StagedNode.ts"
 
 it.effect.each(["stop", "crash"] as const)(
-  "the append guard finds a marker that is the last entry of the log, after a %s",
+  "a restarted follower detects an unapplied cutover marker that is the last entry of its log, after a %s",
   (end) =>
     Effect.gen(function* () {
       const fronted = yield* elected()
