@@ -267,7 +267,7 @@ const live = (title: string, body: () => Effect.Effect<void, unknown, Scope.Scop
 
 const seeds = [1, 2, 3, 4]
 
-describe("late statements do no harm when", () => {
+describe("SQL statements that reach the database late do no harm when", () => {
   for (const seed of seeds) {
     live(`a log goes through writes, a move, snapshots and encryption, with seed ${seed}`, () =>
       story(new Database(), seed)
@@ -282,7 +282,7 @@ describe("late statements do no harm when", () => {
     }
   }
 
-  live("a lead in a lower term arrives during a takeover", () =>
+  live("an abandoned attempt to lead in a lower term arrives while a new leader takes over", () =>
     Effect.gen(function* () {
       const database = new Database()
       const log = yield* database.open

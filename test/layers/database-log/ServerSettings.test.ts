@@ -180,7 +180,7 @@ test("a log waits while its password cannot be loaded", function* () {
 
 for (const setting of ["off", "local", "remote_write", "on", "remote_apply"]) {
   const expected = setting === "off" ? "local" : setting
-  test(`every write commits with ${expected} in a session that keeps ${setting}`, function* () {
+  test(`every write commits with synchronous_commit = ${expected}, and the SQL session keeps its own value ${setting}`, function* () {
     const startupOptions = `-c synchronous_commit=${setting}`
     const sql = yield* connect({ maxConnections: 1, startupOptions })
     const unsent = new Map(writesOf(tablePrefix))
@@ -234,7 +234,7 @@ const duringUpdate = Effect.fnUntraced(function* <A, E>(call: Effect.Effect<A, E
   return yield* Fiber.join(fiber)
 }, Effect.scoped)
 
-test("a conflict fails no read, append or takeover, and leaves the session unchanged", function* () {
+test("a serialization conflict fails no read, append or takeover, and changes no setting of the SQL session", function* () {
   const sql = yield* connect({ ...serializable, maxConnections: 1 })
   const log = yield* open(sql, { patience: 0 })
   const writer = yield* lead(log, "one")
@@ -249,7 +249,7 @@ test("a conflict fails no read, append or takeover, and leaves the session uncha
   expect(warnings()).toEqual([])
 })
 
-test("a transaction that hangs while it holds the head does not block its retry", function* () {
+test("an append whose transaction hangs before COMMIT does not block its own retry, and is stored once", function* () {
   const faults = new FaultySql.Faults()
   let commitCount = 0
   const testEnd = Promise.withResolvers<[]>()

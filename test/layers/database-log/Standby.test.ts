@@ -103,7 +103,7 @@ const withChange = (text: string, instead: string) => {
   return faults
 }
 
-describe("a cancelled wait for the standby", () => {
+describe("a commit whose wait for the PostgreSQL standby is cancelled", () => {
   live("does not acknowledge an append, however often it happens", (log) =>
     Effect.gen(function* () {
       const writer = yield* cutOffLeader(log)
@@ -156,25 +156,27 @@ describe("a cancelled wait for the standby", () => {
   )
 })
 
-describe("an old primary that has a spare standby", () => {
+describe("a replaced PostgreSQL primary that still has one of its two standbys", () => {
   for (const [names, state] of [
     ["FIRST 1 (a, b)", "sync"],
     ["ANY 1 (a, b)", "quorum"],
     ["*", "sync"]
   ] as const) {
-    live(`confirms a write that its successor lacks with ${names}, as the manual warns`, (log) =>
-      Effect.gen(function* () {
-        yield* setStandbys(names, state)
-        const stale = yield* lead(yield* open(log, layerOf(servers.client)), "one")
-        const current = yield* lead(yield* open(log, layerOf(servers.successor)), "other", 2)
-        yield* stale.append("lost")
-        yield* stale.log.confirm(stale.lead, stale.last)
-        assert.deepStrictEqual(yield* everything(current.log), [])
-      })
+    live(
+      `acknowledges a write that the new primary lacks if its standby setting is ${names}, as the manual warns`,
+      (log) =>
+        Effect.gen(function* () {
+          yield* setStandbys(names, state)
+          const stale = yield* lead(yield* open(log, layerOf(servers.client)), "one")
+          const current = yield* lead(yield* open(log, layerOf(servers.successor)), "other", 2)
+          yield* stale.append("lost")
+          yield* stale.log.confirm(stale.lead, stale.last)
+          assert.deepStrictEqual(yield* everything(current.log), [])
+        })
     )
   }
 
-  live("does not confirm a write early if its standbys are FIRST 2 (a, b)", (log) =>
+  live("does not acknowledge a write if the setting FIRST 2 (a, b) requires both standbys", (log) =>
     Effect.gen(function* () {
       const writer = yield* cutOffLeader(log)
       yield* setStandbys("FIRST 2 (a, b)", "sync")

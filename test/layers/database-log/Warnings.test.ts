@@ -17,29 +17,36 @@ const setUp = () => {
   return { fail, lines: lines.all, succeed: warnings.succeeded }
 }
 
-it.effect("a thousand logs report each cause once, although some statements succeed", () =>
-  Effect.gen(function* () {
-    const { fail, lines, succeed } = setUp()
-    for (let nth = 0; nth < 1_000; nth++) {
-      yield* fail("SASL authentication failed", "08P01", `log ${nth}`)
-      yield* fail("no more connections allowed", "08P01")
-      yield* fail(`could not read block ${nth}`, "XX001")
-      yield* Effect.all([fail("", "ECONNREFUSED"), fail("", "ETIMEDOUT"), succeed])
-    }
-    expect(lines).toHaveLength(5)
-    expect(lines[3]?.message).toContain("ECONNREFUSED")
-  })
+it.effect(
+  "each cause of database failures is logged once, even if a thousand logs meet it and some statements succeed",
+  () =>
+    Effect.gen(function* () {
+      const { fail, lines, succeed } = setUp()
+      for (let nth = 0; nth < 1_000; nth++) {
+        yield* fail("SASL authentication failed", "08P01", `log ${nth}`)
+        yield* fail("no more connections allowed", "08P01")
+        yield* fail(`could not read block ${nth}`, "XX001")
+        yield* Effect.all([fail("", "ECONNREFUSED"), fail("", "ETIMEDOUT"), succeed])
+      }
+      expect(lines).toHaveLength(5)
+      expect(lines[3]?.message).toContain("ECONNREFUSED")
+    })
 )
 
-it.effect("a cause is logged again only after a quiet minute and a success", () =>
-  Effect.gen(function* () {
-    const { fail, lines, succeed } = setUp()
-    yield* Effect.replicateEffect(Effect.all([TestClock.adjust("1 hour"), fail("down")]), 2)
-    yield* Effect.replicateEffect(Effect.all([TestClock.adjust(59_000), succeed, fail("down")]), 2)
-    expect(lines).toHaveLength(1)
-    yield* Effect.all([TestClock.adjust("1 minute"), succeed, fail("down")])
-    expect(lines).toHaveLength(2)
-  })
+it.effect(
+  "a database failure is logged again only after a minute without it and a successful statement",
+  () =>
+    Effect.gen(function* () {
+      const { fail, lines, succeed } = setUp()
+      yield* Effect.replicateEffect(Effect.all([TestClock.adjust("1 hour"), fail("down")]), 2)
+      yield* Effect.replicateEffect(
+        Effect.all([TestClock.adjust(59_000), succeed, fail("down")]),
+        2
+      )
+      expect(lines).toHaveLength(1)
+      yield* Effect.all([TestClock.adjust("1 minute"), succeed, fail("down")])
+      expect(lines).toHaveLength(2)
+    })
 )
 
 it.effect("a warning holds no password and no control character", () =>
