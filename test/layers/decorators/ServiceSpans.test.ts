@@ -59,7 +59,7 @@ const calls = Effect.gen(function* () {
   yield* store.put(key, value)
 })
 
-describe("spans of the public services", () => {
+describe("the tracing spans of the public services", () => {
   it.effect("are created once per call, with sizes but no keys or values", () =>
     Effect.gen(function* () {
       const { spans, tracer } = recording()

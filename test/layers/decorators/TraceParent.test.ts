@@ -13,7 +13,7 @@ it("a request carries no trace parent under the default tracer", () => {
   expect(Effect.runSync(Effect.withSpan(currentId, "call"))).toBeUndefined()
 })
 
-it("a frame's trace parent is a sampled caller if possible, never the client's creator", () => {
+it("a batch of calls takes its parent tracing span from a caller, preferably a sampled one, never from the code that created the client", () => {
   const parentOf = (...spans: ReadonlyArray<Tracer.AnySpan | undefined>) =>
     Effect.suspend(() => TraceParent.ofFrame(spans, currentId)).pipe(
       Effect.withParentSpan(spanOf("creator")),
