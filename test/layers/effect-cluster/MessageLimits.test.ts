@@ -41,48 +41,54 @@ const runner = ClusterWorkflowEngine.layer.pipe(
 const failureOf = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.matchCause(effect, { onFailure: Cause.pretty, onSuccess: () => "no failure" })
 
-it.live("an activity runs once at any size, and a message beyond its limit is a defect", () => {
-  const Render = Workflow.make("Render", {
-    payload: { size: Schema.Int },
-    success: Schema.Int,
-    idempotencyKey: ({ size }) => String(size)
-  })
-  const runs: Array<number> = []
-  const body = Render.toLayer(({ size }) => {
-    const execute = Effect.as(
-      Effect.sync(() => runs.push(size)),
-      "x".repeat(size)
-    )
-    return Effect.map(
-      Activity.make({ name: "render", success: Schema.String, execute }),
-      ({ length }) => length
-    )
-  })
-  return Effect.gen(function* () {
-    assert.strictEqual(yield* Render.execute({ size: 1_200_000 }), 1_200_000)
-    assert.include(yield* failureOf(Render.execute({ size: replyBytesMax })), "limit is 15728640")
-    assert.deepStrictEqual(runs, [1_200_000, replyBytesMax])
-
-    const signal = DurableDeferred.make("signal", { success: Schema.String })
-    const token = yield* DurableDeferred.tokenFromPayload(signal, {
-      workflow: Render,
-      payload: { size: 1 }
+it.live(
+  "a workflow activity runs only once however large its result is, and a message over the size limit fails, naming the limit",
+  () => {
+    const Render = Workflow.make("Render", {
+      payload: { size: Schema.Int },
+      success: Schema.Int,
+      idempotencyKey: ({ size }) => String(size)
     })
-    const complete = DurableDeferred.succeed(signal, { token, value: "x".repeat(1_200_000) })
-    assert.include(yield* failureOf(complete), "limit is 1048576")
-  }).pipe(Effect.provide(Layer.provideMerge(body, runner)))
-})
+    const runs: Array<number> = []
+    const body = Render.toLayer(({ size }) => {
+      const execute = Effect.as(
+        Effect.sync(() => runs.push(size)),
+        "x".repeat(size)
+      )
+      return Effect.map(
+        Activity.make({ name: "render", success: Schema.String, execute }),
+        ({ length }) => length
+      )
+    })
+    return Effect.gen(function* () {
+      assert.strictEqual(yield* Render.execute({ size: 1_200_000 }), 1_200_000)
+      assert.include(yield* failureOf(Render.execute({ size: replyBytesMax })), "limit is 15728640")
+      assert.deepStrictEqual(runs, [1_200_000, replyBytesMax])
 
-it.live("a chunk beyond the limit fails its stream, and the entity serves the next request", () => {
-  const Files = Entity.make("Files", [
-    Rpc.make("read", { payload: { size: Schema.Int }, success: Schema.String, stream: true })
-  ]).annotateRpcs(ClusterSchema.Persisted, true)
-  const body = Files.toLayer({ read: ({ payload }) => Stream.make("x".repeat(payload.size)) })
-  return Effect.gen(function* () {
-    const client = (yield* Files.client)("a")
-    const read = (size: number) =>
-      Stream.runCollect(Stream.map(client.read({ size }), ({ length }) => length))
-    assert.include(yield* failureOf(read(replyBytesMax)), "limit is 15728640")
-    assert.deepStrictEqual(yield* read(1_200_000), [1_200_000])
-  }).pipe(Effect.provide(Layer.provideMerge(body, runner)))
-})
+      const signal = DurableDeferred.make("signal", { success: Schema.String })
+      const token = yield* DurableDeferred.tokenFromPayload(signal, {
+        workflow: Render,
+        payload: { size: 1 }
+      })
+      const complete = DurableDeferred.succeed(signal, { token, value: "x".repeat(1_200_000) })
+      assert.include(yield* failureOf(complete), "limit is 1048576")
+    }).pipe(Effect.provide(Layer.provideMerge(body, runner)))
+  }
+)
+
+it.live(
+  "a streamed reply fails if a chunk exceeds the size limit, and the entity still serves the next request",
+  () => {
+    const Files = Entity.make("Files", [
+      Rpc.make("read", { payload: { size: Schema.Int }, success: Schema.String, stream: true })
+    ]).annotateRpcs(ClusterSchema.Persisted, true)
+    const body = Files.toLayer({ read: ({ payload }) => Stream.make("x".repeat(payload.size)) })
+    return Effect.gen(function* () {
+      const client = (yield* Files.client)("a")
+      const read = (size: number) =>
+        Stream.runCollect(Stream.map(client.read({ size }), ({ length }) => length))
+      assert.include(yield* failureOf(read(replyBytesMax)), "limit is 15728640")
+      assert.deepStrictEqual(yield* read(1_200_000), [1_200_000])
+    }).pipe(Effect.provide(Layer.provideMerge(body, runner)))
+  }
+)

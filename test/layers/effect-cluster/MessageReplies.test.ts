@@ -33,51 +33,57 @@ const setUp = Effect.gen(function* () {
   return { ...node, storage, replies: storage.repliesFor([idAt(1)]) }
 })
 
-it.effect("stores large chunks and exits, and retention removes every piece", () =>
-  Effect.gen(function* () {
-    const { keysUnder, replies, storage } = yield* setUp
-    const all = [chunk(5, 1, 0, large), chunk(6, 1, 1), exit(7, 1, large)]
-    for (const reply of all) yield* Effect.repeat(storage.saveReply(reply), { times: 1 })
-    assert.deepStrictEqual(yield* replies, all)
-    const duplicate = yield* save(storage, request(2), { primaryKey: "k" })
-    assert(duplicate._tag === "Duplicate")
-    assert.deepStrictEqual(duplicate.lastReceivedReply, Option.some(all[2]!))
-    assert.strictEqual(yield* storage.deleteProcessed(retention), 1)
-    assert.deepStrictEqual(yield* keysUnder("cluster/"), [])
-  })
+it.effect(
+  "the message storage stores large streamed and final replies, and `deleteProcessed` removes all of their keys",
+  () =>
+    Effect.gen(function* () {
+      const { keysUnder, replies, storage } = yield* setUp
+      const all = [chunk(5, 1, 0, large), chunk(6, 1, 1), exit(7, 1, large)]
+      for (const reply of all) yield* Effect.repeat(storage.saveReply(reply), { times: 1 })
+      assert.deepStrictEqual(yield* replies, all)
+      const duplicate = yield* save(storage, request(2), { primaryKey: "k" })
+      assert(duplicate._tag === "Duplicate")
+      assert.deepStrictEqual(duplicate.lastReceivedReply, Option.some(all[2]!))
+      assert.strictEqual(yield* storage.deleteProcessed(retention), 1)
+      assert.deepStrictEqual(yield* keysUnder("cluster/"), [])
+    })
 )
 
-it.effect("stores a reply at the limit in a transaction, and a defect for one byte more", () =>
-  Effect.gen(function* () {
-    const { keysUnder, replies, storage } = yield* setUp
-    const text = "x".repeat(replyBytesMax - JSON.stringify(exit(7, 1, "")).length)
-    yield* storage.withTransaction(storage.saveReply(exit(7, 1, text)))
-    assert.isTrue(JSON.stringify(yield* replies) === JSON.stringify([exit(7, 1, text)]))
-    yield* storage.clearReplies(flake(idAt(1)), { expectedReplyId: flake(idAt(7)) })
-    assert.deepStrictEqual(yield* keysUnder(chunkPrefix), [])
-    yield* Effect.flip(storage.saveReply(exit(8, 1, text.concat("x"))))
-    assert.match(JSON.stringify(yield* replies), /"Die".*the limit is 15728640 bytes/)
-    assert.deepStrictEqual(yield* given(storage), [])
-  })
+it.effect(
+  "the message storage stores a reply of the maximum size inside a transaction, and stores a defect instead of a larger reply",
+  () =>
+    Effect.gen(function* () {
+      const { keysUnder, replies, storage } = yield* setUp
+      const text = "x".repeat(replyBytesMax - JSON.stringify(exit(7, 1, "")).length)
+      yield* storage.withTransaction(storage.saveReply(exit(7, 1, text)))
+      assert.isTrue(JSON.stringify(yield* replies) === JSON.stringify([exit(7, 1, text)]))
+      yield* storage.clearReplies(flake(idAt(1)), { expectedReplyId: flake(idAt(7)) })
+      assert.deepStrictEqual(yield* keysUnder(chunkPrefix), [])
+      yield* Effect.flip(storage.saveReply(exit(8, 1, text.concat("x"))))
+      assert.match(JSON.stringify(yield* replies), /"Die".*the limit is 15728640 bytes/)
+      assert.deepStrictEqual(yield* given(storage), [])
+    })
 )
 
-it.effect("crashes between pieces store no reply, and the next reply removes their pieces", () =>
-  Effect.gen(function* () {
-    const { beforeTxn, keysUnder, replies, storage } = yield* setUp
-    for (const number of [2, 3]) {
-      beforeTxn(number, Effect.die("crash"))
-      assert.isTrue(Exit.isFailure(yield* Effect.exit(storage.saveReply(exit(number, 1, large)))))
-      assert.deepStrictEqual(yield* replies, [])
-      assert.lengthOf(yield* keysUnder(chunkPrefix), number - 1)
-    }
-    assert.deepStrictEqual(yield* given(storage), [1])
-    yield* storage.saveReply(exit(9, 1))
-    assert.deepStrictEqual(yield* keysUnder(chunkPrefix), [])
-  })
+it.effect(
+  "a crash while a large reply is stored in pieces leaves no visible reply, and the next reply removes the pieces",
+  () =>
+    Effect.gen(function* () {
+      const { beforeTxn, keysUnder, replies, storage } = yield* setUp
+      for (const number of [2, 3]) {
+        beforeTxn(number, Effect.die("crash"))
+        assert.isTrue(Exit.isFailure(yield* Effect.exit(storage.saveReply(exit(number, 1, large)))))
+        assert.deepStrictEqual(yield* replies, [])
+        assert.lengthOf(yield* keysUnder(chunkPrefix), number - 1)
+      }
+      assert.deepStrictEqual(yield* given(storage), [1])
+      yield* storage.saveReply(exit(9, 1))
+      assert.deepStrictEqual(yield* keysUnder(chunkPrefix), [])
+    })
 )
 
 it.effect.each([1, 2, 3])(
-  "refuses a large reply that another overtakes before write %i",
+  "saving a large reply fails if another reply to the same request is stored before its write number %i",
   (number) =>
     Effect.gen(function* () {
       const { beforeTxn, replies, storage } = yield* setUp
@@ -89,35 +95,41 @@ it.effect.each([1, 2, 3])(
     })
 )
 
-it.effect("writes its pieces again if another attempt has overwritten them", () =>
-  Effect.gen(function* () {
-    const { beforeTxn, replies, storage } = yield* setUp
-    const rival = Effect.andThen(storage.saveReply(exit(8, 1, large)), Effect.fail("rollback"))
-    beforeTxn(3, Effect.flip(storage.withTransaction(rival)))
-    yield* storage.saveReply(exit(7, 1, large))
-    assert.deepStrictEqual(yield* replies, [exit(7, 1, large)])
-  })
+it.effect(
+  "a large reply is stored whole, even if a concurrent save that rolls back overwrites some of its pieces",
+  () =>
+    Effect.gen(function* () {
+      const { beforeTxn, replies, storage } = yield* setUp
+      const rival = Effect.andThen(storage.saveReply(exit(8, 1, large)), Effect.fail("rollback"))
+      beforeTxn(3, Effect.flip(storage.withTransaction(rival)))
+      yield* storage.saveReply(exit(7, 1, large))
+      assert.deepStrictEqual(yield* replies, [exit(7, 1, large)])
+    })
 )
 
-it.effect("refuses a second chunk for the same position", () =>
-  Effect.gen(function* () {
-    const { replies, storage } = yield* setUp
-    yield* storage.saveReply(chunk(5, 1, 0))
-    yield* Effect.flip(storage.saveReply(chunk(6, 1, 0)))
-    assert.deepStrictEqual(yield* replies, [chunk(5, 1, 0)])
-  })
+it.effect(
+  "the message storage refuses a second chunk for the same position in a streamed reply",
+  () =>
+    Effect.gen(function* () {
+      const { replies, storage } = yield* setUp
+      yield* storage.saveReply(chunk(5, 1, 0))
+      yield* Effect.flip(storage.saveReply(chunk(6, 1, 0)))
+      assert.deepStrictEqual(yield* replies, [chunk(5, 1, 0)])
+    })
 )
 
-it.effect("removes a chunk that is stored while its request is being removed", () =>
-  Effect.gen(function* () {
-    const { beforeTxn, keysUnder, storage } = yield* setUp
-    beforeTxn(1, storage.saveReply(chunk(5, 1, 0)))
-    yield* storage.clearAddress(fullAddress("a"))
-    assert.deepStrictEqual(yield* keysUnder("cluster/"), [])
-  })
+it.effect(
+  "`clearAddress` also removes a reply chunk that is stored while it removes the request",
+  () =>
+    Effect.gen(function* () {
+      const { beforeTxn, keysUnder, storage } = yield* setUp
+      beforeTxn(1, storage.saveReply(chunk(5, 1, 0)))
+      yield* storage.clearAddress(fullAddress("a"))
+      assert.deepStrictEqual(yield* keysUnder("cluster/"), [])
+    })
 )
 
-it.effect("retention keeps a request that is reset in the meantime", () =>
+it.effect("`deleteProcessed` keeps a request whose replies are cleared while it runs", () =>
   Effect.gen(function* () {
     const { beforeTxn, storage } = yield* setUp
     yield* storage.saveReply(exit(7, 1))
@@ -127,37 +139,42 @@ it.effect("retention keeps a request that is reset in the meantime", () =>
   })
 )
 
-it.effect("keeps a large exit where earlier releases skip it, and reports a missing piece", () =>
-  Effect.gen(function* () {
-    const { keysUnder, replies, storage, store } = yield* setUp
-    yield* storage.saveReply(exit(7, 1, large))
-    assert.deepStrictEqual(yield* keysUnder("cluster/message/exit/"), [])
-    const keys = (yield* keysUnder(chunkPrefix)).map((key) => Buffer.from(key))
-    assert.lengthOf(keys, 3)
-    for (const key of keys) {
-      const { id, requestId } = JSON.parse(Buffer.from((yield* store.get(key))!.value).toString())
-      assert.deepStrictEqual([id, requestId], [idAt(7), undefined])
-    }
-    yield* store.delete(keys[2]!)
-    assert.propertyVal((yield* Effect.flip(replies)).cause, "_tag", "ReplyDamaged")
-  })
+it.effect(
+  "a large final reply is stored in pieces that earlier releases ignore, and a missing piece is reported as ReplyDamaged",
+  () =>
+    Effect.gen(function* () {
+      const { keysUnder, replies, storage, store } = yield* setUp
+      yield* storage.saveReply(exit(7, 1, large))
+      assert.deepStrictEqual(yield* keysUnder("cluster/message/exit/"), [])
+      const keys = (yield* keysUnder(chunkPrefix)).map((key) => Buffer.from(key))
+      assert.lengthOf(keys, 3)
+      for (const key of keys) {
+        const { id, requestId } = JSON.parse(Buffer.from((yield* store.get(key))!.value).toString())
+        assert.deepStrictEqual([id, requestId], [idAt(7), undefined])
+      }
+      yield* store.delete(keys[2]!)
+      assert.propertyVal((yield* Effect.flip(replies)).cause, "_tag", "ReplyDamaged")
+    })
 )
 
-it.effect("logs a failure once per operation and interval", () => {
-  const lines: Array<string> = []
-  const logger = Logger.make(({ message }) => lines.push(String(message)))
-  return Effect.gen(function* () {
-    const { hooks, replies, storage } = yield* setUp
-    const failure = new ValueTooLarge({ bytes: 2, bytesMax: 1 })
-    hooks.txn = () => Effect.fail(failure)
-    yield* Effect.repeat(Effect.flip(replies), { times: 3 })
-    yield* Effect.flip(storage.saveReply(exit(7, 1)))
-    yield* TestClock.adjust("10 seconds")
-    yield* Effect.flip(replies)
-    const operations = ["read replies", "store a reply", "read replies"]
-    assert.deepStrictEqual(
-      lines,
-      operations.map((name) => `cannot ${name}: ${failure.message}`)
-    )
-  }).pipe(Effect.provide(Logger.layer([logger])))
-})
+it.effect(
+  "the message storage logs a repeated failure of one operation only once in 10 seconds",
+  () => {
+    const lines: Array<string> = []
+    const logger = Logger.make(({ message }) => lines.push(String(message)))
+    return Effect.gen(function* () {
+      const { hooks, replies, storage } = yield* setUp
+      const failure = new ValueTooLarge({ bytes: 2, bytesMax: 1 })
+      hooks.txn = () => Effect.fail(failure)
+      yield* Effect.repeat(Effect.flip(replies), { times: 3 })
+      yield* Effect.flip(storage.saveReply(exit(7, 1)))
+      yield* TestClock.adjust("10 seconds")
+      yield* Effect.flip(replies)
+      const operations = ["read replies", "store a reply", "read replies"]
+      assert.deepStrictEqual(
+        lines,
+        operations.map((name) => `cannot ${name}: ${failure.message}`)
+      )
+    }).pipe(Effect.provide(Logger.layer([logger])))
+  }
+)

@@ -26,67 +26,75 @@ const setUp = Effect.gen(function* () {
   return { ...node, storage }
 })
 
-it.effect("keeps requests apart whose names join to the same primary key", () =>
-  Effect.gen(function* () {
-    const { context, keysUnder, storage } = yield* setUp
-    const layer = Layer.provide(SealogMessageStorage.layer(), ShardingConfig.layerDefaults)
-    const service = yield* Effect.provideContext(Effect.provide(MessageStorage, layer), context)
-    const first = { address: fullAddress("a"), tag: "Pay", id: "Pay/1" }
-    const second = { address: fullAddress("a/Pay"), tag: "Pay", id: "1" }
-    const primaryKey = Envelope.primaryKeyByAddress(first)
-    const lookUp = Effect.forEach([first, second], (target) =>
-      Effect.map(service.requestIdForPrimaryKey(target), Option.getOrUndefined)
-    )
-    yield* save(storage, request(1), { primaryKey })
-    assert.deepStrictEqual(yield* lookUp, [flake(idAt(1)), undefined])
-    yield* save(storage, request(2, addressOf("a/Pay")), { primaryKey })
-    assert.deepStrictEqual(yield* lookUp, [flake(idAt(1)), flake(idAt(2))])
-    yield* storage.clearAddress(first.address)
-    const duplicate = yield* save(storage, request(3, addressOf("a/Pay")), { primaryKey })
-    assert.propertyVal(duplicate, "originalId", flake(idAt(2)))
-    yield* storage.clearAddress(second.address)
-    assert.deepStrictEqual(yield* keysUnder("cluster/"), [])
-  })
+it.effect(
+  "two requests are not treated as duplicates if their different addresses and ids concatenate to the same primary key",
+  () =>
+    Effect.gen(function* () {
+      const { context, keysUnder, storage } = yield* setUp
+      const layer = Layer.provide(SealogMessageStorage.layer(), ShardingConfig.layerDefaults)
+      const service = yield* Effect.provideContext(Effect.provide(MessageStorage, layer), context)
+      const first = { address: fullAddress("a"), tag: "Pay", id: "Pay/1" }
+      const second = { address: fullAddress("a/Pay"), tag: "Pay", id: "1" }
+      const primaryKey = Envelope.primaryKeyByAddress(first)
+      const lookUp = Effect.forEach([first, second], (target) =>
+        Effect.map(service.requestIdForPrimaryKey(target), Option.getOrUndefined)
+      )
+      yield* save(storage, request(1), { primaryKey })
+      assert.deepStrictEqual(yield* lookUp, [flake(idAt(1)), undefined])
+      yield* save(storage, request(2, addressOf("a/Pay")), { primaryKey })
+      assert.deepStrictEqual(yield* lookUp, [flake(idAt(1)), flake(idAt(2))])
+      yield* storage.clearAddress(first.address)
+      const duplicate = yield* save(storage, request(3, addressOf("a/Pay")), { primaryKey })
+      assert.propertyVal(duplicate, "originalId", flake(idAt(2)))
+      yield* storage.clearAddress(second.address)
+      assert.deepStrictEqual(yield* keysUnder("cluster/"), [])
+    })
 )
 
-it.effect("stores a request whose duplicate is removed in the meantime", () =>
-  Effect.gen(function* () {
-    const { hooks, storage, store } = yield* setUp
-    yield* save(storage, request(1), { primaryKey: "k" })
-    hooks.txn = (options) => {
-      hooks.txn = store.txn
-      return Effect.tap(store.txn(options), Effect.orDie(storage.clearAddress(fullAddress("a"))))
-    }
-    yield* save(storage, request(2), { primaryKey: "k" })
-    assert.deepStrictEqual(yield* given(storage), [2])
-  })
+it.effect(
+  "the message storage saves a request as new if the earlier request with the same primary key is deleted during the save",
+  () =>
+    Effect.gen(function* () {
+      const { hooks, storage, store } = yield* setUp
+      yield* save(storage, request(1), { primaryKey: "k" })
+      hooks.txn = (options) => {
+        hooks.txn = store.txn
+        return Effect.tap(store.txn(options), Effect.orDie(storage.clearAddress(fullAddress("a"))))
+      }
+      yield* save(storage, request(2), { primaryKey: "k" })
+      assert.deepStrictEqual(yield* given(storage), [2])
+    })
 )
 
-it.effect("refuses a request whose id belongs to a request for another entity", () =>
-  Effect.gen(function* () {
-    const { storage } = yield* setUp
-    yield* save(storage, request(1))
-    assert.strictEqual((yield* save(storage, request(1)))._tag, "Duplicate")
-    const { cause } = yield* Effect.flip(save(storage, request(1, addressOf("b"))))
-    assert.propertyVal(cause, "_tag", "RequestIdTaken")
-  })
+it.effect(
+  "the message storage refuses a request whose id is already used by a request for another entity",
+  () =>
+    Effect.gen(function* () {
+      const { storage } = yield* setUp
+      yield* save(storage, request(1))
+      assert.strictEqual((yield* save(storage, request(1)))._tag, "Duplicate")
+      const { cause } = yield* Effect.flip(save(storage, request(1, addressOf("b"))))
+      assert.propertyVal(cause, "_tag", "RequestIdTaken")
+    })
 )
 
-it.effect("keeps the order of negative ids, and completes those of earlier releases", () =>
-  Effect.gen(function* () {
-    const { keysUnder, storage, store } = yield* setUp
-    const idOf = (at: number) => String(-7_000_000_000_000_000_100n + BigInt(at))
-    for (const at of [1, 2, 3]) yield* save(storage, { ...request(at), requestId: idOf(at) })
-    assert.deepStrictEqual(yield* given(storage, [1], { limit: 2 }), [1, 2])
-    const chunks = [5, 6].map((at) => ({ ...chunk(at, 1, at), id: idOf(at), requestId: idOf(1) }))
-    yield* Effect.forEach(chunks, storage.saveReply)
-    assert.deepStrictEqual(yield* storage.repliesFor([idOf(1)]), chunks)
+it.effect(
+  "requests with negative ids are delivered in order, and can be completed even if an earlier release stored them",
+  () =>
+    Effect.gen(function* () {
+      const { keysUnder, storage, store } = yield* setUp
+      const idOf = (at: number) => String(-7_000_000_000_000_000_100n + BigInt(at))
+      for (const at of [1, 2, 3]) yield* save(storage, { ...request(at), requestId: idOf(at) })
+      assert.deepStrictEqual(yield* given(storage, [1], { limit: 2 }), [1, 2])
+      const chunks = [5, 6].map((at) => ({ ...chunk(at, 1, at), id: idOf(at), requestId: idOf(1) }))
+      yield* Effect.forEach(chunks, storage.saveReply)
+      assert.deepStrictEqual(yield* storage.repliesFor([idOf(1)]), chunks)
 
-    const key = (yield* keysUnder("cluster/message/todo/"))[2]!
-    const { value } = (yield* store.get(Buffer.from(key)))!
-    yield* store.delete(Buffer.from(key))
-    yield* store.put(Buffer.from(`cluster/message/todo/0000000000000000/${idOf(3)}`), value)
-    yield* storage.saveReply({ ...exit(9, 3), requestId: idOf(3) })
-    assert.lengthOf(yield* keysUnder("cluster/message/todo/"), 2)
-  })
+      const key = (yield* keysUnder("cluster/message/todo/"))[2]!
+      const { value } = (yield* store.get(Buffer.from(key)))!
+      yield* store.delete(Buffer.from(key))
+      yield* store.put(Buffer.from(`cluster/message/todo/0000000000000000/${idOf(3)}`), value)
+      yield* storage.saveReply({ ...exit(9, 3), requestId: idOf(3) })
+      assert.lengthOf(yield* keysUnder("cluster/message/todo/"), 2)
+    })
 )

@@ -12,7 +12,7 @@ import * as SealogMessageStorage from "../../../src/layers/effect-cluster/Sealog
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 
 it.effect(
-  "a call to a silent store waits while the runner runs, and two seconds after it stops",
+  "a call to a store that does not answer keeps waiting while the runner is up, and fails two seconds after its shutdown",
   () => {
     let isSilent = true
     let isShutdown = false

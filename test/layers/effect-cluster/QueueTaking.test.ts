@@ -48,79 +48,91 @@ const setUp = Effect.gen(function* () {
   return { ...node, here: yield* machine(0), ahead: yield* machine(3_600_000) }
 })
 
-it.effect("delivers items from a machine whose clock is ahead at once and in order", () =>
-  Effect.gen(function* () {
-    const { ahead, here } = yield* setUp
-    yield* ahead.offer("a")
-    yield* here.offer("b")
-    yield* ahead.offer("c")
-    assert.strictEqual(yield* ahead.fail, "a")
-    assert.deepStrictEqual(yield* Effect.replicateEffect(here.complete, 3), ["b", "c", "a"])
-  })
+it.effect(
+  "a queue delivers items at once and in order, even if the machine that offered them has a clock that is ahead",
+  () =>
+    Effect.gen(function* () {
+      const { ahead, here } = yield* setUp
+      yield* ahead.offer("a")
+      yield* here.offer("b")
+      yield* ahead.offer("c")
+      assert.strictEqual(yield* ahead.fail, "a")
+      assert.deepStrictEqual(yield* Effect.replicateEffect(here.complete, 3), ["b", "c", "a"])
+    })
 )
 
-it.effect("offers, takes and completes an item with writes that fit a frame", () =>
-  Effect.gen(function* () {
-    const { here, hooks, store } = yield* setUp
-    const fits = new Set<boolean>()
-    hooks.txn = (options) => {
-      const txn = { _tag: "Txn", ...options } as const
-      if (!Txn.isReadOnly(txn)) fits.add(KvFrame.isSmall(txn))
-      return store.txn(options)
-    }
-    yield* here.offer("a")
-    assert.strictEqual(yield* here.complete, "a")
-    assert.deepStrictEqual([...fits], [true])
-  })
+it.effect(
+  "a queue's writes to offer, take and complete an item are small enough to be batched with other calls",
+  () =>
+    Effect.gen(function* () {
+      const { here, hooks, store } = yield* setUp
+      const fits = new Set<boolean>()
+      hooks.txn = (options) => {
+        const txn = { _tag: "Txn", ...options } as const
+        if (!Txn.isReadOnly(txn)) fits.add(KvFrame.isSmall(txn))
+        return store.txn(options)
+      }
+      yield* here.offer("a")
+      assert.strictEqual(yield* here.complete, "a")
+      assert.deepStrictEqual([...fits], [true])
+    })
 )
 
-it.effect("ranks a delayed item by the time at which it became due", () =>
-  Effect.gen(function* () {
-    const { here } = yield* setUp
-    yield* here.offer("b", { delayMillis: 10 })
-    yield* here.offer("not due", { delayMillis: 1_000 })
-    yield* here.offer("a")
-    yield* TestClock.adjust(20)
-    yield* here.offer("c")
-    assert.deepStrictEqual(yield* Effect.replicateEffect(here.complete, 3), ["a", "b", "c"])
-  })
+it.effect(
+  "a queue orders a delayed item by the time at which it became due, not by when it was offered",
+  () =>
+    Effect.gen(function* () {
+      const { here } = yield* setUp
+      yield* here.offer("b", { delayMillis: 10 })
+      yield* here.offer("not due", { delayMillis: 1_000 })
+      yield* here.offer("a")
+      yield* TestClock.adjust(20)
+      yield* here.offer("c")
+      assert.deepStrictEqual(yield* Effect.replicateEffect(here.complete, 3), ["a", "b", "c"])
+    })
 )
 
-it.effect("delivers large items to many workers, and refuses an item beyond the limit", () =>
-  Effect.gen(function* () {
-    const { here } = yield* setUp
-    const ids = [..."abcdefg"]
-    const element = "x".repeat(1_000_000)
-    for (const id of ids) yield* here.offer(id, { element })
-    assert.sameMembers(yield* Effect.replicateEffect(here.complete, 7, { concurrency: 7 }), ids)
-    const { message } = yield* Effect.flip(here.offer("h", { element: element + element }))
-    assert.include(message, "the limit is 1048512 bytes")
-  })
+it.effect(
+  "a queue delivers large items to many workers, and refuses an item over the size limit",
+  () =>
+    Effect.gen(function* () {
+      const { here } = yield* setUp
+      const ids = [..."abcdefg"]
+      const element = "x".repeat(1_000_000)
+      for (const id of ids) yield* here.offer(id, { element })
+      assert.sameMembers(yield* Effect.replicateEffect(here.complete, 7, { concurrency: 7 }), ids)
+      const { message } = yield* Effect.flip(here.offer("h", { element: element + element }))
+      assert.include(message, "the limit is 1048512 bytes")
+    })
 )
 
-it.effect("records the failure of a queue item of the largest size from an earlier release", () =>
-  Effect.gen(function* () {
-    const { here, keysUnder, store } = yield* setUp
-    yield* here.offer("a")
-    const [key] = yield* keysUnder("queue/item/")
-    const element = "x".repeat(Limits.valueBytesMax - 30)
-    yield* store.put(Buffer.from(key!), encodeJson({ id: "a", element }))
-    yield* Effect.replicateEffect(here.fail, 2)
-    assert.lengthOf(yield* keysUnder("queue/failed/"), 1)
-  })
+it.effect(
+  "a queue can record an item as failed even if an earlier release stored it at the maximum value size",
+  () =>
+    Effect.gen(function* () {
+      const { here, keysUnder, store } = yield* setUp
+      yield* here.offer("a")
+      const [key] = yield* keysUnder("queue/item/")
+      const element = "x".repeat(Limits.valueBytesMax - 30)
+      yield* store.put(Buffer.from(key!), encodeJson({ id: "a", element }))
+      yield* Effect.replicateEffect(here.fail, 2)
+      assert.lengthOf(yield* keysUnder("queue/failed/"), 1)
+    })
 )
 
-it.effect("logs a result that could not be stored", () =>
-  Effect.gen(function* () {
-    const { here, keysUnder, store } = yield* setUp
-    const lines: Array<unknown> = []
-    yield* here.offer("a")
-    yield* here.take.pipe(
-      Effect.andThen(keysUnder("queue/taken/")),
-      Effect.flatMap(([key]) => store.delete(Buffer.from(key!))),
-      Effect.scoped,
-      Effect.provide(Logger.layer([Logger.make(({ message }) => lines.push(message))]))
-    )
-    assert.include(lines.join(), "may be delivered again")
-  })
+it.effect(
+  "a queue logs that an item may be delivered again if it cannot record the item as done",
+  () =>
+    Effect.gen(function* () {
+      const { here, keysUnder, store } = yield* setUp
+      const lines: Array<unknown> = []
+      yield* here.offer("a")
+      yield* here.take.pipe(
+        Effect.andThen(keysUnder("queue/taken/")),
+        Effect.flatMap(([key]) => store.delete(Buffer.from(key!))),
+        Effect.scoped,
+        Effect.provide(Logger.layer([Logger.make(({ message }) => lines.push(message))]))
+      )
+      assert.include(lines.join(), "may be delivered again")
+    })
 )

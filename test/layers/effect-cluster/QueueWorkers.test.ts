@@ -84,24 +84,26 @@ it.effect("a worker can be interrupted during an outage, and fails on a lasting 
   })
 )
 
-it.effect("a program holds more items than fit under one lease", () =>
-  Effect.gen(function* () {
-    const { offer, program, store } = yield* setUp
-    const ids = idsOf(Limits.leaseKeysMax + 100)
-    yield* Effect.forEach(ids, offer, { concurrency: 200 })
-    const takes = Effect.replicateEffect(takeId(yield* program()), ids.length, {
-      concurrency: "unbounded"
+it.effect(
+  "a program that takes more queue items than one lease can hold gets a second lease for the rest",
+  () =>
+    Effect.gen(function* () {
+      const { offer, program, store } = yield* setUp
+      const ids = idsOf(Limits.leaseKeysMax + 100)
+      yield* Effect.forEach(ids, offer, { concurrency: 200 })
+      const takes = Effect.replicateEffect(takeId(yield* program()), ids.length, {
+        concurrency: "unbounded"
+      })
+      assert.deepStrictEqual((yield* takes).toSorted(), ids.toSorted())
+      const span = { _tag: "Prefix", prefix: Buffer.from("queue/taken/") } as const
+      const { entries } = yield* store.range({ span, limit: 2_000, withExpiry: true })
+      assert.lengthOf(entries, ids.length)
+      assert.strictEqual(new Set(entries.map(({ lease }) => lease)).size, 2)
     })
-    assert.deepStrictEqual((yield* takes).toSorted(), ids.toSorted())
-    const span = { _tag: "Prefix", prefix: Buffer.from("queue/taken/") } as const
-    const { entries } = yield* store.range({ span, limit: 2_000, withExpiry: true })
-    assert.lengthOf(entries, ids.length)
-    assert.strictEqual(new Set(entries.map(({ lease }) => lease)).size, 2)
-  })
 )
 
 it.effect.each([0, 200])(
-  "16 programs need at most 4 transactions for items that come %d ms apart",
+  "16 competing queue workers need at most 4 transactions per item on average, if items arrive %d ms apart",
   (gapMillis) =>
     Effect.gen(function* () {
       const { hooks, offer, program, store } = yield* setUp

@@ -26,27 +26,31 @@ it.effect.each([
   { outage: 0, stop: 2 },
   { outage: 15, stop: 2 },
   { outage: 70, stop: 12 }
-])("Effect's Sharding stops in $stop s, $outage s into an outage", ({ outage, stop }) =>
-  Effect.gen(function* () {
-    const storage = yield* (yield* RunnerStores.make(35_000)).join
-    const scope = yield* Scope.make()
-    const layer = Sharding.layer.pipe(
-      Layer.provide([
-        Runners.layerNoop,
-        RunnerHealth.layerNoop,
-        Layer.succeed(RunnerStorage, storage)
-      ]),
-      Layer.provide(MessageStorage.layerNoop),
-      Layer.provide(ShardingConfig.layer({ shardsPerGroup: 3 }))
-    )
-    const sharding = Context.get(yield* Layer.buildWithScope(layer, scope), Sharding.Sharding)
-    while (!sharding.hasShardId(shard)) yield* Effect.yieldNow
-    storage.connection.route = () => Effect.never
-    yield* TestClock.adjust(outage * 1_000)
-    const stopping = yield* Effect.forkDetach(Effect.uninterruptible(Scope.close(scope, Exit.void)))
-    for (let step = 0; step < stop * 50; step++) yield* TestClock.adjust(20)
-    expect(stopping.pollUnsafe()).toEqual(Exit.void)
-  }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
+])(
+  "Effect's Sharding shuts down within $stop s if the store has been unreachable for $outage s",
+  ({ outage, stop }) =>
+    Effect.gen(function* () {
+      const storage = yield* (yield* RunnerStores.make(35_000)).join
+      const scope = yield* Scope.make()
+      const layer = Sharding.layer.pipe(
+        Layer.provide([
+          Runners.layerNoop,
+          RunnerHealth.layerNoop,
+          Layer.succeed(RunnerStorage, storage)
+        ]),
+        Layer.provide(MessageStorage.layerNoop),
+        Layer.provide(ShardingConfig.layer({ shardsPerGroup: 3 }))
+      )
+      const sharding = Context.get(yield* Layer.buildWithScope(layer, scope), Sharding.Sharding)
+      while (!sharding.hasShardId(shard)) yield* Effect.yieldNow
+      storage.connection.route = () => Effect.never
+      yield* TestClock.adjust(outage * 1_000)
+      const stopping = yield* Effect.forkDetach(
+        Effect.uninterruptible(Scope.close(scope, Exit.void))
+      )
+      for (let step = 0; step < stop * 50; step++) yield* TestClock.adjust(20)
+      expect(stopping.pollUnsafe()).toEqual(Exit.void)
+    }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
 )
 
 it.effect.each(["release", "releaseAll"] as const)(
@@ -84,22 +88,24 @@ it.effect("a runner cannot refresh a shard that it never held, even at clock tim
 )
 
 // Effect probes an unhealthy storage with an empty refresh, and gives the probe little time.
-it.effect("releases many forgotten shards in a few calls", () =>
-  Effect.gen(function* () {
-    const { join } = yield* RunnerStores.make(35_000)
-    const [first, second] = [yield* join, yield* join]
-    const shards = Array.from({ length: 300 }, (_, at) => ShardId.make("default", at + 1))
-    yield* first.acquire(a.address, shards)
-    let callCount = 0
-    first.connection.route = (call) => {
-      callCount += 1
-      return call
-    }
-    for (let probe = 0; probe < 2; probe++) {
-      yield* TestClock.adjust(20_000)
-      yield* first.refresh(a.address, [])
-    }
-    expect(callCount).toBeLessThan(20)
-    expect(yield* second.acquire(b.address, shards)).toHaveLength(300)
-  })
+it.effect(
+  "300 shards that a runner no longer refreshes are released in fewer than 20 calls to the store",
+  () =>
+    Effect.gen(function* () {
+      const { join } = yield* RunnerStores.make(35_000)
+      const [first, second] = [yield* join, yield* join]
+      const shards = Array.from({ length: 300 }, (_, at) => ShardId.make("default", at + 1))
+      yield* first.acquire(a.address, shards)
+      let callCount = 0
+      first.connection.route = (call) => {
+        callCount += 1
+        return call
+      }
+      for (let probe = 0; probe < 2; probe++) {
+        yield* TestClock.adjust(20_000)
+        yield* first.refresh(a.address, [])
+      }
+      expect(callCount).toBeLessThan(20)
+      expect(yield* second.acquire(b.address, shards)).toHaveLength(300)
+    })
 )

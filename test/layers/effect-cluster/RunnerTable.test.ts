@@ -75,7 +75,7 @@ it.effect("runners that register at once get different numbers", () =>
 )
 
 it.effect(
-  "a runner that lost the answer to register is not listed to itself until it has its number",
+  "a runner whose `register` call lost its answer does not see itself in the list of runners until it registers again",
   () =>
     Effect.gen(function* () {
       const { first, second, store } = yield* setUp
@@ -94,7 +94,7 @@ it.effect(
 )
 
 it.effect.each([true, false])(
-  "forgets a silent runner that another marked as healthy: %s",
+  "a runner's records expire with its lease, even after another runner has set its health to %s",
   (isHealthy) =>
     Effect.gen(function* () {
       const { expireUntil, first, second, store } = yield* setUp
@@ -110,18 +110,20 @@ it.effect.each([true, false])(
     })
 )
 
-it.effect("registers again after an operator has revoked its lease", () =>
-  Effect.gen(function* () {
-    const { first, leases } = yield* setUp
-    const old = yield* first.register(a, true)
-    for (const { leaseId } of yield* leases.list) yield* leases.revoke(leaseId)
-    expect(yield* first.register(a, true)).not.toBe(old)
-    expect(yield* first.hosts).toEqual(["a"])
-  })
+it.effect(
+  "a runner can register again, and gets a new number, after an operator has revoked its lease",
+  () =>
+    Effect.gen(function* () {
+      const { first, leases } = yield* setUp
+      const old = yield* first.register(a, true)
+      for (const { leaseId } of yield* leases.list) yield* leases.revoke(leaseId)
+      expect(yield* first.register(a, true)).not.toBe(old)
+      expect(yield* first.hosts).toEqual(["a"])
+    })
 )
 
 it.effect(
-  "lists an earlier release's runner that took over an address, and reserves its number",
+  "a runner of an earlier release that takes over an address stays listed, and its number is given to no other runner",
   () =>
     Effect.gen(function* () {
       const { expireUntil, first, putReleased, second, store } = yield* setUp
@@ -134,14 +136,16 @@ it.effect(
     })
 )
 
-it.effect("replaces an earlier release's record at its address with a record that expires", () =>
-  Effect.gen(function* () {
-    const { expireUntil, first, putReleased, second, store } = yield* setUp
-    yield* putReleased(a, 0)
-    yield* store.put(text("cluster/machine/0"), text("a:1"))
-    expect(yield* first.register(a, true)).not.toBe(0)
-    expect(yield* store.get(text("cluster/machine/0"))).toBeUndefined()
-    yield* expireUntil(0)
-    expect(yield* second.hosts).toEqual([])
-  })
+it.effect(
+  "a runner that registers replaces the record that an earlier release left for its address with a record that expires",
+  () =>
+    Effect.gen(function* () {
+      const { expireUntil, first, putReleased, second, store } = yield* setUp
+      yield* putReleased(a, 0)
+      yield* store.put(text("cluster/machine/0"), text("a:1"))
+      expect(yield* first.register(a, true)).not.toBe(0)
+      expect(yield* store.get(text("cluster/machine/0"))).toBeUndefined()
+      yield* expireUntil(0)
+      expect(yield* second.hosts).toEqual([])
+    })
 )

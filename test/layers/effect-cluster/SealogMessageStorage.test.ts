@@ -45,29 +45,31 @@ describeMessageStorage(
   false
 )
 
-it.live("does not deliver a request that was answered during the scan", () =>
-  Effect.gen(function* () {
-    const { node } = yield* servedNode
-    const store = Context.get(node, KvStore)
-    const hasLooked = yield* Deferred.make<void>()
-    const isAnswered = yield* Deferred.make<void>()
-    let isSlow = false
-    const range: typeof store.range = (options) =>
-      Effect.tap(store.range(options), () =>
-        isSlow
-          ? Effect.andThen(Deferred.succeed(hasLooked, undefined), Deferred.await(isAnswered))
-          : Effect.void
-      )
-    const storage = yield* Effect.provideService(ours, KvStore, { ...store, range })
-    yield* save(storage, request(1))
-    assert.deepStrictEqual(yield* given(storage), [1])
-    isSlow = true
-    const looking = yield* Effect.forkChild(given(storage))
-    yield* Deferred.await(hasLooked)
-    yield* storage.saveReply(exit(2, 1))
-    yield* Deferred.succeed(isAnswered, undefined)
-    assert.deepStrictEqual(yield* Fiber.join(looking), [])
-  }).pipe(Effect.scoped)
+it.live(
+  "the message storage does not deliver a request that gets its reply during the scan for unprocessed messages",
+  () =>
+    Effect.gen(function* () {
+      const { node } = yield* servedNode
+      const store = Context.get(node, KvStore)
+      const hasLooked = yield* Deferred.make<void>()
+      const isAnswered = yield* Deferred.make<void>()
+      let isSlow = false
+      const range: typeof store.range = (options) =>
+        Effect.tap(store.range(options), () =>
+          isSlow
+            ? Effect.andThen(Deferred.succeed(hasLooked, undefined), Deferred.await(isAnswered))
+            : Effect.void
+        )
+      const storage = yield* Effect.provideService(ours, KvStore, { ...store, range })
+      yield* save(storage, request(1))
+      assert.deepStrictEqual(yield* given(storage), [1])
+      isSlow = true
+      const looking = yield* Effect.forkChild(given(storage))
+      yield* Deferred.await(hasLooked)
+      yield* storage.saveReply(exit(2, 1))
+      yield* Deferred.succeed(isAnswered, undefined)
+      assert.deepStrictEqual(yield* Fiber.join(looking), [])
+    }).pipe(Effect.scoped)
 )
 
 it.live("delivers the requests of a failed scan in the next scan", () =>

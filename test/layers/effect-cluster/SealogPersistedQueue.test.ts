@@ -55,29 +55,31 @@ it.live("delivers an item to another program once its consumer has stopped", () 
   }).pipe(Effect.scoped)
 )
 
-it.live("cleans up no item that is offered again meanwhile", () =>
-  Effect.gen(function* () {
-    const { node } = yield* servedNode
-    const kv = Context.get(node, KvStore)
-    let meanwhile: Effect.Effect<void, PersistedQueue.PersistedQueueError> = Effect.void
-    const hook = Effect.suspend(() => {
-      const once = meanwhile
-      meanwhile = Effect.void
-      return Effect.orDie(once)
-    })
-    const watched = KvStore.of({ ...kv, range: (query) => Effect.tap(kv.range(query), hook) })
-    const built = yield* Layer.build(SealogPersistedQueue.layer({ prefix: "queue/" })).pipe(
-      Effect.provideContext(Context.add(node, KvStore, watched))
-    )
-    const store = Context.get(built, PersistedQueue.PersistedQueueStore)
-    const item = { name: "jobs", id: "1", element: "a", isCustomId: true }
-    const taking = Effect.scoped(
-      store.take({ name: "jobs", maxAttempts: 2, retryDelay: () => Effect.die("nothing fails") })
-    )
-    yield* store.offer(item)
-    yield* taking
-    meanwhile = store.offer({ ...item, element: "b", deduplicate: "untilExecuted" })
-    yield* store.cleanup({ timeToLive: Duration.zero, failedTimeToLive: undefined })
-    assert.strictEqual((yield* taking).element, "b")
-  }).pipe(Effect.scoped)
+it.live(
+  "a queue's `cleanup` keeps a completed item that is offered again while the cleanup runs",
+  () =>
+    Effect.gen(function* () {
+      const { node } = yield* servedNode
+      const kv = Context.get(node, KvStore)
+      let meanwhile: Effect.Effect<void, PersistedQueue.PersistedQueueError> = Effect.void
+      const hook = Effect.suspend(() => {
+        const once = meanwhile
+        meanwhile = Effect.void
+        return Effect.orDie(once)
+      })
+      const watched = KvStore.of({ ...kv, range: (query) => Effect.tap(kv.range(query), hook) })
+      const built = yield* Layer.build(SealogPersistedQueue.layer({ prefix: "queue/" })).pipe(
+        Effect.provideContext(Context.add(node, KvStore, watched))
+      )
+      const store = Context.get(built, PersistedQueue.PersistedQueueStore)
+      const item = { name: "jobs", id: "1", element: "a", isCustomId: true }
+      const taking = Effect.scoped(
+        store.take({ name: "jobs", maxAttempts: 2, retryDelay: () => Effect.die("nothing fails") })
+      )
+      yield* store.offer(item)
+      yield* taking
+      meanwhile = store.offer({ ...item, element: "b", deduplicate: "untilExecuted" })
+      yield* store.cleanup({ timeToLive: Duration.zero, failedTimeToLive: undefined })
+      assert.strictEqual((yield* taking).element, "b")
+    }).pipe(Effect.scoped)
 )
