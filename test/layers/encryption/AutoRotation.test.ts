@@ -17,23 +17,25 @@ const activeStorage = Effect.map(
   ({ keys }) => keys.find(({ isActive, purpose }) => isActive && purpose === "storage")!
 )
 
-it.effect("a data key is rotated at its limit of seals, and the new key's count starts again", () =>
-  Effect.gen(function* () {
-    yield* ready
-    yield* enableStorage
-    // A rewrite raises the cluster to the level that counts seals. It finishes quickly.
-    yield* Effect.flatMap(EncryptionAdmin, ({ rewrite }) => rewrite)
-    yield* TestClock.adjust("5 seconds")
-    const before = yield* activeStorage
-    for (let at = before.sealCount!; at < 19; at++) yield* put(`k${at}`, "v")
-    yield* TestClock.adjust("1 minute")
-    expect(yield* activeStorage).toMatchObject({ id: before.id, sealCount: 19 })
-    yield* put("one", "more")
-    yield* TestClock.adjust("1 minute")
-    const after = yield* activeStorage
-    expect(after.id).not.toBe(before.id)
-    expect(after.sealCount).toBeLessThan(20)
-  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), settings: { keySealsMax: 20 } })))
+it.effect(
+  "a data key is rotated once it has encrypted `keySealsMax` times, and the count restarts for the new key",
+  () =>
+    Effect.gen(function* () {
+      yield* ready
+      yield* enableStorage
+      // A rewrite raises the cluster to the level that counts seals. It finishes quickly.
+      yield* Effect.flatMap(EncryptionAdmin, ({ rewrite }) => rewrite)
+      yield* TestClock.adjust("5 seconds")
+      const before = yield* activeStorage
+      for (let at = before.sealCount!; at < 19; at++) yield* put(`k${at}`, "v")
+      yield* TestClock.adjust("1 minute")
+      expect(yield* activeStorage).toMatchObject({ id: before.id, sealCount: 19 })
+      yield* put("one", "more")
+      yield* TestClock.adjust("1 minute")
+      const after = yield* activeStorage
+      expect(after.id).not.toBe(before.id)
+      expect(after.sealCount).toBeLessThan(20)
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), settings: { keySealsMax: 20 } })))
 )
 
 it.effect("a data key gets a creation time, and is rotated at its maximum age", () => {

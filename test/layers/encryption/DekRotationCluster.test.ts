@@ -177,35 +177,37 @@ describe("a DEK rotation whose leader is lost (SPEC §18, §20)", () => {
     })
   )
 
-  it.effect("rotates once if a quorum has it twice, and both callers get the result", () =>
-    Effect.gen(function* () {
-      const all = yield* inPhase2()
-      const { at, cluster, crash, followers, leader } = all
-      for (const purpose of purposes) {
-        const replaces = sidecarOf(all).active[purpose]
-        const led = cluster.readyLeader()!
-        holdCommits(cluster)
-        const before = lastIndex(cluster, led)
-        const follower = [leader, ...followers].find((name) => name !== led)!
-        const operators = yield* Effect.forEach([1, 2], () =>
-          start(at(follower, rotate({ purpose, replaces })))
-        )
-        const has = (name: string) => lastIndex(cluster, name) === before + 2
-        yield* until(() => cluster.openNames.every(has))
-        expect(sidecarOf(all).active[purpose], "not committed").toBe(replaces)
-        yield* crash(led)
-        heal(cluster)
-        for (const done of yield* inTime(Fiber.joinAll(operators))) {
-          expect(done).toMatchObject({ replacedKeyId: replaces, index: before + 1 })
-          expect(sidecarOf(all).active[purpose]).toBe(done.keyId)
+  it.effect(
+    "changes the key only once if two callers' entries have reached a quorum, and both callers get the same result",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* inPhase2()
+        const { at, cluster, crash, followers, leader } = all
+        for (const purpose of purposes) {
+          const replaces = sidecarOf(all).active[purpose]
+          const led = cluster.readyLeader()!
+          holdCommits(cluster)
+          const before = lastIndex(cluster, led)
+          const follower = [leader, ...followers].find((name) => name !== led)!
+          const operators = yield* Effect.forEach([1, 2], () =>
+            start(at(follower, rotate({ purpose, replaces })))
+          )
+          const has = (name: string) => lastIndex(cluster, name) === before + 2
+          yield* until(() => cluster.openNames.every(has))
+          expect(sidecarOf(all).active[purpose], "not committed").toBe(replaces)
+          yield* crash(led)
+          heal(cluster)
+          for (const done of yield* inTime(Fiber.joinAll(operators))) {
+            expect(done).toMatchObject({ replacedKeyId: replaces, index: before + 1 })
+            expect(sidecarOf(all).active[purpose]).toBe(done.keyId)
+          }
+          expect(keysOf(all, purpose)).toHaveLength(2)
+          yield* inTime(cluster.start(led))
+          yield* all.serve(led)
+          yield* inTime(at(follower, put("after", purpose)))
+          yield* agree(all)
         }
-        expect(keysOf(all, purpose)).toHaveLength(2)
-        yield* inTime(cluster.start(led))
-        yield* all.serve(led)
-        yield* inTime(at(follower, put("after", purpose)))
-        yield* agree(all)
-      }
-    })
+      })
   )
 
   it.effect("names the key if the leader halts, and a retry finds the key rotated", () =>

@@ -14,20 +14,22 @@ const identity = {
   clusterId: "ab".repeat(16) as ClusterId
 } as const
 
-it.effect("a node keeps its first KEK, however often the source returns a new one", () =>
-  Effect.gen(function* () {
-    let byte = 1
-    const load = Effect.sync(() => kekOf(byte++))
-    const keks = yield* HeldKeks.make({ source: "a place", load })
-    const ofNobody = WrappedDek.wrap(kekOf(99), new DataKey(identity, new Uint8Array(32).fill(5)))
-    for (let attempt = 0; attempt < 10; attempt++) {
-      const { mismatched } = yield* keks.unwrap([{ ...identity, wrapped: ofNobody }])
-      expect(mismatched).toEqual([1])
-    }
-    expect(keks.all().at(-1)?.slotKey).toBe(kekOf(1).slotKey)
-    expect(keks.all()[0]?.slotKey).toBe(kekOf(11).slotKey)
-    expect(keks.all()).toHaveLength(4)
-  })
+it.effect(
+  "a node keeps its first KEK in memory, however often the KEK source returns a new one",
+  () =>
+    Effect.gen(function* () {
+      let byte = 1
+      const load = Effect.sync(() => kekOf(byte++))
+      const keks = yield* HeldKeks.make({ source: "a place", load })
+      const ofNobody = WrappedDek.wrap(kekOf(99), new DataKey(identity, new Uint8Array(32).fill(5)))
+      for (let attempt = 0; attempt < 10; attempt++) {
+        const { mismatched } = yield* keks.unwrap([{ ...identity, wrapped: ofNobody }])
+        expect(mismatched).toEqual([1])
+      }
+      expect(keks.all().at(-1)?.slotKey).toBe(kekOf(1).slotKey)
+      expect(keks.all()[0]?.slotKey).toBe(kekOf(11).slotKey)
+      expect(keks.all()).toHaveLength(4)
+    })
 )
 
 it.effect("concurrent unwraps all succeed after the source changes to a new KEK", () =>
@@ -46,25 +48,27 @@ it.effect("concurrent unwraps all succeed after the source changes to a new KEK"
   })
 )
 
-it.effect("a KEK that replaces the first at the source is available for the next backup", () =>
-  Effect.gen(function* () {
-    let byte = 1
-    const keks = yield* HeldKeks.make({ source: "a place", load: Effect.sync(() => kekOf(byte)) })
-    const slots = [1, 2].map((each) => ({
-      ...{ name: `${each}`, kind: "node", publicKey: kekOf(each).slotKey }
-    })) as Array<SlottedDek.Slotted["slots"][number]>
-    const dek = new DataKey(identity, new Uint8Array(32).fill(5))
-    const sealedFor = (some: typeof slots) =>
-      SlottedDek.seal({ slots: some, isExposed: false }, dek)
-    const opening = (some: typeof slots) =>
-      Effect.map(keks.opening(sealedFor(some)), (matching) =>
-        matching.map(({ slotKey }) => slotKey)
-      )
-    expect(yield* opening(slots)).toEqual([kekOf(1).slotKey])
-    byte = 2
-    expect(yield* opening(slots)).toEqual([kekOf(2).slotKey, kekOf(1).slotKey])
-    // The first KEK stays in memory, but proves nothing for a file that it does not open.
-    expect(yield* opening(slots.slice(1))).toEqual([kekOf(2).slotKey])
-    expect(yield* keks.opening(WrappedDek.wrap(kekOf(1), dek))).toHaveLength(1)
-  })
+it.effect(
+  "if the KEK source returns a new KEK, a running node can use it for the next backup",
+  () =>
+    Effect.gen(function* () {
+      let byte = 1
+      const keks = yield* HeldKeks.make({ source: "a place", load: Effect.sync(() => kekOf(byte)) })
+      const slots = [1, 2].map((each) => ({
+        ...{ name: `${each}`, kind: "node", publicKey: kekOf(each).slotKey }
+      })) as Array<SlottedDek.Slotted["slots"][number]>
+      const dek = new DataKey(identity, new Uint8Array(32).fill(5))
+      const sealedFor = (some: typeof slots) =>
+        SlottedDek.seal({ slots: some, isExposed: false }, dek)
+      const opening = (some: typeof slots) =>
+        Effect.map(keks.opening(sealedFor(some)), (matching) =>
+          matching.map(({ slotKey }) => slotKey)
+        )
+      expect(yield* opening(slots)).toEqual([kekOf(1).slotKey])
+      byte = 2
+      expect(yield* opening(slots)).toEqual([kekOf(2).slotKey, kekOf(1).slotKey])
+      // The first KEK stays in memory, but proves nothing for a file that it does not open.
+      expect(yield* opening(slots.slice(1))).toEqual([kekOf(2).slotKey])
+      expect(yield* keks.opening(WrappedDek.wrap(kekOf(1), dek))).toHaveLength(1)
+    })
 )

@@ -29,41 +29,49 @@ const keyAgeMaxMillis = 30 * 86_400_000
 const keyCount = EncryptionAdmin.useSync((admin) => admin.status().keys.length)
 
 describe.each(Object.entries(nodes))("%s", (_, nodeOf) => {
-  it.effect("rotates old keys before it serves, and keeps younger keys", () =>
-    Effect.gen(function* () {
-      const lines = new LogLines()
-      const node = Layer.provide(nodeOf({ keyAgeMaxMillis }), Logger.layer([lines.logger]))
-      const counts = yield* Effect.forEach([0, 29, 1, 29, 1], (days) =>
-        Effect.andThen(TestClock.adjust(`${days} days`), Effect.provide(keyCount, node))
-      )
-      expect(counts).toEqual([2, 2, 4, 4, 6])
-      expect(lines.all.filter(({ level }) => level === "Warn")).toEqual([])
-    })
+  it.effect(
+    "rotates data keys that have reached their age limit at start-up, before it serves, and keeps younger keys",
+    () =>
+      Effect.gen(function* () {
+        const lines = new LogLines()
+        const node = Layer.provide(nodeOf({ keyAgeMaxMillis }), Logger.layer([lines.logger]))
+        const counts = yield* Effect.forEach([0, 29, 1, 29, 1], (days) =>
+          Effect.andThen(TestClock.adjust(`${days} days`), Effect.provide(keyCount, node))
+        )
+        expect(counts).toEqual([2, 2, 4, 4, 6])
+        expect(lines.all.filter(({ level }) => level === "Warn")).toEqual([])
+      })
   )
 
-  it.effect("counts a key's age from the opening that created the key", () =>
-    Effect.gen(function* () {
-      const open = Effect.provide(nodeOf({ keyAgeMaxMillis }))
-      const rotate = EncryptionAdmin.use((admin) => admin.rotateDek({ purpose: "storage" }))
-      yield* open(Effect.andThen(rotate, Kv.put("a", "1")))
-      yield* TestClock.adjust(keyAgeMaxMillis)
-      expect(yield* open(keyCount)).toBe(5)
-    })
+  it.effect(
+    "counts a data key's age from its creation, even if it shuts down right after creating the key",
+    () =>
+      Effect.gen(function* () {
+        const open = Effect.provide(nodeOf({ keyAgeMaxMillis }))
+        const rotate = EncryptionAdmin.use((admin) => admin.rotateDek({ purpose: "storage" }))
+        yield* open(Effect.andThen(rotate, Kv.put("a", "1")))
+        yield* TestClock.adjust(keyAgeMaxMillis)
+        expect(yield* open(keyCount)).toBe(5)
+      })
   )
 
-  it.effect("rotates keys that reached their limit of seals in an earlier opening", () =>
-    Effect.gen(function* () {
-      const open = Effect.provide(nodeOf({ keySealsMax: 20 }))
-      yield* open(Effect.replicateEffect(Kv.put("a", "1"), 20))
-      expect(yield* open(keyCount)).toBe(4)
-    })
+  it.effect(
+    "rotates data keys at start-up if they reached `keySealsMax` before the last shutdown",
+    () =>
+      Effect.gen(function* () {
+        const open = Effect.provide(nodeOf({ keySealsMax: 20 }))
+        yield* open(Effect.replicateEffect(Kv.put("a", "1"), 20))
+        expect(yield* open(keyCount)).toBe(4)
+      })
   )
 
-  it.effect("rotates once an opening, even if the new keys are already due", () =>
-    Effect.gen(function* () {
-      const open = Effect.provide(nodeOf({ keyAgeMaxMillis: 1 }))
-      yield* Effect.andThen(open(keyCount), TestClock.adjust(1))
-      expect(yield* open(Effect.andThen(TestClock.adjust("5 seconds"), keyCount))).toBe(4)
-    })
+  it.effect(
+    "rotates its data keys only once at start-up, even if the new keys reach their age limit at once",
+    () =>
+      Effect.gen(function* () {
+        const open = Effect.provide(nodeOf({ keyAgeMaxMillis: 1 }))
+        yield* Effect.andThen(open(keyCount), TestClock.adjust(1))
+        expect(yield* open(Effect.andThen(TestClock.adjust("5 seconds"), keyCount))).toBe(4)
+      })
   )
 })

@@ -200,17 +200,20 @@ describe("the removal of a slot reads the KEK source", () => {
   }
 })
 
-it.effect("a KEK from the environment, which is read only once, allows a removal", () => {
-  const environment = {
-    KEK: Buffer.from(Array.from({ length: 32 }, (_, at) => 7 * at)).toString("base64")
+it.effect(
+  "a KEK slot can be removed if the node's KEK comes from an environment variable, which can be read only once",
+  () => {
+    const environment = {
+      KEK: Buffer.from(Array.from({ length: 32 }, (_, at) => 7 * at)).toString("base64")
+    }
+    const kek = KekProviderEnvironment.layer({ variable: "KEK", environment })
+    return Effect.gen(function* () {
+      yield* sealed
+      yield* add("next", 2)
+      expect(yield* remove("next")).toMatchObject({ removed: ["next"] })
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek })))
   }
-  const kek = KekProviderEnvironment.layer({ variable: "KEK", environment })
-  return Effect.gen(function* () {
-    yield* sealed
-    yield* add("next", 2)
-    expect(yield* remove("next")).toMatchObject({ removed: ["next"] })
-  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek })))
-})
+)
 
 it.effect("the leader completes a removal that was interrupted", () =>
   Effect.gen(function* () {
@@ -241,20 +244,22 @@ it.effect("a leader that is cut off does not report a slot as removed", () =>
   })
 )
 
-it.effect("no slot is removed while the node's own key cannot be sealed for the others", () =>
-  Effect.gen(function* () {
-    yield* Effect.andThen(sealed, add("next", 2))
-    const sealing = {
-      isSealedFor: () => false,
-      knownBy: () => {},
-      newestPin: () => undefined,
-      seal: () => Effect.fail(new Error("the disk is full"))
-    }
-    const { removeSlots } = yield* SlotChange.make(yield* EncryptionAdmin, { sealing } as never)
-    expect(yield* Effect.flip(removeSlots(["next"]))).toMatchObject({
-      _tag: "SlotNeeded",
-      isKeyChangePending: true
-    })
-    expect(yield* slots).toEqual(["kek", "next"])
-  }).pipe(Effect.scoped, Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+it.effect(
+  "removing a KEK slot fails with SlotNeeded if the node cannot seal its node key for the remaining slots",
+  () =>
+    Effect.gen(function* () {
+      yield* Effect.andThen(sealed, add("next", 2))
+      const sealing = {
+        isSealedFor: () => false,
+        knownBy: () => {},
+        newestPin: () => undefined,
+        seal: () => Effect.fail(new Error("the disk is full"))
+      }
+      const { removeSlots } = yield* SlotChange.make(yield* EncryptionAdmin, { sealing } as never)
+      expect(yield* Effect.flip(removeSlots(["next"]))).toMatchObject({
+        _tag: "SlotNeeded",
+        isKeyChangePending: true
+      })
+      expect(yield* slots).toEqual(["kek", "next"])
+    }).pipe(Effect.scoped, Effect.provide(memoryNode({ disk: new MemoryDisk() })))
 )
