@@ -130,22 +130,25 @@ describe("LogCompactionLive", () => {
   it.effect.each([
     { count: 60, rewrapped: 0, first: 51 },
     { count: 50, rewrapped: 20, first: 21 }
-  ])("a damaged member keeps its entries until the repair: %j", ({ count, first, rewrapped }) => {
-    const damage: { mark?: string } = { mark: "scan" }
-    return Effect.gen(function* () {
-      yield* append(1, count + 1)
-      expect(yield* progress).toBe(1)
-      delete damage.mark
-      expect(yield* progress).toBe(first)
-    }).pipe(Effect.provide(node(new MemoryDisk(), at(rewrapped), Layer.empty, damage)))
-  })
+  ])(
+    "keeps all log entries while the member is marked as damaged, and compacts once the mark is cleared: %j",
+    ({ count, first, rewrapped }) => {
+      const damage: { mark?: string } = { mark: "scan" }
+      return Effect.gen(function* () {
+        yield* append(1, count + 1)
+        expect(yield* progress).toBe(1)
+        delete damage.mark
+        expect(yield* progress).toBe(first)
+      }).pipe(Effect.provide(node(new MemoryDisk(), at(rewrapped), Layer.empty, damage)))
+    }
+  )
 
   it.effect.each([
     { dataBytes: 4_000, damage: { mark: "scan" } },
     { dataBytes: 10, damage: { mark: "scan", obstacle: "noPeers" } },
     { dataBytes: 10, damage: { mark: "differs" } }
   ])(
-    "a damaged member still compacts a log that is too large or not needed: %j",
+    "compacts a damaged member's log anyway if the log is too large, or is not needed for a repair: %j",
     ({ damage, dataBytes }) =>
       Effect.gen(function* () {
         yield* append(1, 61, dataBytes)
@@ -166,14 +169,16 @@ describe("LogCompactionLive", () => {
     }).pipe(Effect.provide(node(disk)))
   })
 
-  it.effect("leaves a whole number of bytes, because the status reports it as an integer", () =>
-    Effect.gen(function* () {
-      yield* append(1, 11, 20_000)
-      yield* append(11, 14, 20_001)
-      yield* flush
-      expect(yield* progress).toBeGreaterThan(1)
-      expect((yield* RaftLogStore).bytes() % 1).toBe(0)
-    }).pipe(Effect.provide(node(new MemoryDisk())))
+  it.effect(
+    "leaves the log's size in bytes a whole number, because the status reports it as an integer",
+    () =>
+      Effect.gen(function* () {
+        yield* append(1, 11, 20_000)
+        yield* append(11, 14, 20_001)
+        yield* flush
+        expect(yield* progress).toBeGreaterThan(1)
+        expect((yield* RaftLogStore).bytes() % 1).toBe(0)
+      }).pipe(Effect.provide(node(new MemoryDisk())))
   )
 
   it.effect("reports a compaction that cannot be written through `failed`", () => {

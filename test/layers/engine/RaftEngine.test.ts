@@ -63,8 +63,8 @@ const steppedDown = Effect.flatMap(RaftEngine, (engine) =>
   Effect.repeat(Effect.yieldNow, { while: () => engine.status().role !== "Follower" })
 )
 
-describe("the registration of an opening (SPEC §6)", () => {
-  it.effect("is not made while there is no raft DEK", () => {
+describe("a node's registration as a writer of encrypted log entries (SPEC §6)", () => {
+  it.effect("is not appended to the log while the cluster has no raft DEK", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       for (const seed of [1, 2]) {
@@ -80,7 +80,7 @@ describe("the registration of an opening (SPEC §6)", () => {
   })
 
   it.effect(
-    "is appended once in each opening, after its noop, with the epoch of that opening",
+    "is appended once after each start, behind the noop, with the local epoch of that start",
     () => {
       const disk = new MemoryDisk()
       return Effect.gen(function* () {
@@ -112,7 +112,7 @@ describe("the registration of an opening (SPEC §6)", () => {
     }
   )
 
-  it.effect("has its epoch durable before it is in the log", () => {
+  it.effect("is written to the log only after its local epoch is on disk", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -306,20 +306,25 @@ describe("while a write to the log is pending (SPEC §9)", () => {
 })
 
 describe("the hard state that is written with entries (SPEC §8)", () => {
-  it.effect("includes the current commit index, which alone would cause no write", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* ready
-      for (let at = 0; at < 3; at++) yield* put("a", `${at}`)
-      const writes = disk.journal.flatMap((record) =>
-        record.environment === "log" && record.changes.entries.length > 0 ? [record.changes] : []
-      )
-      const { entries, records } = writes.at(-1)!
-      const { record } = records.find(({ name }) => name === "hardState")!
-      const { commit } = Result.getOrThrow(HardStateRecord.decode(groupId, record))
-      expect(commit, "all before it were applied when it was proposed").toBe(entries[0]!.index - 1)
-    }).pipe(Effect.provide(memoryNode({ disk })))
-  })
+  it.effect(
+    "includes the current commit index, although a new commit index alone causes no disk write",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* ready
+        for (let at = 0; at < 3; at++) yield* put("a", `${at}`)
+        const writes = disk.journal.flatMap((record) =>
+          record.environment === "log" && record.changes.entries.length > 0 ? [record.changes] : []
+        )
+        const { entries, records } = writes.at(-1)!
+        const { record } = records.find(({ name }) => name === "hardState")!
+        const { commit } = Result.getOrThrow(HardStateRecord.decode(groupId, record))
+        expect(commit, "all before it were applied when it was proposed").toBe(
+          entries[0]!.index - 1
+        )
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    }
+  )
 })
 
 describe("the inbox (SPEC §9)", () => {

@@ -87,7 +87,7 @@ const setUp = Effect.gen(function* () {
   }
 })
 
-describe("the damage mark of a member", () => {
+describe("the mark that records a member as damaged", () => {
   it.effect("survives a crash and the copies of a scrub, until it is cleared", () =>
     Effect.gen(function* () {
       const { cluster, logOf, markOf, one, reopen } = yield* setUp
@@ -103,7 +103,7 @@ describe("the damage mark of a member", () => {
     })
   )
 
-  it("is for damage to the state only", () => {
+  it("applies to errors that mean a damaged state, and not to others such as a damaged log or a full disk", () => {
     const record = (label: string) =>
       new RecordCorrupted({ record: label, groupId, reason: "missing" })
     const apply = (reason: ApplyFailed["reason"]) =>
@@ -129,7 +129,7 @@ describe("the damage mark of a member", () => {
   })
 })
 
-describe("a rebuild of the state", () => {
+describe("a rebuild of a damaged member's state from another member (the donor)", () => {
   it.effect("shows in the status for a day, across restarts", () =>
     Effect.gen(function* () {
       const { cluster, lose, one, reopen } = yield* setUp
@@ -171,7 +171,7 @@ describe("a rebuild of the state", () => {
   )
 
   it.effect(
-    "keeps the tail, the vote and the membership, from a lagging donor without a quorum",
+    "keeps the member's newer log entries, vote and membership, even if the donor lags and there is no quorum",
     () =>
       Effect.gen(function* () {
         const { applied, cluster, cutOff, leader, logOf, lose, one, other, read, reopen, write } =
@@ -246,21 +246,23 @@ describe("a rebuild of the state", () => {
       })
   )
 
-  it.effect("never serves an outvoted state again, and keeps it until a scrub", () =>
-    Effect.gen(function* () {
-      const { cluster, markOf, one, reopen } = yield* setUp
-      markOf(one).set("outvoted")
-      yield* markOf(one).stopToRebuild
-      expect(StateDamage.isDamage(yield* Effect.flip(cluster.engine(one).stopped))).toBe(true)
-      cluster.network.reaches = () => false
-      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "noDonor" } })
-      cluster.network.reaches = () => true
-      yield* reopen(one)
-      const { read } = Context.get(cluster.services(one), LeftoverFiles)
-      expect(yield* read).toEqual([{ path: "state/damaged", kind: "otherState" }])
-      yield* Context.get(cluster.services(one), StateStore).removeOld
-      expect(yield* read).toEqual([])
-    })
+  it.effect(
+    "never restarts on a state that differed from the majority's, and keeps that state's file until a scrub",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, markOf, one, reopen } = yield* setUp
+        markOf(one).set("outvoted")
+        yield* markOf(one).stopToRebuild
+        expect(StateDamage.isDamage(yield* Effect.flip(cluster.engine(one).stopped))).toBe(true)
+        cluster.network.reaches = () => false
+        expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "noDonor" } })
+        cluster.network.reaches = () => true
+        yield* reopen(one)
+        const { read } = Context.get(cluster.services(one), LeftoverFiles)
+        expect(yield* read).toEqual([{ path: "state/damaged", kind: "otherState" }])
+        yield* Context.get(cluster.services(one), StateStore).removeOld
+        expect(yield* read).toEqual([])
+      })
   )
 
   it.effect("takes no state from a member that is known to be damaged", () =>
@@ -298,14 +300,16 @@ describe("a rebuild of the state", () => {
     })
   )
 
-  it.effect("keeps the old state if the donor has not passed the entry that failed", () =>
-    Effect.gen(function* () {
-      const { cluster, markOf, one, reopen } = yield* setUp
-      const { state } = cluster.disk(one)
-      markOf(one).set("apply")
-      yield* reopen(one)
-      expect(cluster.disk(one).asideState).toBe(state)
-    })
+  it.effect(
+    "keeps a copy of the old state if the donor has not yet applied the entry that failed on this member",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, markOf, one, reopen } = yield* setUp
+        const { state } = cluster.disk(one)
+        markOf(one).set("apply")
+        yield* reopen(one)
+        expect(cluster.disk(one).asideState).toBe(state)
+      })
   )
 
   it.effect("does not start after a halt with RaftUnwrapFailed", () =>
@@ -422,15 +426,17 @@ describe("a rebuild of the state", () => {
   )
 })
 
-it.effect("an outvoted member ends the transfer that it has begun, and saves no backup", () =>
-  Effect.gen(function* () {
-    const { cluster, markOf, one } = yield* setUp
-    const open = (isForFile: boolean) =>
-      Effect.provideContext(SnapshotSource.open(groupId, { isForFile }), cluster.services(one))
-    yield* Context.get(cluster.services(one), StateStore).flush
-    const { bytes } = (yield* open(false))!
-    markOf(one).set("outvoted")
-    expect((yield* Effect.flip(Stream.runDrain(bytes)))._tag).toBe("StateDamaged")
-    expect((yield* Effect.flip(open(true)))._tag).toBe("StateDamaged")
-  })
+it.effect(
+  "a member whose state is found to differ from the majority's aborts the snapshot that it is sending, and saves no backup",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, markOf, one } = yield* setUp
+      const open = (isForFile: boolean) =>
+        Effect.provideContext(SnapshotSource.open(groupId, { isForFile }), cluster.services(one))
+      yield* Context.get(cluster.services(one), StateStore).flush
+      const { bytes } = (yield* open(false))!
+      markOf(one).set("outvoted")
+      expect((yield* Effect.flip(Stream.runDrain(bytes)))._tag).toBe("StateDamaged")
+      expect((yield* Effect.flip(open(true)))._tag).toBe("StateDamaged")
+    })
 )
