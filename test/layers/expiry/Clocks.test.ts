@@ -47,67 +47,69 @@ it.effect.each([
   })
 )
 
-it.effect("without an agreeing majority, nothing is deleted and no call sees an overdue key", () =>
-  Effect.gen(function* () {
-    const { cluster, faultOf, followers, holders, leader, offsets, on } = yield* setUp()
-    yield* on(
-      leader,
-      Effect.all([Kv.put("token", "v", { ttl: "1 hour" }), Kv.put("a", "v"), Kv.put("b", "v")])
-    )
-    Object.assign(offsets, { [leader]: day, [followers[0]]: 2 * day })
-    const key = text("token")
-    const command = { _tag: "Delete", key } as const
-    const write = { command, content: Command.encode(command), session: undefined }
-    let reservedBytes = 0
-    const room = {
-      take: (bytes: number) =>
-        Effect.sync(() => {
-          reservedBytes += bytes
-        }),
-      settle: (bytes: number) => {
-        reservedBytes = bytes
+it.effect(
+  "if no majority of the members' clocks agree, an expired key is not deleted, but no call can see it",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, faultOf, followers, holders, leader, offsets, on } = yield* setUp()
+      yield* on(
+        leader,
+        Effect.all([Kv.put("token", "v", { ttl: "1 hour" }), Kv.put("a", "v"), Kv.put("b", "v")])
+      )
+      Object.assign(offsets, { [leader]: day, [followers[0]]: 2 * day })
+      const key = text("token")
+      const command = { _tag: "Delete", key } as const
+      const write = { command, content: Command.encode(command), session: undefined }
+      let reservedBytes = 0
+      const room = {
+        take: (bytes: number) =>
+          Effect.sync(() => {
+            reservedBytes += bytes
+          }),
+        settle: (bytes: number) => {
+          reservedBytes = bytes
+        }
       }
-    }
-    const calls = KvStore.use((store) => {
-      const compares = [KvCompare.exists(key)]
-      const refused: ReadonlyArray<Effect.Effect<unknown, unknown, KvStore>> = [
-        store.get(key, { stale: true }),
-        store.get(key, { room }),
-        store.range({ span: KvSpan.all, limit: 9, room }),
-        store.range({ span: KvSpan.all, limit: 1, viewId: "view" }),
-        store.delete(key),
-        Kv.txn({ compares }),
-        Kv.txn({ compares, onSuccess: [KvOperation.put("a", "w")] }),
-        Kv.txn({ onSuccess: [KvOperation.get(key), KvOperation.put("a", "w")] })
-      ]
-      const framed = [store.together!.getAll([key], {}), store.together!.writeAll([write])]
-      return Effect.all([...refused.map(Effect.flip), ...framed], { concurrency: "unbounded" })
-    })
-    const answers = (yield* on(followers[0], calls)).flat()
-    expect(answers).toMatchObject(Array(10).fill({ _tag: "LeaderNotReady", expiry: "sweep" }))
-    expect(reservedBytes).toBe(0)
-    const purge = cluster.on(
-      leader,
-      Purger.use(({ begin }) => begin(0))
-    )
-    expect(yield* inTime(Effect.flip(purge))).toMatchObject({ expiry: "sweep" })
-    expect(yield* on(leader, Effect.flip(Kv.put("new", "v", { ttl: 1_000 })))).toMatchObject({
-      expiry: "clocks"
-    })
-    expect([faultOf(leader), holders("token").length, yield* on(leader, Kv.getText("a"))]).toEqual([
-      "noAgreement",
-      3,
-      "v"
-    ])
+      const calls = KvStore.use((store) => {
+        const compares = [KvCompare.exists(key)]
+        const refused: ReadonlyArray<Effect.Effect<unknown, unknown, KvStore>> = [
+          store.get(key, { stale: true }),
+          store.get(key, { room }),
+          store.range({ span: KvSpan.all, limit: 9, room }),
+          store.range({ span: KvSpan.all, limit: 1, viewId: "view" }),
+          store.delete(key),
+          Kv.txn({ compares }),
+          Kv.txn({ compares, onSuccess: [KvOperation.put("a", "w")] }),
+          Kv.txn({ onSuccess: [KvOperation.get(key), KvOperation.put("a", "w")] })
+        ]
+        const framed = [store.together!.getAll([key], {}), store.together!.writeAll([write])]
+        return Effect.all([...refused.map(Effect.flip), ...framed], { concurrency: "unbounded" })
+      })
+      const answers = (yield* on(followers[0], calls)).flat()
+      expect(answers).toMatchObject(Array(10).fill({ _tag: "LeaderNotReady", expiry: "sweep" }))
+      expect(reservedBytes).toBe(0)
+      const purge = cluster.on(
+        leader,
+        Purger.use(({ begin }) => begin(0))
+      )
+      expect(yield* inTime(Effect.flip(purge))).toMatchObject({ expiry: "sweep" })
+      expect(yield* on(leader, Effect.flip(Kv.put("new", "v", { ttl: 1_000 })))).toMatchObject({
+        expiry: "clocks"
+      })
+      expect([
+        faultOf(leader),
+        holders("token").length,
+        yield* on(leader, Kv.getText("a"))
+      ]).toEqual(["noAgreement", 3, "v"])
 
-    offsets[leader] = 0
-    yield* pass(1_000)
-    expect(yield* on(followers[0], Kv.getText("token"))).toBe("v")
-  })
+      offsets[leader] = 0
+      yield* pass(1_000)
+      expect(yield* on(followers[0], Kv.getText("token"))).toBe("v")
+    })
 )
 
 it.effect.each([5_000, -5_000, 25_000])(
-  "with one member down, a clock that is off by %i ms only prolongs keys",
+  "with one member down, a clock that is off by %i ms makes keys expire late, never early",
   (offset) =>
     Effect.gen(function* () {
       const { crash, faultOf, followers, holders, leader, offsets, on } = yield* setUp()
@@ -122,46 +124,56 @@ it.effect.each([5_000, -5_000, 25_000])(
     })
 )
 
-it.effect("clocks that are too far apart are named at once, and are not retried for long", () =>
-  Effect.gen(function* () {
-    const { crash, followers, leader, offsets, on } = yield* setUp()
-    offsets[followers[0]] = 90_000
-    yield* crash(followers[1])
-    const put = Effect.flip(Kv.put("token", "v", { ttl: 10_000 }))
-    const refusal = yield* on(followers[0], Effect.timeout(put, 2_000))
-    for (const text of [`${leader}: 1970-`, `${followers[0]}: 1970-`, `${followers[1]}: no answer`])
-      expect(refusal.message).toContain(text)
+it.effect(
+  "if the members' clocks are too far apart, a put with a TTL fails quickly, lists the clocks, and is attempted only five times",
+  () =>
+    Effect.gen(function* () {
+      const { crash, followers, leader, offsets, on } = yield* setUp()
+      offsets[followers[0]] = 90_000
+      yield* crash(followers[1])
+      const put = Effect.flip(Kv.put("token", "v", { ttl: 10_000 }))
+      const refusal = yield* on(followers[0], Effect.timeout(put, 2_000))
+      for (const text of [
+        `${leader}: 1970-`,
+        `${followers[0]}: 1970-`,
+        `${followers[1]}: no answer`
+      ])
+        expect(refusal.message).toContain(text)
 
-    let attemptCount = 0
-    const attempt = Effect.failSync(() => {
-      attemptCount += 1
-      return refusal
+      let attemptCount = 0
+      const attempt = Effect.failSync(() => {
+        attemptCount += 1
+        return refusal
+      })
+      yield* inTime(Effect.flip(Effect.retry(attempt, yield* RetrySchedule.until(30_000))))
+      expect(attemptCount).toBe(5)
     })
-    yield* inTime(Effect.flip(Effect.retry(attempt, yield* RetrySchedule.until(30_000))))
-    expect(attemptCount).toBe(5)
-  })
 )
 
-it.effect("a read waits for the sweep after all clocks jump, and the key never returns", () =>
-  Effect.gen(function* () {
-    const { followers, offsets, on } = yield* setUp()
-    yield* on(followers[0], Kv.put("token", "v", { ttl: "1 hour" }))
-    yield* pass(3_000)
-    for (const offset of [day, 0]) {
-      for (const name of founders) offsets[name] = offset
-      expect(yield* on(followers[0], Kv.getText("token", { stale: true }))).toBeUndefined()
-    }
-  })
+it.effect(
+  "a key reads as absent once all clocks jump past its expiry time, and stays absent when they jump back",
+  () =>
+    Effect.gen(function* () {
+      const { followers, offsets, on } = yield* setUp()
+      yield* on(followers[0], Kv.put("token", "v", { ttl: "1 hour" }))
+      yield* pass(3_000)
+      for (const offset of [day, 0]) {
+        for (const name of founders) offsets[name] = offset
+        expect(yield* on(followers[0], Kv.getText("token", { stale: true }))).toBeUndefined()
+      }
+    })
 )
 
-it.effect("no key expires by an earlier agreed time once the clocks stop agreeing", () =>
-  Effect.gen(function* () {
-    const { faultOf, followers, holders, leader, offsets, on } = yield* setUp()
-    yield* on(leader, Kv.put("token", "v", { ttl: 33_000 }))
-    Object.assign(offsets, { [followers[0]]: -day, [followers[1]]: -2 * day })
-    yield* pass(36_000)
-    expect([faultOf(leader), holders("token").length]).toEqual(["noAgreement", 3])
-  })
+it.effect(
+  "once the members' clocks stop agreeing, the leader does not use the last agreed time to delete expired keys",
+  () =>
+    Effect.gen(function* () {
+      const { faultOf, followers, holders, leader, offsets, on } = yield* setUp()
+      yield* on(leader, Kv.put("token", "v", { ttl: 33_000 }))
+      Object.assign(offsets, { [followers[0]]: -day, [followers[1]]: -2 * day })
+      yield* pass(36_000)
+      expect([faultOf(leader), holders("token").length]).toEqual(["noAgreement", 3])
+    })
 )
 
 it.effect("a put with a ttl blames the missing voters in an outage, and not the clocks", () =>
@@ -178,34 +190,38 @@ it.effect("a put with a ttl blames the missing voters in an outage, and not the 
   })
 )
 
-it.effect("a new leader keeps the deadline, with one member down", () =>
-  Effect.gen(function* () {
-    const { crash, holders, leader, on } = yield* setUp()
-    yield* on(leader, Kv.put("token", "v", { ttl: 8_000 }))
-    yield* crash(leader)
-    yield* pass(7_000)
-    expect(holders("token")).toHaveLength(2)
-    yield* pass(2_000)
-    expect(holders("token")).toEqual([])
-  })
+it.effect(
+  "a key still expires on time after the leader crashes and another member takes over",
+  () =>
+    Effect.gen(function* () {
+      const { crash, holders, leader, on } = yield* setUp()
+      yield* on(leader, Kv.put("token", "v", { ttl: 8_000 }))
+      yield* crash(leader)
+      yield* pass(7_000)
+      expect(holders("token")).toHaveLength(2)
+      yield* pass(2_000)
+      expect(holders("token")).toEqual([])
+    })
 )
 
-it.effect("the leader reports its clock during a long sweep", () =>
-  Effect.gen(function* () {
-    const { cluster, faultOf, holders, leader, offsets, on } = yield* setUp({ expiryKeysMax: 1 })
-    const keys = Array.from({ length: 100 }, (_, at) => `key ${100 + at}`)
-    const onSuccess = keys.map((key) => KvOperation.put(key, "v", { ttl: 1_000 }))
-    yield* on(leader, Kv.txn({ onSuccess }))
-    cluster.network.fate = () => [200]
-    yield* pass(3_000)
-    expect(holders(keys[0]!)).toEqual([])
-    // The clock drifts, because a jump would end the sweep.
-    for (const offset of [1_500, 3_000]) {
-      offsets[leader] = offset
-      yield* pass(12_000)
-    }
-    expect([faultOf(leader), holders(keys.at(-1)!).length]).toEqual(["clockWrong", 3])
-  })
+it.effect(
+  "the leader reports that its clock has drifted, even while it is busy deleting many expired keys",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, faultOf, holders, leader, offsets, on } = yield* setUp({ expiryKeysMax: 1 })
+      const keys = Array.from({ length: 100 }, (_, at) => `key ${100 + at}`)
+      const onSuccess = keys.map((key) => KvOperation.put(key, "v", { ttl: 1_000 }))
+      yield* on(leader, Kv.txn({ onSuccess }))
+      cluster.network.fate = () => [200]
+      yield* pass(3_000)
+      expect(holders(keys[0]!)).toEqual([])
+      // The clock drifts, because a jump would end the sweep.
+      for (const offset of [1_500, 3_000]) {
+        offsets[leader] = offset
+        yield* pass(12_000)
+      }
+      expect([faultOf(leader), holders(keys.at(-1)!).length]).toEqual(["clockWrong", 3])
+    })
 )
 
 it.effect("a single node logs a jump of its clock, once", () =>
@@ -266,53 +282,57 @@ it.effect("a read and a purge name the clocks that keep an overdue key from bein
   })
 )
 
-it.effect("a follower admits no write that depends on the time, because it might lead soon", () =>
-  Effect.gen(function* () {
-    const { cluster, followers } = yield* setUp()
-    const services = cluster.services(followers[0])
-    const expiry = { ...Context.get(services, KeyExpiry), stampMillis: () => day }
-    const key = text("token")
-    const put = { _tag: "ExpiringPut", key, value: key, expiry: { expiresAt: day } } as const
-    for (const [command, cutoffMillis] of [
-      [{ _tag: "Txn", compares: [], onSuccess: [put], onFailure: [] }, undefined],
-      [{ _tag: "Delete", key }, day]
-    ] as const) {
-      const admit = yield* Effect.provideContext(
-        WriteAdmission.make,
-        Context.add(services, KeyExpiry, { ...expiry, cutoffMillis: () => cutoffMillis })
-      )
-      const write = { command, content: Command.encode(command), session: undefined }
-      expect(yield* admit([write], Effect.succeed)).toMatchObject([{ _tag: "NotLeader" }])
-    }
-  })
+it.effect(
+  "a follower refuses a write that depends on the time with NotLeader before proposing it, because it might lead soon",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, followers } = yield* setUp()
+      const services = cluster.services(followers[0])
+      const expiry = { ...Context.get(services, KeyExpiry), stampMillis: () => day }
+      const key = text("token")
+      const put = { _tag: "ExpiringPut", key, value: key, expiry: { expiresAt: day } } as const
+      for (const [command, cutoffMillis] of [
+        [{ _tag: "Txn", compares: [], onSuccess: [put], onFailure: [] }, undefined],
+        [{ _tag: "Delete", key }, day]
+      ] as const) {
+        const admit = yield* Effect.provideContext(
+          WriteAdmission.make,
+          Context.add(services, KeyExpiry, { ...expiry, cutoffMillis: () => cutoffMillis })
+        )
+        const write = { command, content: Command.encode(command), session: undefined }
+        expect(yield* admit([write], Effect.succeed)).toMatchObject([{ _tag: "NotLeader" }])
+      }
+    })
 )
 
-it.effect("a reading of a clock does not count if the process has paused since it asked", () =>
-  Effect.gen(function* () {
-    const clock = yield* Clock.Clock
-    const agreedAfter = Effect.fnUntraced(function* (pauseMillis: number) {
-      // The time passes, and no timer fires.
-      let nowMillis = 0
-      const ask = () =>
-        Effect.sync(() => {
-          nowMillis += pauseMillis
-          return day
-        })
-      const members = { configuration: { voters: [1, 2] } }
-      const { agreedMillis, pollClocks } = yield* ClusterClock.make.pipe(
-        Effect.provideService(AppliedState, { members } as never),
-        Effect.provideService(Boot, { memberId: 1 } as never),
-        Effect.provideService(Clock.Clock, {
-          ...clock,
-          currentTimeMillisUnsafe: () => day + nowMillis,
-          monotonicTimeNanosUnsafe: () => BigInt(nowMillis * 1e6)
-        })
-      )
-      expect(agreedMillis()).toBeUndefined()
-      yield* start(Effect.provideService(pollClocks, MemberConnection, { ask } as never))
-      yield* pass(100)
-      return agreedMillis()
+it.effect(
+  "another member's clock reading is ignored if this process was paused while it waited for the answer",
+  () =>
+    Effect.gen(function* () {
+      const clock = yield* Clock.Clock
+      const agreedAfter = Effect.fnUntraced(function* (pauseMillis: number) {
+        // The time passes, and no timer fires.
+        let nowMillis = 0
+        const ask = () =>
+          Effect.sync(() => {
+            nowMillis += pauseMillis
+            return day
+          })
+        const members = { configuration: { voters: [1, 2] } }
+        const { agreedMillis, pollClocks } = yield* ClusterClock.make.pipe(
+          Effect.provideService(AppliedState, { members } as never),
+          Effect.provideService(Boot, { memberId: 1 } as never),
+          Effect.provideService(Clock.Clock, {
+            ...clock,
+            currentTimeMillisUnsafe: () => day + nowMillis,
+            monotonicTimeNanosUnsafe: () => BigInt(nowMillis * 1e6)
+          })
+        )
+        expect(agreedMillis()).toBeUndefined()
+        yield* start(Effect.provideService(pollClocks, MemberConnection, { ask } as never))
+        yield* pass(100)
+        return agreedMillis()
+      })
+      expect([yield* agreedAfter(0), yield* agreedAfter(5_000)]).toEqual([day, undefined])
     })
-    expect([yield* agreedAfter(0), yield* agreedAfter(5_000)]).toEqual([day, undefined])
-  })
 )

@@ -56,7 +56,7 @@ const writeOf = (command: KvFrame.Write["command"]) => ({
 })
 
 it.effect.each(["leader", "follower"])(
-  "no call at a %s waits for the backlog of overdue keys",
+  "reads and writes at a %s treat expired keys as absent, without waiting until all expired keys are deleted",
   (role) =>
     Effect.gen(function* () {
       const tokens = [..."abcdef", ...keysOf("range/", 20), ...keysOf("view/z", 20)]
@@ -114,21 +114,25 @@ it.effect("the overdue keys that many gets and a range meet are deleted in a few
   })
 )
 
-it.effect("many ranges over one span read its overdue rows once, also if the first gives up", () =>
-  Effect.gen(function* () {
-    const keys = keysOf("range/", 2_100)
-    const { cluster, followers, on } = yield* afterWeekend(keys)
-    const { reader } = Context.get(cluster.services(followers[0]), StateStore)
-    const { mock } = vi.spyOn(reader, "range")
-    const page = KvStore.use(({ range }) => range({ span: KvSpan.prefix("range/"), limit: 1 }))
-    const others = Effect.replicateEffect(page, 20, { concurrency: "unbounded" })
-    const calls = Effect.all([Effect.timeoutOption(page, 400), others], { concurrency: 2 })
-    const [first, pages] = yield* on(followers[0], calls)
-    expect([first._tag, pages.flatMap(({ entries }) => entries)]).toEqual(["None", []])
-    const rows = mock.results.flatMap(({ value }, at) => (mock.calls[at]![0] === "kv" ? value : []))
-    expect(rows.length).toBeGreaterThan(1_000)
-    expect(rows.length).toBeLessThan(2 * keys.length)
-  })
+it.effect(
+  "concurrent range reads of one prefix scan its expired rows only once, even if the first read times out",
+  () =>
+    Effect.gen(function* () {
+      const keys = keysOf("range/", 2_100)
+      const { cluster, followers, on } = yield* afterWeekend(keys)
+      const { reader } = Context.get(cluster.services(followers[0]), StateStore)
+      const { mock } = vi.spyOn(reader, "range")
+      const page = KvStore.use(({ range }) => range({ span: KvSpan.prefix("range/"), limit: 1 }))
+      const others = Effect.replicateEffect(page, 20, { concurrency: "unbounded" })
+      const calls = Effect.all([Effect.timeoutOption(page, 400), others], { concurrency: 2 })
+      const [first, pages] = yield* on(followers[0], calls)
+      expect([first._tag, pages.flatMap(({ entries }) => entries)]).toEqual(["None", []])
+      const rows = mock.results.flatMap(({ value }, at) =>
+        mock.calls[at]![0] === "kv" ? value : []
+      )
+      expect(rows.length).toBeGreaterThan(1_000)
+      expect(rows.length).toBeLessThan(2 * keys.length)
+    })
 )
 
 it.effect("a range that waits for its overdue keys to be deleted delays no other range", () =>
@@ -146,7 +150,7 @@ it.effect("a range that waits for its overdue keys to be deleted delays no other
 )
 
 it.effect.each(["leader", "follower"])(
-  "a frame at a %s defers only the calls for an overdue key, and keeps their order",
+  "a batch of calls at a %s defers only the calls for an expired key that is not yet deleted, and keeps their order",
   (role) =>
     Effect.gen(function* () {
       const { followers, leader, on } = yield* afterWeekend(["a", "b"])
@@ -194,19 +198,21 @@ it.effect("a purge waits only for the keys that were due when it began", () =>
   })
 )
 
-it.effect("a purge keeps the expiry time of its first attempt, and fails without progress", () =>
-  Effect.gen(function* () {
-    const times: Array<number> = []
-    const call = (_: string, { dueMillis }: { dueMillis: number }) =>
-      Effect.sync(() => ({
-        backlog: { dueMillis: Math.min(dueMillis, times.push(dueMillis)), expiredCount: 7 }
-      }))
-    const purge = Stream.runDrain(Purge.make({ call, deadlineMillis: 0 } as never, {}))
-    const [failure] = yield* Effect.all([Effect.flip(purge), TestClock.adjust("3 minutes")], {
-      concurrency: 2
+it.effect(
+  "a purge that waits for expired keys to be deleted keeps its first cut-off time, and fails if the deletion makes no progress",
+  () =>
+    Effect.gen(function* () {
+      const times: Array<number> = []
+      const call = (_: string, { dueMillis }: { dueMillis: number }) =>
+        Effect.sync(() => ({
+          backlog: { dueMillis: Math.min(dueMillis, times.push(dueMillis)), expiredCount: 7 }
+        }))
+      const purge = Stream.runDrain(Purge.make({ call, deadlineMillis: 0 } as never, {}))
+      const [failure] = yield* Effect.all([Effect.flip(purge), TestClock.adjust("3 minutes")], {
+        concurrency: 2
+      })
+      expect([failure, new Set(times.slice(1))]).toMatchObject([{ expiry: "sweep" }, new Set([1])])
     })
-    expect([failure, new Set(times.slice(1))]).toMatchObject([{ expiry: "sweep" }, new Set([1])])
-  })
 )
 
 it.each([
@@ -221,42 +227,46 @@ it.each([
   expect(call.attemptCount).toBe(attemptCount)
 })
 
-it.effect.each([4, 40])("the sweep keeps up with a writer of %i keys an entry", (count) =>
-  Effect.gen(function* () {
-    const { at, counters, leader } = yield* afterWeekend([], 8, 1)
-    let round = 0
-    const write = Effect.suspend(() => putAll(keysOf(`new/${round++}/`, count), 1_000))
-    yield* Effect.forkScoped(at(leader, Effect.forever(write)))
-    yield* pass(12_000)
-    expect(round).toBeGreaterThan(50)
-    expect(counters.oldestDueMillis).toBeLessThan(2_000)
-    expect(counters.expiredKeys).toBeGreaterThan(0.7 * round * count)
-  })
+it.effect.each([4, 40])(
+  "the deletion of expired keys keeps up with a client that constantly writes %i expiring keys per log entry",
+  (count) =>
+    Effect.gen(function* () {
+      const { at, counters, leader } = yield* afterWeekend([], 8, 1)
+      let round = 0
+      const write = Effect.suspend(() => putAll(keysOf(`new/${round++}/`, count), 1_000))
+      yield* Effect.forkScoped(at(leader, Effect.forever(write)))
+      yield* pass(12_000)
+      expect(round).toBeGreaterThan(50)
+      expect(counters.oldestDueMillis).toBeLessThan(2_000)
+      expect(counters.expiredKeys).toBeGreaterThan(0.7 * round * count)
+    })
 )
 
 it.effect.each([
   { keysPerSecond: 0, fault: undefined },
   { keysPerSecond: 4, fault: "behind" }
-])("a long sweep raises an alarm only if it does not catch up: %j", ({ fault, keysPerSecond }) =>
-  Effect.gen(function* () {
-    const { cluster, counters, faultOf, hasBacklog, leader, on } = yield* afterWeekend([], 1, 900)
-    const nowMillis = 103 * day + (yield* Clock.currentTimeMillis)
-    const puts = keysOf("new/", 330 * keysPerSecond).map((key, at) =>
-      Kv.put(key, "v", { expiresAt: nowMillis + 250 * at })
-    )
-    yield* on(leader, Effect.all(puts, { concurrency: "unbounded" }))
-    cluster.network.fate = () => [200]
-    for (let round = 0; round < 9; round++) {
-      expect(faultOf(leader)).toBeUndefined()
-      yield* TestClock.adjust(35_000)
-    }
-    expect([faultOf(leader), hasBacklog()]).toEqual([fault, true])
-    expect(counters.oldestDueMillis).toBeGreaterThan(2 * day + 300_000)
-  })
+])(
+  "a long backlog of expired keys is reported as a fault only if their deletion is not catching up: %j",
+  ({ fault, keysPerSecond }) =>
+    Effect.gen(function* () {
+      const { cluster, counters, faultOf, hasBacklog, leader, on } = yield* afterWeekend([], 1, 900)
+      const nowMillis = 103 * day + (yield* Clock.currentTimeMillis)
+      const puts = keysOf("new/", 330 * keysPerSecond).map((key, at) =>
+        Kv.put(key, "v", { expiresAt: nowMillis + 250 * at })
+      )
+      yield* on(leader, Effect.all(puts, { concurrency: "unbounded" }))
+      cluster.network.fate = () => [200]
+      for (let round = 0; round < 9; round++) {
+        expect(faultOf(leader)).toBeUndefined()
+        yield* TestClock.adjust(35_000)
+      }
+      expect([faultOf(leader), hasBacklog()]).toEqual([fault, true])
+      expect(counters.oldestDueMillis).toBeGreaterThan(2 * day + 300_000)
+    })
 )
 
 it.effect.each(["leader", "follower"])(
-  "a descending page at a %s waits only for the keys that it meets",
+  "a reverse range read at a %s waits only for the deletion of the expired keys that it passes",
   (role) =>
     Effect.gen(function* () {
       const { followers, hasBacklog, holders, leader, on } = yield* afterWeekend([
