@@ -51,7 +51,7 @@ const opened = (at: Endpoint.Endpoint) =>
 
 describe("a forwarded request", () => {
   for (const [overrides, stranger] of strangers) {
-    it.live(`is refused by ${overrides} that has the leader's endpoint by now`, () =>
+    it.live(`is refused by ${overrides} that now listens on the leader's former endpoint`, () =>
       Effect.gen(function* () {
         const { done, script } = acceptingLeader(stranger)
         const taken = yield* serve(script)
@@ -105,21 +105,23 @@ describe("a forwarded request", () => {
     })
   )
 
-  it.live("is refused, and goes no further, where its header is any other text", () =>
-    Effect.gen(function* () {
-      const leader = acceptingLeader()
-      const at = yield* serve(leader.script)
-      const follower = yield* serve(following(() => at))
-      const cluster = "1".repeat(32)
-      for (const endpoint of [at, follower]) {
-        const connection = yield* opened(endpoint)
-        const wrong = ["", "1", "2", cluster, `${cluster}/`, `${cluster}/0`, `${cluster}/3`]
-        const untidy = [`${cluster}/02`, ` ${cluster}/2`, `${cluster}/2 `, `${cluster}/2/`]
-        for (const mark of [...wrong, ...untidy, `${cluster}/0x2`, `${cluster}:2`]) {
-          assert.deepStrictEqual(yield* Effect.flip(markedPut(connection, mark)), nobody, mark)
+  it.live(
+    "is refused, and not forwarded again, if its header does not name exactly the receiving cluster and member",
+    () =>
+      Effect.gen(function* () {
+        const leader = acceptingLeader()
+        const at = yield* serve(leader.script)
+        const follower = yield* serve(following(() => at))
+        const cluster = "1".repeat(32)
+        for (const endpoint of [at, follower]) {
+          const connection = yield* opened(endpoint)
+          const wrong = ["", "1", "2", cluster, `${cluster}/`, `${cluster}/0`, `${cluster}/3`]
+          const untidy = [`${cluster}/02`, ` ${cluster}/2`, `${cluster}/2 `, `${cluster}/2/`]
+          for (const mark of [...wrong, ...untidy, `${cluster}/0x2`, `${cluster}:2`]) {
+            assert.deepStrictEqual(yield* Effect.flip(markedPut(connection, mark)), nobody, mark)
+          }
         }
-      }
-      assert.strictEqual(leader.done.count, 0)
-    })
+        assert.strictEqual(leader.done.count, 0)
+      })
   )
 })

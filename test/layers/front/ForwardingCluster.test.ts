@@ -44,7 +44,7 @@ describe("nodes that forward to each other", () => {
     })
   )
 
-  it.effect("pause for an election, and write through the next leader, once", () =>
+  it.effect("hold a write during an election, and apply it once through the next leader", () =>
     Effect.gen(function* () {
       const { at, cluster, followers, leader, stop } = yield* elected()
       yield* stop(leader)

@@ -11,7 +11,7 @@ import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { start } from "../../support/Fibers.ts"
 
 it.effect(
-  "a forwarded request ends soon after another member leads, and not while none does",
+  "an unanswered forwarded request fails with LeaderLost soon after another member becomes the leader, but keeps waiting while there is no leader",
   () => {
     let leader: number | undefined = 1
     const parts = Layer.mergeAll(

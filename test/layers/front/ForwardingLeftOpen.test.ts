@@ -35,22 +35,27 @@ const leaderThatGoes = Effect.fnUntraced(function* (leader: Stub.Script) {
 })
 
 describe("a follower whose forwarded request has an unknown outcome", () => {
-  it.live("names the key if the leader is lost during a rotation, and none follows", () =>
-    Effect.gen(function* () {
-      const started = yield* Deferred.make<void>()
-      const { client, goes } = yield* leaderThatGoes({
-        beforeWrite: Effect.void,
-        rotateDek: () => Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
+  it.live(
+    "fails with RotationOutcomeUnknown, naming the data key, if the leader is lost during a rotation and no new leader appears",
+    () =>
+      Effect.gen(function* () {
+        const started = yield* Deferred.make<void>()
+        const { client, goes } = yield* leaderThatGoes({
+          beforeWrite: Effect.void,
+          rotateDek: () => Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
+        })
+        const rotating = yield* Effect.forkChild(
+          Effect.flip(client.rotateDek({ purpose: "raft" })),
+          {
+            startImmediately: true
+          }
+        )
+        yield* Deferred.await(started)
+        yield* goes
+        const failure = yield* Fiber.join(rotating)
+        assert.instanceOf(failure, RotationOutcomeUnknown)
+        assert.strictEqual(failure.replaces, 7, "the active one, fixed before")
       })
-      const rotating = yield* Effect.forkChild(Effect.flip(client.rotateDek({ purpose: "raft" })), {
-        startImmediately: true
-      })
-      yield* Deferred.await(started)
-      yield* goes
-      const failure = yield* Fiber.join(rotating)
-      assert.instanceOf(failure, RotationOutcomeUnknown)
-      assert.strictEqual(failure.replaces, 7, "the active one, fixed before")
-    })
   )
 
   it.live("names the key if the leader that proposed the rotation is deposed", () =>

@@ -40,20 +40,22 @@ const request = <E>(refusal: E) => {
 }
 
 describe("RetryPolicies", () => {
-  it.effect("waits for the barrier and tries once when it opens", () =>
-    Effect.gen(function* () {
-      const barrier = yield* QuiescenceBarrier
-      const { duringCutover } = yield* RetryPolicies.make
-      const { effect, state } = request(new CutoverInFlight({}))
-      barrier.close()
-      const fiber = yield* Effect.forkChild(duringCutover(effect), { startImmediately: true })
-      yield* TestClock.adjust(timeoutMillis / 2)
-      assert.strictEqual(state.attempts, 1)
-      state.isRefusing = false
-      barrier.open()
-      assert.strictEqual(yield* Fiber.join(fiber), "done")
-      assert.strictEqual(state.attempts, 2)
-    }).pipe(Effect.provide(services))
+  it.effect(
+    "holds a request that a cutover has refused, and retries it once when the barrier opens",
+    () =>
+      Effect.gen(function* () {
+        const barrier = yield* QuiescenceBarrier
+        const { duringCutover } = yield* RetryPolicies.make
+        const { effect, state } = request(new CutoverInFlight({}))
+        barrier.close()
+        const fiber = yield* Effect.forkChild(duringCutover(effect), { startImmediately: true })
+        yield* TestClock.adjust(timeoutMillis / 2)
+        assert.strictEqual(state.attempts, 1)
+        state.isRefusing = false
+        barrier.open()
+        assert.strictEqual(yield* Fiber.join(fiber), "done")
+        assert.strictEqual(state.attempts, 2)
+      }).pipe(Effect.provide(services))
   )
 
   it.effect("answers with the refusal once the time is up", () =>
