@@ -41,7 +41,7 @@ it("the progress follows an encryption through every step, and between the steps
   ])
 })
 
-it("treats an encryption as stopped after an idle period, despite a missing answer", () => {
+it("an encryption counts as stopped after `idleMillisMax` without work, and an incomplete poll does not restart that time", () => {
   const tracker = new Tracker()
   tracker.observe(poll(4, { scrub: pass }), 0)
   tracker.observe({ ...poll(4), completedSteps: [] }, 1)
@@ -49,7 +49,7 @@ it("treats an encryption as stopped after an idle period, despite a missing answ
   expect(tracker.observe(poll(4), idleMillisMax)).toBeUndefined()
 })
 
-it("treats an encryption as stopped at once if it never showed work, or is blocked", () => {
+it("an unfinished encryption counts as stopped at once if it was never seen working, disk space is low, or a member does not answer", () => {
   expect(first(poll(4))).toBeUndefined()
   const tracker = new Tracker()
   tracker.observe(poll(3, { rewrite: pass }), 0)

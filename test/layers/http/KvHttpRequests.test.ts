@@ -77,7 +77,9 @@ describe("conditions over HTTP", () => {
     }
   })
 
-  test("a read answers 304 or 412", async ({ ask }) => {
+  test("a GET answers 304 if its If-None-Match condition fails, and 412 if its If-Match condition fails", async ({
+    ask
+  }) => {
     await ask("PUT /v1/keys/a", value)
     for (const line of ["GET /v1/keys/a", "GET /v1/keys"]) {
       for (const [name, tags, holds] of conditions) {
@@ -88,7 +90,7 @@ describe("conditions over HTTP", () => {
     }
   })
 
-  test("a refusal names a weak tag in If-Match, because a new read would not help", async ({
+  test("the 412 response to a weak ETag in If-Match says that the tag is weak, instead of advising another read", async ({
     ask
   }) => {
     await ask("PUT /v1/keys/a", value)
@@ -115,7 +117,9 @@ describe("conditions over HTTP", () => {
     expect((await Promise.all(writes)).filter(({ status }) => status === 200)).toHaveLength(1)
   })
 
-  test("a conditional put and a put in a transaction take a lease", async ({ ask }) => {
+  test("a conditional put and a put in a transaction can attach their keys to a lease", async ({
+    ask
+  }) => {
     const lease = (await ask("POST /v1/leases", { seconds: 600 })).body.id
     await ask("PUT /v1/keys/a", { value: "x", lease }, { "if-none-match": "*" })
     await ask("POST /v1/txn", `{"then":[{"put":{"key":"b","value":"x","lease":"${lease}"}}]}`)
@@ -199,33 +203,39 @@ describe("names and limits over HTTP", () => {
     }
   })
 
-  it.live("does not blame the request for the state of the cluster", () =>
-    Effect.gen(function* () {
-      const fail = (_tag: string) => Effect.fail({ _tag, message: "why" } as never)
-      const store = Layer.mock(KvStore, {
-        put: () => fail("SpaceLow"),
-        get: () => fail("ValueCorrupted"),
-        range: () => fail("NotLeader")
-      })
-      const leases = Layer.mock(Leases, { grant: () => fail("TooManyLeases") })
-      const { ask } = yield* Effect.provide(servedGateway(), [store, leases, Layer.mock(Watch, {})])
-      const replies = yield* Effect.promise(() =>
-        Promise.all([
-          ask("PUT /v1/keys/a", value),
-          ask("GET /v1/keys/a"),
-          ask("GET /v1/health"),
-          ask("POST /v1/leases", { seconds: 9 }),
-          ask("DELETE /v1/keys/a")
+  it.live(
+    "a failure of the cluster, such as a full disk or no leader, gets a 5xx status and not a 4xx status",
+    () =>
+      Effect.gen(function* () {
+        const fail = (_tag: string) => Effect.fail({ _tag, message: "why" } as never)
+        const store = Layer.mock(KvStore, {
+          put: () => fail("SpaceLow"),
+          get: () => fail("ValueCorrupted"),
+          range: () => fail("NotLeader")
+        })
+        const leases = Layer.mock(Leases, { grant: () => fail("TooManyLeases") })
+        const { ask } = yield* Effect.provide(servedGateway(), [
+          store,
+          leases,
+          Layer.mock(Watch, {})
         ])
-      )
-      expect(replies.map(refusalOf)).toEqual([
-        "507 SpaceLow",
-        "500 ValueCorrupted",
-        "503 Unhealthy",
-        "503 TooManyLeases",
-        "500 RequestDied"
-      ])
-    })
+        const replies = yield* Effect.promise(() =>
+          Promise.all([
+            ask("PUT /v1/keys/a", value),
+            ask("GET /v1/keys/a"),
+            ask("GET /v1/health"),
+            ask("POST /v1/leases", { seconds: 9 }),
+            ask("DELETE /v1/keys/a")
+          ])
+        )
+        expect(replies.map(refusalOf)).toEqual([
+          "507 SpaceLow",
+          "500 ValueCorrupted",
+          "503 Unhealthy",
+          "503 TooManyLeases",
+          "500 RequestDied"
+        ])
+      })
   )
 })
 
@@ -241,7 +251,9 @@ describe("a ticket for a watch", () => {
     }
   }
 
-  test("shows only its keys, from its revision", async ({ ask }) => {
+  test("allows watching only the keys that it was issued for, and no revision before its own", async ({
+    ask
+  }) => {
     await ask("PUT /v1/keys/p/old", value)
     const prefix = await watcherOf(ask, { prefix: "p/" })
     const key = await watcherOf(ask, { keyBase64: btoa("p/b") })

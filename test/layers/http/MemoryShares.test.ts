@@ -98,7 +98,7 @@ it.effect.each([
     countMax: 32
   }
 ])(
-  "pending $name use only the memory share of their token, until they end",
+  "pending $name can fill only the memory share of their own access token, and free it when they end",
   ({ body, countMax, method, path }) =>
     Effect.gen(function* () {
       let callCount = 0
@@ -139,102 +139,109 @@ it.effect.each([
     })
 )
 
-it.effect("a watch holds its events until it is pulled again, and a stall ends its response", () =>
-  Effect.gen(function* () {
-    const roomsOf = MemoryShares.make()
-    const watch = Effect.gen(function* () {
-      const response = {
-        writableLength: 0,
-        stall: () => {},
-        setTimeout: (_: number, stall: () => void): void => void Object.assign(response, { stall }),
-        destroy: (): void => rooms.release()
+it.effect(
+  "an HTTP watch reserves memory for an event until the next is requested, and is closed if its client stops reading",
+  () =>
+    Effect.gen(function* () {
+      const roomsOf = MemoryShares.make()
+      const watch = Effect.gen(function* () {
+        const response = {
+          writableLength: 0,
+          stall: () => {},
+          setTimeout: (_: number, stall: () => void): void =>
+            void Object.assign(response, { stall }),
+          destroy: (): void => rooms.release()
+        }
+        const rooms = roomsOf("tickets", response as never)
+        const events = MemoryShares.paced(
+          Stream.concat(Stream.make(1), Stream.never),
+          () => 32 * mebibyte
+        )
+        const pull = yield* Stream.toPull(
+          yield* Effect.provideService(events, MemoryShares.Current, rooms)
+        )
+        return { response, pull, event: yield* Effect.forkChild(pull, { startImmediately: true }) }
+      })
+      const [first, second, third] = [yield* watch, yield* watch, yield* watch]
+      const servedCount = Effect.map(
+        TestClock.adjust(1),
+        () => [first, second, third].filter(({ event }) => event.pollUnsafe()).length
+      )
+      expect(yield* servedCount).toBe(1)
+      yield* Effect.forkChild(first.pull)
+      expect(yield* servedCount).toBe(2)
+      second.response.stall()
+      expect(yield* servedCount).toBe(2)
+      Object.assign(second.response, { writableLength: 1 }).stall()
+      expect(yield* servedCount).toBe(3)
+    })
+)
+
+it.effect(
+  "a request waits for memory while earlier requests of its access token keep finishing, and is refused if none finishes in time",
+  () =>
+    Effect.gen(function* () {
+      const roomsOf = MemoryShares.make()
+      const request = Effect.fnUntraced(function* (token: Tokens.Token) {
+        const rooms = roomsOf(token, { setTimeout: () => {} } as never)
+        const fiber = yield* MemoryShares.reserve("answer", 32 * mebibyte).pipe(
+          Effect.provideService(MemoryShares.Current, rooms),
+          Effect.forkChild({ startImmediately: true })
+        )
+        return { end: rooms.release, state: () => fiber.pollUnsafe()?._tag }
+      })
+      const prompt = yield* Effect.forEach(Array(5).fill(Tokens.make("one", one)), request)
+      const late = yield* Effect.forEach(Array(2).fill(Tokens.make("other", other)), request)
+      for (const { end } of prompt.slice(0, 3)) {
+        yield* TestClock.adjust(8_000)
+        end()
       }
-      const rooms = roomsOf("tickets", response as never)
-      const events = MemoryShares.paced(
-        Stream.concat(Stream.make(1), Stream.never),
-        () => 32 * mebibyte
-      )
-      const pull = yield* Stream.toPull(
-        yield* Effect.provideService(events, MemoryShares.Current, rooms)
-      )
-      return { response, pull, event: yield* Effect.forkChild(pull, { startImmediately: true }) }
-    })
-    const [first, second, third] = [yield* watch, yield* watch, yield* watch]
-    const servedCount = Effect.map(
-      TestClock.adjust(1),
-      () => [first, second, third].filter(({ event }) => event.pollUnsafe()).length
-    )
-    expect(yield* servedCount).toBe(1)
-    yield* Effect.forkChild(first.pull)
-    expect(yield* servedCount).toBe(2)
-    second.response.stall()
-    expect(yield* servedCount).toBe(2)
-    Object.assign(second.response, { writableLength: 1 }).stall()
-    expect(yield* servedCount).toBe(3)
-  })
-)
-
-it.effect("a request waits while its token's queue advances, and is refused if it stalls", () =>
-  Effect.gen(function* () {
-    const roomsOf = MemoryShares.make()
-    const request = Effect.fnUntraced(function* (token: Tokens.Token) {
-      const rooms = roomsOf(token, { setTimeout: () => {} } as never)
-      const fiber = yield* MemoryShares.reserve("answer", 32 * mebibyte).pipe(
-        Effect.provideService(MemoryShares.Current, rooms),
-        Effect.forkChild({ startImmediately: true })
-      )
-      return { end: rooms.release, state: () => fiber.pollUnsafe()?._tag }
-    })
-    const prompt = yield* Effect.forEach(Array(5).fill(Tokens.make("one", one)), request)
-    const late = yield* Effect.forEach(Array(2).fill(Tokens.make("other", other)), request)
-    for (const { end } of prompt.slice(0, 3)) {
       yield* TestClock.adjust(8_000)
-      end()
-    }
-    yield* TestClock.adjust(8_000)
-    expect(prompt.map(({ state }) => state())).toEqual([...Array(4).fill("Success"), undefined])
-    expect(late[1]!.state()).toBe("Failure")
-    yield* TestClock.adjust(4_000)
-    expect(prompt[4]!.state()).toBe("Failure")
-  })
+      expect(prompt.map(({ state }) => state())).toEqual([...Array(4).fill("Success"), undefined])
+      expect(late[1]!.state()).toBe("Failure")
+      yield* TestClock.adjust(4_000)
+      expect(prompt[4]!.state()).toBe("Failure")
+    })
 )
 
-it.effect("a chunked upload reserves nothing until it is large, and then its largest size", () =>
-  Effect.gen(function* () {
-    const sizes: Array<number> = []
-    const put = (_: unknown, value: Uint8Array) =>
-      Effect.sync(() => ({ revision: sizes.push(value.length) }) as never)
-    const { host, port } = yield* serve(Layer.mock(KvStore, { put }))
-    const chunk = (text: string) => `${text.length.toString(16)}\r\n${text}\r\n`
-    const upload = (...chunks: ReadonlyArray<string>) => {
-      const socket = connect(port, host).on("error", () => {})
-      const state = { socket, response: "" }
-      socket.on("data", (bytes) => Object.assign(state, { response: `${bytes}` }))
-      socket.write(
-        `PUT /v1/keys/a HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${one}\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n${chunks.map(chunk).join("")}`
-      )
-      return state
-    }
-    const statusOf = (state: ReturnType<typeof upload>, stepMillis = 0) =>
-      Effect.map(
-        until(() => state.response !== "", stepMillis),
-        () => Number(state.response.split(" ")[1])
-      )
-    const start = `{"value":"${"x".repeat(60_000)}`
-    const large = () => upload(start, "x".repeat(500_000), '"}', "")
-    const stalled = Array.from({ length: 8 }, () => upload(start))
-    expect(yield* statusOf(large())).toBe(200)
-    expect(yield* statusOf(upload(""))).toBe(400)
+it.effect(
+  "a chunked upload reserves no memory while it is small, and reserves the maximum body size once it grows large",
+  () =>
+    Effect.gen(function* () {
+      const sizes: Array<number> = []
+      const put = (_: unknown, value: Uint8Array) =>
+        Effect.sync(() => ({ revision: sizes.push(value.length) }) as never)
+      const { host, port } = yield* serve(Layer.mock(KvStore, { put }))
+      const chunk = (text: string) => `${text.length.toString(16)}\r\n${text}\r\n`
+      const upload = (...chunks: ReadonlyArray<string>) => {
+        const socket = connect(port, host).on("error", () => {})
+        const state = { socket, response: "" }
+        socket.on("data", (bytes) => Object.assign(state, { response: `${bytes}` }))
+        socket.write(
+          `PUT /v1/keys/a HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${one}\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n${chunks.map(chunk).join("")}`
+        )
+        return state
+      }
+      const statusOf = (state: ReturnType<typeof upload>, stepMillis = 0) =>
+        Effect.map(
+          until(() => state.response !== "", stepMillis),
+          () => Number(state.response.split(" ")[1])
+        )
+      const start = `{"value":"${"x".repeat(60_000)}`
+      const large = () => upload(start, "x".repeat(500_000), '"}', "")
+      const stalled = Array.from({ length: 8 }, () => upload(start))
+      expect(yield* statusOf(large())).toBe(200)
+      expect(yield* statusOf(upload(""))).toBe(400)
 
-    for (const { socket } of stalled.slice(0, 4)) socket.write(chunk("x".repeat(10_000)))
-    expect(yield* statusOf(upload(start, '"}', ""))).toBe(200)
-    expect(yield* statusOf(large(), 1_000)).toBe(503)
-    for (const { socket } of stalled) socket.write(chunk('"}') + chunk(""))
-    expect(yield* Effect.forEach(stalled, (each) => statusOf(each))).toEqual(Array(8).fill(200))
-    expect(sizes.toSorted((a, b) => a - b)).toEqual([
-      ...Array(5).fill(60_000),
-      ...Array(4).fill(70_000),
-      560_000
-    ])
-  })
+      for (const { socket } of stalled.slice(0, 4)) socket.write(chunk("x".repeat(10_000)))
+      expect(yield* statusOf(upload(start, '"}', ""))).toBe(200)
+      expect(yield* statusOf(large(), 1_000)).toBe(503)
+      for (const { socket } of stalled) socket.write(chunk('"}') + chunk(""))
+      expect(yield* Effect.forEach(stalled, (each) => statusOf(each))).toEqual(Array(8).fill(200))
+      expect(sizes.toSorted((a, b) => a - b)).toEqual([
+        ...Array(5).fill(60_000),
+        ...Array(4).fill(70_000),
+        560_000
+      ])
+    })
 )

@@ -63,7 +63,7 @@ const opened = Effect.fnUntraced(function* (
   return { page, focused, tell: (next: State) => Queue.offer(told, next) }
 })
 
-describe("the page", () => {
+describe("the web page", () => {
   beforeEach((context) => context.skip(Browser.missing !== undefined, Browser.missing))
 
   it.live(
@@ -169,61 +169,68 @@ describe("the page", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("shows the running step, and asks for action only once the run has stopped", () =>
-    Effect.gen(function* () {
-      const advice = "run: sealog encryption enable"
-      const stopped = state({
-        attention: [{ isUrgent: true, what: "unfinished", do: advice, isOfEncryption: true }],
-        completedSteps: ["storageEnvelope", "dryRun", "cutover"],
-        isUnfinished: true
-      })
-      const progress = { step: "rewrite", isWorking: true, detail: "3 of about 9" } as const
-      const { page, tell } = yield* opened({ ...stopped, progress })
-      const expectPage = (health: string, rows: ReadonlyArray<string>, isAdvised: boolean) =>
-        Effect.promise(async () => {
-          await page.locator("#health", { hasText: health }).waitFor()
-          const texts = await page.locator("#run-steps span").allTextContents()
-          assert.deepStrictEqual(texts.slice(3), rows)
-          assert.strictEqual(await page.getByText(advice).isVisible(), isAdvised)
-          assert.strictEqual(await page.locator("#steps button").isVisible(), isAdvised)
+  it.live(
+    "shows the running step of an encryption, and asks for action only if the encryption stops unfinished",
+    () =>
+      Effect.gen(function* () {
+        const advice = "run: sealog encryption enable"
+        const stopped = state({
+          attention: [{ isUrgent: true, what: "unfinished", do: advice, isOfEncryption: true }],
+          completedSteps: ["storageEnvelope", "dryRun", "cutover"],
+          isUnfinished: true
         })
-      const rewriting = ["running: 3 of about 9", "waiting", "waiting"]
-      yield* expectPage("Encrypting, step 4 of 6: Seal existing values", rewriting, false)
-      const attention = [...stopped.attention, { isUrgent: true, what: "damage", do: "repair" }]
-      yield* tell({ ...stopped, attention, progress })
-      yield* expectPage("Action needed", rewriting, false)
-      const completedSteps = [...stopped.completedSteps, "rewrite" as const]
-      yield* tell({ ...stopped, completedSteps, progress: { step: "scrub", isWorking: false } })
-      yield* expectPage("Encrypting, step 5 of 6", ["done", "next", "waiting"], false)
-      yield* tell(stopped)
-      yield* expectPage("Action needed", ["not done", "not done", "not done"], true)
-    }).pipe(Effect.scoped)
+        const progress = { step: "rewrite", isWorking: true, detail: "3 of about 9" } as const
+        const { page, tell } = yield* opened({ ...stopped, progress })
+        const expectPage = (health: string, rows: ReadonlyArray<string>, isAdvised: boolean) =>
+          Effect.promise(async () => {
+            await page.locator("#health", { hasText: health }).waitFor()
+            const texts = await page.locator("#run-steps span").allTextContents()
+            assert.deepStrictEqual(texts.slice(3), rows)
+            assert.strictEqual(await page.getByText(advice).isVisible(), isAdvised)
+            assert.strictEqual(await page.locator("#steps button").isVisible(), isAdvised)
+          })
+        const rewriting = ["running: 3 of about 9", "waiting", "waiting"]
+        yield* expectPage("Encrypting, step 4 of 6: Seal existing values", rewriting, false)
+        const attention = [...stopped.attention, { isUrgent: true, what: "damage", do: "repair" }]
+        yield* tell({ ...stopped, attention, progress })
+        yield* expectPage("Action needed", rewriting, false)
+        const completedSteps = [...stopped.completedSteps, "rewrite" as const]
+        yield* tell({ ...stopped, completedSteps, progress: { step: "scrub", isWorking: false } })
+        yield* expectPage("Encrypting, step 5 of 6", ["done", "next", "waiting"], false)
+        yield* tell(stopped)
+        yield* expectPage("Action needed", ["not done", "not done", "not done"], true)
+      }).pipe(Effect.scoped)
   )
 
-  it.live("says of an encrypted cluster that nothing is left, and what each figure is", () =>
-    Effect.gen(function* () {
-      const cutover = {
-        ...{ by: "n1", term: 2, ended: { end: "CutOver", barrierClosedMillis: 18 } },
-        stepMillis: { gate: 44, registration: 25, drain: 1, append: 14, apply: 3 }
-      } as State["cutover"]
-      const { page } = yield* opened(
-        state({
-          completedSteps: ["storageEnvelope", "dryRun", "cutover", "rewrite", "scrub"],
-          cutover,
-          isEncrypted: true,
-          nodes: [
-            member("n1", { role: "Leader", areNamesSealed: true }),
-            member("n2", { areNamesSealed: false })
-          ]
-        })
-      )
-      const text = yield* Effect.promise(() => page.locator("main").innerText())
-      assert.include(text, "nothing left to do; to verify, run sealog encryption audit")
-      assert.notInclude(text, "`")
-      assert.deepStrictEqual(text.match(/values, log.*/g), ["values, log, names", "values, log"])
-      assert.include(text, "This page's own test read 1.0 ms")
-      assert.include(text, "in 87 ms; writes waited 18 ms of that, during drain, marker and apply")
-    }).pipe(Effect.scoped)
+  it.live(
+    "says that a fully encrypted cluster has nothing left to do, and labels each timing that it shows",
+    () =>
+      Effect.gen(function* () {
+        const cutover = {
+          ...{ by: "n1", term: 2, ended: { end: "CutOver", barrierClosedMillis: 18 } },
+          stepMillis: { gate: 44, registration: 25, drain: 1, append: 14, apply: 3 }
+        } as State["cutover"]
+        const { page } = yield* opened(
+          state({
+            completedSteps: ["storageEnvelope", "dryRun", "cutover", "rewrite", "scrub"],
+            cutover,
+            isEncrypted: true,
+            nodes: [
+              member("n1", { role: "Leader", areNamesSealed: true }),
+              member("n2", { areNamesSealed: false })
+            ]
+          })
+        )
+        const text = yield* Effect.promise(() => page.locator("main").innerText())
+        assert.include(text, "nothing left to do; to verify, run sealog encryption audit")
+        assert.notInclude(text, "`")
+        assert.deepStrictEqual(text.match(/values, log.*/g), ["values, log, names", "values, log"])
+        assert.include(text, "This page's own test read 1.0 ms")
+        assert.include(
+          text,
+          "in 87 ms; writes waited 18 ms of that, during drain, marker and apply"
+        )
+      }).pipe(Effect.scoped)
   )
 
   it.live("shows the age of its data when updates stop", () =>

@@ -15,11 +15,11 @@ const statesOf = (...polls: ReadonlyArray<ReadonlyArray<Finding>>) => {
   )
 }
 
-it("a step runs through a short pause, and stops after a long pause", () => {
+it("an unfinished step of a procedure still counts as running after a short time without work, but not after a long time", () => {
   expect(statesOf([working], [idle], [idle], [working])).toEqual([true, true, false, true])
 })
 
-it("an idle step counts as running only if it has just begun", () => {
+it("a step of a procedure that has shown no work counts as running only shortly after it first appears", () => {
   expect(statesOf([idle], [], [idle], [idle], [idle])).toEqual([
     false,
     undefined,
@@ -29,7 +29,7 @@ it("an idle step counts as running only if it has just begun", () => {
   ])
 })
 
-it("work on one step does not hide that another step has stopped", () => {
+it("a stopped step of a procedure is reported as stopped even while another step is working", () => {
   const findings = [idle, { ...working, remedy: "promote" }]
   expect(statesOf(findings, findings)).toEqual([false, false])
 })

@@ -6,7 +6,7 @@ import * as HttpTickets from "../../../src/layers/http/Tickets.ts"
 import * as HttpTokens from "../../../src/layers/http/Tokens.ts"
 
 it.effect(
-  "a ticket stands for its token for a minute, and the oldest is dropped at the limit",
+  "a ticket replaces its HTTP access token for one minute, and a token with too many tickets loses its oldest",
   () =>
     Effect.gen(function* () {
       const { find, issue } = yield* HttpTickets.HttpTickets
