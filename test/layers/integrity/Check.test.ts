@@ -122,21 +122,23 @@ describe("the integrity check of a cluster", () => {
     ["an altered", flipLast],
     ["a lost", () => undefined]
   ] as const) {
-    it.effect(`outvotes a leader with ${what} row, which then stops`, () =>
-      Effect.gen(function* () {
-        const { alter, check, followers, halted, leader } = yield* filled(false)
-        alter(leader, "k99", change)
-        expect(yield* check()).toMatchObject({
-          isClean: false,
-          byName: {
-            [leader]: "damaged, outvoted kv/k99",
-            [followers[0]]: "clean",
-            [followers[1]]: "clean"
-          }
+    it.effect(
+      `finds that a leader with ${what} row differs from the majority, and that leader then stops`,
+      () =>
+        Effect.gen(function* () {
+          const { alter, check, followers, halted, leader } = yield* filled(false)
+          alter(leader, "k99", change)
+          expect(yield* check()).toMatchObject({
+            isClean: false,
+            byName: {
+              [leader]: "damaged, outvoted kv/k99",
+              [followers[0]]: "clean",
+              [followers[1]]: "clean"
+            }
+          })
+          yield* aWhile
+          expect(halted()).toEqual([leader])
         })
-        yield* aWhile
-        expect(halted()).toEqual([leader])
-      })
     )
   }
 
@@ -168,7 +170,7 @@ describe("the integrity check of a cluster", () => {
     })
   )
 
-  it.effect("stops no member if each is outvoted on another row", () =>
+  it.effect("stops no member if each differs from the majority in a different row", () =>
     Effect.gen(function* () {
       const { alter, check, halted, markOf } = yield* filled(false)
       for (const [at, name] of founders.entries()) alter(name, `k${at}`, flipLast)
@@ -178,19 +180,21 @@ describe("the integrity check of a cluster", () => {
     })
   )
 
-  it.effect("keeps the last copies running, and clears the marks once the key is overwritten", () =>
-    Effect.gen(function* () {
-      const { alter, at, check, halted, leader, markOf } = yield* filled(true)
-      for (const name of founders) alter(name, "k300", flipLast)
-      expect(Object.values((yield* check()).byName)).toEqual(
-        founders.map(() => "damaged, damaged kv/k300")
-      )
-      yield* aWhile
-      expect([halted(), founders.map(markOf)]).toEqual([[], ["scan", "scan", "scan"]])
-      yield* inTime(at(leader, put("k300", "again")))
-      yield* aWhile
-      expect([(yield* check()).isClean, halted()]).toEqual([true, []])
-    })
+  it.effect(
+    "stops no member if the same key is damaged on all of them, and passes again once the key is overwritten",
+    () =>
+      Effect.gen(function* () {
+        const { alter, at, check, halted, leader, markOf } = yield* filled(true)
+        for (const name of founders) alter(name, "k300", flipLast)
+        expect(Object.values((yield* check()).byName)).toEqual(
+          founders.map(() => "damaged, damaged kv/k300")
+        )
+        yield* aWhile
+        expect([halted(), founders.map(markOf)]).toEqual([[], ["scan", "scan", "scan"]])
+        yield* inTime(at(leader, put("k300", "again")))
+        yield* aWhile
+        expect([(yield* check()).isClean, halted()]).toEqual([true, []])
+      })
   )
 
   it.effect("stops only one of two damaged members", () =>
@@ -222,26 +226,29 @@ describe("the integrity check of a cluster", () => {
     })
   )
 
-  it.effect("adds checksums at level 12, only to members that are equal", () =>
-    Effect.gen(function* () {
-      const { alter, check, cluster, followers, leader, storeOf } = yield* filled(false)
-      const hasChecksums = () => [leader, ...followers].map((name) => storeOf(name).hasChecksums())
-      yield* check()
-      yield* inTime(
-        cluster.on(
-          leader,
-          ClusterAdmin.use(({ raiseLevel }) => raiseLevel)
+  it.effect(
+    "adds row checksums after an upgrade to level 12, but not on a member whose rows differ from the others",
+    () =>
+      Effect.gen(function* () {
+        const { alter, check, cluster, followers, leader, storeOf } = yield* filled(false)
+        const hasChecksums = () =>
+          [leader, ...followers].map((name) => storeOf(name).hasChecksums())
+        yield* check()
+        yield* inTime(
+          cluster.on(
+            leader,
+            ClusterAdmin.use(({ raiseLevel }) => raiseLevel)
+          )
         )
-      )
-      expect(hasChecksums()).toEqual([false, false, false])
-      alter(followers[1], "k1", flipLast)
-      yield* check()
-      expect(hasChecksums()).toEqual([true, true, false])
-    })
+        expect(hasChecksums()).toEqual([false, false, false])
+        alter(followers[1], "k1", flipLast)
+        yield* check()
+        expect(hasChecksums()).toEqual([true, true, false])
+      })
   )
 })
 
-describe("a comparison by summaries", () => {
+describe("a comparison of members by summaries, each of which covers a block of rows", () => {
   const sortedKeys = Array.from({ length: keyCount }, (_, n) => `k${n}`).sort()
 
   /** Sends no verdict. The member `older` ignores the request for a summary, as 1.4.0 does. */
@@ -277,7 +284,7 @@ describe("a comparison by summaries", () => {
     }
   })
 
-  it.effect("lists only the rows of a summary that differs", () =>
+  it.effect("lists individual rows only for a block whose summary differs", () =>
     Effect.gen(function* () {
       const fronted = yield* filled(false)
       expect(yield* compare(fronted)).toEqual({
@@ -295,7 +302,7 @@ describe("a comparison by summaries", () => {
   )
 
   it.effect(
-    "finds an altered, lost or renamed row at each end of a summary, also beside an older member",
+    "finds an altered, lost or renamed row at either end of a block, even if a member runs an earlier release",
     () =>
       Effect.gen(function* () {
         const fronted = yield* filled(false)
@@ -341,21 +348,23 @@ for (const [isSealed, reason] of [
   [true, "scan"],
   [false, "outvoted"]
 ] as const) {
-  it.effect(`the background finds damage (${reason}), and the member rebuilds its state`, () =>
-    Effect.gen(function* () {
-      const settings = { scanDelayMillis: 1_000, checkIntervalMillis: 3_000 }
-      const { alter, check, cluster, halted, leader, markOf, serve, stop } = yield* filled(
-        isSealed,
-        { settings }
-      )
-      yield* aWhile
-      alter(leader, "k500", flipLast)
-      yield* until(() => halted().length > 0)
-      expect([halted(), markOf(leader)]).toEqual([[leader], reason])
-      expect(cluster.leader()).toBeDefined()
-      yield* inTime(Effect.all([stop(leader), cluster.start(leader), serve(leader)]))
-      expect((yield* check()).isClean).toBe(true)
-    })
+  it.effect(
+    `a background check finds damage (${reason}), and the member stops and rebuilds its state at the next start`,
+    () =>
+      Effect.gen(function* () {
+        const settings = { scanDelayMillis: 1_000, checkIntervalMillis: 3_000 }
+        const { alter, check, cluster, halted, leader, markOf, serve, stop } = yield* filled(
+          isSealed,
+          { settings }
+        )
+        yield* aWhile
+        alter(leader, "k500", flipLast)
+        yield* until(() => halted().length > 0)
+        expect([halted(), markOf(leader)]).toEqual([[leader], reason])
+        expect(cluster.leader()).toBeDefined()
+        yield* inTime(Effect.all([stop(leader), cluster.start(leader), serve(leader)]))
+        expect((yield* check()).isClean).toBe(true)
+      })
   )
 }
 
@@ -366,39 +375,41 @@ it.effect.each([
   "a voter leaves during the scans",
   "the donor is damaged too",
   "it may not rebuild"
-] as const)("a damaged member stops to rebuild only without an obstacle: %s", (obstacle) =>
-  Effect.gen(function* () {
-    const voters = [1, 2, 3]
-    const healths = new Map<number, object>(voters.map((id) => [id, { isReady: true }]))
-    if (obstacle === "another member goes first")
-      healths.set(1, { isReady: true, mark: "scan", canRebuild: true })
-    const membership = {
-      voters,
-      votersOutgoing: obstacle === "the voters are changing" ? [1, 2, 4] : []
-    }
-    const scanAt = (id: number) =>
-      Effect.sync(() => {
-        if (obstacle === "a voter leaves during the scans") healths.delete(3)
-        return { findingCount: id === 2 || obstacle === "the donor is damaged too" ? 1 : 0 }
-      })
-    let hasStopped = false
-    const mark = {
-      current: () => "scan",
-      marked: Effect.void,
-      canRebuild: Effect.succeed(obstacle !== "it may not rebuild"),
-      stopToRebuild: Effect.sync(() => {
-        hasStopped = true
-      })
-    }
-    const engine = { halted: () => undefined, status: () => ({ membership, progress: [] }) }
-    const calls = { ask: scanAt, healths: Effect.succeed(healths) }
-    const respond = yield* MarkResponse.make(calls as never, yield* Semaphore.make(1)).pipe(
-      Effect.provideService(Boot, { memberId: 2 } as never),
-      Effect.provideService(DamageMark, mark as never),
-      Effect.provideService(RaftEngine, engine as never)
-    )
-    yield* start(Effect.provideService(respond, MemberConnection, {} as never))
-    yield* TestClock.adjust(6_000)
-    expect(hasStopped).toBe(obstacle === "none")
-  })
+] as const)(
+  "a damaged member stops to rebuild its state only if nothing stands in the way (obstacle: %s)",
+  (obstacle) =>
+    Effect.gen(function* () {
+      const voters = [1, 2, 3]
+      const healths = new Map<number, object>(voters.map((id) => [id, { isReady: true }]))
+      if (obstacle === "another member goes first")
+        healths.set(1, { isReady: true, mark: "scan", canRebuild: true })
+      const membership = {
+        voters,
+        votersOutgoing: obstacle === "the voters are changing" ? [1, 2, 4] : []
+      }
+      const scanAt = (id: number) =>
+        Effect.sync(() => {
+          if (obstacle === "a voter leaves during the scans") healths.delete(3)
+          return { findingCount: id === 2 || obstacle === "the donor is damaged too" ? 1 : 0 }
+        })
+      let hasStopped = false
+      const mark = {
+        current: () => "scan",
+        marked: Effect.void,
+        canRebuild: Effect.succeed(obstacle !== "it may not rebuild"),
+        stopToRebuild: Effect.sync(() => {
+          hasStopped = true
+        })
+      }
+      const engine = { halted: () => undefined, status: () => ({ membership, progress: [] }) }
+      const calls = { ask: scanAt, healths: Effect.succeed(healths) }
+      const respond = yield* MarkResponse.make(calls as never, yield* Semaphore.make(1)).pipe(
+        Effect.provideService(Boot, { memberId: 2 } as never),
+        Effect.provideService(DamageMark, mark as never),
+        Effect.provideService(RaftEngine, engine as never)
+      )
+      yield* start(Effect.provideService(respond, MemberConnection, {} as never))
+      yield* TestClock.adjust(6_000)
+      expect(hasStopped).toBe(obstacle === "none")
+    })
 )

@@ -17,7 +17,7 @@ import { groupId } from "../../support/SealingRows.ts"
 
 const damage = new RecordCorrupted({ record: "kv", groupId, reason: "inconsistent" })
 
-it.effect("an audit that counts a damaged row marks the member", () =>
+it.effect("an audit that finds an unreadable value marks the member as damaged", () =>
   Effect.gen(function* () {
     const { cluster, leader, marks } = yield* encrypted(12)
     const audit = inTime(Context.get(cluster.services(leader), Audit).read)
@@ -29,28 +29,30 @@ it.effect("an audit that counts a damaged row marks the member", () =>
   })
 )
 
-it.effect("a scan reads a page again if its view has failed", () =>
-  Effect.gen(function* () {
-    const { cluster, leader } = yield* encrypted(12)
-    const { reader } = Context.get(cluster.services(leader), StateStore)
-    const { get: keys } = Context.get(cluster.services(leader), Keystore)
-    let hasFailed = false
-    const failing: StateReader = {
-      range: reader.range,
-      get: (table, key) => {
-        hasFailed ||= table === "kv"
-        if (hasFailed) throw damage
-        return reader.get(table, key)
+it.effect(
+  "an integrity scan whose reader fails reads the same rows again with the next reader, and reports no false damage",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, leader } = yield* encrypted(12)
+      const { reader } = Context.get(cluster.services(leader), StateStore)
+      const { get: keys } = Context.get(cluster.services(leader), Keystore)
+      let hasFailed = false
+      const failing: StateReader = {
+        range: reader.range,
+        get: (table, key) => {
+          hasFailed ||= table === "kv"
+          if (hasFailed) throw damage
+          return reader.get(table, key)
+        }
       }
-    }
-    const scan = new StateScan({ counters: new Counters(), groupId, keys })
-    scan.advance(failing, () => false)
-    scan.advance(reader, () => false)
-    expect([hasFailed, scan.isComplete, scan.findings.listed]).toEqual([true, true, []])
-  })
+      const scan = new StateScan({ counters: new Counters(), groupId, keys })
+      scan.advance(failing, () => false)
+      scan.advance(reader, () => false)
+      expect([hasFailed, scan.isComplete, scan.findings.listed]).toEqual([true, true, []])
+    })
 )
 
-it("a new row avoids damaged pages, unless it finds no other", () => {
+it("the random id of a new row is drawn again if it falls on a damaged LMDB page, and fails if every draw does", () => {
   const rowIdAfter = (failureCount: number): number => {
     let drawCount = 0
     const range = () => {

@@ -164,27 +164,30 @@ it.live.each<Variant>([
     })
 )
 
-it.live("a page that drops its last rows is reported before a write is refused", () =>
-  Effect.gen(function* () {
-    const { entries, file, rows, sound } = yield* setUp({
-      isEncrypted: true,
-      level: 12,
-      memberCount: 3
-    })
-    for (const table of ["sessions", "writers", "members", "sidecar"] as const) {
-      const { number } = pagesInUse(file, lmdbPageBytes).find(
-        ({ what }) => what === `leaf of ${table}`
-      )!
-      for (let count = 1; count < rows.filter((row) => row.table === table).length; count++) {
-        const copy = Buffer.from(file)
-        // The page's header says where its list of rows ends, which has two bytes a row.
-        copy.writeUInt16LE(2 * count, number * lmdbPageBytes + 20)
-        expect(verdictOf(yield* replay(copy, entries), sound, table), `${table} ${count}`).toMatch(
-          /^(reported|same)$/
-        )
+it.live(
+  "an LMDB page that has lost its last rows is either reported as damage or does not change the result of replaying the log",
+  () =>
+    Effect.gen(function* () {
+      const { entries, file, rows, sound } = yield* setUp({
+        isEncrypted: true,
+        level: 12,
+        memberCount: 3
+      })
+      for (const table of ["sessions", "writers", "members", "sidecar"] as const) {
+        const { number } = pagesInUse(file, lmdbPageBytes).find(
+          ({ what }) => what === `leaf of ${table}`
+        )!
+        for (let count = 1; count < rows.filter((row) => row.table === table).length; count++) {
+          const copy = Buffer.from(file)
+          // The page's header says where its list of rows ends, which has two bytes a row.
+          copy.writeUInt16LE(2 * count, number * lmdbPageBytes + 20)
+          expect(
+            verdictOf(yield* replay(copy, entries), sound, table),
+            `${table} ${count}`
+          ).toMatch(/^(reported|same)$/)
+        }
       }
-    }
-  })
+    })
 )
 
 it.live.each([false, true])(

@@ -92,88 +92,96 @@ const addSlot = (bytes: Uint8Array) => {
   return EncryptionAdmin.use((admin) => admin.addSlot({ name: "new", kind: "node", publicKey }))
 }
 
-it.live.each(["", "log", "state"])("keeps every write if data/%s is moved and put back", (part) =>
-  Effect.gen(function* () {
-    const { alarms, directory, onNode } = yield* setUp()
-    yield* Effect.gen(function* () {
-      yield* compact
-      Fs.renameSync(join(directory, part), `${directory}.moved`)
-      expect(yield* Effect.flip(compact)).toMatchObject({ _tag: "ScrubNotDone", reason: "disk" })
-      expect((yield* findings("files")).unready).toBeUndefined()
-      yield* put("a", "1")
-      Fs.renameSync(`${directory}.moved`, join(directory, part))
-      yield* findings()
-      yield* compact
-    }).pipe(onNode)
-    expect(yield* onNode(get("a"))).toBe("1")
-    expect(alarms()).toEqual(["RestartUnsafe", "RestartRiskEnded"])
-  })
-)
-
-it.live("refuses writes only once the log is deleted, and still reads and expires keys", () =>
-  Effect.gen(function* () {
-    const { alarms, directory, onNode } = yield* setUp()
-    yield* Effect.gen(function* () {
-      Fs.rmSync(join(directory, "state"), { recursive: true })
-      yield* findings("files")
-      yield* put("a", "1")
-      yield* Kv.put("brief", "1", { ttl: "1 second" })
-      Fs.rmSync(directory, { recursive: true })
-      const refusal = yield* until("refusal", Effect.flip(put("b", "2")))
-      expect(refusal).toMatchObject({ _tag: "SpaceLow", isLogDeleted: true })
-      yield* until(
-        "expiry",
-        Effect.map(get("brief"), (value) => value === undefined || undefined)
-      )
-      expect(yield* get("a")).toBe("1")
-    }).pipe(onNode)
-    expect(alarms()).toEqual(["RestartUnsafe"])
-  })
-)
-
-it.live("stops for a rebuild only when the files are back", () =>
-  Effect.gen(function* () {
-    const { directory, options, someChecks, surroundings } = yield* setUp()
-    yield* Effect.gen(function* () {
-      const { stopToRebuild } = yield* DamageMark
-      const engine = yield* RaftEngine
-      yield* ready
-      Fs.renameSync(directory, `${directory}.moved`)
-      yield* Effect.andThen(stopToRebuild, someChecks)
-      expect(engine.halted()).toBeUndefined()
-      Fs.renameSync(`${directory}.moved`, directory)
-      yield* stopToRebuild
-      yield* until("halt", Effect.sync(engine.halted))
-    }).pipe(Effect.provide(Layer.provide(lmdbNode(options), surroundings)))
-  })
-)
-
-it.live("reports any wrong content of the KEK file, until it is put back or has a slot", () =>
-  Effect.gen(function* () {
-    const { calls, firstKek, lines, onNode, path, writeKek } = yield* setUp()
-    yield* Effect.gen(function* () {
-      for (const content of [randomBytes(32), text(""), text("{{ secret }}")]) {
-        writeKek(content)
-        Fs.chmodSync(path, 0o644)
-        expect((yield* findings("kek")).unready).toBeUndefined()
-        writeKek(firstKek)
+it.live.each(["", "log", "state"])(
+  "a running node warns, and loses no write, if data/%s is moved away and put back",
+  (part) =>
+    Effect.gen(function* () {
+      const { alarms, directory, onNode } = yield* setUp()
+      yield* Effect.gen(function* () {
+        yield* compact
+        Fs.renameSync(join(directory, part), `${directory}.moved`)
+        expect(yield* Effect.flip(compact)).toMatchObject({ _tag: "ScrubNotDone", reason: "disk" })
+        expect((yield* findings("files")).unready).toBeUndefined()
+        yield* put("a", "1")
+        Fs.renameSync(`${directory}.moved`, join(directory, part))
         yield* findings()
-      }
-      const next = writeKek()
-      yield* findings("kek")
-      yield* put("a", "1")
-      expect(calls.load).toBe(1)
-      yield* Effect.andThen(addSlot(next), findings())
-    }).pipe(onNode)
-    expect(yield* onNode(get("a"))).toBe("1")
-    expect(lines.of("RestartUnsafe")).toHaveLength(4)
-  })
+        yield* compact
+      }).pipe(onNode)
+      expect(yield* onNode(get("a"))).toBe("1")
+      expect(alarms()).toEqual(["RestartUnsafe", "RestartRiskEnded"])
+    })
+)
+
+it.live(
+  "a running node refuses writes once its log is deleted, but not if only its state is, and still reads and expires keys",
+  () =>
+    Effect.gen(function* () {
+      const { alarms, directory, onNode } = yield* setUp()
+      yield* Effect.gen(function* () {
+        Fs.rmSync(join(directory, "state"), { recursive: true })
+        yield* findings("files")
+        yield* put("a", "1")
+        yield* Kv.put("brief", "1", { ttl: "1 second" })
+        Fs.rmSync(directory, { recursive: true })
+        const refusal = yield* until("refusal", Effect.flip(put("b", "2")))
+        expect(refusal).toMatchObject({ _tag: "SpaceLow", isLogDeleted: true })
+        yield* until(
+          "expiry",
+          Effect.map(get("brief"), (value) => value === undefined || undefined)
+        )
+        expect(yield* get("a")).toBe("1")
+      }).pipe(onNode)
+      expect(alarms()).toEqual(["RestartUnsafe"])
+    })
+)
+
+it.live(
+  "a node does not stop to rebuild its state while its data directory is moved away, but does once it is back",
+  () =>
+    Effect.gen(function* () {
+      const { directory, options, someChecks, surroundings } = yield* setUp()
+      yield* Effect.gen(function* () {
+        const { stopToRebuild } = yield* DamageMark
+        const engine = yield* RaftEngine
+        yield* ready
+        Fs.renameSync(directory, `${directory}.moved`)
+        yield* Effect.andThen(stopToRebuild, someChecks)
+        expect(engine.halted()).toBeUndefined()
+        Fs.renameSync(`${directory}.moved`, directory)
+        yield* stopToRebuild
+        yield* until("halt", Effect.sync(engine.halted))
+      }).pipe(Effect.provide(Layer.provide(lmdbNode(options), surroundings)))
+    })
+)
+
+it.live(
+  "a running node reports wrong content in its KEK file, until the old KEK is put back or the new KEK gets a slot",
+  () =>
+    Effect.gen(function* () {
+      const { calls, firstKek, lines, onNode, path, writeKek } = yield* setUp()
+      yield* Effect.gen(function* () {
+        for (const content of [randomBytes(32), text(""), text("{{ secret }}")]) {
+          writeKek(content)
+          Fs.chmodSync(path, 0o644)
+          expect((yield* findings("kek")).unready).toBeUndefined()
+          writeKek(firstKek)
+          yield* findings()
+        }
+        const next = writeKek()
+        yield* findings("kek")
+        yield* put("a", "1")
+        expect(calls.load).toBe(1)
+        yield* Effect.andThen(addSlot(next), findings())
+      }).pipe(onNode)
+      expect(yield* onNode(get("a"))).toBe("1")
+      expect(lines.of("RestartUnsafe")).toHaveLength(4)
+    })
 )
 
 it.live.each([
   { problem: "missing", cause: (path: string) => Fs.rmSync(path) },
   { problem: "open to others", cause: (path: string) => Fs.chmodSync(path, 0o644) }
-])("warns once of a KEK file that is $problem", ({ cause }) =>
+])("a running node warns once if its KEK file is $problem", ({ cause }) =>
   Effect.gen(function* () {
     const { alarms, onNode, path, someChecks } = yield* setUp()
     yield* onNode(
@@ -186,34 +194,38 @@ it.live.each([
   })
 )
 
-it.live("ignores readings that do not repeat, as while a volume swaps its links", () =>
-  Effect.gen(function* () {
-    const { alarms, calls, firstKek, onNode, path, someChecks, writeKek } = yield* setUp()
-    const steps = [() => Fs.rmSync(path), () => writeKek(text("")), writeKek, writeKek]
-    const swap = Effect.sync(() => calls.beforePeek.push(...steps, () => writeKek(firstKek)))
-    yield* onNode(Effect.andThen(swap, someChecks))
-    expect(alarms()).toEqual([])
-  })
-)
-
-it.live("is silent at each step of a KEK change, and then reports the removed KEK", () =>
-  Effect.gen(function* () {
-    const { alarms, firstKek, onNode, someChecks, writeKek } = yield* setUp()
-    yield* Effect.gen(function* () {
-      const next = randomBytes(32)
-      yield* Effect.andThen(addSlot(next), someChecks)
-      writeKek(next)
-      yield* someChecks
-      yield* (yield* EncryptionAdmin).removeSlots(["kek"])
-      yield* Effect.andThen(compact, someChecks)
+it.live(
+  "a node does not warn if its KEK file is missing or wrong only briefly, as while a mounted volume swaps its links",
+  () =>
+    Effect.gen(function* () {
+      const { alarms, calls, firstKek, onNode, path, someChecks, writeKek } = yield* setUp()
+      const steps = [() => Fs.rmSync(path), () => writeKek(text("")), writeKek, writeKek]
+      const swap = Effect.sync(() => calls.beforePeek.push(...steps, () => writeKek(firstKek)))
+      yield* onNode(Effect.andThen(swap, someChecks))
       expect(alarms()).toEqual([])
-      writeKek(firstKek)
-      yield* findings("kek")
-    }).pipe(onNode)
-  })
+    })
 )
 
-it.live("is silent about another KEK while the store has no data keys", () =>
+it.live(
+  "a node does not warn during a proper KEK change, but does if the removed KEK is written back to its KEK file",
+  () =>
+    Effect.gen(function* () {
+      const { alarms, firstKek, onNode, someChecks, writeKek } = yield* setUp()
+      yield* Effect.gen(function* () {
+        const next = randomBytes(32)
+        yield* Effect.andThen(addSlot(next), someChecks)
+        writeKek(next)
+        yield* someChecks
+        yield* (yield* EncryptionAdmin).removeSlots(["kek"])
+        yield* Effect.andThen(compact, someChecks)
+        expect(alarms()).toEqual([])
+        writeKek(firstKek)
+        yield* findings("kek")
+      }).pipe(onNode)
+    })
+)
+
+it.live("a node does not warn about a changed KEK file while the store has no data keys", () =>
   Effect.gen(function* () {
     const { alarms, options, someChecks, surroundings, writeKek } = yield* setUp()
     const node = Layer.provide(Sealog.layerKv({ ...options, beginSealed: false }), surroundings)
@@ -228,44 +240,50 @@ it.live("is silent about another KEK while the store has no data keys", () =>
   })
 )
 
-it.live("does not watch the file of a provider that loads another KEK", () =>
-  Effect.gen(function* () {
-    const { calls, onNode, provider } = yield* setUp()
-    provider.load = Effect.succeed(new KeyEncryptionKey(randomBytes(32)))
-    yield* onNode(compact)
-    expect(calls.peek).toBe(1)
-  })
+it.live(
+  "a node does not monitor its KEK file if the provider loads a different KEK from the one in that file",
+  () =>
+    Effect.gen(function* () {
+      const { calls, onNode, provider } = yield* setUp()
+      provider.load = Effect.succeed(new KeyEncryptionKey(randomBytes(32)))
+      yield* onNode(compact)
+      expect(calls.peek).toBe(1)
+    })
 )
 
-it.live("keeps the meaning of relative paths after process.chdir", () =>
-  Effect.gen(function* () {
-    const root = yield* TemporaryDirectory.make("restart")
-    const previous = process.cwd()
-    yield* Effect.addFinalizer(() => Effect.sync(() => process.chdir(previous)))
-    process.chdir(root)
-    const { alarms, onNode, someChecks, writeKek } = yield* setUp(".")
-    yield* Effect.gen(function* () {
-      process.chdir(Fs.mkdtempSync("other"))
-      writeKek()
-      yield* Effect.andThen(compact, someChecks)
+it.live(
+  "a node that was started with relative paths still checks the original data directory and KEK file after process.chdir",
+  () =>
+    Effect.gen(function* () {
+      const root = yield* TemporaryDirectory.make("restart")
+      const previous = process.cwd()
+      yield* Effect.addFinalizer(() => Effect.sync(() => process.chdir(previous)))
+      process.chdir(root)
+      const { alarms, onNode, someChecks, writeKek } = yield* setUp(".")
+      yield* Effect.gen(function* () {
+        process.chdir(Fs.mkdtempSync("other"))
+        writeKek()
+        yield* Effect.andThen(compact, someChecks)
+        expect(alarms()).toEqual([])
+        Fs.renameSync("kek", join(root, "kek"))
+        yield* findings("kek")
+      }).pipe(onNode)
+    })
+)
+
+it.live(
+  "a node reports no restart risk while its log moves into a database, nor if its data directory is deleted afterwards",
+  () =>
+    Effect.gen(function* () {
+      const { alarms, directory, options, someChecks, surroundings } = yield* setUp()
+      const database = SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" })
+      yield* Effect.gen(function* () {
+        yield* Effect.all([put("a", "1"), (yield* LogMove).move, compact, someChecks])
+        Fs.rmSync(directory, { recursive: true })
+        yield* someChecks
+        expect(yield* Effect.flip(compact)).toMatchObject({ _tag: "ScrubNotDone" })
+        yield* put("a", "2")
+      }).pipe(Effect.provide(Layer.provide(MovableNode.layerKv(options), [surroundings, database])))
       expect(alarms()).toEqual([])
-      Fs.renameSync("kek", join(root, "kek"))
-      yield* findings("kek")
-    }).pipe(onNode)
-  })
-)
-
-it.live("is silent during a move into a database, and about the directory afterwards", () =>
-  Effect.gen(function* () {
-    const { alarms, directory, options, someChecks, surroundings } = yield* setUp()
-    const database = SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" })
-    yield* Effect.gen(function* () {
-      yield* Effect.all([put("a", "1"), (yield* LogMove).move, compact, someChecks])
-      Fs.rmSync(directory, { recursive: true })
-      yield* someChecks
-      expect(yield* Effect.flip(compact)).toMatchObject({ _tag: "ScrubNotDone" })
-      yield* put("a", "2")
-    }).pipe(Effect.provide(Layer.provide(MovableNode.layerKv(options), [surroundings, database])))
-    expect(alarms()).toEqual([])
-  })
+    })
 )
