@@ -80,11 +80,13 @@ it.effect("a held lease survives temporary refusals, but is lost at LeaseUnknown
   })
 })
 
-it.effect("reports the loss in time after a renewal that was answered late", () =>
-  Effect.gen(function* () {
-    const held = yield* HeldLease.make({ ttlMillis })
-    const waiter = yield* Effect.forkScoped(held.lost)
-    yield* TestClock.adjust(ttlMillis + 1)
-    expect(waiter.pollUnsafe()).toBeDefined()
-  }).pipe(Effect.provide(leasesOf(() => Effect.as(Effect.sleep(ttlMillis - 100), { ttlMillis }))))
+it.effect(
+  "a held lease is reported as lost within its TTL, even if a renewal is answered late",
+  () =>
+    Effect.gen(function* () {
+      const held = yield* HeldLease.make({ ttlMillis })
+      const waiter = yield* Effect.forkScoped(held.lost)
+      yield* TestClock.adjust(ttlMillis + 1)
+      expect(waiter.pollUnsafe()).toBeDefined()
+    }).pipe(Effect.provide(leasesOf(() => Effect.as(Effect.sleep(ttlMillis - 100), { ttlMillis }))))
 )

@@ -53,24 +53,26 @@ it.effect("a lock attempt times out, and its waiter key is removed if it is writ
   })
 )
 
-it.effect("an unanswered lock attempt keeps other locks held, and its late key is removed", () =>
-  Effect.gen(function* () {
-    const timedOut = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
-    const { enter, holding, line } = yield* setUp((put) =>
-      Effect.andThen(Effect.forkDetach(Effect.delay(put, "30 seconds")), timedOut)
-    )
-    expect(yield* Effect.flip(enter)).toBeInstanceOf(ProposalTimedOut)
-    yield* TestClock.adjust("35 seconds")
-    expect(holding.pollUnsafe()).toBeUndefined()
-    expect(yield* line).toMatchObject({ entries: [], revision: 3 })
-    // With too many places of unknown outcome, the program gives up the lease.
-    for (let count = 0; count < 64; count++) yield* Effect.ignore(enter)
-    expect(yield* Effect.flip(Fiber.join(holding))).toMatchObject({ _tag: "LockLost" })
-  })
+it.effect(
+  "a lock attempt whose write times out leaves the program's other locks held, and its waiter key is removed if it is written late",
+  () =>
+    Effect.gen(function* () {
+      const timedOut = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
+      const { enter, holding, line } = yield* setUp((put) =>
+        Effect.andThen(Effect.forkDetach(Effect.delay(put, "30 seconds")), timedOut)
+      )
+      expect(yield* Effect.flip(enter)).toBeInstanceOf(ProposalTimedOut)
+      yield* TestClock.adjust("35 seconds")
+      expect(holding.pollUnsafe()).toBeUndefined()
+      expect(yield* line).toMatchObject({ entries: [], revision: 3 })
+      // With too many places of unknown outcome, the program gives up the lease.
+      for (let count = 0; count < 64; count++) yield* Effect.ignore(enter)
+      expect(yield* Effect.flip(Fiber.join(holding))).toMatchObject({ _tag: "LockLost" })
+    })
 )
 
 it.effect.each([3, 4, 5, 7])(
-  "a caller that is interrupted at any step blocks nobody: %i",
+  "a lock attempt that is interrupted at any step does not block the next caller, if fibers yield after %i operations",
   (count) =>
     Effect.gen(function* () {
       const { enter } = yield* setUp((put) => put)

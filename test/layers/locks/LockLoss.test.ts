@@ -84,15 +84,17 @@ it.effect("counts a lock as lost when the layer of the locks closes first", () =
   }).pipe(Effect.provide(node()))
 )
 
-it.effect("does not let a negative grace extend the lease", () =>
-  Effect.gen(function* () {
-    const silent = Layer.succeed(Leases, { ...(yield* Leases), keepAlive: () => Effect.never })
-    const locks = Layer.provide(SealogLocks.layer({ ttl: 1_000, grace: -5_000 }), silent)
-    const work = Effect.flatMap(Locks, ({ withLock }) =>
-      withLock("index", () => TestClock.adjust(1_500))
-    )
-    expect(reasonOf(yield* exitOf(Effect.provide(work, locks)))).toMatchObject(lockLost)
-  }).pipe(Effect.provide(node()))
+it.effect(
+  "a lock whose lease is not renewed is lost after its TTL, even if the option `grace` is negative",
+  () =>
+    Effect.gen(function* () {
+      const silent = Layer.succeed(Leases, { ...(yield* Leases), keepAlive: () => Effect.never })
+      const locks = Layer.provide(SealogLocks.layer({ ttl: 1_000, grace: -5_000 }), silent)
+      const work = Effect.flatMap(Locks, ({ withLock }) =>
+        withLock("index", () => TestClock.adjust(1_500))
+      )
+      expect(reasonOf(yield* exitOf(Effect.provide(work, locks)))).toMatchObject(lockLost)
+    }).pipe(Effect.provide(node()))
 )
 
 it.effect("rejects a ttl that is not a duration with a typed error", () =>

@@ -136,7 +136,7 @@ describe("a lock", () => {
   )
 
   it.live(
-    "passes on within a program before its release is committed, but not to another program",
+    "passes to a waiter in the same program before its release is committed, but to another program only afterwards",
     () =>
       Effect.gen(function* () {
         const another = yield* programs

@@ -94,7 +94,7 @@ it.effect("a waiter keeps its lease and its place for longer than the TTL", () =
 )
 
 it.effect.each([-1, 0, 1])(
-  "a caller %i ms after the revocation begins gets a live lease",
+  "a caller that arrives %i ms after the idle shared lease starts to be revoked gets a valid lease",
   (millis) =>
     Effect.gen(function* () {
       const revoked = new Set<string>()
@@ -125,30 +125,32 @@ it.effect.each([-1, 0, 1])(
     })
 )
 
-it.effect("a released lock adds no timers to an idle hour", () =>
-  Effect.gen(function* () {
-    const clock = yield* Clock.Clock
-    const timersAfter = (
-      use: Effect.Effect<unknown, unknown, Layer.Success<ReturnType<typeof locks>>>
-    ) => {
-      let count = 0
-      const sleep: typeof clock.sleep = (time) => {
-        count += 1
-        return clock.sleep(time)
+it.effect(
+  "an idle program that has released a lock sets at most one more timer an hour than a program that never took one",
+  () =>
+    Effect.gen(function* () {
+      const clock = yield* Clock.Clock
+      const timersAfter = (
+        use: Effect.Effect<unknown, unknown, Layer.Success<ReturnType<typeof locks>>>
+      ) => {
+        let count = 0
+        const sleep: typeof clock.sleep = (time) => {
+          count += 1
+          return clock.sleep(time)
+        }
+        return Effect.gen(function* () {
+          yield* Effect.andThen(use, Effect.andThen(pass(10_000), TestClock.adjust("10 minutes")))
+          count = 0
+          yield* TestClock.adjust("1 hour")
+          return count
+        }).pipe(
+          Effect.provide(Layer.provideMerge(locks(), quietNode())),
+          Effect.provideService(Clock.Clock, { ...clock, sleep })
+        )
       }
-      return Effect.gen(function* () {
-        yield* Effect.andThen(use, Effect.andThen(pass(10_000), TestClock.adjust("10 minutes")))
-        count = 0
-        yield* TestClock.adjust("1 hour")
-        return count
-      }).pipe(
-        Effect.provide(Layer.provideMerge(locks(), quietNode())),
-        Effect.provideService(Clock.Clock, { ...clock, sleep })
+      const withoutLock = yield* timersAfter(Effect.void)
+      expect(yield* timersAfter(LocksLive.withLock(Effect.void, "a"))).toBeLessThanOrEqual(
+        withoutLock + 1
       )
-    }
-    const withoutLock = yield* timersAfter(Effect.void)
-    expect(yield* timersAfter(LocksLive.withLock(Effect.void, "a"))).toBeLessThanOrEqual(
-      withoutLock + 1
-    )
-  })
+    })
 )

@@ -67,7 +67,7 @@ describe("withLockIfAvailable", () => {
 })
 
 it.effect(
-  "the wait for a lock is a span that ends before the work, and omits the lock's name",
+  "waiting for a lock creates a tracing span, which ends before the locked work starts and does not record the lock's name",
   () =>
     Effect.gen(function* () {
       const spans: Array<Tracer.NativeSpan> = []
