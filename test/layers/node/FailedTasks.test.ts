@@ -57,18 +57,20 @@ it.effect("a defect in the loop of proposals halts the node, and callers get the
   }).pipe(Effect.provide(node()))
 )
 
-it.effect("a rewrite goes on after a defect, and the status names it", () =>
-  Effect.gen(function* () {
-    const admin = yield* EncryptionAdmin
-    yield* put("a", "1")
-    yield* enableStorage
-    armed = "state"
-    yield* admin.rewrite
-    yield* TestClock.adjust(1_000)
-    const { failedTasks, halted } = (yield* NodeStatus).read()
-    expect([failedTasks, halted]).toEqual([["rewrite"], undefined])
-    while (admin.status().rewrite?.endedIndex === 0) yield* TestClock.adjust(1_000)
-  }).pipe(Effect.provide(node()))
+it.effect(
+  "the task that re-encrypts stored values finishes despite a defect, and the status lists it in `failedTasks`",
+  () =>
+    Effect.gen(function* () {
+      const admin = yield* EncryptionAdmin
+      yield* put("a", "1")
+      yield* enableStorage
+      armed = "state"
+      yield* admin.rewrite
+      yield* TestClock.adjust(1_000)
+      const { failedTasks, halted } = (yield* NodeStatus).read()
+      expect([failedTasks, halted]).toEqual([["rewrite"], undefined])
+      while (admin.status().rewrite?.endedIndex === 0) yield* TestClock.adjust(1_000)
+    }).pipe(Effect.provide(node()))
 )
 
 it.effect.each([{ sessionId: "short" }, { sessionId: 7 }, { sequence: -1 }, { sequence: 0.5 }])(

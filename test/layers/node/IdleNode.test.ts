@@ -71,18 +71,20 @@ describe("an idle node", () => {
     )
   )
 
-  it.effect("skips 90 days to the deadline of a key with a few timers a day", () =>
-    onNode(
-      Effect.fnUntraced(function* (timerCount) {
-        yield* Kv.put("token", "v", { ttl: "90 days" })
-        yield* TestClock.adjust(90 * 24 * hourMillis - 1)
-        expect(yield* Kv.getText("token")).toBe("v")
-        yield* TestClock.adjust("1 second")
-        expect(yield* Kv.getText("token")).toBeUndefined()
-        expect(timerCount()).toBeLessThan(90 * 20)
-      }),
-      true
-    )
+  it.effect(
+    "expires a key with a TTL of 90 days on time, and sets fewer than 20 timers a day until then",
+    () =>
+      onNode(
+        Effect.fnUntraced(function* (timerCount) {
+          yield* Kv.put("token", "v", { ttl: "90 days" })
+          yield* TestClock.adjust(90 * 24 * hourMillis - 1)
+          expect(yield* Kv.getText("token")).toBe("v")
+          yield* TestClock.adjust("1 second")
+          expect(yield* Kv.getText("token")).toBeUndefined()
+          expect(timerCount()).toBeLessThan(90 * 20)
+        }),
+        true
+      )
   )
 
   it.effect("ends a long lease in the second in which its time is over", () =>
@@ -116,7 +118,7 @@ describe("an idle node", () => {
     )
   )
 
-  it.effect("ticks again for work that waits for the next round", () =>
+  it.effect("wakes its engine to run work that is passed to `betweenRounds`", () =>
     onNode(
       Effect.fnUntraced(function* () {
         const engine = yield* Effect.flatMap(Effect.serviceOption(RaftEngine), Effect.fromOption)

@@ -54,69 +54,75 @@ const alone = (machine = counter, options: object = {}) =>
 /** Accepts any bytes, and returns them. */
 const echo = Layer.succeed(StateMachine, { apply: (request) => request, read: (query) => query })
 
-describe("one node", () => {
-  it.effect("passes a request to the machine even if the store could decode it", () =>
-    Effect.gen(function* () {
-      yield* put("color", "red")
-      expect(Buffer.from(yield* propose(deletion))).toEqual(deletion)
-      expect(Buffer.from(yield* (yield* Replica).read(deletion))).toEqual(deletion)
-      expect(yield* propose(new Uint8Array())).toHaveLength(0)
-      expect(yield* get("color")).toBe("red")
-    }).pipe(Effect.provide(alone(echo)))
+describe("a node with the key-value store and a custom state machine", () => {
+  it.effect(
+    "passes a Replica request to the custom state machine, even if its bytes are a valid key-value command",
+    () =>
+      Effect.gen(function* () {
+        yield* put("color", "red")
+        expect(Buffer.from(yield* propose(deletion))).toEqual(deletion)
+        expect(Buffer.from(yield* (yield* Replica).read(deletion))).toEqual(deletion)
+        expect(yield* propose(new Uint8Array())).toHaveLength(0)
+        expect(yield* get("color")).toBe("red")
+      }).pipe(Effect.provide(alone(echo)))
   )
 
-  it.effect("refuses every key-value write to a key of the machine", () =>
-    Effect.gen(function* () {
-      const store = yield* KvStore
-      yield* add(1)
-      const [key, value] = [text("count"), text("not a number")]
-      const refused = { _tag: "AccessDenied", missing: "count" }
-      const writes: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
-        store.put(key, value),
-        store.put(text("count/2"), value),
-        store.delete(key),
-        store.txnExpiring!({
-          compares: [],
-          onSuccess: [{ _tag: "ExpiringPut", key, value, expiry: { ttlMillis: 1_000 } }],
+  it.effect(
+    "refuses every key-value write to a key under a prefix of the custom state machine",
+    () =>
+      Effect.gen(function* () {
+        const store = yield* KvStore
+        yield* add(1)
+        const [key, value] = [text("count"), text("not a number")]
+        const refused = { _tag: "AccessDenied", missing: "count" }
+        const writes: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
+          store.put(key, value),
+          store.put(text("count/2"), value),
+          store.delete(key),
+          store.txnExpiring!({
+            compares: [],
+            onSuccess: [{ _tag: "ExpiringPut", key, value, expiry: { ttlMillis: 1_000 } }],
+            onFailure: []
+          }),
+          store.txn({ compares: [], onSuccess: [{ _tag: "Put", key, value }], onFailure: [] }),
+          store.txn({ compares: [], onSuccess: [], onFailure: [{ _tag: "Delete", key }] })
+        ]
+        for (const write of writes) expect(yield* Effect.flip(write)).toMatchObject(refused)
+        const frame = [key, text("coun")].map((key) => {
+          const command = { _tag: "Put", key, value } as const
+          return { command, content: Command.encode(command), session: undefined }
+        })
+        expect(yield* store.together!.writeAll(frame)).toMatchObject([
+          refused,
+          expect.any(Uint8Array)
+        ])
+
+        const { succeeded } = yield* store.txn({
+          compares: [{ _tag: "Exists", key, exists: true }],
+          onSuccess: [
+            { _tag: "Get", key },
+            { _tag: "Put", key: text("color"), value }
+          ],
           onFailure: []
-        }),
-        store.txn({ compares: [], onSuccess: [{ _tag: "Put", key, value }], onFailure: [] }),
-        store.txn({ compares: [], onSuccess: [], onFailure: [{ _tag: "Delete", key }] })
-      ]
-      for (const write of writes) expect(yield* Effect.flip(write)).toMatchObject(refused)
-      const frame = [key, text("coun")].map((key) => {
-        const command = { _tag: "Put", key, value } as const
-        return { command, content: Command.encode(command), session: undefined }
-      })
-      expect(yield* store.together!.writeAll(frame)).toMatchObject([
-        refused,
-        expect.any(Uint8Array)
-      ])
-
-      const { succeeded } = yield* store.txn({
-        compares: [{ _tag: "Exists", key, exists: true }],
-        onSuccess: [
-          { _tag: "Get", key },
-          { _tag: "Put", key: text("color"), value }
-        ],
-        onFailure: []
-      })
-      expect(succeeded).toBe(true)
-      expect(yield* sum).toBe(1)
-    }).pipe(Effect.provide(alone()))
+        })
+        expect(succeeded).toBe(true)
+        expect(yield* sum).toBe(1)
+      }).pipe(Effect.provide(alone()))
   )
 
-  it.effect("never returns the recorded result of a key-value write to the machine's caller", () =>
-    Effect.gen(function* () {
-      const [replica, store] = [yield* Replica, yield* KvStore]
-      const sessionId = SessionId.make("5e".repeat(16))
-      yield* replica.openSession(sessionId)
-      const once = (sequence: number) => replica.proposeOnce(text("5"), { sessionId, sequence })
-      expect([yield* once(1), yield* once(1)].map(String)).toEqual(["5", "5"])
-      yield* store.put(text("color"), text("red"), { session: { sessionId, sequence: 2 } })
-      expect(String(yield* Effect.exit(once(2)))).toContain("for a key-value write")
-      expect(yield* sum).toBe(5)
-    }).pipe(Effect.provide(alone()))
+  it.effect(
+    "fails a state machine request that reuses the sequence of a key-value write, instead of returning that write's result",
+    () =>
+      Effect.gen(function* () {
+        const [replica, store] = [yield* Replica, yield* KvStore]
+        const sessionId = SessionId.make("5e".repeat(16))
+        yield* replica.openSession(sessionId)
+        const once = (sequence: number) => replica.proposeOnce(text("5"), { sessionId, sequence })
+        expect([yield* once(1), yield* once(1)].map(String)).toEqual(["5", "5"])
+        yield* store.put(text("color"), text("red"), { session: { sessionId, sequence: 2 } })
+        expect(String(yield* Effect.exit(once(2)))).toContain("for a key-value write")
+        expect(yield* sum).toBe(5)
+      }).pipe(Effect.provide(alone()))
   )
 
   it.effect("does not propose a request that the machine cannot read", () => {
@@ -131,7 +137,7 @@ describe("one node", () => {
     }).pipe(Effect.provide(alone(picky)))
   })
 
-  it.effect("keeps its machine apart from the machine of another node", () =>
+  it.effect("does not share its state machine with another node in the same program", () =>
     Effect.gen(function* () {
       const answers: Array<string> = []
       const twice = Effect.map(Effect.andThen(add(1), add(1)), (sum) => answers.push(`${sum}`))
@@ -142,7 +148,7 @@ describe("one node", () => {
     })
   )
 
-  it.effect("does not start without valid prefixes", () =>
+  it.effect("does not start if `machinePrefixes` is missing or invalid", () =>
     Effect.gen(function* () {
       for (const machinePrefixes of [undefined, "count", [""], [1], ["\ud800"]]) {
         const failure = yield* Effect.flip(Layer.build(alone(counter, { machinePrefixes })))
@@ -228,8 +234,8 @@ const makeCluster = Effect.fnUntraced(function* (third: Kind, options: object = 
 
 const halt = Effect.flatMap(Replica, ({ stopped }) => Effect.flip(stopped))
 
-describe("a cluster", () => {
-  it.effect("serves the machine, watches and locks at a follower", () =>
+describe("a cluster with the key-value store and a custom state machine", () => {
+  it.effect("serves state machine requests, watches and locks at a follower", () =>
     Effect.gen(function* () {
       const { at } = yield* makeCluster("both")
       const program = Effect.gen(function* () {
@@ -297,18 +303,20 @@ describe("a cluster", () => {
     })
   )
 
-  it.effect("proposes no request that a member of another kind forwards", () =>
-    Effect.gen(function* () {
-      const { at, lead } = yield* makeCluster("store")
-      yield* at("n1", put("color", "red"))
-      expect(String(yield* at("n3", Effect.exit(propose(deletion))))).toContain(
-        "nothing was proposed"
-      )
-      yield* lead("n3")
-      expect(String(yield* at("n1", Effect.exit(propose(deletion))))).toContain(
-        "nothing was proposed"
-      )
-      for (const name of founders) expect(yield* at(name, get("color"))).toBe("red")
-    })
+  it.effect(
+    "refuses a forwarded request if only one of the leader and the follower runs the custom state machine",
+    () =>
+      Effect.gen(function* () {
+        const { at, lead } = yield* makeCluster("store")
+        yield* at("n1", put("color", "red"))
+        expect(String(yield* at("n3", Effect.exit(propose(deletion))))).toContain(
+          "nothing was proposed"
+        )
+        yield* lead("n3")
+        expect(String(yield* at("n1", Effect.exit(propose(deletion))))).toContain(
+          "nothing was proposed"
+        )
+        for (const name of founders) expect(yield* at(name, get("color"))).toBe("red")
+      })
   )
 })

@@ -61,7 +61,7 @@ const makeCluster = Effect.gen(function* () {
 })
 
 describe("a program on three members in memory", () => {
-  it.effect("writes and reads alike at each of them", () =>
+  it.effect("can write at any member, and then reads the new value at every member", () =>
     Effect.gen(function* () {
       const { at } = yield* makeCluster
       let expected = 0

@@ -197,26 +197,28 @@ describe("a log that moves to a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("opens in at most one place, at whichever step the move is interrupted", () =>
-    Effect.gen(function* () {
-      for (let writes = 0; ; writes++) {
-        const database = new DyingDatabase(writes)
-        const directory = yield* TemporaryDirectory.make("movable")
-        const outcome = yield* Effect.gen(function* () {
-          yield* Effect.forEach(Array.from({ length: 20 }), (_, at) => put(`k${at}`, "1"))
-          return yield* Effect.timeoutOption(Effect.exit(move), 300)
-        }).pipe(Effect.provide(openMovable(database, directory)))
-        database.revive()
-        const own = Sealog.layerKv(options(directory)).pipe(Layer.provide([kek(), quiet]))
-        const found = yield* Effect.forEach([own, openShared(database)], (node) =>
-          Effect.option(Effect.provide(get("k19"), node))
-        )
-        const places = found.filter((value) => Option.getOrUndefined(value) === "1")
-        assert.isAtMost(places.length, 1, `${writes}`)
-        const next = yield* Effect.provide(get("k19"), openMovable(database, directory))
-        assert.strictEqual(next, "1", `${writes}`)
-        if (outcome._tag === "Some" && outcome.value._tag === "Success") return
-      }
-    }).pipe(Effect.scoped)
+  it.live(
+    "never opens from both the directory and the database, at whichever step the move is interrupted",
+    () =>
+      Effect.gen(function* () {
+        for (let writes = 0; ; writes++) {
+          const database = new DyingDatabase(writes)
+          const directory = yield* TemporaryDirectory.make("movable")
+          const outcome = yield* Effect.gen(function* () {
+            yield* Effect.forEach(Array.from({ length: 20 }), (_, at) => put(`k${at}`, "1"))
+            return yield* Effect.timeoutOption(Effect.exit(move), 300)
+          }).pipe(Effect.provide(openMovable(database, directory)))
+          database.revive()
+          const own = Sealog.layerKv(options(directory)).pipe(Layer.provide([kek(), quiet]))
+          const found = yield* Effect.forEach([own, openShared(database)], (node) =>
+            Effect.option(Effect.provide(get("k19"), node))
+          )
+          const places = found.filter((value) => Option.getOrUndefined(value) === "1")
+          assert.isAtMost(places.length, 1, `${writes}`)
+          const next = yield* Effect.provide(get("k19"), openMovable(database, directory))
+          assert.strictEqual(next, "1", `${writes}`)
+          if (outcome._tag === "Some" && outcome.value._tag === "Success") return
+        }
+      }).pipe(Effect.scoped)
   )
 })

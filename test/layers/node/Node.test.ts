@@ -37,21 +37,25 @@ describe("a node (SPEC §7, §9, §11)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("refuses what is beyond the limits, and proposes nothing", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const store = yield* KvStore
-      const before = (yield* entriesOf).length
-      expect(yield* Effect.flip(store.put(text(""), text("x")))).toMatchObject({ _tag: "KeyEmpty" })
-      expect(yield* Effect.flip(store.get(Buffer.alloc(1025, 1)))).toMatchObject({
-        _tag: "KeyTooLarge",
-        bytes: 1025
-      })
-      const tooLarge = store.put(text("k"), Buffer.alloc((1 << 20) + 1))
-      expect(yield* Effect.flip(tooLarge)).toMatchObject({ _tag: "ValueTooLarge" })
-      expect(yield* entriesOf).toHaveLength(before)
-      yield* store.put(Buffer.alloc(1024, 1), Buffer.alloc(1 << 20))
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "refuses an empty key, an oversized key and an oversized value without writing a log entry",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const store = yield* KvStore
+        const before = (yield* entriesOf).length
+        expect(yield* Effect.flip(store.put(text(""), text("x")))).toMatchObject({
+          _tag: "KeyEmpty"
+        })
+        expect(yield* Effect.flip(store.get(Buffer.alloc(1025, 1)))).toMatchObject({
+          _tag: "KeyTooLarge",
+          bytes: 1025
+        })
+        const tooLarge = store.put(text("k"), Buffer.alloc((1 << 20) + 1))
+        expect(yield* Effect.flip(tooLarge)).toMatchObject({ _tag: "ValueTooLarge" })
+        expect(yield* entriesOf).toHaveLength(before)
+        yield* store.put(Buffer.alloc(1024, 1), Buffer.alloc(1 << 20))
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("makes one entry of the requests that wait together", () =>
@@ -65,23 +69,26 @@ describe("a node (SPEC §7, §9, §11)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("keeps everything over a restart, and replays what a crash took from the state", () => {
-    const disk = new MemoryDisk()
-    const node = memoryNode({ disk })
-    return Effect.gen(function* () {
-      yield* Effect.gen(function* () {
-        yield* ready
-        for (let at = 0; at < 20; at++) yield* put(`k${at}`, `v${at}`)
-      }).pipe(Effect.provide(memoryNode({ disk })))
-      disk.crash({ keptCommits: Math.floor(disk.unflushedCommits / 2) })
-      yield* Effect.gen(function* () {
-        yield* ready
-        for (let at = 0; at < 20; at++) expect(yield* get(`k${at}`)).toBe(`v${at}`)
-        expect((yield* Boot).bootCount).toBe(2)
-        expect(yield* put("k", "v")).toEqual({ revision: 21 })
-      }).pipe(Effect.provide(node))
-    })
-  })
+  it.effect(
+    "keeps all writes after a crash, by replaying the log entries that the state has lost",
+    () => {
+      const disk = new MemoryDisk()
+      const node = memoryNode({ disk })
+      return Effect.gen(function* () {
+        yield* Effect.gen(function* () {
+          yield* ready
+          for (let at = 0; at < 20; at++) yield* put(`k${at}`, `v${at}`)
+        }).pipe(Effect.provide(memoryNode({ disk })))
+        disk.crash({ keptCommits: Math.floor(disk.unflushedCommits / 2) })
+        yield* Effect.gen(function* () {
+          yield* ready
+          for (let at = 0; at < 20; at++) expect(yield* get(`k${at}`)).toBe(`v${at}`)
+          expect((yield* Boot).bootCount).toBe(2)
+          expect(yield* put("k", "v")).toEqual({ revision: 21 })
+        }).pipe(Effect.provide(node))
+      })
+    }
+  )
 
   it.effect("a failed write to the log stops the node, and no call succeeds afterwards", () => {
     const disk = new MemoryDisk()
@@ -100,24 +107,26 @@ describe("a node (SPEC §7, §9, §11)", () => {
 })
 
 describe("the append guard (SPEC §10)", () => {
-  it.effect("refuses plaintext above an effective marker, whatever the flag says", () =>
-    Effect.gen(function* () {
-      yield* ready
-      yield* enableStorage
-      yield* cutOver
-      const engine = yield* RaftEngine
-      const intake = engine.intake()
-      if (intake._tag === "Shut") return expect.unreachable()
-      const before = (yield* entriesOf).length
-      const refused = engine.propose({
-        body: Buffer.from([0, 0, 3, 97]),
-        term: intake.term,
-        toBeSealed: false,
-        onEvent: () => expect.unreachable()
-      })
-      expect(yield* Effect.flip(refused)).toMatchObject({ _tag: "CutoverInFlight" })
-      expect(yield* entriesOf).toHaveLength(before)
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "refuses a plaintext proposal after the cutover marker, even if the proposal asks not to be sealed",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        yield* enableStorage
+        yield* cutOver
+        const engine = yield* RaftEngine
+        const intake = engine.intake()
+        if (intake._tag === "Shut") return expect.unreachable()
+        const before = (yield* entriesOf).length
+        const refused = engine.propose({
+          body: Buffer.from([0, 0, 3, 97]),
+          term: intake.term,
+          toBeSealed: false,
+          onEvent: () => expect.unreachable()
+        })
+        expect(yield* Effect.flip(refused)).toMatchObject({ _tag: "CutoverInFlight" })
+        expect(yield* entriesOf).toHaveLength(before)
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("refuses a sealed proposal before the cutover, and a proposal of another term", () =>
@@ -141,7 +150,7 @@ describe("the append guard (SPEC §10)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("sealed bodies stay inside the proposal envelope, whose id stays readable", () =>
+  it.effect("leaves the proposal id of a sealed entry readable, outside the encrypted body", () =>
     Effect.gen(function* () {
       yield* ready
       yield* enableStorage

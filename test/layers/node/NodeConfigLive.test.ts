@@ -78,7 +78,7 @@ describe("settings", () => {
     expect(read({ readTimeout: "soon" as "1 second" })).toBe("readTimeout noDuration")
   })
 
-  it("may be given twice if they agree", () => {
+  it("may be given both as a duration and in milliseconds only if the two values agree", () => {
     expect(read({ readTimeout: "1 second", readTimeoutMillis: 1_000 })).toEqual({
       readTimeoutMillis: 1_000
     })

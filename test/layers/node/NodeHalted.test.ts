@@ -78,7 +78,7 @@ const damagedDirectory = Effect.gen(function* () {
   return { node, index }
 })
 
-describe("a sealed entry that does not open", () => {
+describe("a sealed entry that cannot be decrypted", () => {
   const detailsOf = ({ index, reason }: RaftUnwrapFailed) => Effect.succeed({ index, reason })
 
   it.live.each([

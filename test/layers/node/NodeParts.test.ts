@@ -73,7 +73,7 @@ const life = Effect.gen(function* () {
   return (yield* NodeStatus).read()
 })
 
-describe("a node whose parts the program provides", () => {
+describe("a node whose parts (internal services) the program provides", () => {
   it.live.each([
     ["in memory", () => NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName })],
     ["on LMDB", () => NodeWithParts.layerKv({ directory: newDirectory(), nodeName })]
@@ -96,22 +96,24 @@ describe("a node whose parts the program provides", () => {
 })
 
 describe("the default wrap flag and sidecar", () => {
-  it.effect("return their current state, and the sidecar follows exactly one applier", () =>
-    Effect.gen(function* () {
-      const wrapFlag = yield* WrapFlag
-      expect(wrapFlag.isSet()).toBe(false)
-      wrapFlag.set("startUp")
-      expect(wrapFlag.isSet()).toBe(true)
+  it.effect(
+    "return their current state, and the sidecar throws if it is attached to no applier or to a second applier",
+    () =>
+      Effect.gen(function* () {
+        const wrapFlag = yield* WrapFlag
+        expect(wrapFlag.isSet()).toBe(false)
+        wrapFlag.set("startUp")
+        expect(wrapFlag.isSet()).toBe(true)
 
-      const sidecar = yield* Sidecar
-      expect(() => sidecar.state()).toThrow("only after the applier is attached")
-      const applied = { sidecar: SidecarState.initial(clusterId), registry: WriterRegistry.empty }
-      sidecar.follow(applied)
-      expect(sidecar.state()).toBe(applied.sidecar)
-      applied.sidecar = { ...applied.sidecar }
-      expect(sidecar.state(), "afresh each time").toBe(applied.sidecar)
-      expect(() => sidecar.follow(applied)).toThrow("follows one applier")
-    }).pipe(Effect.provide(Layer.fresh(parts)))
+        const sidecar = yield* Sidecar
+        expect(() => sidecar.state()).toThrow("only after the applier is attached")
+        const applied = { sidecar: SidecarState.initial(clusterId), registry: WriterRegistry.empty }
+        sidecar.follow(applied)
+        expect(sidecar.state()).toBe(applied.sidecar)
+        applied.sidecar = { ...applied.sidecar }
+        expect(sidecar.state(), "afresh each time").toBe(applied.sidecar)
+        expect(() => sidecar.follow(applied)).toThrow("follows one applier")
+      }).pipe(Effect.provide(Layer.fresh(parts)))
   )
 })
 

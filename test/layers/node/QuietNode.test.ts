@@ -59,7 +59,7 @@ it.effect.each([
   [undefined, 3],
   [true, 0]
 ] as const)(
-  "if the first of three founders has `beginSealed` %s, %i warn of plaintext",
+  "if the first of three founders has `beginSealed` %s, %i founders warn that they write plaintext",
   ([beginSealed, count]) =>
     Effect.gen(function* () {
       const cluster = new MemoryCluster(["n1", "n2", "n3"])
@@ -111,25 +111,29 @@ describe.each(Object.entries(nodes))("a node of %s", (_, nodeOf) => {
   )
 })
 
-it.effect("a single node warns of the options of a member", () =>
-  Effect.gen(function* () {
-    const options = { beginSealed: false, listen: "127.0.0.1:0" }
-    const lines = yield* inTime(linesOf(nodes.Sealog!(options)))
-    expect(lines.filter(({ level }) => level === "Warn")).toMatchObject([
-      { message: expect.stringContaining("ignores listen") }
-    ])
-  })
+it.effect(
+  "a single node warns that it ignores `listen`, which is an option for cluster members",
+  () =>
+    Effect.gen(function* () {
+      const options = { beginSealed: false, listen: "127.0.0.1:0" }
+      const lines = yield* inTime(linesOf(nodes.Sealog!(options)))
+      expect(lines.filter(({ level }) => level === "Warn")).toMatchObject([
+        { message: expect.stringContaining("ignores listen") }
+      ])
+    })
 )
 
-it.live("a member with a server and a movable node are quiet too", () =>
-  Effect.gen(function* () {
-    const parent = yield* temporaryDirectory
-    const member = Member.layerKv({ nodeName, directory: `${parent}/member` })
-    const movable = MovableNode.layerKv({ nodeName, directory: `${parent}/movable` })
-    for (const node of [member, Layer.provide(movable, sharedLog())]) {
-      const lines = yield* linesOf(node)
-      expect(eventsAt("Info", lines)).toEqual([])
-      expect(eventsAt("Debug", lines)).toEqual(routine)
-    }
-  })
+it.live(
+  "Member.layerKv and MovableNode.layerKv log routine events at Debug, and no event at Info",
+  () =>
+    Effect.gen(function* () {
+      const parent = yield* temporaryDirectory
+      const member = Member.layerKv({ nodeName, directory: `${parent}/member` })
+      const movable = MovableNode.layerKv({ nodeName, directory: `${parent}/movable` })
+      for (const node of [member, Layer.provide(movable, sharedLog())]) {
+        const lines = yield* linesOf(node)
+        expect(eventsAt("Info", lines)).toEqual([])
+        expect(eventsAt("Debug", lines)).toEqual(routine)
+      }
+    })
 )

@@ -48,7 +48,7 @@ describe("two nodes in one program", () => {
   it.live.each([
     ["in memory", inMemory],
     ["on LMDB", onLmdb]
-  ] as const)("%s are two nodes, each with its own name and data", ([, nodeOf]) =>
+  ] as const)("each have their own name and data when they run %s", ([, nodeOf]) =>
     Effect.gen(function* () {
       const provider = kek()
       const one = nodeOf("one").pipe(Layer.provide(provider))
@@ -83,7 +83,7 @@ describe("two nodes in one program", () => {
 })
 
 describe("the administration of an embedded node", () => {
-  it.effect("works as the very first call after each start", () => {
+  it.effect("can turn on value or log encryption as the very first call after a start", () => {
     const node = (disk: MemoryDisk) => inMemory("n1", disk).pipe(Layer.provide(kek()))
     const disk = new MemoryDisk()
     const enableStorage = Effect.flatMap(EncryptionAdmin, (admin) => admin.enableStorageEnvelope)

@@ -39,38 +39,42 @@ it.effect("rejects a negative number, NaN, text and null for every setting", () 
   })
 )
 
-it.effect("rejects zero, unknown names, wrong shapes and contradictions", () =>
-  Effect.gen(function* () {
-    const cases = {
-      settings: null,
-      nonsense: { nonsense: 1 },
-      tick: { tick: null },
-      tickMillis: { tickMillis: 0 },
-      pendingCountMax: { pendingCountMax: 0 },
-      readTimeoutMillis: { readTimeoutMillis: Number.POSITIVE_INFINITY },
-      electionTicks: { heartbeatTicks: 10 },
-      peerBackoffMillis: { peerBackoff: "1 second" },
-      "peerBackoffMillis.max": { peerBackoff: { min: 2, max: 1 } },
-      "answerBytesMax.connection": { answerBytesMax: { connection: 1, node: 1 } },
-      "answerBytesMax.node": { answerBytesMax: { connection: 8 * mebibyte, node: 1 } },
-      freeBytesHalt: { freeBytesHalt: 1 },
-      batchBytesMax: { batchBytesMax: 8 * mebibyte },
-      batchCountMax: { batchCountMax: 1e6, pendingCountMax: 1e6 }
-    }
-    for (const [name, settings] of Object.entries(cases)) {
-      expect(yield* outcomeOf({ settings })).toBe(name)
-    }
-  })
+it.effect(
+  "a node rejects a setting that is zero, unknown, of the wrong type or in conflict with another setting",
+  () =>
+    Effect.gen(function* () {
+      const cases = {
+        settings: null,
+        nonsense: { nonsense: 1 },
+        tick: { tick: null },
+        tickMillis: { tickMillis: 0 },
+        pendingCountMax: { pendingCountMax: 0 },
+        readTimeoutMillis: { readTimeoutMillis: Number.POSITIVE_INFINITY },
+        electionTicks: { heartbeatTicks: 10 },
+        peerBackoffMillis: { peerBackoff: "1 second" },
+        "peerBackoffMillis.max": { peerBackoff: { min: 2, max: 1 } },
+        "answerBytesMax.connection": { answerBytesMax: { connection: 1, node: 1 } },
+        "answerBytesMax.node": { answerBytesMax: { connection: 8 * mebibyte, node: 1 } },
+        freeBytesHalt: { freeBytesHalt: 1 },
+        batchBytesMax: { batchBytesMax: 8 * mebibyte },
+        batchCountMax: { batchCountMax: 1e6, pendingCountMax: 1e6 }
+      }
+      for (const [name, settings] of Object.entries(cases)) {
+        expect(yield* outcomeOf({ settings })).toBe(name)
+      }
+    })
 )
 
-it.effect("rejects exactly the marks of free space that the budget cannot work with", () =>
-  Effect.gen(function* () {
-    const freeBytesMin = 144 * mebibyte + 32_768
-    expect(yield* outcomeOf({ settings: { freeBytesMin } })).toBe("written")
-    const settings = { ...defaultSettings, freeBytesMin: freeBytesMin - 1 }
-    expect(yield* outcomeOf({ settings })).toBe("freeBytesMin")
-    expect(() => new SpaceBudget(settings, () => 0)).toThrow(/still fit/)
-  })
+it.effect(
+  "a node accepts the smallest `freeBytesMin` that SpaceBudget allows, and rejects one byte less",
+  () =>
+    Effect.gen(function* () {
+      const freeBytesMin = 144 * mebibyte + 32_768
+      expect(yield* outcomeOf({ settings: { freeBytesMin } })).toBe("written")
+      const settings = { ...defaultSettings, freeBytesMin: freeBytesMin - 1 }
+      expect(yield* outcomeOf({ settings })).toBe("freeBytesMin")
+      expect(() => new SpaceBudget(settings, () => 0)).toThrow(/still fit/)
+    })
 )
 
 it.effect("accepts fractions, limits that are turned off, and zero where it has a meaning", () =>
@@ -84,13 +88,15 @@ it.effect("accepts fractions, limits that are turned off, and zero where it has 
   })
 )
 
-it.effect("checks the other options, and warns of unknown ones", () =>
-  Effect.gen(function* () {
-    expect(yield* outcomeOf({ nodeName: "a b" })).toBe("nodeName")
-    expect(yield* outcomeOf({ beginSealed: "false" })).toBe("beginSealed")
-    expect(yield* outcomeOf({ routineLogLevel: "info" })).toBe("routineLogLevel")
-    const lines = new LogLines()
-    expect(yield* outcomeOf({ beginsealed: true }, lines)).toBe("written")
-    expect(lines.all[0]?.message).toContain("unknown options: beginsealed")
-  })
+it.effect(
+  "a node rejects an invalid `nodeName`, `beginSealed` or `routineLogLevel`, and warns of an unknown option",
+  () =>
+    Effect.gen(function* () {
+      expect(yield* outcomeOf({ nodeName: "a b" })).toBe("nodeName")
+      expect(yield* outcomeOf({ beginSealed: "false" })).toBe("beginSealed")
+      expect(yield* outcomeOf({ routineLogLevel: "info" })).toBe("routineLogLevel")
+      const lines = new LogLines()
+      expect(yield* outcomeOf({ beginsealed: true }, lines)).toBe("written")
+      expect(lines.all[0]?.message).toContain("unknown options: beginsealed")
+    })
 )

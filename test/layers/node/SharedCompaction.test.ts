@@ -54,25 +54,29 @@ const save = (count: number, pauseMillis: number, keyOf = (_: number) => "docume
     { discard: true }
   )
 
-it.effect("a log with one key stays near 1 MiB", () =>
-  Effect.gen(function* () {
-    const database = new Database()
-    yield* database.open()(save(60, 500))
-    expect(database.entryBytes).toBeLessThan(1.5 * mebibyte)
-    expect(yield* database.open()(Kv.getText("document"))).toBe(document)
-  })
+it.effect(
+  "compaction keeps a shared log under 1.5 MiB while one key is overwritten repeatedly",
+  () =>
+    Effect.gen(function* () {
+      const database = new Database()
+      yield* database.open()(save(60, 500))
+      expect(database.entryBytes).toBeLessThan(1.5 * mebibyte)
+      expect(yield* database.open()(Kv.getText("document"))).toBe(document)
+    })
 )
 
-it.effect("the snapshots of a large log cost about as much as its writes", () =>
-  Effect.gen(function* () {
-    const database = new Database()
-    yield* database.open()(save(50, 500, String))
-    database.savedBytes = 0
-    // Each new process must learn the size of the snapshot.
-    for (let round = 0; round < 5; round++) yield* database.open()(save(20, 500, String))
-    expect(database.savedBytes).toBeGreaterThan(0)
-    expect(database.savedBytes).toBeLessThan(1.6 * 100 * document.length)
-  })
+it.effect(
+  "a large shared log saves less than 1.6 bytes of snapshots for each byte that is written",
+  () =>
+    Effect.gen(function* () {
+      const database = new Database()
+      yield* database.open()(save(50, 500, String))
+      database.savedBytes = 0
+      // Each new process must learn the size of the snapshot.
+      for (let round = 0; round < 5; round++) yield* database.open()(save(20, 500, String))
+      expect(database.savedBytes).toBeGreaterThan(0)
+      expect(database.savedBytes).toBeLessThan(1.6 * 100 * document.length)
+    })
 )
 
 it.effect(

@@ -81,22 +81,24 @@ it.live("the old KEK is not removed until a stored snapshot has the new KEK", ()
   })
 )
 
-it.live("a directory with a log of its own is not overwritten", () =>
-  Effect.gen(function* () {
-    const [one, other] = [setUp(), setUp()]
-    const directory = yield* TemporaryDirectory.make("own")
-    yield* one.movable(directory)(put("a", "mine"))
-    yield* other.shared()(Effect.forEach([..."abcdef"], (key) => put(key, "theirs")))
-    yield* other.shared({ sealing: "convert" })(get("a"))
-    expect(yield* Effect.flip(other.shared({ directory })(get("a")))).toMatchObject({
-      setting: "directory"
+it.live(
+  "a node on a shared log refuses a data directory that holds a local log, and keeps that directory's data",
+  () =>
+    Effect.gen(function* () {
+      const [one, other] = [setUp(), setUp()]
+      const directory = yield* TemporaryDirectory.make("own")
+      yield* one.movable(directory)(put("a", "mine"))
+      yield* other.shared()(Effect.forEach([..."abcdef"], (key) => put(key, "theirs")))
+      yield* other.shared({ sealing: "convert" })(get("a"))
+      expect(yield* Effect.flip(other.shared({ directory })(get("a")))).toMatchObject({
+        setting: "directory"
+      })
+      expect(yield* one.movable(directory)(get("a"))).toBe("mine")
     })
-    expect(yield* one.movable(directory)(get("a"))).toBe("mine")
-  })
 )
 
 it.live(
-  "after a move, an old copy of the directory is refused, and a new directory is logged",
+  "after its log moves to a database, a node refuses an old copy of its directory, and reports a different log in a new directory",
   () =>
     Effect.gen(function* () {
       const { movable, shared, state } = setUp()

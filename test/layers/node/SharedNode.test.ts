@@ -116,25 +116,27 @@ describe("a node on a log in a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("reports a log that is opened elsewhere during its start as fenced", () =>
-    Effect.gen(function* () {
-      const append = () => Effect.fail(new SharedLogFenced({ log, leader: "other", term: 9 }))
-      const node = SharedNode.layerKv().pipe(
-        Layer.provide(
-          Layer.effect(
-            SharedLog,
-            Effect.map(SharedLog, (shared) => ({ ...shared, append }))
-          )
-        ),
-        Layer.provide([
-          SharedLogMemory.layer({ database: new MemoryDatabase(), log }),
-          kek(),
-          quiet
-        ])
-      )
-      const failure = yield* Effect.flip(Effect.provide(Effect.void, node))
-      assert.strictEqual(failure._tag, "SharedLogFenced")
-    })
+  it.live(
+    "fails to start with SharedLogFenced if another process opens the log during the start",
+    () =>
+      Effect.gen(function* () {
+        const append = () => Effect.fail(new SharedLogFenced({ log, leader: "other", term: 9 }))
+        const node = SharedNode.layerKv().pipe(
+          Layer.provide(
+            Layer.effect(
+              SharedLog,
+              Effect.map(SharedLog, (shared) => ({ ...shared, append }))
+            )
+          ),
+          Layer.provide([
+            SharedLogMemory.layer({ database: new MemoryDatabase(), log }),
+            kek(),
+            quiet
+          ])
+        )
+        const failure = yield* Effect.flip(Effect.provide(Effect.void, node))
+        assert.strictEqual(failure._tag, "SharedLogFenced")
+      })
   )
 
   it.live("does not blame the disk when a write finds the log opened elsewhere", () =>
@@ -180,23 +182,25 @@ describe("a node on a log in a database", () => {
     })
   )
 
-  it.live("is cut over at one index, and gives the database ciphertext from there on", () =>
-    Effect.gen(function* () {
-      const database = new MemoryDatabase()
-      const open = openerOf(database)
-      yield* Effect.provide(put("a", "written in clear"), open())
-      assert.isTrue(seenIn(database).includes("written in clear"))
-      yield* Effect.gen(function* () {
-        yield* enableStorage
-        yield* cutOver
-        yield* put("a", "written sealed")
-      }).pipe(Effect.provide(open()))
-      assert.isFalse(seenIn(database).includes("written sealed"))
-      yield* Effect.gen(function* () {
-        assert.strictEqual(yield* get("a"), "written sealed")
-        assert.strictEqual((yield* NodeStatus).read().phase, 2)
-      }).pipe(Effect.provide(open()))
-    })
+  it.live(
+    "writes no plaintext value to the database after the cutover, and reads the value after reopening",
+    () =>
+      Effect.gen(function* () {
+        const database = new MemoryDatabase()
+        const open = openerOf(database)
+        yield* Effect.provide(put("a", "written in clear"), open())
+        assert.isTrue(seenIn(database).includes("written in clear"))
+        yield* Effect.gen(function* () {
+          yield* enableStorage
+          yield* cutOver
+          yield* put("a", "written sealed")
+        }).pipe(Effect.provide(open()))
+        assert.isFalse(seenIn(database).includes("written sealed"))
+        yield* Effect.gen(function* () {
+          assert.strictEqual(yield* get("a"), "written sealed")
+          assert.strictEqual((yield* NodeStatus).read().phase, 2)
+        }).pipe(Effect.provide(open()))
+      })
   )
 
   it.live("applies a session's write once across a reopening, and rotates its keys", () =>

@@ -60,15 +60,17 @@ if (Postgres.missing === undefined) {
     PgClient.layer({ url: Redacted.make(`postgres://postgres@127.0.0.1:${port}/postgres`) })
   )
 
-  it.live("encryptEverything removes a leftover piece, although the log is otherwise clean", () =>
-    Effect.gen(function* () {
-      const sql = yield* SqlClient
-      const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
-      assert.isTrue((yield* Effect.andThen(put("a", "1"), encrypt)).isClean)
-      yield* sql`INSERT INTO sealog_piece VALUES ('pieces', 'unfinished', 0, 'plaintext')`
-      assert.isTrue((yield* encrypt).isClean)
-      assert.isEmpty(yield* sql`SELECT 1 FROM sealog_piece WHERE snapshot = 'unfinished'`)
-    }).pipe(Effect.provide([openAt(() => port, "pieces"), client]))
+  it.live(
+    "encryptEverything deletes the plaintext piece of an unfinished snapshot from the database, even if the log is already encrypted",
+    () =>
+      Effect.gen(function* () {
+        const sql = yield* SqlClient
+        const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+        assert.isTrue((yield* Effect.andThen(put("a", "1"), encrypt)).isClean)
+        yield* sql`INSERT INTO sealog_piece VALUES ('pieces', 'unfinished', 0, 'plaintext')`
+        assert.isTrue((yield* encrypt).isClean)
+        assert.isEmpty(yield* sql`SELECT 1 FROM sealog_piece WHERE snapshot = 'unfinished'`)
+      }).pipe(Effect.provide([openAt(() => port, "pieces"), client]))
   )
 
   it.live("SharedLogSql.names lists every log of its tables, beyond one page", () =>

@@ -145,47 +145,56 @@ describe("encryptEverything", () => {
     expect(database.secrets, "later snapshots are sealed without the option").toEqual([])
   })
 
-  scenario("works on a node with a machine", function* (database) {
-    const machine = Layer.succeed(StateMachine, {
-      apply: (request, store) => {
-        store.put(Buffer.from(name), request)
-        return request
-      },
-      read: (query) => query
-    })
-    const node = Layer.provide(database.around(SharedNode.layer(plain)), machine)
-    const propose = Replica.use((replica) => replica.propose(Buffer.from(value)))
-    expect((yield* Effect.provide(Effect.andThen(propose, encrypt), node)).isClean).toBe(true)
-    expect(database.secrets).toEqual([])
-  })
+  scenario(
+    "leaves no plaintext in the database of a node with a custom state machine",
+    function* (database) {
+      const machine = Layer.succeed(StateMachine, {
+        apply: (request, store) => {
+          store.put(Buffer.from(name), request)
+          return request
+        },
+        read: (query) => query
+      })
+      const node = Layer.provide(database.around(SharedNode.layer(plain)), machine)
+      const propose = Replica.use((replica) => replica.propose(Buffer.from(value)))
+      expect((yield* Effect.provide(Effect.andThen(propose, encrypt), node)).isClean).toBe(true)
+      expect(database.secrets).toEqual([])
+    }
+  )
 
-  scenario("finishes a log that was only cut over", function* (database) {
-    yield* database.fill(plain)
-    yield* Effect.gen(function* () {
-      yield* Effect.andThen(write, cutOverOnly)
-      const { database, entries } = yield* ownAudit
-      expect(database?.snapshot).toBe("plaintext")
-      expect(entries.clearCount).toBeGreaterThan(0)
-      expect(auditReasons(yield* audit).join()).toContain(
-        "snapshot in the database is not encrypted"
-      )
-    }).pipe(database.open({}))
-    const refusal = yield* Effect.flip(database.open(required)(read))
-    expect(refusal.message).toContain("encryptEverything")
-    expect((yield* database.open({})(encrypt)).isClean).toBe(true)
-    yield* database.expectClean
-  })
+  scenario(
+    "removes the plaintext entries and snapshot that a cutover alone leaves in the database",
+    function* (database) {
+      yield* database.fill(plain)
+      yield* Effect.gen(function* () {
+        yield* Effect.andThen(write, cutOverOnly)
+        const { database, entries } = yield* ownAudit
+        expect(database?.snapshot).toBe("plaintext")
+        expect(entries.clearCount).toBeGreaterThan(0)
+        expect(auditReasons(yield* audit).join()).toContain(
+          "snapshot in the database is not encrypted"
+        )
+      }).pipe(database.open({}))
+      const refusal = yield* Effect.flip(database.open(required)(read))
+      expect(refusal.message).toContain("encryptEverything")
+      expect((yield* database.open({})(encrypt)).isClean).toBe(true)
+      yield* database.expectClean
+    }
+  )
 
-  scenario("finishes a converted log, which warns until then", function* (database) {
-    const directory = yield* newDirectory
-    yield* database.open(plain)(Effect.andThen(write, cutOverOnly))
-    const converted = yield* database.open({ sealing: "convert" })(ownAudit)
-    expect(converted.database?.snapshot).toBe("outdated")
-    expect((yield* database.open({ ...required, directory })(encrypt)).isClean).toBe(true)
-    expect(database.warnings).toEqual([expect.stringContaining(directory)])
-    expect(secretsIn(directory)).toEqual([])
-    yield* database.expectClean
-  })
+  scenario(
+    "removes the plaintext that remains after `sealing: convert`, which the node warns of until then",
+    function* (database) {
+      const directory = yield* newDirectory
+      yield* database.open(plain)(Effect.andThen(write, cutOverOnly))
+      const converted = yield* database.open({ sealing: "convert" })(ownAudit)
+      expect(converted.database?.snapshot).toBe("outdated")
+      expect((yield* database.open({ ...required, directory })(encrypt)).isClean).toBe(true)
+      expect(database.warnings).toEqual([expect.stringContaining(directory)])
+      expect(secretsIn(directory)).toEqual([])
+      yield* database.expectClean
+    }
+  )
 
   for (const options of [{ beginSealed: true }, required]) {
     scenario(`renews a snapshot of level 10, with ${Object.keys(options)}`, function* (database) {
@@ -229,31 +238,42 @@ describe("encryptEverything on a MovableNode", () => {
     yield* database.expectClean
   })
 
-  scenario("cleans the directory before the move", function* (database) {
-    const directory = yield* newDirectory
-    const [, result] = yield* database.openMovable(directory)(Effect.all([write, encrypt, move]))
-    expect(result).toMatchObject({ isClean: true })
-    expect(result.outOfReach).toBeUndefined()
-    yield* expectClean(database, directory)
-  })
+  scenario(
+    "leaves no plaintext if it runs before the log moves to the database",
+    function* (database) {
+      const directory = yield* newDirectory
+      const [, result] = yield* database.openMovable(directory)(Effect.all([write, encrypt, move]))
+      expect(result).toMatchObject({ isClean: true })
+      expect(result.outOfReach).toBeUndefined()
+      yield* expectClean(database, directory)
+    }
+  )
 
-  scenario("cleans the old log file after the move", function* (database) {
-    const directory = yield* newDirectory
-    const [, , result] = yield* database.openMovable(directory)(Effect.all([write, move, encrypt]))
-    expect(result.isClean).toBe(true)
-    yield* expectClean(database, directory)
-  })
+  scenario(
+    "leaves no plaintext in the old local log file if it runs after the move to the database",
+    function* (database) {
+      const directory = yield* newDirectory
+      const [, , result] = yield* database.openMovable(directory)(
+        Effect.all([write, move, encrypt])
+      )
+      expect(result.isClean).toBe(true)
+      yield* expectClean(database, directory)
+    }
+  )
 
-  scenario("cleans the old log file after another process has scrubbed", function* (database) {
-    const directory = yield* newDirectory
-    yield* database.openMovable(directory)(Effect.all([write, move]))
-    yield* database.open({})(encrypt)
-    yield* Effect.gen(function* () {
-      expect((yield* ownAudit).logMayKeep).toBe("notWrittenAnew")
-      expect((yield* encrypt).isClean).toBe(true)
-    }).pipe(database.openMovable(directory))
-    yield* expectClean(database, directory)
-  })
+  scenario(
+    "leaves no plaintext in the old local log file, even if another process has already encrypted the database",
+    function* (database) {
+      const directory = yield* newDirectory
+      yield* database.openMovable(directory)(Effect.all([write, move]))
+      yield* database.open({})(encrypt)
+      yield* Effect.gen(function* () {
+        expect((yield* ownAudit).logMayKeep).toBe("notWrittenAnew")
+        expect((yield* encrypt).isClean).toBe(true)
+      }).pipe(database.openMovable(directory))
+      yield* expectClean(database, directory)
+    }
+  )
 })
 
 describe("the other procedures", () => {

@@ -290,21 +290,23 @@ recipe("the restricted role can move, encrypt and open a log", function* (url, f
   }).pipe(at(url.replace("//postgres@", "//log_holder@")))
 })
 
-it.live("the program that changes a KEK keeps the KEK of its backup", () =>
-  Effect.gen(function* () {
-    const { folder, path } = yield* programOf(
-      blocksOf("embed/encryption", "Encrypting a running node")[0]!
-    )
-    const options = { cwd: folder, variables: ProgramRun.keepsCompiled }
-    const { code, stderr } = yield* Effect.promise(() =>
-      ProgramRun.run(process.execPath, [path], options)
-    )
-    expect(code, stderr).toBe(0)
-    const [from, directory] = [join(folder, "before.snapshot"), join(folder, "restored")]
-    yield* Effect.gen(function* () {
-      yield* runProcedure(restoreSnapshot({ from, directory, nodeName }))
-      const restored = Effect.provide(Kv.getText("a"), Sealog.layerKv({ directory, nodeName }))
-      expect(yield* restored).toBe("written in plaintext")
-    }).pipe(Effect.provide(KekProviderFile.layer({ path: join(folder, "old.kek") })))
-  }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
+it.live(
+  "the manual's example that changes a KEK keeps the old KEK in a file, which restores the earlier backup",
+  () =>
+    Effect.gen(function* () {
+      const { folder, path } = yield* programOf(
+        blocksOf("embed/encryption", "Encrypting a running node")[0]!
+      )
+      const options = { cwd: folder, variables: ProgramRun.keepsCompiled }
+      const { code, stderr } = yield* Effect.promise(() =>
+        ProgramRun.run(process.execPath, [path], options)
+      )
+      expect(code, stderr).toBe(0)
+      const [from, directory] = [join(folder, "before.snapshot"), join(folder, "restored")]
+      yield* Effect.gen(function* () {
+        yield* runProcedure(restoreSnapshot({ from, directory, nodeName }))
+        const restored = Effect.provide(Kv.getText("a"), Sealog.layerKv({ directory, nodeName }))
+        expect(yield* restored).toBe("written in plaintext")
+      }).pipe(Effect.provide(KekProviderFile.layer({ path: join(folder, "old.kek") })))
+    }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
 )

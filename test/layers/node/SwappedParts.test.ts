@@ -52,66 +52,73 @@ const nodes: Readonly<Record<string, (options: Options, directory: string) => No
     )
 }
 
-describe.each(Object.entries(nodes))("%s with swapped parts", (_, nodeOf) => {
-  const open = (options: Options) =>
-    Layer.unwrap(Effect.map(temporaryDirectory, (directory) => nodeOf(options, directory)))
+describe.each(Object.entries(nodes))(
+  "%s with services replaced through the option `parts`",
+  (_, nodeOf) => {
+    const open = (options: Options) =>
+      Layer.unwrap(Effect.map(temporaryDirectory, (directory) => nodeOf(options, directory)))
 
-  it.live("calls each replacement, and builds it again when it reopens", () =>
-    Effect.gen(function* () {
-      const calls = new Set<string>()
-      const watching =
-        <Part>(method: keyof Part & string) =>
-        (part: Part): Part => ({
-          ...part,
-          [method]: (...args: ReadonlyArray<unknown>) => {
-            calls.add(method)
-            return Reflect.apply(part[method] as () => unknown, part, args)
+    it.live("calls each replacement, and builds it again when it reopens", () =>
+      Effect.gen(function* () {
+        const calls = new Set<string>()
+        const watching =
+          <Part>(method: keyof Part & string) =>
+          (part: Part): Part => ({
+            ...part,
+            [method]: (...args: ReadonlyArray<unknown>) => {
+              calls.add(method)
+              return Reflect.apply(part[method] as () => unknown, part, args)
+            }
+          })
+        const node = open({
+          parts: {
+            keystore: Layer.effect(Keystore, Effect.map(Keystore, watching("get"))),
+            barrier: Layer.effect(
+              QuiescenceBarrier,
+              Effect.map(QuiescenceBarrier, watching("close"))
+            ),
+            sidecar: Layer.effect(Sidecar, Effect.map(Sidecar, watching("state"))),
+            wrapFlag: Layer.effect(WrapFlag, Effect.map(WrapFlag, watching("set")))
           }
         })
-      const node = open({
-        parts: {
-          keystore: Layer.effect(Keystore, Effect.map(Keystore, watching("get"))),
-          barrier: Layer.effect(
-            QuiescenceBarrier,
-            Effect.map(QuiescenceBarrier, watching("close"))
-          ),
-          sidecar: Layer.effect(Sidecar, Effect.map(Sidecar, watching("state"))),
-          wrapFlag: Layer.effect(WrapFlag, Effect.map(WrapFlag, watching("set")))
+        for (const opening of ["first", "second"]) {
+          calls.clear()
+          yield* Effect.provide(Effect.all([enableStorage, cutOver, Kv.put("a", "1")]), node)
+          expect(calls, opening).toEqual(new Set(["get", "close", "state", "set"]))
         }
-      })
-      for (const opening of ["first", "second"]) {
-        calls.clear()
-        yield* Effect.provide(Effect.all([enableStorage, cutOver, Kv.put("a", "1")]), node)
-        expect(calls, opening).toEqual(new Set(["get", "close", "state", "set"]))
-      }
-    }).pipe(Effect.provide(surroundings))
-  )
+      }).pipe(Effect.provide(surroundings))
+    )
 
-  it.live("refuses a part that it does not know, or that is not a layer", () =>
-    Effect.gen(function* () {
-      for (const parts of [{ keyStore: Layer.empty }, { barrier: {} }, Layer.empty, "barrier"]) {
-        const refusal = yield* Effect.flip(Layer.build(open({ parts: parts as PartReplacements })))
-        expect(refusal).toMatchObject({ _tag: "SettingRefused", setting: "parts" })
-      }
-    }).pipe(Effect.provide(surroundings))
-  )
-
-  it.live("begins encrypted with a keystore that has a KEK of its own, and only then", () =>
-    Effect.gen(function* () {
-      const phaseWith = (source: ReturnType<typeof kek>) =>
-        Effect.andThen(Kv.put("a", "1"), NodeStatus.status).pipe(
-          Effect.provide(
-            open({
-              beginSealed: true,
-              parts: { keystore: Layer.provide(KeystoreLive.layer, source) }
-            })
+    it.live("refuses a part that it does not know, or that is not a layer", () =>
+      Effect.gen(function* () {
+        for (const parts of [{ keyStore: Layer.empty }, { barrier: {} }, Layer.empty, "barrier"]) {
+          const refusal = yield* Effect.flip(
+            Layer.build(open({ parts: parts as PartReplacements }))
           )
-        )
-      expect(yield* phaseWith(kek())).toMatchObject({ phase: 2 })
-      expect((yield* Effect.flip(phaseWith(KekProviderNone.layer)))._tag).toBe("KekUnavailable")
-    }).pipe(Effect.provide([KekProviderNone.layer, Logger.layer([])]))
-  )
-})
+          expect(refusal).toMatchObject({ _tag: "SettingRefused", setting: "parts" })
+        }
+      }).pipe(Effect.provide(surroundings))
+    )
+
+    it.live(
+      "starts with `beginSealed` if the custom keystore has its own KEK, and otherwise fails with KekUnavailable",
+      () =>
+        Effect.gen(function* () {
+          const phaseWith = (source: ReturnType<typeof kek>) =>
+            Effect.andThen(Kv.put("a", "1"), NodeStatus.status).pipe(
+              Effect.provide(
+                open({
+                  beginSealed: true,
+                  parts: { keystore: Layer.provide(KeystoreLive.layer, source) }
+                })
+              )
+            )
+          expect(yield* phaseWith(kek())).toMatchObject({ phase: 2 })
+          expect((yield* Effect.flip(phaseWith(KekProviderNone.layer)))._tag).toBe("KekUnavailable")
+        }).pipe(Effect.provide([KekProviderNone.layer, Logger.layer([])]))
+    )
+  }
+)
 
 describe.each(["storage", "raft"] as const)("a keystore that lacks the %s key", (purpose) => {
   const setUp = Effect.map(temporaryDirectory, (directory) => {

@@ -104,23 +104,26 @@ const scenario = (
     ).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
   )
 
-scenario("the rows of an unfinished move are a finding until the move is done", function* (world) {
-  yield* world.abandonMove()
-  yield* Effect.gen(function* () {
-    const result = yield* encrypt
-    expect(result.isClean).toBe(false)
-    expect(auditReasons(result.audit)).toEqual(unfinished)
-    expect(result.outOfReach).toBeDefined()
-    const { begunMove: _, ...ofOlderClient } = result.audit.members[0]!.audit!
-    expect(MemberAudit.leftOf(ofOlderClient)).toEqual([{ what: "logFile", reason: "holdsClear" }])
-    yield* move
-    expect((yield* encrypt).isClean).toBe(true)
-  }).pipe(world.open())
-  expect(world.hasPlaintext).toBe(false)
-})
+scenario(
+  "the encryption audit reports the rows of an unfinished move to a database until the move is done",
+  function* (world) {
+    yield* world.abandonMove()
+    yield* Effect.gen(function* () {
+      const result = yield* encrypt
+      expect(result.isClean).toBe(false)
+      expect(auditReasons(result.audit)).toEqual(unfinished)
+      expect(result.outOfReach).toBeDefined()
+      const { begunMove: _, ...ofOlderClient } = result.audit.members[0]!.audit!
+      expect(MemberAudit.leftOf(ofOlderClient)).toEqual([{ what: "logFile", reason: "holdsClear" }])
+      yield* move
+      expect((yield* encrypt).isClean).toBe(true)
+    }).pipe(world.open())
+    expect(world.hasPlaintext).toBe(false)
+  }
+)
 
 scenario(
-  "deleting the rows of an unfinished move cleans the audit, but old copies stay listed",
+  "the encryption audit is clean once the database rows of an unfinished move are deleted, but `outOfReach` still lists old copies",
   function* (world) {
     const empty = world.database.moment()
     yield* world.abandonMove()
@@ -131,43 +134,55 @@ scenario(
   }
 )
 
-scenario("after a move has begun, a database that does not answer is a finding", function* (world) {
-  yield* world.abandonMove()
-  world.answers = false
-  expect((yield* world.open()(encrypt)).isClean).toBe(false)
-  expect(yield* world.open()(reasons), "the note outlives a scrub").toEqual(unanswered)
-})
-
-scenario("before any move, the audit needs no answer of the database", function* (world) {
-  for (const answers of [true, false]) {
-    world.answers = answers
-    const { isClean, outOfReach } = yield* world.open()(Effect.andThen(write, encrypt))
-    expect({ isClean, outOfReach }).toEqual({ isClean: true, outOfReach: undefined })
+scenario(
+  "once a log has begun to move to a database, the encryption audit is not clean while that database is unreachable",
+  function* (world) {
+    yield* world.abandonMove()
+    world.answers = false
+    expect((yield* world.open()(encrypt)).isClean).toBe(false)
+    expect(yield* world.open()(reasons), "the note outlives a scrub").toEqual(unanswered)
   }
-})
+)
+
+scenario(
+  "if a log has never begun to move to a database, the encryption audit is clean even if that database is unreachable",
+  function* (world) {
+    for (const answers of [true, false]) {
+      world.answers = answers
+      const { isClean, outOfReach } = yield* world.open()(Effect.andThen(write, encrypt))
+      expect({ isClean, outOfReach }).toEqual({ isClean: true, outOfReach: undefined })
+    }
+  }
+)
 
 for (const moment of ["start", "audit"]) {
-  scenario(`a node notes an earlier release's move at its ${moment}`, function* (world) {
-    // Like the directory of an earlier release, this copy has no note of the move.
-    yield* world.open()(write)
-    copied(`${world.folder}/node`, `${world.folder}/copy`)
-    yield* world.abandonMove()
-    world.answers = moment === "start"
-    yield* Effect.gen(function* () {
-      if (moment === "start") return
-      world.answers = true
-      yield* audit
-    }).pipe(world.open("copy"))
-    world.answers = false
-    expect(auditReasons((yield* world.open("copy")(encrypt)).audit)).toEqual(unanswered)
-  })
+  scenario(
+    `at its ${moment}, a node detects and records that an earlier release began to move its log to a database`,
+    function* (world) {
+      // Like the directory of an earlier release, this copy has no note of the move.
+      yield* world.open()(write)
+      copied(`${world.folder}/node`, `${world.folder}/copy`)
+      yield* world.abandonMove()
+      world.answers = moment === "start"
+      yield* Effect.gen(function* () {
+        if (moment === "start") return
+        world.answers = true
+        yield* audit
+      }).pipe(world.open("copy"))
+      world.answers = false
+      expect(auditReasons((yield* world.open("copy")(encrypt)).audit)).toEqual(unanswered)
+    }
+  )
 }
 
-scenario("a move that ends during the audit's query does not hide its rows", function* (world) {
-  yield* Effect.gen(function* () {
-    yield* write
-    const { resume } = yield* world.startMove
-    world.beforeRecords = Effect.asVoid(Effect.orDie(resume))
-    expect((yield* audit).members[0]?.audit?.database?.snapshot).toBe("plaintext")
-  }).pipe(world.open())
-})
+scenario(
+  "the encryption audit reports a plaintext snapshot in the database even if the log finishes moving there during the audit",
+  function* (world) {
+    yield* Effect.gen(function* () {
+      yield* write
+      const { resume } = yield* world.startMove
+      world.beforeRecords = Effect.asVoid(Effect.orDie(resume))
+      expect((yield* audit).members[0]?.audit?.database?.snapshot).toBe("plaintext")
+    }).pipe(world.open())
+  }
+)
