@@ -78,7 +78,7 @@ describe("changeKek", () => {
 })
 
 it.live(
-  "a wait for a member that is down does not name the members that are only a moment behind",
+  "a KEK change reports that it waits for an unreachable member, but not for a member that lags only briefly",
   () =>
     Effect.gen(function* () {
       const surveys = [false, true].map((isPast) => [

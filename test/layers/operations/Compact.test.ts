@@ -61,7 +61,7 @@ describe("compact", () => {
   )
 
   it.effect(
-    "skips newer files, refuses an index of the future, and does not make plaintext count as clean",
+    "skips files that are already compacted through the index, refuses a future index, and never reports plaintext files as clean",
     () =>
       Effect.gen(function* () {
         yield* ready
@@ -114,7 +114,7 @@ describe("the removal of a KEK", () => {
     }
   }
 
-  it.live("leaves no trace of its slot in any page", () =>
+  it.live("leaves no copy of the removed KEK's slot key in any LMDB file", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const { change, source } = rotation()
@@ -161,7 +161,7 @@ describe("the removal of a KEK", () => {
     }).pipe(Effect.provide([source, quiet]), inTime)
   })
 
-  it.effect("names only the member that lacks space", () => {
+  it.effect("reports only the member that lacks disk space as not yet compacted", () => {
     const { change, source } = rotation()
     return Effect.gen(function* () {
       const names = ["n1", "n2", "n3"]

@@ -26,29 +26,31 @@ const fileOf = Effect.fnUntraced(function* (text: string) {
 const keyCount = Stream.runCount(Kv.entries())
 
 describe("importKeys", () => {
-  it.effect("obeys `prefix` as the command does, and warns of an input without keys", () =>
-    Effect.gen(function* () {
-      const load = (text: string, options: Omit<ImportOptions, "from">) =>
-        runProcedure(importKeys({ ...options, from: Stream.make(Buffer.from(text)) }))
-      yield* load("PASSWORD=one\n", { format: "env", prefix: "shop/" })
-      yield* load('{"request_id":"1","data":{"PASSWORD":"two"}}', {
-        format: "vault",
-        prefix: "mail/"
-      })
-      for (const options of [
-        { prefix: "a/" },
-        { format: "env", prefix: 1 },
-        { format: "env", prefx: "a/" }
-      ]) {
-        const loading = load(lines, { format: "jsonl", ...options } as never)
-        expect(yield* Effect.catchDefect(loading, Effect.succeed)).toBeInstanceOf(TypeError)
-      }
-      expect((yield* load("", { format: "jsonl" })).warning).toContain("holds no keys")
-      expect(yield* Stream.runCollect(Kv.entries())).toEqual([
-        ["mail/PASSWORD", "two"],
-        ["shop/PASSWORD", "one"]
-      ])
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "puts `prefix` before the names of env and Vault input, refuses invalid options, and warns of an input without keys",
+    () =>
+      Effect.gen(function* () {
+        const load = (text: string, options: Omit<ImportOptions, "from">) =>
+          runProcedure(importKeys({ ...options, from: Stream.make(Buffer.from(text)) }))
+        yield* load("PASSWORD=one\n", { format: "env", prefix: "shop/" })
+        yield* load('{"request_id":"1","data":{"PASSWORD":"two"}}', {
+          format: "vault",
+          prefix: "mail/"
+        })
+        for (const options of [
+          { prefix: "a/" },
+          { format: "env", prefix: 1 },
+          { format: "env", prefx: "a/" }
+        ]) {
+          const loading = load(lines, { format: "jsonl", ...options } as never)
+          expect(yield* Effect.catchDefect(loading, Effect.succeed)).toBeInstanceOf(TypeError)
+        }
+        expect((yield* load("", { format: "jsonl" })).warning).toContain("holds no keys")
+        expect(yield* Stream.runCollect(Kv.entries())).toEqual([
+          ["mail/PASSWORD", "two"],
+          ["shop/PASSWORD", "one"]
+        ])
+      }).pipe(Effect.provide(quietNode()))
   )
 
   it.live("checks a file, then writes it, and reports how far it is", () =>
@@ -95,19 +97,23 @@ describe("importKeys", () => {
     })
   )
 
-  it.live("reports what it does not keep, and puts a prefix before bare names", () =>
-    Effect.gen(function* () {
-      const { address } = yield* servedNode
-      const run = yield* clientAt(address)
-      const from = yield* fileOf('[{"key":"a","flags":1,"value":"eA=="}]')
-      expect((yield* run(runProcedure(importKeys({ from, format: "consul" })))).warning).toMatch(
-        /flags/
-      )
-      const line = ["kv", "import", "--prefix=app/", "--endpoint", address]
-      assertRefused(yield* sealogReading("", ...line), /FormatTakesNoPrefix/)
-      expect((yield* sealogReading("A=$B", ...line, "--format=env")).stderr).toMatch(/not expanded/)
-      expect(yield* succeed("kv", "range", "--endpoint", address)).toContain("a\tx\napp/A\t$B")
-    })
+  it.live(
+    "warns that it drops Consul flags and does not expand variables, and puts `--prefix` before env names",
+    () =>
+      Effect.gen(function* () {
+        const { address } = yield* servedNode
+        const run = yield* clientAt(address)
+        const from = yield* fileOf('[{"key":"a","flags":1,"value":"eA=="}]')
+        expect((yield* run(runProcedure(importKeys({ from, format: "consul" })))).warning).toMatch(
+          /flags/
+        )
+        const line = ["kv", "import", "--prefix=app/", "--endpoint", address]
+        assertRefused(yield* sealogReading("", ...line), /FormatTakesNoPrefix/)
+        expect((yield* sealogReading("A=$B", ...line, "--format=env")).stderr).toMatch(
+          /not expanded/
+        )
+        expect(yield* succeed("kv", "range", "--endpoint", address)).toContain("a\tx\napp/A\t$B")
+      })
   )
 
   it.live("fails with a typed error and writes nothing if the file is invalid or missing", () =>

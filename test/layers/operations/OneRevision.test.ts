@@ -44,26 +44,36 @@ const setUp = Effect.gen(function* () {
   return { ...fronted, name, range, revisions, write }
 })
 
-it.effect("a read beside a writer shows one revision, or nothing", () =>
-  Effect.gen(function* () {
-    const { range, write } = yield* setUp
-    const busy = (options: RangeOptions) => Effect.tap(range(options), () => write)
-    const { entries, revision } = (yield* OneRevision.read(busy, all))!
-    expect([revision, entries.map(({ value }) => Buffer.from(value)).join()]).toEqual([3, "A,B,C"])
-    expect((yield* OneRevision.read(busy, all))?.revision).toBe(6)
-    const earlierRelease = (options: RangeOptions) => busy({ ...options, viewId: undefined })
-    expect(yield* OneRevision.read(earlierRelease, all)).toBeUndefined()
-  })
+it.effect(
+  "a paged range read returns one revision despite concurrent writes, or no result if the node runs an earlier release",
+  () =>
+    Effect.gen(function* () {
+      const { range, write } = yield* setUp
+      const busy = (options: RangeOptions) => Effect.tap(range(options), () => write)
+      const { entries, revision } = (yield* OneRevision.read(busy, all))!
+      expect([revision, entries.map(({ value }) => Buffer.from(value)).join()]).toEqual([
+        3,
+        "A,B,C"
+      ])
+      expect((yield* OneRevision.read(busy, all))?.revision).toBe(6)
+      const earlierRelease = (options: RangeOptions) => busy({ ...options, viewId: undefined })
+      expect(yield* OneRevision.read(earlierRelease, all)).toBeUndefined()
+    })
 )
 
-it.effect("descending pages show one revision too", () =>
-  Effect.gen(function* () {
-    const { range, write } = yield* setUp
-    const busy = (options: RangeOptions) =>
-      Effect.tap(range({ ...options, reverse: true }), () => write)
-    const { entries, revision } = (yield* OneRevision.read(busy, all))!
-    expect([revision, entries.map(({ value }) => Buffer.from(value)).join()]).toEqual([3, "C,B,A"])
-  })
+it.effect(
+  "a paged range read in descending order returns one revision despite concurrent writes",
+  () =>
+    Effect.gen(function* () {
+      const { range, write } = yield* setUp
+      const busy = (options: RangeOptions) =>
+        Effect.tap(range({ ...options, reverse: true }), () => write)
+      const { entries, revision } = (yield* OneRevision.read(busy, all))!
+      expect([revision, entries.map(({ value }) => Buffer.from(value)).join()]).toEqual([
+        3,
+        "C,B,A"
+      ])
+    })
 )
 
 it.effect(
@@ -90,7 +100,7 @@ it.effect.each([
   { pauseMillis: 6_000, mebibytes: 15, expected: [3, 3, 3] },
   { pauseMillis: 6_000, mebibytes: 18, expected: [3, 4, 4] }
 ])(
-  "growing files close the view of one revision only if its reader is slow: %j",
+  "if the data files grow, a paged range read loses its fixed revision only if the reader is slow: %j",
   ({ expected, mebibytes, pauseMillis }) =>
     Effect.gen(function* () {
       const { cluster, name, revisions } = yield* setUp
@@ -103,7 +113,7 @@ it.effect.each([
 )
 
 it.effect.each(["a stall", "a scrub", "low space"] as const)(
-  "%s closes a reader's view of one revision",
+  "after %s, a paged range read loses its fixed revision, and its later pages show newer data",
   (cause) =>
     Effect.gen(function* () {
       const { cluster, name, revisions } = yield* setUp
@@ -119,25 +129,29 @@ it.effect.each(["a stall", "a scrub", "low space"] as const)(
     })
 )
 
-it.effect("no view opens on a state whose data key has been retired meanwhile", () =>
-  Effect.gen(function* () {
-    const { cluster, name } = yield* setUp
-    const keystore = Context.get(cluster.services(name), Keystore)
-    const opensWith = (get: typeof keystore.get) =>
-      RangeView.make.pipe(
-        Effect.flatMap(({ open }) => open("view")),
-        Effect.provideContext(Context.add(cluster.services(name), Keystore, { ...keystore, get })),
-        Effect.scoped,
-        inTime
-      )
-    expect([yield* opensWith(keystore.get), yield* opensWith(() => undefined)]).toEqual([
-      true,
-      false
-    ])
-  })
+it.effect(
+  "a paged range read cannot hold a revision whose data key is no longer in the keystore",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, name } = yield* setUp
+      const keystore = Context.get(cluster.services(name), Keystore)
+      const opensWith = (get: typeof keystore.get) =>
+        RangeView.make.pipe(
+          Effect.flatMap(({ open }) => open("view")),
+          Effect.provideContext(
+            Context.add(cluster.services(name), Keystore, { ...keystore, get })
+          ),
+          Effect.scoped,
+          inTime
+        )
+      expect([yield* opensWith(keystore.get), yield* opensWith(() => undefined)]).toEqual([
+        true,
+        false
+      ])
+    })
 )
 
-it.effect("a stale read needs no majority", () =>
+it.effect("a stale paged range read returns all keys while a majority of the members is down", () =>
   Effect.gen(function* () {
     const { crash, followers, leader, range } = yield* setUp
     yield* Effect.forEach([leader, followers[1]], crash)
@@ -145,12 +159,14 @@ it.effect("a stale read needs no majority", () =>
   })
 )
 
-it.effect("another member answers for a damaged page", () =>
-  Effect.gen(function* () {
-    const { cluster, marks, name, range } = yield* setUp
-    yield* cluster.on(name, flip("kv", "b"))
-    const { entries } = (yield* OneRevision.read(range, all))!
-    expect(Buffer.from(entries[1]!.value)).toEqual(text("B"))
-    expect([...marks]).toEqual([name])
-  })
+it.effect(
+  "a paged range read gets the right value from another member if a follower's row is damaged",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, marks, name, range } = yield* setUp
+      yield* cluster.on(name, flip("kv", "b"))
+      const { entries } = (yield* OneRevision.read(range, all))!
+      expect(Buffer.from(entries[1]!.value)).toEqual(text("B"))
+      expect([...marks]).toEqual([name])
+    })
 )

@@ -41,7 +41,7 @@ describe("a procedure", () => {
     })
   )
 
-  it.live("is interrupted in the middle of a step with its consumer", () =>
+  it.live("interrupts its running step when its consumer is interrupted", () =>
     Effect.gen(function* () {
       const log: Array<string> = []
       const started = yield* Deferred.make<void>()

@@ -88,33 +88,35 @@ it.live("a purge stays unfinished while its final check finds an unknown file", 
   })
 )
 
-it.effect("a purge answers retries in its grace period, shows as unfinished, and resumes", () =>
-  Effect.gen(function* () {
-    const store = yield* KvStore
-    const put = (sequence: number) =>
-      store.put(Buffer.of(1), Buffer.of(sequence), { session: { sessionId, sequence } })
-    yield* store.openSession(sessionId)
-    const first = yield* put(1)
-    yield* NodeProcedures.purge({ graceMillis: 5_000, raiseLevel: true }).pipe(
-      Stream.takeUntil((event) => event._tag === "PurgeProgress" && event.leftCount <= 3),
-      Stream.runDrain
-    )
-    expect(yield* put(1)).toEqual(first)
-    const second = yield* put(2)
-    expect((yield* NodeStatus.status).unfinished).toMatchObject([{ step: "purge" }])
-    expect((yield* NodeStatus.status).leaderSteps).toEqual(["purge"])
-    // The leader ends its part by itself. The files wait for the command.
-    while ((yield* NodeStatus.status).leaderSteps !== undefined) yield* Effect.sleep(500)
-    expect((yield* NodeStatus.status).unfinished).toMatchObject([{ step: "purge" }])
-    expect(yield* resume).toMatchObject({ revision: first.revision, wasFinished: false })
-    expect((yield* NodeStatus.status).unfinished).toEqual([])
-    expect((yield* Effect.flip(put(1)))._tag).toBe("SequenceForgotten")
-    expect(yield* put(2)).toEqual(second)
-    expect(yield* purge).toMatchObject({
-      revision: second.revision,
-      members: [{ wasClean: false }]
-    })
-  }).pipe(Effect.provide(inMemory()), inTime)
+it.effect(
+  "an interrupted purge shows as unfinished until it is resumed, and a write retried in its grace period still gets its original result",
+  () =>
+    Effect.gen(function* () {
+      const store = yield* KvStore
+      const put = (sequence: number) =>
+        store.put(Buffer.of(1), Buffer.of(sequence), { session: { sessionId, sequence } })
+      yield* store.openSession(sessionId)
+      const first = yield* put(1)
+      yield* NodeProcedures.purge({ graceMillis: 5_000, raiseLevel: true }).pipe(
+        Stream.takeUntil((event) => event._tag === "PurgeProgress" && event.leftCount <= 3),
+        Stream.runDrain
+      )
+      expect(yield* put(1)).toEqual(first)
+      const second = yield* put(2)
+      expect((yield* NodeStatus.status).unfinished).toMatchObject([{ step: "purge" }])
+      expect((yield* NodeStatus.status).leaderSteps).toEqual(["purge"])
+      // The leader ends its part by itself. The files wait for the command.
+      while ((yield* NodeStatus.status).leaderSteps !== undefined) yield* Effect.sleep(500)
+      expect((yield* NodeStatus.status).unfinished).toMatchObject([{ step: "purge" }])
+      expect(yield* resume).toMatchObject({ revision: first.revision, wasFinished: false })
+      expect((yield* NodeStatus.status).unfinished).toEqual([])
+      expect((yield* Effect.flip(put(1)))._tag).toBe("SequenceForgotten")
+      expect(yield* put(2)).toEqual(second)
+      expect(yield* purge).toMatchObject({
+        revision: second.revision,
+        members: [{ wasClean: false }]
+      })
+    }).pipe(Effect.provide(inMemory()), inTime)
 )
 
 it.effect("a purge sends an idle watcher a revision to resume from, and the watch continues", () =>
@@ -132,7 +134,7 @@ it.effect("a purge sends an idle watcher a revision to resume from, and the watc
 )
 
 it.effect(
-  "a purge is refused below its level or with a log in a database, and raises no level",
+  "a purge is refused if the format level is too low or the log is in a database, and leaves the level unchanged",
   () =>
     Effect.gen(function* () {
       const cases = [

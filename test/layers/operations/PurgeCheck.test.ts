@@ -16,7 +16,7 @@ const problemsOf = (audit: object | undefined, isConfirmed = true): ReadonlyArra
     { revision: 5, endedIndex: 9 } as never
   )
 
-it("the final check of a purge passes at its exact bounds, if the members are confirmed", () => {
+it("the final check of a purge passes if every member just meets its requirements, but fails if the member list is unconfirmed", () => {
   expect(problemsOf(clean)).toEqual([])
   expect(problemsOf(clean, false)).toHaveLength(1)
 })

@@ -55,23 +55,25 @@ describe.each([false, true])("recover, encrypted: %s", (isEncrypted) => {
     })
   )
 
-  it.live("replays the log despite a lost page of the history, and changes no linked source", () =>
-    Effect.gen(function* () {
-      const { directory, log, state } = yield* setUp(isEncrypted, true)
-      zero(state, "leaf of history", 3)
-      for (const name of ["log", "state"]) {
-        fs.renameSync(join(directory, name), `${directory}-${name}`)
-        fs.symlinkSync(`${directory}-${name}`, join(directory, name))
-      }
-      const bytes = () => Buffer.concat([log, state].map((file) => fs.readFileSync(file)))
-      const before = bytes()
-      expect(yield* recover(directory)).toMatchObject(whole)
-      expect(bytes().equals(before)).toBe(true)
-    })
+  it.live(
+    "saves every key although an LMDB page of the history is zeroed, and does not change source files behind symbolic links",
+    () =>
+      Effect.gen(function* () {
+        const { directory, log, state } = yield* setUp(isEncrypted, true)
+        zero(state, "leaf of history", 3)
+        for (const name of ["log", "state"]) {
+          fs.renameSync(join(directory, name), `${directory}-${name}`)
+          fs.symlinkSync(`${directory}-${name}`, join(directory, name))
+        }
+        const bytes = () => Buffer.concat([log, state].map((file) => fs.readFileSync(file)))
+        const before = bytes()
+        expect(yield* recover(directory)).toMatchObject(whole)
+        expect(bytes().equals(before)).toBe(true)
+      })
   )
 
   it.live(
-    "a node halts at the writes of a session with a damaged key, and recover saves them",
+    "a node halts when it replays writes whose session row is damaged, and recover saves those writes",
     () =>
       Effect.gen(function* () {
         const { directory, state } = yield* setUp(isEncrypted, true)
@@ -115,12 +117,14 @@ it.live.each([
   })
 )
 
-it.live("replays the log although the page of the sessions is lost", () =>
-  Effect.gen(function* () {
-    const { directory, state } = yield* setUp(true, true)
-    zero(state, "leaf of sessions", 0)
-    expect(yield* recover(directory)).toMatchObject({ ...whole, possibleRetryCount: tailCount })
-  })
+it.live(
+  "recover saves every key although an LMDB page of the session table is zeroed, and counts the possible retries",
+  () =>
+    Effect.gen(function* () {
+      const { directory, state } = yield* setUp(true, true)
+      zero(state, "leaf of sessions", 0)
+      expect(yield* recover(directory)).toMatchObject({ ...whole, possibleRetryCount: tailCount })
+    })
 )
 
 it.live("recover starts fewer processes than a truncated file has leaf pages", () =>
@@ -146,15 +150,17 @@ it.live("recover starts fewer processes than a truncated file has leaf pages", (
   })
 )
 
-it.live("derives the lost format of a plaintext file from its checksums", () =>
-  Effect.gen(function* () {
-    const { directory, state } = yield* setUp(false, true)
-    zero(state, "leaf of meta", 0)
-    expect(yield* recover(directory)).toMatchObject(whole)
-  })
+it.live(
+  "recover saves every key of a plaintext file although the LMDB page that records its format is zeroed",
+  () =>
+    Effect.gen(function* () {
+      const { directory, state } = yield* setUp(false, true)
+      zero(state, "leaf of meta", 0)
+      expect(yield* recover(directory)).toMatchObject(whole)
+    })
 )
 
-it.live("denies access to local users if the records of access are lost", () =>
+it.live("a recovered node denies access to local users if its access records were lost", () =>
   Effect.gen(function* () {
     const { directory, state } = yield* setUp(true)
     zero(state, "leaf of members", 0)
@@ -171,33 +177,38 @@ const activeKeysIn = (directory: string) =>
     Object.values(Result.getOrThrow(ReplicatedState.loadHead(reader, Node.groupId))!.sidecar.active)
   ).pipe(Effect.provide(Node.storesOffline({ directory })))
 
-it.live("without the log, warns of the latest writes, and draws new data keys", () =>
-  Effect.gen(function* () {
-    const { directory, log } = yield* setUp(true)
-    const oldKeys = yield* activeKeysIn(directory)
-    fs.truncateSync(log, 3 * 8192)
-    const stderr = expect.stringContaining("the latest writes may be missing")
-    expect(yield* recover(directory)).toMatchObject({ ...whole, lostRecords: ["log"], stderr })
-    expect(new Set([...oldKeys, ...(yield* activeKeysIn(`${directory}-new`))]).size).toBe(4)
-  })
+it.live(
+  "if the log is lost, recover warns that the latest writes may be missing, and creates new data keys",
+  () =>
+    Effect.gen(function* () {
+      const { directory, log } = yield* setUp(true)
+      const oldKeys = yield* activeKeysIn(directory)
+      fs.truncateSync(log, 3 * 8192)
+      const stderr = expect.stringContaining("the latest writes may be missing")
+      expect(yield* recover(directory)).toMatchObject({ ...whole, lostRecords: ["log"], stderr })
+      expect(new Set([...oldKeys, ...(yield* activeKeysIn(`${directory}-new`))]).size).toBe(4)
+    })
 )
 
-it.live("without the log, never takes a half-staged generation", () =>
-  Effect.gen(function* () {
-    const { directory } = yield* setUp(false)
-    const [both, onlyStaged] = [`${directory}-both`, `${directory}-staged`]
-    const current = yield* Effect.gen(function* () {
-      const { generation } = yield* (yield* StateStore).stage
-      for (const image of [both, onlyStaged]) copied(join(directory, "state"), join(image, "state"))
-      return generation - 1
-    }).pipe(Effect.scoped, Effect.provide(Node.storesOffline({ directory })))
-    fs.rmSync(join(onlyStaged, "state", `${current}`), { recursive: true })
-    expect(yield* recover(both)).toMatchObject({ ...whole, lostRecords: ["log"] })
-    expect((yield* recover(onlyStaged)).message).toContain("no complete state")
-  })
+it.live(
+  "if the log is lost, recover never uses a generation of the state that was only partly written",
+  () =>
+    Effect.gen(function* () {
+      const { directory } = yield* setUp(false)
+      const [both, onlyStaged] = [`${directory}-both`, `${directory}-staged`]
+      const current = yield* Effect.gen(function* () {
+        const { generation } = yield* (yield* StateStore).stage
+        for (const image of [both, onlyStaged])
+          copied(join(directory, "state"), join(image, "state"))
+        return generation - 1
+      }).pipe(Effect.scoped, Effect.provide(Node.storesOffline({ directory })))
+      fs.rmSync(join(onlyStaged, "state", `${current}`), { recursive: true })
+      expect(yield* recover(both)).toMatchObject({ ...whole, lostRecords: ["log"] })
+      expect((yield* recover(onlyStaged)).message).toContain("no complete state")
+    })
 )
 
-it.live("without the state, replays a log that was never compacted", () =>
+it.live("if the state is lost, recover rebuilds it from a log that was never compacted", () =>
   Effect.gen(function* () {
     const directory = `${(yield* setUp(false)).directory}-young`
     const node = yield* Process.serve(optionsOf(folder, directory))

@@ -32,7 +32,7 @@ const waitWith = (...statuses: ReadonlyArray<object | undefined>) =>
     return { result: yield* Fiber.join(fiber), reported, readCount }
   })
 
-describe("the wait for a rewrite", () => {
+describe("the wait for a rewrite (the re-encryption of stored values)", () => {
   it.effect("ignores the end of an earlier rewrite", () =>
     Effect.gen(function* () {
       const { reported, result } = yield* waitWith(undefined, earlier, running, ended)

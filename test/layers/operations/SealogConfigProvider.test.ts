@@ -94,51 +94,55 @@ it.live("refuses a prefix that is too large", () => {
   )
 })
 
-it.live("gives a program what `sealog run` gives it, also among Consul's folders", () =>
-  withKeys(
-    {
-      "": "",
-      "DB/": "",
-      DB_HOST: "h",
-      "DB/PORT": "5",
-      "log.max-size": "9",
-      IDS_0: "a",
-      IDS_1: "b",
-      PYTHONUNBUFFERED: "1"
-    },
-    Effect.gen(function* () {
-      const config = Config.all([
-        Config.nested(Config.String("HOST"), "DB"),
-        Config.Int("DB_PORT"),
-        Config.Int("log_max_size"),
-        Config.schema(Schema.Struct({ HOST: Schema.String, PORT: Schema.Int }), "DB"),
-        Config.schema(Schema.Struct({ IDS: Schema.Array(Schema.String) }))
-      ])
-      const settings = yield* WholePrefix.read(yield* KvStore, Buffer.from(prefix))
-      const { env } = yield* Effect.fromResult(
-        Variables.of(settings, { prefix, env: {}, override: false, allow: [] })
-      )
-      expect(yield* config.parse(yield* SealogConfigProvider.make({ prefix }))).toEqual(
-        yield* config.parse(ConfigProvider.fromEnvRecord(env))
-      )
-    })
-  )
+it.live(
+  "reads the same configuration as the environment variables of `sealog run`, even if Consul's empty folder keys are present",
+  () =>
+    withKeys(
+      {
+        "": "",
+        "DB/": "",
+        DB_HOST: "h",
+        "DB/PORT": "5",
+        "log.max-size": "9",
+        IDS_0: "a",
+        IDS_1: "b",
+        PYTHONUNBUFFERED: "1"
+      },
+      Effect.gen(function* () {
+        const config = Config.all([
+          Config.nested(Config.String("HOST"), "DB"),
+          Config.Int("DB_PORT"),
+          Config.Int("log_max_size"),
+          Config.schema(Schema.Struct({ HOST: Schema.String, PORT: Schema.Int }), "DB"),
+          Config.schema(Schema.Struct({ IDS: Schema.Array(Schema.String) }))
+        ])
+        const settings = yield* WholePrefix.read(yield* KvStore, Buffer.from(prefix))
+        const { env } = yield* Effect.fromResult(
+          Variables.of(settings, { prefix, env: {}, override: false, allow: [] })
+        )
+        expect(yield* config.parse(yield* SealogConfigProvider.make({ prefix }))).toEqual(
+          yield* config.parse(ConfigProvider.fromEnvRecord(env))
+        )
+      })
+    )
 )
 
-it.live("prefers the exact key, and does not guess between two others", () =>
-  withKeys(
-    { "a/b": "1", a_b: "2", "c-d": "3", "c.d": "4", e_f: Uint8Array.of(0xff) },
-    Effect.gen(function* () {
-      const read = (...path: Array<string>) => Config.schema(Schema.String, path)
-      expect([yield* read("a", "b"), yield* read("a_b"), yield* read("c-d")]).toEqual([
-        "1",
-        "2",
-        "3"
-      ])
-      expect((yield* Effect.flip(read("c_d"))).message).toContain("two keys")
-      expect((yield* Effect.flip(read("e", "f"))).message).toContain("not UTF-8")
-    }).pipe(Effect.provide(SealogConfigProvider.layer({ prefix })))
-  )
+it.live(
+  "prefers the key that matches a config path exactly, and fails if two keys match only after their separators are converted",
+  () =>
+    withKeys(
+      { "a/b": "1", a_b: "2", "c-d": "3", "c.d": "4", e_f: Uint8Array.of(0xff) },
+      Effect.gen(function* () {
+        const read = (...path: Array<string>) => Config.schema(Schema.String, path)
+        expect([yield* read("a", "b"), yield* read("a_b"), yield* read("c-d")]).toEqual([
+          "1",
+          "2",
+          "3"
+        ])
+        expect((yield* Effect.flip(read("c_d"))).message).toContain("two keys")
+        expect((yield* Effect.flip(read("e", "f"))).message).toContain("not UTF-8")
+      }).pipe(Effect.provide(SealogConfigProvider.layer({ prefix })))
+    )
 )
 
 it.live("warns of a prefix without keys or without its slash, and of a gap in an array", () =>

@@ -47,43 +47,48 @@ const nodeIn = (directory: string, level: number) =>
     [kek(), Logger.layer([]), Layer.succeed(LevelLimit, level)]
   )
 
-it.live("kv export fails with advice, and exports the rest with the flag", () =>
-  Effect.gen(function* () {
-    const { address, node } = yield* servedNode
-    yield* Effect.provideContext(Effect.all([enableStorage, fill, flip("kv", "b")]), node)
-    const out = join(yield* temporaryDirectory, "out")
-    const flags = ["--endpoint", address, "--out", out]
-    for (const command of [
-      ["kv", "export"],
-      ["snapshot", "save"]
-    ]) {
-      const { code, stderr } = yield* run([...command, ...flags])
-      expect(stderr).toMatch(/sealog check.*--skip-damaged/)
-      expect([code === 0, existsSync(out)]).toEqual([false, false])
-    }
-    const { stderr, stdout } = yield* run(["kv", "export", ...flags, "--skip-damaged", "--json"])
-    expect(stderr).toContain("lost: the key b")
-    expect(JSON.parse(stdout)).toMatchObject({ count: 2, lost })
-    expect((yield* run(["kv", "import", out, "--endpoint", address])).code).toBe(0)
-  })
+it.live(
+  "`kv export` fails with advice at a damaged key, and exports the other keys with `--skip-damaged`",
+  () =>
+    Effect.gen(function* () {
+      const { address, node } = yield* servedNode
+      yield* Effect.provideContext(Effect.all([enableStorage, fill, flip("kv", "b")]), node)
+      const out = join(yield* temporaryDirectory, "out")
+      const flags = ["--endpoint", address, "--out", out]
+      for (const command of [
+        ["kv", "export"],
+        ["snapshot", "save"]
+      ]) {
+        const { code, stderr } = yield* run([...command, ...flags])
+        expect(stderr).toMatch(/sealog check.*--skip-damaged/)
+        expect([code === 0, existsSync(out)]).toEqual([false, false])
+      }
+      const { stderr, stdout } = yield* run(["kv", "export", ...flags, "--skip-damaged", "--json"])
+      expect(stderr).toContain("lost: the key b")
+      expect(JSON.parse(stdout)).toMatchObject({ count: 2, lost })
+      expect((yield* run(["kv", "import", out, "--endpoint", address])).code).toBe(0)
+    })
 )
 
-it.live("recover ends with advice if both files are cut", () =>
-  Effect.gen(function* () {
-    const [directory, into] = [yield* temporaryDirectory, join(yield* temporaryDirectory, "new")]
-    yield* Effect.provide(fill, nodeIn(directory, 11))
-    for (const folder of ["log", "state/0"]) truncateSync(join(directory, folder, "data.mdb"), 8192)
-    const { stderr } = yield* run([
-      "recover",
-      "--data-dir",
-      directory,
-      "--into",
-      into,
-      "--skip-damaged"
-    ])
-    expect(stderr).toContain("restore a backup")
-    expect(existsSync(into)).toBe(false)
-  })
+it.live(
+  "recover advises restoring a backup, and creates nothing, if both the log and the state file are truncated",
+  () =>
+    Effect.gen(function* () {
+      const [directory, into] = [yield* temporaryDirectory, join(yield* temporaryDirectory, "new")]
+      yield* Effect.provide(fill, nodeIn(directory, 11))
+      for (const folder of ["log", "state/0"])
+        truncateSync(join(directory, folder, "data.mdb"), 8192)
+      const { stderr } = yield* run([
+        "recover",
+        "--data-dir",
+        directory,
+        "--into",
+        into,
+        "--skip-damaged"
+      ])
+      expect(stderr).toContain("restore a backup")
+      expect(existsSync(into)).toBe(false)
+    })
 )
 
 it.effect("an export loses nothing if each member has a different damaged key", () =>
@@ -99,24 +104,26 @@ it.effect("an export loses nothing if each member has a different damaged key", 
   })
 )
 
-it.live("recover names a damaged file whole if its path has a semicolon", () =>
-  Effect.gen(function* () {
-    const root = join(yield* temporaryDirectory, "a;b")
-    const [directory, into] = [join(root, "old"), join(root, "new")]
-    yield* Effect.provide(fill, nodeIn(directory, 11))
-    truncateSync(join(directory, "state/0/data.mdb"), 0)
-    const recovering = Recovery.recover({
-      directory,
-      into,
-      keepsAccess: false,
-      skipsDamaged: false
+it.live(
+  "the error of recover shows the full path of a damaged file, even if the path has a semicolon",
+  () =>
+    Effect.gen(function* () {
+      const root = join(yield* temporaryDirectory, "a;b")
+      const [directory, into] = [join(root, "old"), join(root, "new")]
+      yield* Effect.provide(fill, nodeIn(directory, 11))
+      truncateSync(join(directory, "state/0/data.mdb"), 0)
+      const recovering = Recovery.recover({
+        directory,
+        into,
+        keepsAccess: false,
+        skipsDamaged: false
+      })
+      const failure = yield* Effect.flip(Effect.provide(Effect.scoped(recovering), kek()))
+      expect(failure).toMatchObject({
+        _tag: "SurvivorDamaged",
+        detail: expect.stringMatching(/a;b\/.*data\.mdb is damaged \(empty\)$/)
+      })
     })
-    const failure = yield* Effect.flip(Effect.provide(Effect.scoped(recovering), kek()))
-    expect(failure).toMatchObject({
-      _tag: "SurvivorDamaged",
-      detail: expect.stringMatching(/a;b\/.*data\.mdb is damaged \(empty\)$/)
-    })
-  })
 )
 
 describe.each([11, 12])("at level %i", (level) => {
@@ -158,7 +165,7 @@ describe.each([11, 12])("at level %i", (level) => {
   )
 
   it.live(
-    "verify and restore find a damaged row in an old backup, and the flag keeps leases right",
+    "verify and restore detect damaged rows in a backup, and `skipsDamaged` restores the other keys with their leases",
     () =>
       Effect.gen(function* () {
         const root = yield* temporaryDirectory

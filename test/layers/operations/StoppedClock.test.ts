@@ -60,7 +60,7 @@ describe.each(Object.entries(nodes))("with a stopped test clock, %s", (_, nodeOf
       )
     })
 
-  test("encrypts twice while it is written to", function* () {
+  test("finishes encryptEverything during concurrent writes, and finishes a second call too", function* () {
     const encrypting = yield* Effect.forkChild(encrypt)
     while (encrypting.pollUnsafe() === undefined) yield* Kv.put("a", "1")
     expect((yield* Fiber.join(encrypting)).isClean).toBe(true)
@@ -84,7 +84,7 @@ describe.each(Object.entries(nodes))("with a stopped test clock, %s", (_, nodeOf
     for (const keyId of result.exposedKeys) yield* runProcedure(NodeProcedures.retireDek({ keyId }))
   })
 
-  test("compacts, checks and saves", function* () {
+  test("finishes compact, checkCluster and saveSnapshot", function* () {
     yield* runProcedure(NodeProcedures.compact())
     expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
     yield* Effect.flatMap(temporaryDirectory, (directory) =>
