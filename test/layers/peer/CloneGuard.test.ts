@@ -83,18 +83,20 @@ describe("a clone of a running member", () => {
     })
   )
 
-  it.live("is still refused for a wrong key, an old boot count or another address", () =>
-    Effect.gen(function* () {
-      const { log, pairs } = yield* openCluster
-      const [from, to] = pairs[0]!
-      const start = { ...nextStart, bootCount: 1 }
-      expect(yield* greet(from, to, { start })).toBe("diskRolledBack")
-      expect(yield* greet({ ...from, address: to.address }, to)).toBe("otherAddress")
-      while (!to.events.some((event) => "reason" in event && event.reason === "otherKey")) {
-        expect(yield* greet(from, to, { keyOf: 4 })).toBe("otherKey")
-      }
-      expect(log.all).toEqual([])
-    })
+  it.live(
+    "is refused with the specific reason if it has a wrong node key, an old boot count or another address",
+    () =>
+      Effect.gen(function* () {
+        const { log, pairs } = yield* openCluster
+        const [from, to] = pairs[0]!
+        const start = { ...nextStart, bootCount: 1 }
+        expect(yield* greet(from, to, { start })).toBe("diskRolledBack")
+        expect(yield* greet({ ...from, address: to.address }, to)).toBe("otherAddress")
+        while (!to.events.some((event) => "reason" in event && event.reason === "otherKey")) {
+          expect(yield* greet(from, to, { keyOf: 4 })).toBe("otherKey")
+        }
+        expect(log.all).toEqual([])
+      })
   )
 })
 

@@ -61,26 +61,28 @@ const makeIdentity = Effect.fnUntraced(function* (
 })
 
 describe("PeerIdentity", () => {
-  it.effect("accepts only the first of two concurrent copies of a disk, also later", () =>
-    Effect.gen(function* () {
-      const disk = yield* Latch.make(false)
-      const { judge } = yield* makeIdentity(disk.await)
-      const kept = greetingOf({ bootCount: 4 })
-      const copy = greetingOf({ bootCount: 4, openingId: "e".repeat(32) as OpeningId })
-      const judging = yield* Effect.forEach([kept, copy], (greeting) =>
-        Effect.forkChild(Effect.exit(judge(greeting)), { startImmediately: true })
-      )
-      yield* disk.open
-      const [first, second] = yield* Fiber.joinAll(judging)
-      expect(first).toMatchObject({ _tag: "Success" })
-      expect(second).toMatchObject({ _tag: "Failure" })
-      yield* judge(kept)
-      expect(yield* Effect.flip(judge(copy))).toMatchObject({ reason: "diskRolledBack" })
-    })
+  it.effect(
+    "accepts only the first of two nodes that connect at once from copies of one disk, and keeps refusing the second",
+    () =>
+      Effect.gen(function* () {
+        const disk = yield* Latch.make(false)
+        const { judge } = yield* makeIdentity(disk.await)
+        const kept = greetingOf({ bootCount: 4 })
+        const copy = greetingOf({ bootCount: 4, openingId: "e".repeat(32) as OpeningId })
+        const judging = yield* Effect.forEach([kept, copy], (greeting) =>
+          Effect.forkChild(Effect.exit(judge(greeting)), { startImmediately: true })
+        )
+        yield* disk.open
+        const [first, second] = yield* Fiber.joinAll(judging)
+        expect(first).toMatchObject({ _tag: "Success" })
+        expect(second).toMatchObject({ _tag: "Failure" })
+        yield* judge(kept)
+        expect(yield* Effect.flip(judge(copy))).toMatchObject({ reason: "diskRolledBack" })
+      })
   )
 
   it.effect.each([1, 2])(
-    "reports the wrong key of member %i only if no handshake succeeds",
+    "logs that member %i was refused for a wrong node key only if the refusals go on without a successful handshake",
     (memberId) =>
       Effect.gen(function* () {
         const events: Array<NodeEvent> = []

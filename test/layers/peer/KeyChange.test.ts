@@ -106,20 +106,22 @@ it.live("a peer that has only a member's old key loses both connections", () =>
   })
 )
 
-it.live("a key proof from another connection does not keep a connection open", () =>
-  Effect.gen(function* () {
-    const one = yield* openMember(1, { keyOf: 1 })
-    const two = { id: 2, address: { port: 1 } } as Member
-    know(one, two)
-    const socket = yield* Dial.dialled(one.address, Tls.keysOf(identityOf(2)))
-    const another = yield* Dial.dialled(one.address, Tls.keysOf(identityOf(2)))
-    socket.send("keyProof", KeyProof.encode(newKey.privateKey, another.binding!))
-    const answer = yield* Dial.asked(one.address, socket, { type: "hello", body: greetingOf(2) })
-    expect([answer.type, connectionOf(one).announcedPin]).toEqual(["welcome", newKey.pin])
-    socket.onFrame = () => {}
-    know(one, two, newKey)
-    yield* socket.closed
-  })
+it.live(
+  "a connection closes at a change of the node key if its proof of the new key was made for another connection",
+  () =>
+    Effect.gen(function* () {
+      const one = yield* openMember(1, { keyOf: 1 })
+      const two = { id: 2, address: { port: 1 } } as Member
+      know(one, two)
+      const socket = yield* Dial.dialled(one.address, Tls.keysOf(identityOf(2)))
+      const another = yield* Dial.dialled(one.address, Tls.keysOf(identityOf(2)))
+      socket.send("keyProof", KeyProof.encode(newKey.privateKey, another.binding!))
+      const answer = yield* Dial.asked(one.address, socket, { type: "hello", body: greetingOf(2) })
+      expect([answer.type, connectionOf(one).announcedPin]).toEqual(["welcome", newKey.pin])
+      socket.onFrame = () => {}
+      know(one, two, newKey)
+      yield* socket.closed
+    })
 )
 
 it("a key proof is valid only for its key and its TLS connection", () => {

@@ -56,25 +56,27 @@ describe("MemoryNetwork", () => {
     })
   )
 
-  it.effect("refuses a node of another cluster, and another opening of a directory", () =>
-    Effect.gen(function* () {
-      const network = new MemoryNetwork()
-      const [, two] = yield* openOn(network, 2)
-      const message = numbered(1, 2, 7)
-      const caller = network.callerOf(message.from)!
-      const callerWith = (node: Partial<Caller["node"]>) => ({
-        ...caller,
-        node: { ...caller.node, ...node }
+  it.effect(
+    "drops messages from another cluster, and from a second copy of a data directory unless its boot count is higher",
+    () =>
+      Effect.gen(function* () {
+        const network = new MemoryNetwork()
+        const [, two] = yield* openOn(network, 2)
+        const message = numbered(1, 2, 7)
+        const caller = network.callerOf(message.from)!
+        const callerWith = (node: Partial<Caller["node"]>) => ({
+          ...caller,
+          node: { ...caller.node, ...node }
+        })
+        const openingId = "e".repeat(32) as OpeningId
+        const clusterId = "f".repeat(32) as ClusterId
+        expect(network.deliver(message, { ...caller, clusterId })).toBe(false)
+        expect(network.deliver(message)).toBe(true)
+        expect(network.deliver(message, callerWith({ openingId }))).toBe(false)
+        expect(network.deliver(message, callerWith({ openingId, bootCount: 2 }))).toBe(true)
+        // The first opening now counts as the old copy.
+        expect(network.deliver(message)).toBe(false)
+        expect(two!.numbersFrom(1)).toEqual([7, 7])
       })
-      const openingId = "e".repeat(32) as OpeningId
-      const clusterId = "f".repeat(32) as ClusterId
-      expect(network.deliver(message, { ...caller, clusterId })).toBe(false)
-      expect(network.deliver(message)).toBe(true)
-      expect(network.deliver(message, callerWith({ openingId }))).toBe(false)
-      expect(network.deliver(message, callerWith({ openingId, bootCount: 2 }))).toBe(true)
-      // The first opening now counts as the old copy.
-      expect(network.deliver(message)).toBe(false)
-      expect(two!.numbersFrom(1)).toEqual([7, 7])
-    })
   )
 })

@@ -113,22 +113,24 @@ describe("members that dial each other (SPEC §3, §9)", () => {
     ["otherGroup", { groupId: 3 as never }],
     ["otherName", { nodeName: "other" as never }],
     ["otherIncarnation", { incarnation: incarnationOf(7) }]
-  ])("refuse each other as %s, log it once, and deliver no message", ([reason, opening]) =>
-    scoped(
-      Effect.gen(function* () {
-        const one = yield* openMember(1)
-        const two = yield* openMember(2, opening === undefined ? {} : { opening })
-        introduce(one, two)
-        const sending = () => two.post.transport.send([numbered(2, 1, 1)])
-        yield* until(() => two.post.unreachable.length > 5, sending)
-        // Each side logs at most twice: when it refuses, and when it is refused.
-        for (const at of [one, two]) {
-          expect(new Set(refusals(at))).toEqual(new Set([reason]))
-          expect(refusals(at).length).toBeLessThanOrEqual(2)
-        }
-        expect([one.post.messages, two.post.messages]).toEqual([[], []])
-      })
-    )
+  ])(
+    "refuse each other with the reason %s if an identity is unexpected, do not log each attempt, and deliver no message",
+    ([reason, opening]) =>
+      scoped(
+        Effect.gen(function* () {
+          const one = yield* openMember(1)
+          const two = yield* openMember(2, opening === undefined ? {} : { opening })
+          introduce(one, two)
+          const sending = () => two.post.transport.send([numbered(2, 1, 1)])
+          yield* until(() => two.post.unreachable.length > 5, sending)
+          // Each side logs at most twice: when it refuses, and when it is refused.
+          for (const at of [one, two]) {
+            expect(new Set(refusals(at))).toEqual(new Set([reason]))
+            expect(refusals(at).length).toBeLessThanOrEqual(2)
+          }
+          expect([one.post.messages, two.post.messages]).toEqual([[], []])
+        })
+      )
   )
 
   live("refuse a copied or rolled-back disk, until its boot count is higher", () =>
@@ -274,22 +276,24 @@ describe("a peer that is slow, dead or hostile", () => {
     )
   )
 
-  live("is welcomed although this node was blocked for longer than the time-out", () =>
-    scoped(
-      Effect.gen(function* () {
-        const timeoutMillis = 3_000
-        const settings = { peerConnectTimeoutMillis: timeoutMillis }
-        const one = yield* openMember(1, { settings })
-        one.post.transport.setPeers([peerOf(2, 1)], allKnown)
-        const socket = yield* Dial.dialled(one.address)
-        // The node accepts connections in order, so it has accepted `socket` once it closes this one.
-        yield* say(one, Buffer.from("GET / HTTP/1.1\r\n\r\n"))
-        const answer = yield* Effect.forkChild(socket.first, { startImmediately: true })
-        socket.send("hello", greetingOf(2))
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, timeoutMillis + 100)
-        expect((yield* Fiber.join(answer))?.type).toBe("welcome")
-      })
-    )
+  live(
+    "is accepted if its handshake arrived while this node's thread was blocked for longer than the time-out",
+    () =>
+      scoped(
+        Effect.gen(function* () {
+          const timeoutMillis = 3_000
+          const settings = { peerConnectTimeoutMillis: timeoutMillis }
+          const one = yield* openMember(1, { settings })
+          one.post.transport.setPeers([peerOf(2, 1)], allKnown)
+          const socket = yield* Dial.dialled(one.address)
+          // The node accepts connections in order, so it has accepted `socket` once it closes this one.
+          yield* say(one, Buffer.from("GET / HTTP/1.1\r\n\r\n"))
+          const answer = yield* Effect.forkChild(socket.first, { startImmediately: true })
+          socket.send("hello", greetingOf(2))
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, timeoutMillis + 100)
+          expect((yield* Fiber.join(answer))?.type).toBe("welcome")
+        })
+      )
   )
 
   live("cannot keep a member out with a thousand silent connections", () =>

@@ -138,7 +138,7 @@ describe("a member that joined after this node's last known configuration", () =
     })
   )
 
-  live("is accepted by the pin that this node received at its own admission", () =>
+  live("is accepted if its key matches a pin that this node received at its own admission", () =>
     Effect.gen(function* () {
       const admissionPins = new Map([[member(4), identityOf(4).pin]])
       const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
@@ -267,7 +267,7 @@ live("a node that missed a key change accepts a member that joined after that ch
   })
 )
 
-live("a node keeps no voucher for another key, and at most two from a welcome", () =>
+live("a node stores only vouchers for its own key, and at most two from one handshake", () =>
   Effect.gen(function* () {
     const keys = keysOf()
     const { parts } = socketPeer(4, { keyOf: 4, keys })
