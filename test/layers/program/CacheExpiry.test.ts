@@ -58,22 +58,24 @@ const setUp = Effect.gen(function* () {
   }
 })
 
-it.effect("removes the successes and failures of Persistence when they have expired", () =>
-  Effect.gen(function* () {
-    const { cache, nextSleep, persistence } = yield* setUp
-    const sessions = yield* persistence.make({ storeId: "a:b", timeToLive: () => 1_000 })
-    yield* sessions.setMany(
-      Array.from(
-        { length: 300 },
-        (_, id) => [new Session({ id }), id % 2 ? Exit.void : Exit.fail("no")] as const
+it.effect(
+  "the cache deletes the successes and failures that Effect's Persistence has stored once they expire",
+  () =>
+    Effect.gen(function* () {
+      const { cache, nextSleep, persistence } = yield* setUp
+      const sessions = yield* persistence.make({ storeId: "a:b", timeToLive: () => 1_000 })
+      yield* sessions.setMany(
+        Array.from(
+          { length: 300 },
+          (_, id) => [new Session({ id }), id % 2 ? Exit.void : Exit.fail("no")] as const
+        )
       )
-    )
-    const pause = yield* nextSleep
-    assert.strictEqual(yield* cache.size, 300)
-    yield* pause.wake
-    yield* nextSleep
-    assert.strictEqual(yield* cache.size, 0)
-  })
+      const pause = yield* nextSleep
+      assert.strictEqual(yield* cache.size, 300)
+      yield* pause.wake
+      yield* nextSleep
+      assert.strictEqual(yield* cache.size, 0)
+    })
 )
 
 it.effect("the cache's sweep removes expired entries of earlier processes, and nothing else", () =>

@@ -122,21 +122,23 @@ describe("updates", () => {
     }).pipe(Random.withSeed(1))
   )
 
-  it.effect("time out even if uninterruptible, and are then left out of their batch", () =>
-    Effect.gen(function* () {
-      const { clock, count, hold } = yield* setUp
-      const { reached, release } = yield* hold
-      const call = Effect.provideService(Effect.flip(count("a", 60_000)), Clock.Clock, clock)
-      const calls = yield* Effect.forEach([1, 2, 3], () => start(Effect.uninterruptible(call)))
-      yield* reached
-      yield* clock.adjust("5 seconds")
-      for (const error of yield* Fiber.joinAll(calls)) {
-        expect(error).toMatchObject({ reason: "timedOut" })
-      }
-      yield* release
-      // The write that was in flight is applied. The two calls that waited are not.
-      expect(yield* count("a")).toBe(2)
-    })
+  it.effect(
+    "time out even if uninterruptible, and are never written if they were still queued",
+    () =>
+      Effect.gen(function* () {
+        const { clock, count, hold } = yield* setUp
+        const { reached, release } = yield* hold
+        const call = Effect.provideService(Effect.flip(count("a", 60_000)), Clock.Clock, clock)
+        const calls = yield* Effect.forEach([1, 2, 3], () => start(Effect.uninterruptible(call)))
+        yield* reached
+        yield* clock.adjust("5 seconds")
+        for (const error of yield* Fiber.joinAll(calls)) {
+          expect(error).toMatchObject({ reason: "timedOut" })
+        }
+        yield* release
+        // The write that was in flight is applied. The two calls that waited are not.
+        expect(yield* count("a")).toBe(2)
+      })
   )
 
   it.effect("are refused while too many are unsettled", () =>
@@ -168,7 +170,7 @@ describe("updates", () => {
   )
 })
 
-describe("the sweep", () => {
+describe("the sweep that deletes expired records", () => {
   it.effect("removes records a minute after they expire, and keeps all other data", () =>
     Effect.gen(function* () {
       const { count, keysUnder, store, sweepAt } = yield* setUp

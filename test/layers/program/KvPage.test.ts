@@ -31,7 +31,7 @@ const pagesOf = Effect.fnUntraced(function* (
 })
 
 it.effect.each([false, true])(
-  "the entries equal the results of find; withExpiry: %s",
+  "Kv.page and KvValues.page return the same entry as `find`; withExpiry: %s",
   (withExpiry) =>
     Effect.gen(function* () {
       const view = yield* filled
@@ -46,18 +46,20 @@ it.effect.each([false, true])(
     }).pipe(Effect.provide(quietNode()))
 )
 
-it.effect("a view and its copy list by keys without the prefix, even the empty key", () =>
-  Effect.gen(function* () {
-    const view = yield* filled
-    expect(yield* pagesOf(view, { until: "2", limit: 1 })).toEqual([[""], ["1"]])
-    expect(yield* pagesOf({ ...view }, { from: "1", until: "4", limit: 2, reverse: true })).toEqual(
-      [["3", "2"], ["1"]]
-    )
-  }).pipe(Effect.provide(quietNode()))
+it.effect(
+  "KvValues.page takes and returns keys without the prefix, including the empty key, also on a copy of the KvValues object",
+  () =>
+    Effect.gen(function* () {
+      const view = yield* filled
+      expect(yield* pagesOf(view, { until: "2", limit: 1 })).toEqual([[""], ["1"]])
+      expect(
+        yield* pagesOf({ ...view }, { from: "1", until: "4", limit: 2, reverse: true })
+      ).toEqual([["3", "2"], ["1"]])
+    }).pipe(Effect.provide(quietNode()))
 )
 
 it.effect.each([false, true])(
-  "no value of after leads outside the bounds; reverse: %s",
+  "a page has no key outside `from` and `until`, even if the cursor `after` is forged; reverse: %s",
   (reverse) =>
     Effect.gen(function* () {
       const view = yield* filled
@@ -77,31 +79,33 @@ it.effect.each([false, true])(
     }).pipe(Effect.provide(quietNode()))
 )
 
-it.effect("a page refuses invalid options, and an object that is not a view", () =>
-  Effect.gen(function* () {
-    const view = yield* filled
-    for (const options of [
-      undefined,
-      "e/",
-      {},
-      { limit: 1, newest: true },
-      { limit: 1, cursor: undefined },
-      { limit: 1, reverse: "false" }
-    ]) {
-      expect(yield* defectOf(Kv.page(options as never))).toBeInstanceOf(TypeError)
-      expect(yield* defectOf(KvValues.page(view, options as never))).toBeInstanceOf(TypeError)
-    }
-    expect((yield* Effect.flip(KvValues.page(view, { limit: 0 })))._tag).toBe(
-      "RangeLimitOutOfRange"
-    )
-    expect(`${yield* defectOf(KvValues.page({} as never, { limit: 1 }))}`).toContain(
-      "KvValues.make"
-    )
-  }).pipe(Effect.provide(quietNode()))
+it.effect(
+  "Kv.page and KvValues.page refuse invalid options, and KvValues.page refuses an object that is not from KvValues.make",
+  () =>
+    Effect.gen(function* () {
+      const view = yield* filled
+      for (const options of [
+        undefined,
+        "e/",
+        {},
+        { limit: 1, newest: true },
+        { limit: 1, cursor: undefined },
+        { limit: 1, reverse: "false" }
+      ]) {
+        expect(yield* defectOf(Kv.page(options as never))).toBeInstanceOf(TypeError)
+        expect(yield* defectOf(KvValues.page(view, options as never))).toBeInstanceOf(TypeError)
+      }
+      expect((yield* Effect.flip(KvValues.page(view, { limit: 0 })))._tag).toBe(
+        "RangeLimitOutOfRange"
+      )
+      expect(`${yield* defectOf(KvValues.page({} as never, { limit: 1 }))}`).toContain(
+        "KvValues.make"
+      )
+    }).pipe(Effect.provide(quietNode()))
 )
 
 it.effect(
-  "a view skips the waiters of locks, but not a leased record with a key of their form",
+  "KvValues does not list, count or delete the keys of lock waiters, but includes a leased value with a similar key",
   () =>
     Effect.gen(function* () {
       const view = yield* filled
@@ -125,23 +129,25 @@ it.effect(
     }).pipe(Effect.scoped, Effect.provide(quietNode()))
 )
 
-it.effect("a store that ignores reverse causes a TypeError, even with an empty page", () =>
-  Effect.gen(function* () {
-    const view = yield* filled
-    for (const call of [
-      Kv.page({ prefix: "none/", limit: 1, reverse: true }),
-      KvValues.page(view, { limit: 1, reverse: true }),
-      Stream.runHead(Kv.entries("e/", { reverse: true }))
-    ])
-      expect(`${yield* defectOf(call)}`).toMatch(/^TypeError: .*upgrade/)
-    expect(keysOf(yield* Kv.page({ limit: 1 }))).toEqual(["d"])
-  }).pipe(
-    Effect.updateService(KvStore, (store) => ({
-      ...store,
-      range: (options) => store.range({ ...options, reverse: undefined })
-    })),
-    Effect.provide(quietNode())
-  )
+it.effect(
+  "listing with `reverse` dies with a TypeError if the store ignores that option, even if no key matches",
+  () =>
+    Effect.gen(function* () {
+      const view = yield* filled
+      for (const call of [
+        Kv.page({ prefix: "none/", limit: 1, reverse: true }),
+        KvValues.page(view, { limit: 1, reverse: true }),
+        Stream.runHead(Kv.entries("e/", { reverse: true }))
+      ])
+        expect(`${yield* defectOf(call)}`).toMatch(/^TypeError: .*upgrade/)
+      expect(keysOf(yield* Kv.page({ limit: 1 }))).toEqual(["d"])
+    }).pipe(
+      Effect.updateService(KvStore, (store) => ({
+        ...store,
+        range: (options) => store.range({ ...options, reverse: undefined })
+      })),
+      Effect.provide(quietNode())
+    )
 )
 
 it("the protocol refuses reverse together with skipsDamaged", () => {
@@ -150,24 +156,26 @@ it("the protocol refuses reverse together with skipsDamaged", () => {
   expect([isValid(payload), isValid({ ...payload, skipsDamaged: true })]).toEqual([true, false])
 })
 
-it.live("entries obeys its options, and still serves as the callback of map", () =>
-  Effect.gen(function* () {
-    const { address, node } = yield* servedNode
-    yield* Effect.provideContext(filled, node)
-    const lists = Effect.forEach(["d", "e0"].map(Kv.entries), Stream.runCollect)
-    expect(yield* Effect.provideContext(lists, node)).toEqual([[["d", "0"]], [["e0", "6"]]])
-    const client = yield* Effect.acquireRelease(
-      Effect.promise(() => connect({ endpoints: [address] })),
-      ({ close }) => Effect.promise(close)
-    )
-    const pairs = client.entries("e/", { reverse: true, keysOnly: true })
-    expect(yield* Stream.runCollect(Stream.fromAsyncIterable(pairs, String))).toEqual(
-      ["e/4", "e/3", "e/2", "e/1", "e/"].map((key) => [key, ""])
-    )
-  })
+it.live(
+  "`entries` obeys `reverse` and `keysOnly`, and Kv.entries works as the callback of Array.map",
+  () =>
+    Effect.gen(function* () {
+      const { address, node } = yield* servedNode
+      yield* Effect.provideContext(filled, node)
+      const lists = Effect.forEach(["d", "e0"].map(Kv.entries), Stream.runCollect)
+      expect(yield* Effect.provideContext(lists, node)).toEqual([[["d", "0"]], [["e0", "6"]]])
+      const client = yield* Effect.acquireRelease(
+        Effect.promise(() => connect({ endpoints: [address] })),
+        ({ close }) => Effect.promise(close)
+      )
+      const pairs = client.entries("e/", { reverse: true, keysOnly: true })
+      expect(yield* Stream.runCollect(Stream.fromAsyncIterable(pairs, String))).toEqual(
+        ["e/4", "e/3", "e/2", "e/1", "e/"].map((key) => [key, ""])
+      )
+    })
 )
 
-it.live("the two newest of 1,500 events of 2 KB move under 20 KB", () =>
+it.live("Kv.page transfers under 20 KB to read the last two of 1,500 values of 2 KB", () =>
   Effect.gen(function* () {
     const { endpoint, node } = yield* servedNode
     for (let from = 1_000; from < 2_500; from += 100) {

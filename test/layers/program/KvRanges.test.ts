@@ -93,42 +93,46 @@ it.effect.each([
 
 const filledView = Effect.andThen(fill, KvValues.make({ prefix: "a/", value: Schema.Int }))
 
-it.effect("a view counts and deletes by keys without its prefix, even malformed records", () =>
-  Effect.gen(function* () {
-    const view = yield* filledView
-    const selections = [undefined, { until: "" }, { from: "90" }, { prefix: "1", until: "12" }]
-    expect(yield* Effect.forEach(selections, (bounds) => KvValues.count(view, bounds))).toEqual([
-      100, 100, 10, 3
-    ])
-    expect(yield* KvValues.deleteRange(view, { from: "90" })).toEqual({
-      deletedCount: 10,
-      revision: 2
-    })
-    expect(yield* KvValues.deleteRange(view, { all: true })).toMatchObject({ deletedCount: 90 })
-    expect(yield* Kv.count()).toBe(1)
-  }).pipe(Effect.provide(quietNode()))
+it.effect(
+  "KvValues.count and KvValues.deleteRange take bounds without the prefix, and include malformed values",
+  () =>
+    Effect.gen(function* () {
+      const view = yield* filledView
+      const selections = [undefined, { until: "" }, { from: "90" }, { prefix: "1", until: "12" }]
+      expect(yield* Effect.forEach(selections, (bounds) => KvValues.count(view, bounds))).toEqual([
+        100, 100, 10, 3
+      ])
+      expect(yield* KvValues.deleteRange(view, { from: "90" })).toEqual({
+        deletedCount: 10,
+        revision: 2
+      })
+      expect(yield* KvValues.deleteRange(view, { all: true })).toMatchObject({ deletedCount: 90 })
+      expect(yield* Kv.count()).toBe(1)
+    }).pipe(Effect.provide(quietNode()))
 )
 
-it.effect("a view deletes nothing with an unset bound or an unknown option", () =>
-  Effect.gen(function* () {
-    const view = yield* filledView
-    const unnamed = [
-      undefined,
-      {},
-      { from: "1", until: undefined },
-      { from: null, until: "5" },
-      { all: true, prefix: "" }
-    ]
-    for (const options of unnamed)
-      expect((yield* Effect.flip(KvValues.deleteRange(view, options as never)))._tag).toBe(
-        "KeysNotNamed"
-      )
-    for (const options of ["1", { from: "1", olderThan: "5" }, { from: "1", to: undefined }]) {
-      for (const call of [KvValues.count, KvValues.deleteRange]) {
-        const result: Effect.Effect<unknown, unknown> = call(view, options as never)
-        expect(yield* Effect.catchDefect(result, Effect.succeed)).toBeInstanceOf(TypeError)
+it.effect(
+  "KvValues.deleteRange fails and deletes nothing if a bound is unset or an option is unknown",
+  () =>
+    Effect.gen(function* () {
+      const view = yield* filledView
+      const unnamed = [
+        undefined,
+        {},
+        { from: "1", until: undefined },
+        { from: null, until: "5" },
+        { all: true, prefix: "" }
+      ]
+      for (const options of unnamed)
+        expect((yield* Effect.flip(KvValues.deleteRange(view, options as never)))._tag).toBe(
+          "KeysNotNamed"
+        )
+      for (const options of ["1", { from: "1", olderThan: "5" }, { from: "1", to: undefined }]) {
+        for (const call of [KvValues.count, KvValues.deleteRange]) {
+          const result: Effect.Effect<unknown, unknown> = call(view, options as never)
+          expect(yield* Effect.catchDefect(result, Effect.succeed)).toBeInstanceOf(TypeError)
+        }
       }
-    }
-    expect(yield* Kv.count()).toBe(101)
-  }).pipe(Effect.provide(quietNode()))
+      expect(yield* Kv.count()).toBe(101)
+    }).pipe(Effect.provide(quietNode()))
 )

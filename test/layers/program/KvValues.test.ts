@@ -52,7 +52,7 @@ describe("KvValues", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("writes once in a session, however often it is asked", () =>
+  it.effect("applies a put once if it is repeated with the same session and sequence", () =>
     Effect.gen(function* () {
       const store = yield* users
       const sessionId = SessionId.make("cd".repeat(16))

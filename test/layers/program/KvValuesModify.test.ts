@@ -29,7 +29,7 @@ const countersOver = (over: (store: Store) => Partial<Store>) =>
   Effect.updateService(counters, KvStore, (store) => ({ ...store, ...over(store) }))
 const increment = (count = 0) => count + 1
 
-describe("the waiters of modify", () => {
+describe("calls of modify that are queued for the same key", () => {
   /** Three calls for one key, of which the first fails. */
   const outcomesAfter = Effect.fnUntraced(
     function* (failure: unknown, isInChange = false) {
@@ -49,7 +49,7 @@ describe("the waiters of modify", () => {
   )
   const timedOut = new ProposalTimedOut({ timeoutMillis: 1 })
 
-  it.effect("fail as not applied when an outage fails the call ahead", () =>
+  it.effect("fail with NotLeader if the call ahead of them times out or loses its leader", () =>
     Effect.gen(function* () {
       for (const failure of [timedOut, new LeaderLost({ leader: 0, cause: "no answer" })])
         expect(yield* outcomesAfter(failure)).toEqual([failure._tag, "NotLeader", "NotLeader", 1])
@@ -66,24 +66,28 @@ describe("the waiters of modify", () => {
 })
 
 describe("modify and upsert", () => {
-  it.effect("differ for a missing key, and write nothing after a refusal", () =>
-    Effect.gen(function* () {
-      const view = yield* counters
-      expect(yield* view.modify("a", increment)).toBeUndefined()
-      expect(yield* view.find("a")).toBeUndefined()
-      expect([yield* view.upsert("a", increment), yield* view.modify("a", increment)]).toEqual([
-        1, 2
-      ])
-      expect(yield* Effect.flip(view.modify("a", () => Effect.fail("no")))).toBe("no")
-      expect(yield* Effect.flip(view.modify("a", () => 0.5))).toMatchObject({ _tag: "SchemaError" })
-      expect(yield* view.find("a")).toEqual({
-        prefix: "count/",
-        key: "a",
-        value: 2,
-        revision: 2,
-        createRevision: 1
-      })
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "write nothing if the update fails or returns an invalid value, and only upsert creates a missing key",
+    () =>
+      Effect.gen(function* () {
+        const view = yield* counters
+        expect(yield* view.modify("a", increment)).toBeUndefined()
+        expect(yield* view.find("a")).toBeUndefined()
+        expect([yield* view.upsert("a", increment), yield* view.modify("a", increment)]).toEqual([
+          1, 2
+        ])
+        expect(yield* Effect.flip(view.modify("a", () => Effect.fail("no")))).toBe("no")
+        expect(yield* Effect.flip(view.modify("a", () => 0.5))).toMatchObject({
+          _tag: "SchemaError"
+        })
+        expect(yield* view.find("a")).toEqual({
+          prefix: "count/",
+          key: "a",
+          value: 2,
+          revision: 2,
+          createRevision: 1
+        })
+      }).pipe(Effect.provide(quietNode()))
   )
 
   it.effect("lose no write of other processes", () =>
@@ -98,7 +102,7 @@ describe("modify and upsert", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("make one attempt for each caller of one process", () =>
+  it.effect("need no retry if 300 callers in one process update the same key at once", () =>
     Effect.gen(function* () {
       let attemptCount = 0
       const call = Effect.flatMap(counters, (view) => view.upsert("a", () => ++attemptCount))
@@ -134,45 +138,49 @@ describe("modify and upsert", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("warn once if they remove a deadline without being told to", () =>
-    Effect.gen(function* () {
-      yield* (yield* ClusterAdmin).raiseLevel
-      const [view, lines] = [yield* counters, new LogLines()]
-      const warningsAfter = (update: Effect.Effect<unknown, unknown>) =>
-        view.put("secret", 0, { ttl: "90d" }).pipe(
-          Effect.andThen(update),
-          Effect.provide(Logger.layer([lines.logger])),
-          Effect.provideService(References.MinimumLogLevel, "Warn"),
-          Effect.map(() => lines.all.length)
-        )
-      const unrelated = { keepExpiry: true, maxAge: 5 }
-      for (const options of [{ keepExpiry: false }, { ttl: 5_000 }, unrelated]) {
-        expect(yield* warningsAfter(view.modify("secret", increment, options))).toBe(0)
-      }
-      expect(yield* view.find("secret", { withExpiry: true })).toMatchObject({
-        expiresAt: 90 * 86_400_000
-      })
-      expect(yield* warningsAfter(view.upsert("other", increment))).toBe(0)
-      expect(yield* warningsAfter(view.modify("secret", increment))).toBe(1)
-      expect(yield* warningsAfter(view.upsert("secret", increment))).toBe(1)
-      expect(yield* view.find("secret", { withExpiry: true })).not.toHaveProperty("expiresAt")
-      expect(JSON.stringify(lines.all)).not.toContain("secret")
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "warn once if they remove a key's expiry and the caller has set neither `keepExpiry` nor `ttl`",
+    () =>
+      Effect.gen(function* () {
+        yield* (yield* ClusterAdmin).raiseLevel
+        const [view, lines] = [yield* counters, new LogLines()]
+        const warningsAfter = (update: Effect.Effect<unknown, unknown>) =>
+          view.put("secret", 0, { ttl: "90d" }).pipe(
+            Effect.andThen(update),
+            Effect.provide(Logger.layer([lines.logger])),
+            Effect.provideService(References.MinimumLogLevel, "Warn"),
+            Effect.map(() => lines.all.length)
+          )
+        const unrelated = { keepExpiry: true, maxAge: 5 }
+        for (const options of [{ keepExpiry: false }, { ttl: 5_000 }, unrelated]) {
+          expect(yield* warningsAfter(view.modify("secret", increment, options))).toBe(0)
+        }
+        expect(yield* view.find("secret", { withExpiry: true })).toMatchObject({
+          expiresAt: 90 * 86_400_000
+        })
+        expect(yield* warningsAfter(view.upsert("other", increment))).toBe(0)
+        expect(yield* warningsAfter(view.modify("secret", increment))).toBe(1)
+        expect(yield* warningsAfter(view.upsert("secret", increment))).toBe(1)
+        expect(yield* view.find("secret", { withExpiry: true })).not.toHaveProperty("expiresAt")
+        expect(JSON.stringify(lines.all)).not.toContain("secret")
+      }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("refuse a lifetime that a new key would not get", () =>
-    Effect.gen(function* () {
-      const options = { prefix: "count/", value: Schema.Int, keepExpiry: true, ttlMs: 5_000 }
-      const { keepExpiry: _, ...ofView } = options
-      const calls: ReadonlyArray<Effect.Effect<unknown, unknown, KvStore>> = [
-        KvValues.make(ofView),
-        (yield* counters).upsert("a", increment, options)
-      ]
-      for (const call of calls)
-        expect(Cause.pretty(yield* Effect.flip(Effect.sandbox(call)))).toContain(
-          "no option `ttlMs`"
-        )
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "refuse the misspelled option `ttlMs` instead of creating a key that never expires",
+    () =>
+      Effect.gen(function* () {
+        const options = { prefix: "count/", value: Schema.Int, keepExpiry: true, ttlMs: 5_000 }
+        const { keepExpiry: _, ...ofView } = options
+        const calls: ReadonlyArray<Effect.Effect<unknown, unknown, KvStore>> = [
+          KvValues.make(ofView),
+          (yield* counters).upsert("a", increment, options)
+        ]
+        for (const call of calls)
+          expect(Cause.pretty(yield* Effect.flip(Effect.sandbox(call)))).toContain(
+            "no option `ttlMs`"
+          )
+      }).pipe(Effect.provide(quietNode()))
   )
 
   it.effect("give up if another writer always comes first", () =>

@@ -85,14 +85,16 @@ describe("SchemaMachine", () => {
     }).pipe(Effect.provide(nodeOn(disk)))
   })
 
-  it.effect("fails a foreign query with Malformed, and does not propose a foreign request", () =>
-    Effect.gen(function* () {
-      const replica = yield* Replica
-      const alien = Buffer.from("not JSON")
-      expect(yield* Effect.flip(replica.read(alien))).toMatchObject({ format: "counter query" })
-      const refused = String(yield* Effect.exit(replica.propose(alien)))
-      expect(refused).toMatch(/cannot apply this request; nothing was proposed/)
-    }).pipe(Effect.provide(nodeOn(new MemoryDisk())))
+  it.effect(
+    "fails an undecodable query with Malformed, and does not propose an undecodable request",
+    () =>
+      Effect.gen(function* () {
+        const replica = yield* Replica
+        const alien = Buffer.from("not JSON")
+        expect(yield* Effect.flip(replica.read(alien))).toMatchObject({ format: "counter query" })
+        const refused = String(yield* Effect.exit(replica.propose(alien)))
+        expect(refused).toMatch(/cannot apply this request; nothing was proposed/)
+      }).pipe(Effect.provide(nodeOn(new MemoryDisk())))
   )
 
   it.effect("dies if it cannot decode a result, although the request is applied", () =>

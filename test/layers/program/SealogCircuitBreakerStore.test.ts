@@ -27,61 +27,67 @@ const setUp = Effect.gen(function* () {
   return { ...node, clock, first: yield* program(), program, second: yield* program() }
 })
 
-it.effect("keeps the claim of a long probe, also after a renewal has failed", () =>
-  Effect.gen(function* () {
-    const { clock, first, hooks, second, store } = yield* setUp
-    yield* trip(first)
-    yield* clock.adjust(1_000)
-    const renewals = yield* watched(clock, 10_000)
-    const probe = yield* running(first).pipe(
-      Effect.provideService(Clock.Clock, renewals.clock),
-      Effect.provideService(References.MinimumLogLevel, "None")
-    )
-    yield* renewals.asleep
-    for (let renewal = 1; renewal <= 6; renewal++) {
-      hooks.txn = renewal === 2 ? () => unknown : store.txn
-      yield* clock.adjust(10_000)
+it.effect(
+  "a half-open circuit blocks other programs during a long trial call, even if one renewal of that call's lease fails",
+  () =>
+    Effect.gen(function* () {
+      const { clock, first, hooks, second, store } = yield* setUp
+      yield* trip(first)
+      yield* clock.adjust(1_000)
+      const renewals = yield* watched(clock, 10_000)
+      const probe = yield* running(first).pipe(
+        Effect.provideService(Clock.Clock, renewals.clock),
+        Effect.provideService(References.MinimumLogLevel, "None")
+      )
       yield* renewals.asleep
+      for (let renewal = 1; renewal <= 6; renewal++) {
+        hooks.txn = renewal === 2 ? () => unknown : store.txn
+        yield* clock.adjust(10_000)
+        yield* renewals.asleep
+        expect(yield* through(second, good)).toBe("CircuitHalfOpen")
+      }
+      yield* probe.end(good)
+      expect(yield* second.state("a")).toMatchObject({ _tag: "Closed" })
+    })
+)
+
+it.effect(
+  "a half-open circuit allows a new trial call if a frozen program holds the old one for 30 seconds, and ignores the old result",
+  () =>
+    Effect.gen(function* () {
+      const { clock, first, second } = yield* setUp
+      yield* trip(first)
+      yield* clock.adjust(1_000)
+      // The renewals of this probe wait on the clock of the test, which stands still.
+      const frozen = yield* running(first)
+      yield* clock.adjust(29_999)
       expect(yield* through(second, good)).toBe("CircuitHalfOpen")
-    }
-    yield* probe.end(good)
-    expect(yield* second.state("a")).toMatchObject({ _tag: "Closed" })
-  })
+      yield* clock.adjust(1)
+      const probe = yield* running(second)
+      yield* frozen.end(good)
+      expect(yield* second.state("a")).toMatchObject({ _tag: "HalfOpen", probing: true })
+      yield* probe.end(bad)
+      expect(yield* through(first, good)).toBe("open 2000")
+    })
 )
 
-it.effect("replaces the probe of a frozen program, and discards its outcome", () =>
-  Effect.gen(function* () {
-    const { clock, first, second } = yield* setUp
-    yield* trip(first)
-    yield* clock.adjust(1_000)
-    // The renewals of this probe wait on the clock of the test, which stands still.
-    const frozen = yield* running(first)
-    yield* clock.adjust(29_999)
-    expect(yield* through(second, good)).toBe("CircuitHalfOpen")
-    yield* clock.adjust(1)
-    const probe = yield* running(second)
-    yield* frozen.end(good)
-    expect(yield* second.state("a")).toMatchObject({ _tag: "HalfOpen", probing: true })
-    yield* probe.end(bad)
-    expect(yield* through(first, good)).toBe("open 2000")
-  })
+it.effect(
+  "a half-open circuit makes no trial call if the write that reserves the call has an unknown outcome",
+  () =>
+    Effect.gen(function* () {
+      const { clock, first, hooks, second, store } = yield* setUp
+      yield* trip(first)
+      yield* clock.adjust(1_000)
+      hooks.txn = (options) => Effect.andThen(store.txn(options), unknown)
+      expect(yield* through(first, good)).toBe("CircuitBreakerStoreError")
+      hooks.txn = store.txn
+      expect(yield* through(second, good)).toBe("CircuitHalfOpen")
+      yield* clock.adjust(30_000)
+      expect(yield* through(second, good)).toBe("good")
+    })
 )
 
-it.effect("runs no probe whose claim has an unknown outcome", () =>
-  Effect.gen(function* () {
-    const { clock, first, hooks, second, store } = yield* setUp
-    yield* trip(first)
-    yield* clock.adjust(1_000)
-    hooks.txn = (options) => Effect.andThen(store.txn(options), unknown)
-    expect(yield* through(first, good)).toBe("CircuitBreakerStoreError")
-    hooks.txn = store.txn
-    expect(yield* through(second, good)).toBe("CircuitHalfOpen")
-    yield* clock.adjust(30_000)
-    expect(yield* through(second, good)).toBe("good")
-  })
-)
-
-it.effect("writes a healthy circuit once a second", () =>
+it.effect("a circuit breaker writes its state only once a second while its calls succeed", () =>
   Effect.gen(function* () {
     const { clock, first, second, store } = yield* setUp
     for (let call = 0; call < 30; call++) {
@@ -92,10 +98,12 @@ it.effect("writes a healthy circuit once a second", () =>
   })
 )
 
-it.effect.each(["probeLease", "idleTimeToLive", "timeout"])("refuses a %s of zero", (option) =>
-  Effect.gen(function* () {
-    const { program } = yield* setUp
-    const defect = yield* Effect.catchDefect(program({ [option]: 0 }), Effect.succeed)
-    expect(String(defect)).toContain(`RangeError: the option ${option} must be a positive`)
-  })
+it.effect.each(["probeLease", "idleTimeToLive", "timeout"])(
+  "the store dies with a RangeError if the option %s is zero",
+  (option) =>
+    Effect.gen(function* () {
+      const { program } = yield* setUp
+      const defect = yield* Effect.catchDefect(program({ [option]: 0 }), Effect.succeed)
+      expect(String(defect)).toContain(`RangeError: the option ${option} must be a positive`)
+    })
 )

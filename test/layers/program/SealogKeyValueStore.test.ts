@@ -149,18 +149,21 @@ describe("SealogKeyValueStore", () => {
     }).pipe(Effect.provide(storeOn(new MemoryDisk())))
   )
 
-  it.effect("refuses an empty key without a prefix, and reports an unknown outcome", () => {
-    const disk = new MemoryDisk()
-    const bare = SealogKeyValueStore.layer({ prefix: "" }).pipe(Layer.provide(nodeOn(disk)))
-    return Effect.gen(function* () {
-      const store = yield* KeyValueStore.KeyValueStore
-      const refused = yield* Effect.flip(store.set("", "x"))
-      expect(refused.cause).toMatchObject({ _tag: "KeyEmpty" })
-      expect(Failure.isRefused(refused.cause)).toBe(true)
-      disk.nextLogFault = new Error("EIO")
-      expect(Failure.isOpen((yield* Effect.flip(store.set("a", "x"))).cause)).toBe(true)
-    }).pipe(Effect.provide(bare))
-  })
+  it.effect(
+    "refuses an empty key if it has no prefix, and reports a write that hits a disk error as possibly applied",
+    () => {
+      const disk = new MemoryDisk()
+      const bare = SealogKeyValueStore.layer({ prefix: "" }).pipe(Layer.provide(nodeOn(disk)))
+      return Effect.gen(function* () {
+        const store = yield* KeyValueStore.KeyValueStore
+        const refused = yield* Effect.flip(store.set("", "x"))
+        expect(refused.cause).toMatchObject({ _tag: "KeyEmpty" })
+        expect(Failure.isRefused(refused.cause)).toBe(true)
+        disk.nextLogFault = new Error("EIO")
+        expect(Failure.isOpen((yield* Effect.flip(store.set("a", "x"))).cause)).toBe(true)
+      }).pipe(Effect.provide(bare))
+    }
+  )
 })
 
 it.effect("builds a separate store for each of two nodes from one layer", () => {
@@ -191,7 +194,7 @@ describe("Effect's modules on SealogKeyValueStore", () => {
     expect(canaries(stolen(disk), { name: text(ada.name) })).toEqual([])
   }
 
-  it.effect("toSchemaStore keeps values of a schema, sealed", () => {
+  it.effect("toSchemaStore reads a typed value back, and leaves no plaintext of it on disk", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const users = KeyValueStore.toSchemaStore(yield* KeyValueStore.KeyValueStore, User)
@@ -206,46 +209,52 @@ describe("Effect's modules on SealogKeyValueStore", () => {
     }).pipe(Effect.provide(storeOn(disk)))
   })
 
-  it.effect("Persistence keeps exits until they expire, over restarts, sealed", () => {
-    const disk = new MemoryDisk()
-    const make = Effect.flatMap(Persistence.Persistence, (persistence) =>
-      persistence.make({ storeId: "users", timeToLive: () => "1 minute" })
-    )
-    const key = new UserById({ id: "1" })
-    const persisted = Persistence.layerKvs.pipe(Layer.provide(storeOn(disk)))
-    const write = Effect.flatMap(make, (store) => store.set(key, Exit.succeed(ada)))
-    const read = Effect.flatMap(make, (store) => store.get(key))
-    return Effect.gen(function* () {
-      yield* Effect.provide(write, persisted)
-      disk.crash({ keptCommits: 0 })
-      expect(yield* Effect.provide(read, persisted)).toEqual(Exit.succeed(ada))
-      expectSealed(disk)
-      yield* TestClock.adjust("1 minute")
-      expect(yield* Effect.provide(read, persisted)).toBeUndefined()
-    })
-  })
+  it.effect(
+    "Persistence keeps a result across restarts until it expires, and leaves no plaintext of it on disk",
+    () => {
+      const disk = new MemoryDisk()
+      const make = Effect.flatMap(Persistence.Persistence, (persistence) =>
+        persistence.make({ storeId: "users", timeToLive: () => "1 minute" })
+      )
+      const key = new UserById({ id: "1" })
+      const persisted = Persistence.layerKvs.pipe(Layer.provide(storeOn(disk)))
+      const write = Effect.flatMap(make, (store) => store.set(key, Exit.succeed(ada)))
+      const read = Effect.flatMap(make, (store) => store.get(key))
+      return Effect.gen(function* () {
+        yield* Effect.provide(write, persisted)
+        disk.crash({ keptCommits: 0 })
+        expect(yield* Effect.provide(read, persisted)).toEqual(Exit.succeed(ada))
+        expectSealed(disk)
+        yield* TestClock.adjust("1 minute")
+        expect(yield* Effect.provide(read, persisted)).toBeUndefined()
+      })
+    }
+  )
 
-  it.effect("PersistedCache looks a value up once, over restarts, sealed", () => {
-    const disk = new MemoryDisk()
-    let lookups = 0
-    const lookup = (_key: UserById) =>
-      Effect.sync(() => {
-        lookups += 1
-        return ada
+  it.effect(
+    "PersistedCache does not repeat a lookup after a restart, and leaves no plaintext of the cached value on disk",
+    () => {
+      const disk = new MemoryDisk()
+      let lookups = 0
+      const lookup = (_key: UserById) =>
+        Effect.sync(() => {
+          lookups += 1
+          return ada
+        })
+      const persisted = Persistence.layerKvs.pipe(Layer.provide(storeOn(disk)))
+      const get = Effect.gen(function* () {
+        const cache = yield* PersistedCache.make(lookup, {
+          storeId: "users",
+          timeToLive: () => "1 minute"
+        })
+        return yield* cache.get(new UserById({ id: "1" }))
+      }).pipe(Effect.scoped)
+      return Effect.gen(function* () {
+        expect(yield* Effect.provide(get, persisted)).toEqual(ada)
+        expect(yield* Effect.provide(get, persisted)).toEqual(ada)
+        expect(lookups).toBe(1)
+        expectSealed(disk)
       })
-    const persisted = Persistence.layerKvs.pipe(Layer.provide(storeOn(disk)))
-    const get = Effect.gen(function* () {
-      const cache = yield* PersistedCache.make(lookup, {
-        storeId: "users",
-        timeToLive: () => "1 minute"
-      })
-      return yield* cache.get(new UserById({ id: "1" }))
-    }).pipe(Effect.scoped)
-    return Effect.gen(function* () {
-      expect(yield* Effect.provide(get, persisted)).toEqual(ada)
-      expect(yield* Effect.provide(get, persisted)).toEqual(ada)
-      expect(lookups).toBe(1)
-      expectSealed(disk)
-    })
-  })
+    }
+  )
 })

@@ -58,7 +58,7 @@ it.effect.each(algorithms)("gives no token twice if writes are lost or late: %s"
 )
 
 it.effect.each(algorithms)(
-  "keeps a rate limit after a restart, and refuses without a write: %s",
+  "an exhausted rate limit survives a restart of the program, and rejecting a call writes nothing: %s",
   (algorithm) =>
     Effect.gen(function* () {
       const { hooks, programAt } = yield* setUp
@@ -88,12 +88,14 @@ it.effect.each(algorithms)(
     })
 )
 
-it.effect("does not let a slow clock turn back the time of a key", () =>
-  Effect.gen(function* () {
-    const { programAt } = yield* setUp
-    yield* consume(yield* programAt(30_000), { tokens: 3 })
-    expect(yield* consume(yield* programAt(0))).toBe("retry 3000")
-  })
+it.effect(
+  "a program whose clock is behind gets no longer retry delay from an exhausted rate limit",
+  () =>
+    Effect.gen(function* () {
+      const { programAt } = yield* setUp
+      yield* consume(yield* programAt(30_000), { tokens: 3 })
+      expect(yield* consume(yield* programAt(0))).toBe("retry 3000")
+    })
 )
 
 it.effect("keeps its keys under its prefix", () =>
@@ -105,22 +107,24 @@ it.effect("keeps its keys under its prefix", () =>
   })
 )
 
-it.effect("fails on what it cannot store or read, and names no key", () =>
-  Effect.gen(function* () {
-    const { keysUnder, programAt, store } = yield* setUp
-    const limiter = yield* programAt(0)
-    yield* store.put(text("rate-limiter/window/secret"), text("secret"))
-    const calls = [
-      [{ key: "secret" }, "Malformed"],
-      [{ key: "secret\ud83d" }, "SchemaError"],
-      [{ key: "secret".repeat(200) }, "KeyTooLarge"],
-      [{ key: "secret 2", tokens: Number.NaN }, "RangeError"]
-    ] as const
-    for (const [call, name] of calls) {
-      const error = yield* Effect.flip(limiter.consume({ limit: 3, window: 3_000, ...call }))
-      expect(error.reason).toMatchObject({ _tag: "RateLimitStoreError", cause: { name } })
-      expect(error.message + JSON.stringify(error)).not.toContain("secret")
-    }
-    expect(yield* keysUnder("")).toHaveLength(1)
-  })
+it.effect(
+  "fails with RateLimitStoreError for an invalid key, token count or stored value, and keeps the key out of the error",
+  () =>
+    Effect.gen(function* () {
+      const { keysUnder, programAt, store } = yield* setUp
+      const limiter = yield* programAt(0)
+      yield* store.put(text("rate-limiter/window/secret"), text("secret"))
+      const calls = [
+        [{ key: "secret" }, "Malformed"],
+        [{ key: "secret\ud83d" }, "SchemaError"],
+        [{ key: "secret".repeat(200) }, "KeyTooLarge"],
+        [{ key: "secret 2", tokens: Number.NaN }, "RangeError"]
+      ] as const
+      for (const [call, name] of calls) {
+        const error = yield* Effect.flip(limiter.consume({ limit: 3, window: 3_000, ...call }))
+        expect(error.reason).toMatchObject({ _tag: "RateLimitStoreError", cause: { name } })
+        expect(error.message + JSON.stringify(error)).not.toContain("secret")
+      }
+      expect(yield* keysUnder("")).toHaveLength(1)
+    })
 )
