@@ -79,18 +79,21 @@ describe("group commit (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine, { batchCountMax: 3, batchBytesMax: 9 })))
   })
 
-  it.effect("seals a batch if the flag is set when it is cut", () => {
-    const engine = new HeldEngine()
-    return Effect.gen(function* () {
-      yield* start(propose("a"))
-      const one = yield* engine.proposal(1)
-      yield* Effect.map(WrapFlag, (flag) => flag.set("cutoverProgram"))
-      yield* start(propose("b"))
-      one.appended()
-      const two = yield* engine.proposal(2)
-      expect([one, two].map(({ proposal }) => proposal.toBeSealed)).toEqual([false, true])
-    }).pipe(Effect.provide(coordinator(engine)))
-  })
+  it.effect(
+    "marks a batch for sealing only if the wrap flag is set when the batch is formed",
+    () => {
+      const engine = new HeldEngine()
+      return Effect.gen(function* () {
+        yield* start(propose("a"))
+        const one = yield* engine.proposal(1)
+        yield* Effect.map(WrapFlag, (flag) => flag.set("cutoverProgram"))
+        yield* start(propose("b"))
+        one.appended()
+        const two = yield* engine.proposal(2)
+        expect([one, two].map(({ proposal }) => proposal.toBeSealed)).toEqual([false, true])
+      }).pipe(Effect.provide(coordinator(engine)))
+    }
+  )
 })
 
 describe("a request whose caller is interrupted (SPEC §9)", () => {
@@ -191,38 +194,44 @@ describe("the intake of requests (SPEC §9, §13)", () => {
     new NotLeader({ leader: undefined }),
     new LeaderNotReady({ awaits: "noop" }),
     new NodeStopped({ reason: "it is shutting down" })
-  ])("refuses all requests while the engine's intake is shut: %s", (reason) => {
-    const engine = new HeldEngine()
-    engine.intake = { _tag: "Shut", reason }
-    return Effect.gen(function* () {
-      expect(yield* Effect.flip(propose("a"))).toBe(reason)
-      const { administer } = yield* Coordinator
-      expect(yield* Effect.flip(administer(Buffer.of(5), { term }))).toBe(reason)
-      yield* settled
-      expect(engine.held).toEqual([])
-      expect(yield* inflightCount).toBe(0)
-    }).pipe(Effect.provide(coordinator(engine)))
-  })
+  ])(
+    "refuses all requests with the engine's error while the engine accepts no proposals: %s",
+    (reason) => {
+      const engine = new HeldEngine()
+      engine.intake = { _tag: "Shut", reason }
+      return Effect.gen(function* () {
+        expect(yield* Effect.flip(propose("a"))).toBe(reason)
+        const { administer } = yield* Coordinator
+        expect(yield* Effect.flip(administer(Buffer.of(5), { term }))).toBe(reason)
+        yield* settled
+        expect(engine.held).toEqual([])
+        expect(yield* inflightCount).toBe(0)
+      }).pipe(Effect.provide(coordinator(engine)))
+    }
+  )
 
-  it.effect("refuses users at a closed barrier and lets the administration pass", () => {
-    const engine = new HeldEngine()
-    return Effect.gen(function* () {
-      const barrier = yield* QuiescenceBarrier
-      barrier.close()
-      expect(yield* Effect.flip(propose("a"))).toMatchObject({ _tag: "CutoverInFlight" })
-      const { administer } = yield* Coordinator
-      const administered = yield* start(administer(Buffer.of(5), { term }))
-      const held = yield* engine.proposal(1)
-      expect(held.proposal.body).toEqual(Buffer.of(5))
-      expect(yield* inflightCount).toBe(0)
-      held.appended()
-      held.applied({ _tag: "Encryption", outcome: { _tag: "Stale" } })
-      expect(yield* Fiber.join(administered)).toEqual({ _tag: "Stale" })
-      barrier.open()
-      yield* start(propose("a"))
-      expect(requestsOf(yield* engine.proposal(2))).toEqual(["a"])
-    }).pipe(Effect.provide(coordinator(engine)))
-  })
+  it.effect(
+    "refuses user requests but accepts admin commands while the quiescence barrier is closed",
+    () => {
+      const engine = new HeldEngine()
+      return Effect.gen(function* () {
+        const barrier = yield* QuiescenceBarrier
+        barrier.close()
+        expect(yield* Effect.flip(propose("a"))).toMatchObject({ _tag: "CutoverInFlight" })
+        const { administer } = yield* Coordinator
+        const administered = yield* start(administer(Buffer.of(5), { term }))
+        const held = yield* engine.proposal(1)
+        expect(held.proposal.body).toEqual(Buffer.of(5))
+        expect(yield* inflightCount).toBe(0)
+        held.appended()
+        held.applied({ _tag: "Encryption", outcome: { _tag: "Stale" } })
+        expect(yield* Fiber.join(administered)).toEqual({ _tag: "Stale" })
+        barrier.open()
+        yield* start(propose("a"))
+        expect(requestsOf(yield* engine.proposal(2))).toEqual(["a"])
+      }).pipe(Effect.provide(coordinator(engine)))
+    }
+  )
 })
 
 describe("the in-flight count comes back to 0 (SPEC §9)", () => {
@@ -324,7 +333,7 @@ describe("the time-out of a proposal (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine, { proposalTimeoutMillis: 50 })))
   })
 
-  it.effect("ends the wait of the administration as well", () => {
+  it.effect("fails an admin command with ProposalTimedOut too", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       const { administer } = yield* Coordinator
@@ -337,37 +346,40 @@ describe("the time-out of a proposal (SPEC §9)", () => {
     }).pipe(Effect.provide(coordinator(engine, { proposalTimeoutMillis: 50 })))
   })
 
-  it.effect("an admin command releases its hold when it settles, even without its caller", () => {
-    const engine = new HeldEngine()
-    return Effect.gen(function* () {
-      const { administer } = yield* Coordinator
-      let settledTimes = 0
-      const keep = () => () => {
-        settledTimes += 1
-      }
-      const asked = administer(Buffer.of(5), { term, keep })
-      const caller = yield* start(asked)
-      const held = yield* engine.proposal(1)
-      yield* Fiber.interrupt(caller)
-      expect(settledTimes).toBe(0)
-      held.appended()
-      held.proposal.onEvent({ _tag: "TermLeft" })
-      held.applied({ _tag: "Encryption", outcome: { _tag: "Stale" } })
-      expect(settledTimes).toBe(2)
-      settledTimes = 0
+  it.effect(
+    "an admin command calls its release callback once it is applied or refused, even if its caller was interrupted",
+    () => {
+      const engine = new HeldEngine()
+      return Effect.gen(function* () {
+        const { administer } = yield* Coordinator
+        let settledTimes = 0
+        const keep = () => () => {
+          settledTimes += 1
+        }
+        const asked = administer(Buffer.of(5), { term, keep })
+        const caller = yield* start(asked)
+        const held = yield* engine.proposal(1)
+        yield* Fiber.interrupt(caller)
+        expect(settledTimes).toBe(0)
+        held.appended()
+        held.proposal.onEvent({ _tag: "TermLeft" })
+        held.applied({ _tag: "Encryption", outcome: { _tag: "Stale" } })
+        expect(settledTimes).toBe(2)
+        settledTimes = 0
 
-      const second = yield* start(asked)
-      const refused = yield* engine.proposal(2)
-      yield* Fiber.interrupt(second)
-      refused.appended(new NotLeader({ leader: undefined }))
-      yield* settled
-      expect(settledTimes).toBe(1)
+        const second = yield* start(asked)
+        const refused = yield* engine.proposal(2)
+        yield* Fiber.interrupt(second)
+        refused.appended(new NotLeader({ leader: undefined }))
+        yield* settled
+        expect(settledTimes).toBe(1)
 
-      engine.intake = { _tag: "Shut", reason: new NotLeader({ leader: undefined }) }
-      yield* Effect.flip(asked)
-      expect(settledTimes).toBe(2)
-    }).pipe(Effect.provide(coordinator(engine)))
-  })
+        engine.intake = { _tag: "Shut", reason: new NotLeader({ leader: undefined }) }
+        yield* Effect.flip(asked)
+        expect(settledTimes).toBe(2)
+      }).pipe(Effect.provide(coordinator(engine)))
+    }
+  )
 
   it.effect("does not stop a write on a slow disk from being applied later", () => {
     const disk = new MemoryDisk()

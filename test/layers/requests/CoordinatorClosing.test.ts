@@ -38,18 +38,21 @@ describe("a coordinator that closes", () => {
     })
   })
 
-  it.effect("answers a batch that the engine refuses afterwards", () => {
-    const engine = new HeldEngine()
-    return Effect.gen(function* () {
-      const scope = yield* Scope.make()
-      const context = yield* Layer.buildWithScope(coordinatorOver(engine), scope)
-      const inNode = Effect.provideContext(context)
-      const caller = yield* start(inNode(propose("a")))
-      const held = yield* engine.proposal(1)
-      yield* Scope.close(scope, Exit.void)
-      held.appended(new NodeStopped({ reason: "a test" }))
-      expect(yield* Effect.flip(Fiber.join(caller))).toMatchObject({ _tag: "NodeStopped" })
-      expect(yield* inNode(inflightCount)).toBe(0)
-    })
-  })
+  it.effect(
+    "fails the batch in flight with the engine's error if the engine refuses it after the close",
+    () => {
+      const engine = new HeldEngine()
+      return Effect.gen(function* () {
+        const scope = yield* Scope.make()
+        const context = yield* Layer.buildWithScope(coordinatorOver(engine), scope)
+        const inNode = Effect.provideContext(context)
+        const caller = yield* start(inNode(propose("a")))
+        const held = yield* engine.proposal(1)
+        yield* Scope.close(scope, Exit.void)
+        held.appended(new NodeStopped({ reason: "a test" }))
+        expect(yield* Effect.flip(Fiber.join(caller))).toMatchObject({ _tag: "NodeStopped" })
+        expect(yield* inNode(inflightCount)).toBe(0)
+      })
+    }
+  )
 })

@@ -31,7 +31,7 @@ const putAndDelete = (key: string) =>
   KvStore.use(({ together }) => together!.writeAll([insertion, deletion(key)].map(writeOf)))
 
 it.effect(
-  "on a full disk, a new client can delete and leases end, down to the mark for deletes",
+  "a nearly full disk refuses puts, but allows new sessions, deletes and lease expiry until free space reaches a lower limit",
   () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
@@ -60,7 +60,7 @@ it.effect(
   }
 )
 
-it.effect("only a full disk flushes after every 1,024 deleted keys", () => {
+it.effect("deletes flush the state after every 1,024 keys only if the disk is nearly full", () => {
   const disk = new MemoryDisk()
   return Effect.gen(function* () {
     const events: Array<number | string> = []
@@ -113,7 +113,7 @@ it.effect(
 )
 
 it.effect(
-  "a full store shows its quota in the status, and warns once, even if it hovers there",
+  "a store at its quota shows the quota in its status, and warns only once even if it fills up repeatedly",
   () => {
     const lines: Array<string> = []
     const logger = Logger.layer([Logger.make(({ message }) => void lines.push(String(message)))])

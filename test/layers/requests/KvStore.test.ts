@@ -84,35 +84,38 @@ describe("KvStore (SPEC §7)", () => {
     })
   })
 
-  it.effect("a range and a reading transaction wait until all that was answered is applied", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* Effect.andThen(ready, put("a", "1")).pipe(Effect.provide(memoryNode({ disk })))
-      disk.crash({ keptCommits: 0 })
-      yield* Effect.gen(function* () {
-        const { range, txn } = yield* KvStore
-        const all = { span: Span.all, limit: 1 }
-        const get = { _tag: "Get", key: text("a") } as const
-        const [page, done] = yield* Effect.all([
-          Effect.forkChild(patiently(range(all)), { startImmediately: true }),
-          Effect.forkChild(patiently(txn({ compares: [], onSuccess: [get], onFailure: [] })), {
+  it.effect(
+    "after a crash, a range read and a read-only transaction wait until all acknowledged writes are replayed",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* Effect.andThen(ready, put("a", "1")).pipe(Effect.provide(memoryNode({ disk })))
+        disk.crash({ keptCommits: 0 })
+        yield* Effect.gen(function* () {
+          const { range, txn } = yield* KvStore
+          const all = { span: Span.all, limit: 1 }
+          const get = { _tag: "Get", key: text("a") } as const
+          const [page, done] = yield* Effect.all([
+            Effect.forkChild(patiently(range(all)), { startImmediately: true }),
+            Effect.forkChild(patiently(txn({ compares: [], onSuccess: [get], onFailure: [] })), {
+              startImmediately: true
+            })
+          ])
+          const seen = 1 as Revision
+          const second = yield* Effect.forkChild(patiently(range({ ...all, atLeast: seen })), {
             startImmediately: true
           })
-        ])
-        const seen = 1 as Revision
-        const second = yield* Effect.forkChild(patiently(range({ ...all, atLeast: seen })), {
-          startImmediately: true
-        })
-        for (const old of [{ stale: true }, { atLeast: 0 as Revision }]) {
-          const before = yield* range({ ...all, ...old })
-          assert.lengthOf(before.entries, 0, "nothing is replayed yet")
-        }
-        assert.lengthOf((yield* Fiber.join(page)).entries, 1)
-        assert.lengthOf((yield* Fiber.join(second)).entries, 1)
-        assert.strictEqual((yield* Fiber.join(done)).results[0]?._tag, "Found")
-      }).pipe(Effect.provide(memoryNode({ disk })))
-    })
-  })
+          for (const old of [{ stale: true }, { atLeast: 0 as Revision }]) {
+            const before = yield* range({ ...all, ...old })
+            assert.lengthOf(before.entries, 0, "nothing is replayed yet")
+          }
+          assert.lengthOf((yield* Fiber.join(page)).entries, 1)
+          assert.lengthOf((yield* Fiber.join(second)).entries, 1)
+          assert.strictEqual((yield* Fiber.join(done)).results[0]?._tag, "Found")
+        }).pipe(Effect.provide(memoryNode({ disk })))
+      })
+    }
+  )
 })
 
 /** There is no leader for a moment after a start. */

@@ -104,7 +104,7 @@ const deposedAndBack = Effect.fnUntraced(function* (options: {
   expect(ids).toContain(idOf(kept))
 })
 
-describe("a lease whose time was recorded", () => {
+describe("a lease whose remaining time was recorded in the log", () => {
   it.effect("can be renewed while the disk is too full for user writes", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
@@ -140,29 +140,33 @@ describe("a lease whose time was recorded", () => {
     }).pipe(timed)
   )
 
-  it.effect("is not ended by a call left over from its leader's earlier term", () =>
-    timed(
-      deposedAndBack({
-        ttlMillis: 8_000,
-        silentMillis: 4_500,
-        askedTimes: 8,
-        kept: 2,
-        keptBefore: false,
-        isAskedAtOnce: true
-      })
-    )
+  it.effect(
+    "does not expire early if a re-elected leader still has a renewal pending from its earlier term",
+    () =>
+      timed(
+        deposedAndBack({
+          ttlMillis: 8_000,
+          silentMillis: 4_500,
+          askedTimes: 8,
+          kept: 2,
+          keptBefore: false,
+          isAskedAtOnce: true
+        })
+      )
   )
 
-  it.effect("is not ended by times that its leader has measured in an earlier term", () =>
-    timed(
-      deposedAndBack({
-        ttlMillis: 5_000,
-        silentMillis: 3_000,
-        askedTimes: 6,
-        kept: 3,
-        keptBefore: true,
-        isAskedAtOnce: false
-      })
-    )
+  it.effect(
+    "does not expire early if a re-elected leader measured the lease's time in its earlier term",
+    () =>
+      timed(
+        deposedAndBack({
+          ttlMillis: 5_000,
+          silentMillis: 3_000,
+          askedTimes: 6,
+          kept: 3,
+          keptBefore: true,
+          isAskedAtOnce: false
+        })
+      )
   )
 })

@@ -9,7 +9,7 @@ import { kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 it.live.each(["bare rows", "checksums", "sealed names"])(
-  "pages in both directions equal a sorted list in LMDB with %s",
+  "paged range reads return the stored keys in ascending and descending order from an LMDB file with %s",
   (format) =>
     Effect.gen(function* () {
       const directory = `${yield* temporaryDirectory}/data`

@@ -27,41 +27,43 @@ it("RaiseRevision has a stable encoding, and rejects a revision out of range", (
   expect(decode("0e010000800000000001")._tag).toBe("Malformed")
 })
 
-it.effect("raising the revision never lowers it, and watchers and restarts cross the gap", () =>
-  Effect.gen(function* () {
-    const { at, cluster, crash, followers, leader, serve } = yield* encrypted(12)
-    const seen: Array<number> = []
-    const watch = (from: number) =>
-      Watch.use(({ changes }) =>
-        changes({ span: Span.all, from: from as Revision }).pipe(
-          Stream.map(({ revision }): number => revision),
-          Stream.tap((revision) => Effect.sync(() => seen.push(revision))),
-          Stream.takeUntil((revision) => revision > highest),
-          Stream.runCollect
+it.effect(
+  "raising the revision never lowers it, and watchers miss no change across the skipped revisions, also after a restart",
+  () =>
+    Effect.gen(function* () {
+      const { at, cluster, crash, followers, leader, serve } = yield* encrypted(12)
+      const seen: Array<number> = []
+      const watch = (from: number) =>
+        Watch.use(({ changes }) =>
+          changes({ span: Span.all, from: from as Revision }).pipe(
+            Stream.map(({ revision }): number => revision),
+            Stream.tap((revision) => Effect.sync(() => seen.push(revision))),
+            Stream.takeUntil((revision) => revision > highest),
+            Stream.runCollect
+          )
         )
-      )
-    const waiting = yield* start(at(followers[0], watch(3)))
-    yield* until(() => seen.length > 0)
-    for (const atLeast of [highest, highest, 2]) {
-      expect(yield* inTime(at(followers[0], raise(atLeast)))).toEqual({ revision: highest })
-    }
-    yield* inTime(at(leader, put("d", "D")))
-    expect(yield* inTime(Fiber.join(waiting))).toEqual([3, highest + 1])
-    yield* until(() => founders.every((name) => cluster.applier(name).revision === highest + 1))
+      const waiting = yield* start(at(followers[0], watch(3)))
+      yield* until(() => seen.length > 0)
+      for (const atLeast of [highest, highest, 2]) {
+        expect(yield* inTime(at(followers[0], raise(atLeast)))).toEqual({ revision: highest })
+      }
+      yield* inTime(at(leader, put("d", "D")))
+      expect(yield* inTime(Fiber.join(waiting))).toEqual([3, highest + 1])
+      yield* until(() => founders.every((name) => cluster.applier(name).revision === highest + 1))
 
-    // One follower restarts from its stored history, and the other from its log.
-    yield* cluster.on(
-      followers[0],
-      StateStore.use(({ flush }) => flush)
-    )
-    for (const name of followers) {
-      yield* crash(name)
-      yield* inTime(cluster.start(name))
-      yield* serve(name)
-      expect(yield* inTime(at(name, watch(2)))).toEqual([2, 3, highest + 1])
-      expect(yield* inTime(at(name, watch(1_000)))).toEqual([highest + 1])
-    }
-  })
+      // One follower restarts from its stored history, and the other from its log.
+      yield* cluster.on(
+        followers[0],
+        StateStore.use(({ flush }) => flush)
+      )
+      for (const name of followers) {
+        yield* crash(name)
+        yield* inTime(cluster.start(name))
+        yield* serve(name)
+        expect(yield* inTime(at(name, watch(2)))).toEqual([2, 3, highest + 1])
+        expect(yield* inTime(at(name, watch(1_000)))).toEqual([highest + 1])
+      }
+    })
 )
 
 it.effect.each([

@@ -81,7 +81,7 @@ describe("Replica (SPEC §7, §9)", () => {
   })
 
   it.effect(
-    "a linearizable read sees what was answered before a crash, as soon as it answers",
+    "a linearizable read right after a crash waits for the replay, and sees the last acknowledged write",
     () => {
       const disk = new MemoryDisk()
       return Effect.gen(function* () {

@@ -49,31 +49,33 @@ const onNode = () => Effect.provide(memoryNode({ disk: new MemoryDisk() }))
 it.effect.each([
   { name: "a grant", own: granted, other: ungranted },
   { name: "the callers without a grant", own: ungranted, other: granted }
-])("the oldest idle sessions of $name make room for a new one", ({ other, own }) =>
-  Effect.gen(function* () {
-    yield* grant
-    yield* open(other(0))
-    const ids = idsOf(own, ownedSessionsMax + 50)
-    yield* Effect.forEach(ids.slice(0, -100), open)
-    const exits = yield* Effect.forEach(ids.slice(-100), (id) => Effect.exit(open(id)), {
-      concurrency: "unbounded"
-    })
-    expect(exits.filter(Exit.isSuccess)).toHaveLength(50)
-    yield* open(own(1))
-    yield* open(other(1))
+])(
+  "at the session limit of $name, opening a new session ends that owner's oldest idle sessions",
+  ({ other, own }) =>
+    Effect.gen(function* () {
+      yield* grant
+      yield* open(other(0))
+      const ids = idsOf(own, ownedSessionsMax + 50)
+      yield* Effect.forEach(ids.slice(0, -100), open)
+      const exits = yield* Effect.forEach(ids.slice(-100), (id) => Effect.exit(open(id)), {
+        concurrency: "unbounded"
+      })
+      expect(exits.filter(Exit.isSuccess)).toHaveLength(50)
+      yield* open(own(1))
+      yield* open(other(1))
 
-    yield* TestClock.adjust(retryMillisDefault - 1)
-    expect(yield* limitOf(own(late))).toBe(ownedSessionsMax)
-    const store = yield* KvStore
-    yield* store.closeSession(own(ownedSessionsMax - 51))
-    yield* open(own(late + 1))
-    yield* store.put(text("k"), text("v"), { session: { sessionId: own(0), sequence: 1 } })
-    yield* TestClock.adjust(2_000)
-    yield* Effect.forEach([own(late), own(late + 2)], open, { concurrency: "unbounded" })
-    expect(yield* endedOf([other(0), ...ids.slice(0, 500)])).toEqual(
-      ids.slice(1, entrySessionsMax + 1)
-    )
-  }).pipe(onNode())
+      yield* TestClock.adjust(retryMillisDefault - 1)
+      expect(yield* limitOf(own(late))).toBe(ownedSessionsMax)
+      const store = yield* KvStore
+      yield* store.closeSession(own(ownedSessionsMax - 51))
+      yield* open(own(late + 1))
+      yield* store.put(text("k"), text("v"), { session: { sessionId: own(0), sequence: 1 } })
+      yield* TestClock.adjust(2_000)
+      yield* Effect.forEach([own(late), own(late + 2)], open, { concurrency: "unbounded" })
+      expect(yield* endedOf([other(0), ...ids.slice(0, 500)])).toEqual(
+        ids.slice(1, entrySessionsMax + 1)
+      )
+    }).pipe(onNode())
 )
 
 it.effect("a full session table from an earlier release evicts sessions of the same owner", () =>

@@ -127,7 +127,7 @@ describe("the event of a slow write", () => {
     })
   )
 
-  it.effect("counts a caller that holds the thread as answer time", () =>
+  it.effect("counts the time for which a caller blocks the thread as `answerMillis`", () =>
     Effect.gen(function* () {
       const { events, holdThread, write } = yield* makeCluster()
       yield* start(Effect.map(write, () => holdThread(700)))
@@ -136,18 +136,20 @@ describe("the event of a slow write", () => {
     })
   )
 
-  it.effect("blames the leader's sync if a quorum has the entry first", () =>
-    Effect.gen(function* () {
-      const { cluster, events, hold, leader, release, write } = yield* makeCluster()
-      const index = cluster.engine(leader).status().lastIndex + 1
-      hold.sync()
-      yield* start(write)
-      yield* pass(700)
-      const holders = names.filter((name) => cluster.disk(name).entries.has(index as never))
-      expect(holders).toEqual(names.filter((name) => name !== leader))
-      yield* release
-      expect(events()).toMatchObject([{ ...applied, totalMillis: 700, syncMillis: 700 }])
-    })
+  it.effect(
+    "counts the delay as `syncMillis` if the followers store the entry before the leader's disk does",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, events, hold, leader, release, write } = yield* makeCluster()
+        const index = cluster.engine(leader).status().lastIndex + 1
+        hold.sync()
+        yield* start(write)
+        yield* pass(700)
+        const holders = names.filter((name) => cluster.disk(name).entries.has(index as never))
+        expect(holders).toEqual(names.filter((name) => name !== leader))
+        yield* release
+        expect(events()).toMatchObject([{ ...applied, totalMillis: 700, syncMillis: 700 }])
+      })
   )
 
   it.effect("counts only the wait after the leader's sync as commit time", () =>
@@ -184,19 +186,23 @@ describe("the event of a slow write", () => {
     })
   )
 
-  it.effect.each(["sync", "commit", "apply"] as const)("names %s at a time-out, once", (phase) =>
-    Effect.gen(function* () {
-      const { spans, traced } = recording()
-      const { events, hold, release, write } = yield* makeCluster({ proposalTimeoutMillis: 2_000 })
-      hold[phase]()
-      const fiber = yield* start(Effect.flip(traced(write)))
-      yield* pass(2_000)
-      expect((yield* Fiber.join(fiber))._tag).toBe("ProposalTimedOut")
-      yield* release
-      const figures = { ...noTime, totalMillis: 2_000, [`${phase}Millis`]: 2_000 }
-      expect(events()).toMatchObject([{ ...figures, outcome: "Abandoned", lastPhase: phase }])
-      expect(spans()).toMatchObject([{ status: { exit: { _tag: "Failure" } } }])
-    })
+  it.effect.each(["sync", "commit", "apply"] as const)(
+    "is logged once if the write times out, and names %s as its last phase",
+    (phase) =>
+      Effect.gen(function* () {
+        const { spans, traced } = recording()
+        const { events, hold, release, write } = yield* makeCluster({
+          proposalTimeoutMillis: 2_000
+        })
+        hold[phase]()
+        const fiber = yield* start(Effect.flip(traced(write)))
+        yield* pass(2_000)
+        expect((yield* Fiber.join(fiber))._tag).toBe("ProposalTimedOut")
+        yield* release
+        const figures = { ...noTime, totalMillis: 2_000, [`${phase}Millis`]: 2_000 }
+        expect(events()).toMatchObject([{ ...figures, outcome: "Abandoned", lastPhase: phase }])
+        expect(spans()).toMatchObject([{ status: { exit: { _tag: "Failure" } } }])
+      })
   )
 
   it.effect("names the error and the phase of a write that fails", () =>
@@ -225,7 +231,7 @@ function recording() {
   return { figures, spans, traced }
 }
 
-describe("the span of a slow write", () => {
+describe("the tracing span of a slow write", () => {
   it.effect("is under the request's span, with the figures of the event and nothing else", () =>
     Effect.gen(function* () {
       const { figures, spans, traced } = recording()
@@ -279,7 +285,7 @@ describe("the span of a slow write", () => {
     })
   )
 
-  it.effect("is shared by the writes of one frame", () =>
+  it.effect("is recorded only once for all writes of one `proposeAll`", () =>
     Effect.gen(function* () {
       const { figures, traced } = recording()
       const { cluster, leader, syncing } = yield* makeCluster()

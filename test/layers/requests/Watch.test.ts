@@ -26,19 +26,21 @@ describeWatch(
   })
 )
 
-it.live("a history limit goes through the log even if this node believes that it is set", () =>
-  Effect.gen(function* () {
-    const { node } = yield* servedNode
-    const { watch } = servicesOf(node)
-    const lastIndex = () => Context.get(node, NodeStatus).read().lastIndex
-    const limit = { bytes: Limits.historyBytesMin }
-    yield* watch.keep(limit)
-    const before = lastIndex()
-    yield* watch.keep({})
-    assert.strictEqual(lastIndex(), before)
-    yield* watch.keep(limit)
-    assert.strictEqual(lastIndex(), before + 1)
-  })
+it.live(
+  "Watch.keep writes a log entry for an explicit history limit, even if the same limit is already set",
+  () =>
+    Effect.gen(function* () {
+      const { node } = yield* servedNode
+      const { watch } = servicesOf(node)
+      const lastIndex = () => Context.get(node, NodeStatus).read().lastIndex
+      const limit = { bytes: Limits.historyBytesMin }
+      yield* watch.keep(limit)
+      const before = lastIndex()
+      yield* watch.keep({})
+      assert.strictEqual(lastIndex(), before)
+      yield* watch.keep(limit)
+      assert.strictEqual(lastIndex(), before + 1)
+    })
 )
 
 it.live("many watchers yield the thread to other work while they are notified", () =>

@@ -61,8 +61,8 @@ function makeNode() {
   return { counts, feed, join, revisionsIn, run, write }
 }
 
-describe("the watchers of one span", () => {
-  it("share one read and one encoding, in several time slices", () => {
+describe("the watchers of one key range", () => {
+  it("share one read and one encoded message for a change, and are not all notified in one turn", () => {
     const { counts, join, run, write } = makeNode()
     const between: Span.Span = { _tag: "Between", from: Buffer.from("a"), until: Buffer.from("b") }
     const all = Array.from({ length: 1_000 }, (_, at) => join(at % 2 === 0 ? spanOf("a") : between))
@@ -78,7 +78,7 @@ describe("the watchers of one span", () => {
     expect(other.frames).toEqual([])
   })
 
-  it("get a mark when the history moves on, and leave at their position when the feed restarts", () => {
+  it("get a mark when only other keys change, and end with the revision to resume from when the change feed restarts", () => {
     const { feed, join, run, write } = makeNode()
     const watcher = join(spanOf("a"))
     write("b", 4)
@@ -88,7 +88,7 @@ describe("the watchers of one span", () => {
     expect(watcher.ends).toEqual([Exit.succeed(2)])
   })
 
-  it("end with a defect if a sink throws, which the writer does not notice", () => {
+  it("end with a defect if their callback throws, which affects neither the write nor watchers of another range", () => {
     const { join, write } = makeNode()
     const defect = new Error("a bug")
     const broken = join(spanOf("a"), () => {
@@ -100,36 +100,39 @@ describe("the watchers of one span", () => {
     expect(other.sets()).toMatchObject([{ revision: 1 }])
   })
 
-  it.each([1, 2, 3, 4, 5])("get each change once, up to where they leave, with seed %i", (seed) => {
-    const { below } = seededNumbers(seed)
-    const { join, revisionsIn, run, write } = makeNode()
-    const prefixes = ["a", "b", "ab", ""]
-    const watchers: Array<ReturnType<typeof join>> = []
-    const gone = new Map<unknown, number>()
-    for (let step = 0; step < 150; step++) {
-      const span = spanOf(prefixes[below(4)]!)
-      for (let count = below(10) === 0 ? 300 : below(2); count > 0; count--) {
-        watchers.push(join(span, () => below(200) > 0))
+  it.each([1, 2, 3, 4, 5])(
+    "get each change once and in order until they stop watching, with seed %i",
+    (seed) => {
+      const { below } = seededNumbers(seed)
+      const { join, revisionsIn, run, write } = makeNode()
+      const prefixes = ["a", "b", "ab", ""]
+      const watchers: Array<ReturnType<typeof join>> = []
+      const gone = new Map<unknown, number>()
+      for (let step = 0; step < 150; step++) {
+        const span = spanOf(prefixes[below(4)]!)
+        for (let count = below(10) === 0 ? 300 : below(2); count > 0; count--) {
+          watchers.push(join(span, () => below(200) > 0))
+        }
+        write(`${prefixes[below(4)]}x`)
+        const leaver = watchers[below(watchers.length + 1)]
+        leaver?.leave()
+        if (leaver !== undefined) gone.set(leaver, leaver.frames.length + leaver.ends.length)
+        run(below(4))
       }
-      write(`${prefixes[below(4)]}x`)
-      const leaver = watchers[below(watchers.length + 1)]
-      leaver?.leave()
-      if (leaver !== undefined) gone.set(leaver, leaver.frames.length + leaver.ends.length)
-      run(below(4))
+      run()
+      for (const watcher of watchers) {
+        const { ends, first, frames, sets, span } = watcher
+        const received = sets().flatMap(({ changes, revision }) =>
+          changes.length > 0 ? [revision] : []
+        )
+        const [next, ...more] = ends.map((end) => Effect.runSync(end))
+        const due = revisionsIn(span, first, next)
+        expect([received, more]).toEqual([
+          gone.has(watcher) ? due.slice(0, received.length) : due,
+          []
+        ])
+        if (gone.has(watcher)) expect(frames.length + ends.length).toBe(gone.get(watcher))
+      }
     }
-    run()
-    for (const watcher of watchers) {
-      const { ends, first, frames, sets, span } = watcher
-      const received = sets().flatMap(({ changes, revision }) =>
-        changes.length > 0 ? [revision] : []
-      )
-      const [next, ...more] = ends.map((end) => Effect.runSync(end))
-      const due = revisionsIn(span, first, next)
-      expect([received, more]).toEqual([
-        gone.has(watcher) ? due.slice(0, received.length) : due,
-        []
-      ])
-      if (gone.has(watcher)) expect(frames.length + ends.length).toBe(gone.get(watcher))
-    }
-  })
+  )
 })

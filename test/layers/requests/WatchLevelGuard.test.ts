@@ -10,19 +10,21 @@ import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { ready } from "../../support/NodeCalls.ts"
 
-it.effect("a watch raises the level for a program, but a client gets UpgradeUnfinished", () =>
-  Effect.gen(function* () {
-    yield* ready
-    const applied = yield* AppliedState
-    const { keep } = yield* Watch
-    const client = { _tag: "Client", pin: "ab".repeat(32) as Pin } as const
-    const refusal = yield* Effect.flip(Effect.provideService(keep({}), RequestCaller, client))
-    expect(refusal._tag).toBe("UpgradeUnfinished")
-    expect(applied.members.level).toBe(Level.first)
-    expect(yield* keep({})).toMatchObject({ since: 1 })
-    expect(applied.members.level).toBe(Level.watchesAndLeases)
-    expect(yield* Effect.provideService(keep({}), RequestCaller, client)).toMatchObject({
-      since: 1
-    })
-  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+it.effect(
+  "turning on the history raises the format level for an embedding program, but fails with UpgradeUnfinished for a remote client",
+  () =>
+    Effect.gen(function* () {
+      yield* ready
+      const applied = yield* AppliedState
+      const { keep } = yield* Watch
+      const client = { _tag: "Client", pin: "ab".repeat(32) as Pin } as const
+      const refusal = yield* Effect.flip(Effect.provideService(keep({}), RequestCaller, client))
+      expect(refusal._tag).toBe("UpgradeUnfinished")
+      expect(applied.members.level).toBe(Level.first)
+      expect(yield* keep({})).toMatchObject({ since: 1 })
+      expect(applied.members.level).toBe(Level.watchesAndLeases)
+      expect(yield* Effect.provideService(keep({}), RequestCaller, client)).toMatchObject({
+        since: 1
+      })
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
 )
