@@ -9,26 +9,28 @@ import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { ConnectionQuotas } from "../../../src/layers/rpc/ConnectionQuotas.ts"
 import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 
-it.effect("an access file has a connection for each of its sessions, and strangers have few", () =>
-  Effect.gen(function* () {
-    const { clientConnectionsMax: connectionsMax } = yield* NodeConfig
-    const others = { requests: 1, bytes: 1, watches: 1, audits: 1, snapshots: 1 }
-    const keptOf = (holder?: Holder) => {
-      const open = new Set(Array.from({ length: 2_000 }, () => ({}) as Socket))
-      const quotas = new ConnectionQuotas({
-        shares: new Quotas({ ...others, connections: connectionsMax }),
-        connectionsMax,
-        holderOf: () => holder,
-        refuse: (socket) => void open.delete(socket)
-      })
-      for (const socket of [...open]) {
-        quotas.enter(socket)
-        if (holder !== undefined) quotas.identify(socket, {} as Caller)
+it.effect(
+  "a client with an access file may open as many connections as sessions, but unknown clients may open only 16",
+  () =>
+    Effect.gen(function* () {
+      const { clientConnectionsMax: connectionsMax } = yield* NodeConfig
+      const others = { requests: 1, bytes: 1, watches: 1, audits: 1, snapshots: 1 }
+      const keptOf = (holder?: Holder) => {
+        const open = new Set(Array.from({ length: 2_000 }, () => ({}) as Socket))
+        const quotas = new ConnectionQuotas({
+          shares: new Quotas({ ...others, connections: connectionsMax }),
+          connectionsMax,
+          holderOf: () => holder,
+          refuse: (socket) => void open.delete(socket)
+        })
+        for (const socket of [...open]) {
+          quotas.enter(socket)
+          if (holder !== undefined) quotas.identify(socket, {} as Caller)
+        }
+        return open.size
       }
-      return open.size
-    }
-    expect(keptOf("web" as Pin)).toBe(Limits.ownedSessionsMax)
-    expect(keptOf("strangers")).toBe(16)
-    expect(keptOf()).toBe(256)
-  }).pipe(Effect.provide(NodeConfigLive.layer({})))
+      expect(keptOf("web" as Pin)).toBe(Limits.ownedSessionsMax)
+      expect(keptOf("strangers")).toBe(16)
+      expect(keptOf()).toBe(256)
+    }).pipe(Effect.provide(NodeConfigLive.layer({})))
 )

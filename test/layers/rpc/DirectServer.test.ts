@@ -63,7 +63,7 @@ const gated = Effect.gen(function* () {
   return { counts, to, open: Deferred.succeed(gate, undefined) }
 })
 
-describe("a frame on the direct path", () => {
+describe("a frame (a group of puts or gets) that is sent directly, without RPC", () => {
   it.live("counts against the limit on requests, until it is answered", () =>
     Effect.gen(function* () {
       const { counts, open, to } = yield* gated
@@ -171,27 +171,29 @@ describe("a frame on the direct path", () => {
     })
   )
 
-  it.live("reserves its response from the budget of its connection", () =>
-    Effect.gen(function* () {
-      const { endpoint, node } = yield* servedNode
-      const { depths } = Context.get(node, Telemetry)
-      const { get, write } = yield* direct(endpoint)
-      yield* write(putOf("k", new Uint8Array(Limits.valueBytesMax)))
-      const other = yield* UnreadingClient.connecting(endpoint)
-      for (let id = 1; id <= 200; id++) {
-        const keys = [Buffer.from("k")]
-        other.socket.write(DirectMessage.encode({ _tag: "Gets", id, keys, stale: true }))
-      }
-      yield* Sockets.until(() => depths.answerBytes() === 8 * Limits.mebibyte)
-      expect(outcomesOf(yield* get("k"))).toEqual(["done"])
-      assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
-      other.kill()
-      yield* Sockets.until(() => depths.answerBytes() === 0)
-    })
+  it.live(
+    "counts its response against the connection's memory limit, so a client that does not read holds at most 8 MiB",
+    () =>
+      Effect.gen(function* () {
+        const { endpoint, node } = yield* servedNode
+        const { depths } = Context.get(node, Telemetry)
+        const { get, write } = yield* direct(endpoint)
+        yield* write(putOf("k", new Uint8Array(Limits.valueBytesMax)))
+        const other = yield* UnreadingClient.connecting(endpoint)
+        for (let id = 1; id <= 200; id++) {
+          const keys = [Buffer.from("k")]
+          other.socket.write(DirectMessage.encode({ _tag: "Gets", id, keys, stale: true }))
+        }
+        yield* Sockets.until(() => depths.answerBytes() === 8 * Limits.mebibyte)
+        expect(outcomesOf(yield* get("k"))).toEqual(["done"])
+        assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
+        other.kill()
+        yield* Sockets.until(() => depths.answerBytes() === 0)
+      })
   )
 })
 
-describe("a connection that breaks the protocol of the direct path", () => {
+describe("a connection that breaks the protocol of direct (non-RPC) messages", () => {
   const write = DirectMessage.encode({ _tag: "Writes", id: 1, writes: [putOf("a")] })
   it.live.each([
     ["an unknown kind", Buffer.of(0, 5, 99, 0, 0, 0, 1)],

@@ -101,7 +101,7 @@ const bareWatchers = Effect.fnUntraced(function* (
   return { acknowledge, client, messages }
 })
 
-describe("watchers on the direct path", () => {
+describe("watchers that get their changes directly, without RPC", () => {
   it.live("share one message, and each waits for its own acknowledgements", () =>
     Effect.gen(function* () {
       const { put, to } = yield* served
@@ -132,24 +132,26 @@ describe("watchers on the direct path", () => {
     })
   )
 
-  it.live("get their own bytes, and a slow one misses nothing and delays no other", () =>
-    Effect.gen(function* () {
-      const { put, to } = yield* served
-      const connection = yield* RpcConnection.open("node", SocketDial.withoutTls(to))
-      const [quick, slow] = [yield* watching(connection), yield* watching(connection)]
-      const revisions = Array.from({ length: 40 }, (_, at) => at + 1)
-      for (const revision of revisions) {
-        yield* put()
-        const sets = yield* quick
-        expect(sets).toMatchObject([{ revision }])
-        sets[0]!.changes[0]!.key.fill(0)
-      }
-      const received: Array<Effect.Success<typeof slow>[number]> = []
-      while (received.length < revisions.length) received.push(...(yield* slow))
-      expect(received.map(({ changes, revision }) => [revision, changes[0]!.key[0]])).toEqual(
-        revisions.map((revision) => [revision, key[0]])
-      )
-    })
+  it.live(
+    "each get their own copy of a change, and a slow watcher misses nothing and delays no other",
+    () =>
+      Effect.gen(function* () {
+        const { put, to } = yield* served
+        const connection = yield* RpcConnection.open("node", SocketDial.withoutTls(to))
+        const [quick, slow] = [yield* watching(connection), yield* watching(connection)]
+        const revisions = Array.from({ length: 40 }, (_, at) => at + 1)
+        for (const revision of revisions) {
+          yield* put()
+          const sets = yield* quick
+          expect(sets).toMatchObject([{ revision }])
+          sets[0]!.changes[0]!.key.fill(0)
+        }
+        const received: Array<Effect.Success<typeof slow>[number]> = []
+        while (received.length < revisions.length) received.push(...(yield* slow))
+        expect(received.map(({ changes, revision }) => [revision, changes[0]!.key[0]])).toEqual(
+          revisions.map((revision) => [revision, key[0]])
+        )
+      })
   )
 
   it.live("stay within the budget of a connection that does not read, and free it", () =>

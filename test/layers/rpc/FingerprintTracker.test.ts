@@ -15,7 +15,7 @@ const seconds = (count: number) =>
   Effect.forEach(Array.from({ length: count }), () => TestClock.adjust(1_000), { discard: true })
 
 it.effect(
-  "a client's fingerprint is recorded once a leader answers, and is in use until it disconnects",
+  "a node retries recording which cluster fingerprint a client uses until a leader answers, and notices when the client disconnects",
   () => {
     const uses = new Set<KeyUse>()
     /** Whether the replicated state has recorded the use. */

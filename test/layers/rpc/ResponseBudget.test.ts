@@ -71,12 +71,14 @@ describe("the responses of a stream", () => {
     })
   )
 
-  it.live("all arrive, and hold no room while they wait for an acknowledgement", () =>
-    Effect.gen(function* () {
-      const { depths, other } = yield* backedUp
-      other.socket.resume()
-      yield* Sockets.until(() => other.socket.bytesRead > watchCount * value.length)
-      yield* Sockets.until(() => depths.answerBytes() === 0)
-    })
+  it.live(
+    "all arrive once the client reads again, and then reserve no memory while they await acknowledgement",
+    () =>
+      Effect.gen(function* () {
+        const { depths, other } = yield* backedUp
+        other.socket.resume()
+        yield* Sockets.until(() => other.socket.bytesRead > watchCount * value.length)
+        yield* Sockets.until(() => depths.answerBytes() === 0)
+      })
   )
 })

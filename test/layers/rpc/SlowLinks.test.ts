@@ -62,10 +62,12 @@ describe("a request that arrives in ten pieces", () => {
     return tags
   }, Effect.provide(services))
 
-  it.effect.each([kibibyte, mebibyte])("gets one pong for each slow piece: %i bytes", (bytes) =>
-    Effect.map(upload(operator, bytes, 2_000), (tags) =>
-      expect(tags).toEqual([...Array(8).fill("Ping"), "Request"])
-    )
+  it.effect.each([kibibyte, mebibyte])(
+    "makes the node send keep-alive pongs while the pieces arrive slowly: %i bytes",
+    (bytes) =>
+      Effect.map(upload(operator, bytes, 2_000), (tags) =>
+        expect(tags).toEqual([...Array(8).fill("Ping"), "Request"])
+      )
   )
 
   it.effect("gets no pong if it is fast, or if its client has no access", () =>

@@ -52,24 +52,26 @@ const serving = Effect.fnUntraced(function* (sizes: ReadonlyArray<number>) {
 })
 
 describe("answers of a stream", () => {
-  it.effect("run ahead of the client by a bounded count, and none follows a large answer", () =>
-    Effect.gen(function* () {
-      const numbers = seededNumbers(11)
-      const large = StreamWindow.smallBytesMax + 1
-      const sizes = Array.from({ length: 3_000 }, () => (numbers.below(20) === 0 ? large : 10))
-      const { confirm, sendAll, sentCount, underWay } = yield* serving(sizes)
-      yield* sendAll
-      let most = 0
-      while (underWay.length > 0) {
-        most = Math.max(most, underWay.length)
-        assert.isAtMost(underWay.length, StreamWindow.aheadMax)
-        const largeAt = underWay.indexOf(large)
-        assert(largeAt < 0 || largeAt === underWay.length - 1, "nothing follows a large one")
-        yield* confirm
-      }
-      assert.strictEqual(sentCount(), sizes.length)
-      assert.strictEqual(most, StreamWindow.aheadMax)
-    }).pipe(Effect.scoped)
+  it.effect(
+    "are sent without acknowledgement only up to a fixed count, and pause after a large answer until it is acknowledged",
+    () =>
+      Effect.gen(function* () {
+        const numbers = seededNumbers(11)
+        const large = StreamWindow.smallBytesMax + 1
+        const sizes = Array.from({ length: 3_000 }, () => (numbers.below(20) === 0 ? large : 10))
+        const { confirm, sendAll, sentCount, underWay } = yield* serving(sizes)
+        yield* sendAll
+        let most = 0
+        while (underWay.length > 0) {
+          most = Math.max(most, underWay.length)
+          assert.isAtMost(underWay.length, StreamWindow.aheadMax)
+          const largeAt = underWay.indexOf(large)
+          assert(largeAt < 0 || largeAt === underWay.length - 1, "nothing follows a large one")
+          yield* confirm
+        }
+        assert.strictEqual(sentCount(), sizes.length)
+        assert.strictEqual(most, StreamWindow.aheadMax)
+      }).pipe(Effect.scoped)
   )
 
   it.effect("pause for a client that acknowledges none, and its disconnect is passed on", () =>

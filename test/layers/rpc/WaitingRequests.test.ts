@@ -60,7 +60,7 @@ describe("pending requests of clients", () => {
     })
   )
 
-  it.live("may hold more bytes than the queue of the log allows", () =>
+  it.live("all succeed even if their writes total twice `pendingBytesMax`", () =>
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
       const client = yield* PlainClient.connect(yield* serve({ beforeWrite: Deferred.await(gate) }))
