@@ -80,36 +80,40 @@ it.effect.each([
     })
 )
 
-it.effect("the rate counts the requests at any member, but not the job's own or old ones", () =>
-  Effect.gen(function* () {
-    const { at, cluster, followers, leader } = yield* elected({ level: 12 })
-    const pace = yield* cluster.on(leader, BackgroundPace.make)
-    const restAfter = (request: Effect.Effect<unknown, unknown>, options?: BackgroundPace.Rest) =>
-      Effect.andThen(TestClock.adjust(3_000), restOf(pace, options, 10, inTime(request)))
-    const put = at(leader, Kv.put("a", "v"))
-    expect(yield* restAfter(put)).toBeGreaterThan(0)
-    expect(yield* restAfter(Effect.void)).toBe(0)
-    expect(yield* restAfter(put, { ownCount: 1 })).toBe(0)
-    expect(yield* restAfter(at(leader, Kv.get("a", { stale: true })))).toBeGreaterThan(0)
-    expect(yield* restAfter(at(followers[0], Kv.get("a")))).toBeGreaterThan(0)
-    expect(yield* restOf(pace, {}, 5_000)).toBe(1_000)
-  })
+it.effect(
+  "a background job pauses for recent client requests at any member, but not for its own requests or old ones",
+  () =>
+    Effect.gen(function* () {
+      const { at, cluster, followers, leader } = yield* elected({ level: 12 })
+      const pace = yield* cluster.on(leader, BackgroundPace.make)
+      const restAfter = (request: Effect.Effect<unknown, unknown>, options?: BackgroundPace.Rest) =>
+        Effect.andThen(TestClock.adjust(3_000), restOf(pace, options, 10, inTime(request)))
+      const put = at(leader, Kv.put("a", "v"))
+      expect(yield* restAfter(put)).toBeGreaterThan(0)
+      expect(yield* restAfter(Effect.void)).toBe(0)
+      expect(yield* restAfter(put, { ownCount: 1 })).toBe(0)
+      expect(yield* restAfter(at(leader, Kv.get("a", { stale: true })))).toBeGreaterThan(0)
+      expect(yield* restAfter(at(followers[0], Kv.get("a")))).toBeGreaterThan(0)
+      expect(yield* restOf(pace, {}, 5_000)).toBe(1_000)
+    })
 )
 
 it.effect.each([
   [{ match: 90, isRecentlyActive: true }, 0],
   [{ match: 50, isRecentlyActive: true }, 90],
   [{ match: 50, isRecentlyActive: false }, 0]
-] as const)("only a member that lags and answers slows the job: %j", ([peer, expected]) =>
-  Effect.gen(function* () {
-    const { cluster, leader } = yield* elected({ level: 12 })
-    const status = () => ({ commit: 100, progress: new Map([[2, peer]]) })
-    const make = Effect.provideService(BackgroundPace.make, RaftEngine, { status } as never)
-    expect(yield* restOf(yield* cluster.on(leader, make))).toBe(expected)
-  })
+] as const)(
+  "a background job slows down for a lagging member only if that member is reachable: %j",
+  ([peer, expected]) =>
+    Effect.gen(function* () {
+      const { cluster, leader } = yield* elected({ level: 12 })
+      const status = () => ({ commit: 100, progress: new Map([[2, peer]]) })
+      const make = Effect.provideService(BackgroundPace.make, RaftEngine, { status } as never)
+      expect(yield* restOf(yield* cluster.on(leader, make))).toBe(expected)
+    })
 )
 
-describe("on the system clock, a step of 100 ms", () => {
+describe("on the system clock, a background job's step of 100 ms", () => {
   /** Sets the readings of the clock and the event loop. It is synchronous, so no other code sees them. */
   function restAfter({ lag = 0, rate = 0, waitMillis = 0 }): number {
     const clock = Effect.runSync(Clock.clockWith(Effect.succeed))
@@ -140,21 +144,21 @@ describe("on the system clock, a step of 100 ms", () => {
     }
   }
 
-  it("causes a rest for its work, and its wait counts as rest", () => {
+  it("is followed by a shorter pause if part of the step was spent waiting", () => {
     expect(restAfter({ rate: 160, waitMillis: 0 })).toBe(400)
     expect(restAfter({ rate: 160, waitMillis: 50 })).toBe(150)
   })
 
-  it("leaves the clients half of the time if it only waits for a slow disk", () => {
+  it("is followed by a pause of 100 ms if it only waited for a slow disk while clients are active", () => {
     expect(restAfter({ rate: 10, waitMillis: 99 })).toBe(100)
     expect(restAfter({ rate: 160, waitMillis: 100 })).toBe(100)
   })
 
-  it("causes no rest without clients", () => {
+  it("is followed by no pause if no client is active", () => {
     expect(restAfter({ rate: 0, waitMillis: 99 })).toBe(0)
   })
 
-  it("causes the longest rest beside busy clients or a lagging member, although it waits", () => {
+  it("is followed by a pause of 900 ms if clients are busy or a member lags, even if the step spent time waiting", () => {
     expect(restAfter({ rate: 4_000, waitMillis: 50 })).toBe(900)
     expect(restAfter({ lag: 50, waitMillis: 99 })).toBe(900)
   })

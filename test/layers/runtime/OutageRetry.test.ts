@@ -47,9 +47,11 @@ it.effect.each([
   })
 )
 
-it.effect("does not retry if the caller's work has not begun yet", () =>
-  Effect.gen(function* () {
-    const asked = OutageRetry.retryDuringOutage(Effect.fail(notLeader), () => false)
-    expect(yield* Effect.flip(asked)).toBe(notLeader)
-  })
+it.effect(
+  "retryDuringOutage returns NotLeader without a retry if the caller's condition for retrying is false",
+  () =>
+    Effect.gen(function* () {
+      const asked = OutageRetry.retryDuringOutage(Effect.fail(notLeader), () => false)
+      expect(yield* Effect.flip(asked)).toBe(notLeader)
+    })
 )

@@ -54,7 +54,7 @@ it.each([
   "/run/secrets/q3ZxT9bKfW2mLp8RvYc1Hd",
   "/Qx7/bKfW2mLp8/RvYc1HdTz",
   "x.".repeat(200)
-])("hides content that was passed as a path, case %#", (text) =>
+])("a message hides a path argument that looks like a secret or file content, case %#", (text) =>
   expect(PathText.of(text)).toBe(PathText.description)
 )
 
@@ -73,14 +73,18 @@ it.each([
   "/tmp/sealog-aB3xYz/secrets/kek",
   "backups/2026-12-21T02:00:00.000Z.snapshot",
   "schlüssel.txt"
-])("quotes the missing file %s", (path) => expect(PathText.of(path)).toBe(path))
+])("a message shows the ordinary path %s, even if the file does not exist", (path) =>
+  expect(PathText.of(path)).toBe(path)
+)
 
-it.live("quotes a file that exists, whatever its name", () =>
-  Effect.map(temporaryDirectory, (directory) => {
-    const path = join(directory, "day=monday")
-    writeFileSync(path, "")
-    expect(PathText.of(path)).toBe(path)
-  })
+it.live(
+  "a message shows the path of an existing file, even if its name looks like file content",
+  () =>
+    Effect.map(temporaryDirectory, (directory) => {
+      const path = join(directory, "day=monday")
+      writeFileSync(path, "")
+      expect(PathText.of(path)).toBe(path)
+    })
 )
 
 const text = "HOST=db\nPASSWORD=canary\n"
@@ -113,19 +117,21 @@ const calls: Record<string, Call> = {
     )
 }
 
-it.live.each(Object.entries(calls))("%s keeps content out of its error and its cause", ([, call]) =>
-  Effect.gen(function* () {
-    for (const content of [text, `${text}\0`, text.repeat(500), Buffer.from(text)]) {
-      const cause = yield* Effect.flip(
-        Effect.sandbox(call(content as string, yield* temporaryDirectory))
-      )
-      const shown = `${Cause.pretty(cause)}${inspect(cause, { depth: 9 })}${JSON.stringify(cause)}`
-      expect(shown).not.toContain("canary")
-      expect(shown).toMatch(
-        typeof content === "string" ? /not shown/ : /not shown|not Buffer|must be/
-      )
-    }
-  })
+it.live.each(Object.entries(calls))(
+  "if %s gets file content instead of a path, neither its error nor the cause shows that content",
+  ([, call]) =>
+    Effect.gen(function* () {
+      for (const content of [text, `${text}\0`, text.repeat(500), Buffer.from(text)]) {
+        const cause = yield* Effect.flip(
+          Effect.sandbox(call(content as string, yield* temporaryDirectory))
+        )
+        const shown = `${Cause.pretty(cause)}${inspect(cause, { depth: 9 })}${JSON.stringify(cause)}`
+        expect(shown).not.toContain("canary")
+        expect(shown).toMatch(
+          typeof content === "string" ? /not shown/ : /not shown|not Buffer|must be/
+        )
+      }
+    })
 )
 
 it.live("no command prints content that it got instead of a path", () =>

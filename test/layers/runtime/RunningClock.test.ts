@@ -28,62 +28,65 @@ const settings = { proposalTimeoutMillis: deadlineMillis }
 const key = Buffer.from("key")
 
 describe("a paused process", () => {
-  it.live("goes on with the calls of its node and its client", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      const store = yield* KvStore
-      yield* store.put(key, key)
-      disk.logWriteMillis = 100
-      let hasPaused = false
-      /** Is refused until the pause is over, and once more after it. */
-      const election = <A>(answer: A) => {
-        let isOver = false
-        return Effect.suspend(() => {
-          if (isOver) return Effect.succeed(answer)
-          isOver = hasPaused
-          return Effect.fail(new NotLeader({ leader: undefined }))
+  it.live(
+    "does not time out the pending calls of its node and its client, even if the pause outlasts their deadlines",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        const store = yield* KvStore
+        yield* store.put(key, key)
+        disk.logWriteMillis = 100
+        let hasPaused = false
+        /** Is refused until the pause is over, and once more after it. */
+        const election = <A>(answer: A) => {
+          let isOver = false
+          return Effect.suspend(() => {
+            if (isOver) return Effect.succeed(answer)
+            isOver = hasPaused
+            return Effect.fail(new NotLeader({ leader: undefined }))
+          })
+        }
+        const way = () => {
+          const answers = election([key])
+          return { ask: () => answers } as never
+        }
+        const { duringElection } = yield* RetryPolicies.make
+        const get = yield* Gets.make(way(), { deadlineMillis, stale: false })
+        const write = yield* Writes.make(way(), { deadlineMillis, isPatient: true })
+        const session = { sessionId: "0".repeat(32), sequence: 1 } as never
+        const update = yield* ExpiringRecords.make({
+          prefix: "r/",
+          schema: Schema.Struct({ expiresAtMillis: Schema.Finite }),
+          timeout: deadlineMillis
         })
-      }
-      const way = () => {
-        const answers = election([key])
-        return { ask: () => answers } as never
-      }
-      const { duringElection } = yield* RetryPolicies.make
-      const get = yield* Gets.make(way(), { deadlineMillis, stale: false })
-      const write = yield* Writes.make(way(), { deadlineMillis, isPatient: true })
-      const session = { sessionId: "0".repeat(32), sequence: 1 } as never
-      const update = yield* ExpiringRecords.make({
-        prefix: "r/",
-        schema: Schema.Struct({ expiresAtMillis: Schema.Finite }),
-        timeout: deadlineMillis
-      })
-      const calls: Record<string, Effect.Effect<unknown, { readonly _tag: string }>> = {
-        proposal: store.put(key, key),
-        record: update("a", (_, now) => [undefined, { expiresAtMillis: now + 60_000 }]),
-        patience: duringElection(election(key)),
-        request: Effect.retry(election(key), yield* RetrySchedule.until(deadlineMillis)),
-        get: get(key),
-        write: write({ _tag: "Delete", key }, session)
-      }
-      const running = yield* Effect.forEach(Object.entries(calls), ([name, call]) =>
-        start(Effect.match(call, { onSuccess: () => [], onFailure: ({ _tag }) => [name, _tag] }))
+        const calls: Record<string, Effect.Effect<unknown, { readonly _tag: string }>> = {
+          proposal: store.put(key, key),
+          record: update("a", (_, now) => [undefined, { expiresAtMillis: now + 60_000 }]),
+          patience: duringElection(election(key)),
+          request: Effect.retry(election(key), yield* RetrySchedule.until(deadlineMillis)),
+          get: get(key),
+          write: write({ _tag: "Delete", key }, session)
+        }
+        const running = yield* Effect.forEach(Object.entries(calls), ([name, call]) =>
+          start(Effect.match(call, { onSuccess: () => [], onFailure: ({ _tag }) => [name, _tag] }))
+        )
+        yield* pause(deadlineMillis + 100)
+        hasPaused = true
+        expect((yield* Fiber.joinAll(running)).flat()).toEqual([])
+      }).pipe(
+        Effect.scoped,
+        Effect.provide([
+          Layer.provide(
+            Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1"), settings }),
+            KekProviderNone.layer
+          ),
+          NodeConfigLive.layer(settings),
+          QuiescenceBarrierLive.layer
+        ]),
+        Effect.provideService(References.MinimumLogLevel, "None")
       )
-      yield* pause(deadlineMillis + 100)
-      hasPaused = true
-      expect((yield* Fiber.joinAll(running)).flat()).toEqual([])
-    }).pipe(
-      Effect.scoped,
-      Effect.provide([
-        Layer.provide(
-          Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1"), settings }),
-          KekProviderNone.layer
-        ),
-        NodeConfigLive.layer(settings),
-        QuiescenceBarrierLive.layer
-      ]),
-      Effect.provideService(References.MinimumLogLevel, "None")
-    )
-  })
+    }
+  )
 
   it.live("still ends a wait that gets no answer", () =>
     Effect.gen(function* () {

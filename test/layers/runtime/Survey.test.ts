@@ -8,7 +8,7 @@ import type { Incarnation, NodeName } from "../../../src/domain/Ids.ts"
 import * as Survey from "../../../src/layers/runtime/Survey.ts"
 import { start } from "../../support/Fibers.ts"
 
-describe("a survey", () => {
+describe("a survey of the cluster's members", () => {
   it.effect("asks all members at once, keeps their order and interrupts the silent ones", () =>
     Effect.gen(function* () {
       let interruptCount = 0
