@@ -66,15 +66,17 @@ it.effect("attempts share one lookup, even after earlier attempts have given up"
   })
 )
 
-it.effect.each([{}, pinned])("a changed address is used by the next attempt: %o", (options) =>
-  Effect.gen(function* () {
-    const { answered } = yield* open
-    expect(yield* answered(0, first, options)).toBe(first)
-    expect(yield* answered(slowMillis - 1, second, options)).toBe(second)
-  })
+it.effect.each([{}, pinned])(
+  "if a host name gets a new address, the next connection attempt uses it: %o",
+  (options) =>
+    Effect.gen(function* () {
+      const { answered } = yield* open
+      expect(yield* answered(0, first, options)).toBe(first)
+      expect(yield* answered(slowMillis - 1, second, options)).toBe(second)
+    })
 )
 
-it.effect("while a lookup is slow, only a connection with a pin uses the previous answer", () =>
+it.effect("while a DNS lookup is slow, only a connection with a pin uses the cached address", () =>
   Effect.gen(function* () {
     const { answerAfter, answered, attempt } = yield* open
     yield* answered(0, first)
@@ -86,7 +88,7 @@ it.effect("while a lookup is slow, only a connection with a pin uses the previou
 )
 
 it.effect.each(["EAI_AGAIN", "EAI_FAIL"])(
-  "while lookups fail with %s, only a connection with a pin keeps the last answer",
+  "while DNS lookups fail with %s, only a connection with a pin uses the cached address",
   (code) =>
     Effect.gen(function* () {
       const { answered, attempt, lines, next } = yield* open
@@ -107,18 +109,20 @@ it.effect.each(["EAI_AGAIN", "EAI_FAIL"])(
     })
 )
 
-it.effect("a name that no longer exists loses its previous answer", () =>
-  Effect.gen(function* () {
-    const { answered, attempt, next } = yield* open
-    yield* answered(0, first)
-    const failing = yield* attempt(pinned)
-    ;(yield* next).fail("ENOTFOUND")
-    expect(yield* Fiber.join(failing)).toBe("getaddrinfo ENOTFOUND n1.test")
-    expect(yield* answered(5_000, second, pinned)).toBe(second)
-  })
+it.effect(
+  "the cached address of a host name is dropped once DNS says that the name does not exist",
+  () =>
+    Effect.gen(function* () {
+      const { answered, attempt, next } = yield* open
+      yield* answered(0, first)
+      const failing = yield* attempt(pinned)
+      ;(yield* next).fail("ENOTFOUND")
+      expect(yield* Fiber.join(failing)).toBe("getaddrinfo ENOTFOUND n1.test")
+      expect(yield* answered(5_000, second, pinned)).toBe(second)
+    })
 )
 
-it.effect("the name that was used least recently is forgotten first", () =>
+it.effect("a full address cache drops the host name that was used least recently", () =>
   Effect.gen(function* () {
     const { answered, attempt } = yield* open
     for (const host of ["kept.test", "lost.test", "kept.test"]) yield* answered(0, first, {}, host)
@@ -129,30 +133,32 @@ it.effect("the name that was used least recently is forgotten first", () =>
   })
 )
 
-it.effect("a member logs each problem of a name once, and again after a quiet time", () =>
-  Effect.gen(function* () {
-    const { answered, attempt, lines, next } = yield* open
-    const logged = { isLogged: true }
-    const failSlowly = Effect.gen(function* () {
-      const failing = yield* attempt(logged)
-      yield* TestClock.adjust(10_000)
-      ;(yield* next).fail("EAI_AGAIN")
-      yield* Fiber.join(failing)
-    })
-    yield* answered(5_000, first)
-    yield* answered(0, first, logged)
-    expect(lines()).toEqual([])
-    for (let retry = 0; retry < 3; retry++) {
-      yield* failSlowly
+it.effect(
+  "a member logs a slow or failed DNS lookup once, and again only after a period without that problem",
+  () =>
+    Effect.gen(function* () {
+      const { answered, attempt, lines, next } = yield* open
+      const logged = { isLogged: true }
+      const failSlowly = Effect.gen(function* () {
+        const failing = yield* attempt(logged)
+        yield* TestClock.adjust(10_000)
+        ;(yield* next).fail("EAI_AGAIN")
+        yield* Fiber.join(failing)
+      })
+      yield* answered(5_000, first)
       yield* answered(0, first, logged)
-      yield* TestClock.adjust(quietMillis / 2)
-    }
-    expect(lines()).toEqual([
-      expect.stringContaining("n1.test takes more than 1000 ms"),
-      expect.stringContaining("n1.test failed (getaddrinfo EAI_AGAIN n1.test)")
-    ])
-    yield* TestClock.adjust(quietMillis)
-    yield* failSlowly
-    expect(lines()).toHaveLength(4)
-  })
+      expect(lines()).toEqual([])
+      for (let retry = 0; retry < 3; retry++) {
+        yield* failSlowly
+        yield* answered(0, first, logged)
+        yield* TestClock.adjust(quietMillis / 2)
+      }
+      expect(lines()).toEqual([
+        expect.stringContaining("n1.test takes more than 1000 ms"),
+        expect.stringContaining("n1.test failed (getaddrinfo EAI_AGAIN n1.test)")
+      ])
+      yield* TestClock.adjust(quietMillis)
+      yield* failSlowly
+      expect(lines()).toHaveLength(4)
+    })
 )

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest"
 import * as HttpHost from "../../../src/layers/socket/HttpHost.ts"
 
-it("a Host header is foreign if it is a name, but not an IP address or localhost", () => {
+it("isForeignName is true for every Host header except an IP address or localhost", () => {
   const own = ["localhost", "LOCALHOST:9464", "127.0.0.1:9464", "10.0.0.1:9090", "[::1]:9464"]
   for (const host of [...own, "[2001:db8::1]", "192.168.1.7", undefined]) {
     expect(HttpHost.isForeignName(host), host).toBe(false)

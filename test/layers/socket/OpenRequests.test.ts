@@ -15,37 +15,45 @@ const retiredWith = Effect.fnUntraced(function* (handler: Effect.Effect<void>) {
   return { requests, end }
 })
 
-it.effect("a retired connection ends after its last answer", () =>
-  Effect.gen(function* () {
-    const { end } = yield* retiredWith(Effect.sleep(11_000))
-    yield* TestClock.adjust(5_000)
-    yield* Fiber.join(end)
-  })
+it.effect(
+  "a connection whose node key was replaced ends only after its pending request is answered",
+  () =>
+    Effect.gen(function* () {
+      const { end } = yield* retiredWith(Effect.sleep(11_000))
+      yield* TestClock.adjust(5_000)
+      yield* Fiber.join(end)
+    })
 )
 
-it.effect("a retired connection ends even if a request is never answered", () =>
-  Effect.gen(function* () {
-    const { end } = yield* retiredWith(Effect.never)
-    yield* TestClock.adjust(OpenRequests.answersMillisMax)
-    yield* Fiber.join(end)
-  })
+it.effect(
+  "a connection whose node key was replaced ends after a time limit if a request is never answered",
+  () =>
+    Effect.gen(function* () {
+      const { end } = yield* retiredWith(Effect.never)
+      yield* TestClock.adjust(OpenRequests.answersMillisMax)
+      yield* Fiber.join(end)
+    })
 )
 
-it.effect("runs no request of the old key once the member has proven its new key", () =>
-  Effect.gen(function* () {
-    const requests = OpenRequests.make()
-    requests.retire({ hasMovedOn: true })
-    const late = yield* Effect.forkChild(requests.track(Effect.void), { startImmediately: true })
-    assert.isUndefined(late.pollUnsafe())
-  })
+it.effect(
+  "a connection with a member's old key runs no new request once the member has proven its new key",
+  () =>
+    Effect.gen(function* () {
+      const requests = OpenRequests.make()
+      requests.retire({ hasMovedOn: true })
+      const late = yield* Effect.forkChild(requests.track(Effect.void), { startImmediately: true })
+      assert.isUndefined(late.pollUnsafe())
+    })
 )
 
-it.effect("a retired connection does not run a late request", () =>
-  Effect.gen(function* () {
-    const { end, requests } = yield* retiredWith(Effect.never)
-    const late = yield* Effect.forkChild(requests.track(Effect.void), { startImmediately: true })
-    yield* TestClock.adjust(5_000)
-    yield* Fiber.join(end)
-    assert.isUndefined(late.pollUnsafe())
-  })
+it.effect(
+  "a connection does not run a request that arrives 10 seconds after its node key was replaced",
+  () =>
+    Effect.gen(function* () {
+      const { end, requests } = yield* retiredWith(Effect.never)
+      const late = yield* Effect.forkChild(requests.track(Effect.void), { startImmediately: true })
+      yield* TestClock.adjust(5_000)
+      yield* Fiber.join(end)
+      assert.isUndefined(late.pollUnsafe())
+    })
 )
