@@ -112,7 +112,7 @@ function refusalCountOf(reader: StateReader, context: string): number {
   }).length
 }
 
-describe("a flipped key in a plaintext file on LMDB", () => {
+describe("a flipped bit in a row's key in a plaintext LMDB file", () => {
   const filled = Effect.fnUntraced(function* (head: typeof level) {
     const directory = newDirectory()
     yield* Effect.provide(write([head, ...rows]), Node.storesOffline({ directory }))
@@ -130,44 +130,48 @@ describe("a flipped key in a plaintext file on LMDB", () => {
     return { afterFlip, file, places }
   })
 
-  it.live("never gives a wrong answer, and hides no other row from a tolerant read", () =>
-    Effect.gen(function* () {
-      const { afterFlip, places } = yield* filled(level)
-      // The keys in a branch page lie close together, because they have no values.
-      const inBranch = places.filter((place, at) => (places[at + 1] ?? Infinity) - place < 40)
-      const reached = new Set<string>()
-      for (let seed = 0; seed < 60; seed++) {
-        const { below } = seededNumbers(seed)
-        const choices = seed % 4 === 0 ? inBranch : places
-        yield* afterFlip(choices[below(choices.length)]! + 3 + below(4), below(8), (reader) => {
-          const context = `seed ${seed}`
-          const refusalCount = refusalCountOf(reader, context)
-          const all = pagedRows(reader, "kv", 1 + below(9))
-          const at = all.findIndex(({ damage }) => damage)
-          const others = (page: ReadonlyArray<Row>) =>
-            textOf(page.filter((_, index) => index !== at))
-          expect(others(all), context).toBe(others(rows))
-          if (at >= 0) expect(refusalCount, context).toBeGreaterThan(0)
-          if (refusalCount > 0) reached.add(at >= 0 ? "leaf" : "branch")
-        })
-      }
-      expect(reached).toEqual(new Set(["leaf", "branch"]))
-    })
+  it.live(
+    "never causes a wrong answer, and a read that skips damage still returns all other rows",
+    () =>
+      Effect.gen(function* () {
+        const { afterFlip, places } = yield* filled(level)
+        // The keys in a branch page lie close together, because they have no values.
+        const inBranch = places.filter((place, at) => (places[at + 1] ?? Infinity) - place < 40)
+        const reached = new Set<string>()
+        for (let seed = 0; seed < 60; seed++) {
+          const { below } = seededNumbers(seed)
+          const choices = seed % 4 === 0 ? inBranch : places
+          yield* afterFlip(choices[below(choices.length)]! + 3 + below(4), below(8), (reader) => {
+            const context = `seed ${seed}`
+            const refusalCount = refusalCountOf(reader, context)
+            const all = pagedRows(reader, "kv", 1 + below(9))
+            const at = all.findIndex(({ damage }) => damage)
+            const others = (page: ReadonlyArray<Row>) =>
+              textOf(page.filter((_, index) => index !== at))
+            expect(others(all), context).toBe(others(rows))
+            if (at >= 0) expect(refusalCount, context).toBeGreaterThan(0)
+            if (refusalCount > 0) reached.add(at >= 0 ? "leaf" : "branch")
+          })
+        }
+        expect(reached).toEqual(new Set(["leaf", "branch"]))
+      })
   )
 
-  it.live("does not lead a range back below its start, even without checksums", () =>
-    Effect.gen(function* () {
-      const { afterFlip, file } = yield* filled(levelRow(Level.rowChecksums - 1))
-      const { key, value } = rows.at(-1)!
-      const at = file.lastIndexOf(key, file.indexOf(value))
-      yield* afterFlip(at, 6, (reader) => {
-        expect(() => reader.range("kv", { from: rows[0]!.key })).toThrow(RecordCorrupted)
+  it.live(
+    "fails a range read instead of returning a key below the range's start, even without checksums",
+    () =>
+      Effect.gen(function* () {
+        const { afterFlip, file } = yield* filled(levelRow(Level.rowChecksums - 1))
+        const { key, value } = rows.at(-1)!
+        const at = file.lastIndexOf(key, file.indexOf(value))
+        yield* afterFlip(at, 6, (reader) => {
+          expect(() => reader.range("kv", { from: rows[0]!.key })).toThrow(RecordCorrupted)
+        })
       })
-    })
   )
 })
 
-it.live("a view counts its own rows, whatever is written meanwhile", () =>
+it.live("a snapshot of the state store keeps its row count when more rows are written later", () =>
   Effect.gen(function* () {
     const { snapshot } = yield* StateStore
     const views = yield* Effect.forEach(rows.slice(0, 3), (row) =>
@@ -177,36 +181,40 @@ it.live("a view counts its own rows, whatever is written meanwhile", () =>
   }).pipe(Effect.scoped, Effect.provide(Node.storesOffline({ directory: newDirectory() })))
 )
 
-it.live.each([0, 1, 2])("a copy of an older file gains checksums in phase %i", (phase) =>
-  Effect.gen(function* () {
-    const directory = newDirectory()
-    const nodeAt = (limit: number) =>
-      lmdbNode({ directory, nodeName: "n1" as NodeName, beginSealed: false }).pipe(
-        Layer.provideMerge([kek(), Logger.layer([]), Layer.succeed(LevelLimit, limit)])
+it.live.each([0, 1, 2])(
+  "a state file without checksums gains them when it is rewritten after an upgrade, in encryption phase %i",
+  (phase) =>
+    Effect.gen(function* () {
+      const directory = newDirectory()
+      const nodeAt = (limit: number) =>
+        lmdbNode({ directory, nodeName: "n1" as NodeName, beginSealed: false }).pipe(
+          Layer.provideMerge([kek(), Logger.layer([]), Layer.succeed(LevelLimit, limit)])
+        )
+      const raise = Effect.gen(function* () {
+        yield* ready
+        yield* (yield* ClusterAdmin).raiseLevel
+      })
+      const hasChecksums = Effect.map(StateStore, (store) => store.hasChecksums())
+      const valueCount = Effect.flatMap(Audit, ({ read }) =>
+        Effect.map(read, ({ values }) => values)
       )
-    const raise = Effect.gen(function* () {
-      yield* ready
-      yield* (yield* ClusterAdmin).raiseLevel
+      yield* Effect.gen(function* () {
+        yield* raise
+        if (phase >= 1) yield* enableStorage
+        if (phase >= 2) yield* cutOver
+        yield* put("a", "1")
+        yield* StateScrub.renew(groupId)
+      }).pipe(Effect.provide(nodeAt(Level.rowChecksums - 1)))
+      yield* Effect.gen(function* () {
+        yield* ready
+        if (phase >= 2) yield* (yield* RaftEngine).sealingReady
+        yield* raise
+        const before = yield* valueCount
+        expect(yield* hasChecksums).toBe(false)
+        yield* StateScrub.renew(groupId)
+        expect(yield* valueCount).toEqual(before)
+      }).pipe(Effect.provide(nodeAt(Level.rowChecksums)))
+      const reopened = Effect.andThen(ready, Effect.all([hasChecksums, get("a")]))
+      expect(yield* Effect.provide(reopened, nodeAt(Level.rowChecksums))).toEqual([true, "1"])
     })
-    const hasChecksums = Effect.map(StateStore, (store) => store.hasChecksums())
-    const valueCount = Effect.flatMap(Audit, ({ read }) => Effect.map(read, ({ values }) => values))
-    yield* Effect.gen(function* () {
-      yield* raise
-      if (phase >= 1) yield* enableStorage
-      if (phase >= 2) yield* cutOver
-      yield* put("a", "1")
-      yield* StateScrub.renew(groupId)
-    }).pipe(Effect.provide(nodeAt(Level.rowChecksums - 1)))
-    yield* Effect.gen(function* () {
-      yield* ready
-      if (phase >= 2) yield* (yield* RaftEngine).sealingReady
-      yield* raise
-      const before = yield* valueCount
-      expect(yield* hasChecksums).toBe(false)
-      yield* StateScrub.renew(groupId)
-      expect(yield* valueCount).toEqual(before)
-    }).pipe(Effect.provide(nodeAt(Level.rowChecksums)))
-    const reopened = Effect.andThen(ready, Effect.all([hasChecksums, get("a")]))
-    expect(yield* Effect.provide(reopened, nodeAt(Level.rowChecksums))).toEqual([true, "1"])
-  })
 )

@@ -40,7 +40,7 @@ const setUp = Effect.gen(function* () {
   return { open, path, file: join(path, "data.mdb") }
 })
 
-describe("the crash probe", () => {
+describe("the crash probe, which checks an LMDB file in a child process", () => {
   it.live("finds nothing in a sound file, and does not change it", () =>
     Effect.gen(function* () {
       const { file, path } = yield* setUp
@@ -50,7 +50,7 @@ describe("the crash probe", () => {
     })
   )
 
-  it.live("runs three children at a time", () =>
+  it.live("runs at most three child processes at a time", () =>
     Effect.gen(function* () {
       const { path } = yield* setUp
       let [count, peak] = [0, 0]
@@ -66,7 +66,7 @@ describe("the crash probe", () => {
     })
   )
 
-  it.live.each([0, 1])("finds a page with zeros in half %i", (half) =>
+  it.live.each([0, 1])("reports damage if half %i of an LMDB page is zeroed", (half) =>
     Effect.gen(function* () {
       const { file, path } = yield* setUp
       const bytes = readFileSync(file)
@@ -98,19 +98,21 @@ describe("the crash probe", () => {
     })
   )
 
-  it.live("finds a missing page behind a table that it cannot read", () =>
-    Effect.gen(function* () {
-      const { file, open, path } = yield* setUp
-      yield* Effect.scoped(
-        Effect.map(open, ({ tables }) => tables.kv.putSync(Buffer.of(1), Buffer.of(1)))
-      )
-      zero(file, "leaf of kv", 0)
-      expect(yield* CrashProbe.walk(path)).toBe("incomplete")
-      const bytes = readFileSync(file)
-      bytes[bytes.indexOf(Buffer.of(150, 0, 0, 0, 0, 0, 1, 0, 150)) + 2] = 0x40
-      writeFileSync(file, bytes)
-      expect(yield* CrashProbe.walk(path)).toBe("SIGBUS")
-    })
+  it.live(
+    "continues past an unreadable table, and reports SIGBUS for a value in another table that points beyond the file",
+    () =>
+      Effect.gen(function* () {
+        const { file, open, path } = yield* setUp
+        yield* Effect.scoped(
+          Effect.map(open, ({ tables }) => tables.kv.putSync(Buffer.of(1), Buffer.of(1)))
+        )
+        zero(file, "leaf of kv", 0)
+        expect(yield* CrashProbe.walk(path)).toBe("incomplete")
+        const bytes = readFileSync(file)
+        bytes[bytes.indexOf(Buffer.of(150, 0, 0, 0, 0, 0, 1, 0, 150)) + 2] = 0x40
+        writeFileSync(file, bytes)
+        expect(yield* CrashProbe.walk(path)).toBe("SIGBUS")
+      })
   )
 })
 
@@ -131,43 +133,48 @@ describe("a start", () => {
     return { clean: Effect.scoped(guard), unclean: Scope.provide(guard, yield* Scope.make()) }
   })
 
-  it.live("probes after two unclean exits in a row, and then until the file is sound", () =>
-    Effect.gen(function* () {
-      const { file, path } = yield* setUp
-      const sound = readFileSync(file)
-      zero(file, "leaf of values", 1)
-      const { clean, unclean } = yield* startsOn(path)
-      for (const run of [unclean, clean, unclean, unclean]) expect(yield* run).toBeUndefined()
-      for (const run of [clean, unclean, unclean]) expect(yield* run).toBe("proven")
-      // A loop of crashes ends with one refusal, which locks nothing.
-      expect([yield* clean, yield* clean]).toEqual(["state", "proven"])
-      writeFileSync(file, sound)
-      expect(yield* clean).toBeUndefined()
-    }).pipe(withLog)
+  it.live(
+    "checks the state file for damage after two unclean exits in a row, and then at each start until the file is undamaged",
+    () =>
+      Effect.gen(function* () {
+        const { file, path } = yield* setUp
+        const sound = readFileSync(file)
+        zero(file, "leaf of values", 1)
+        const { clean, unclean } = yield* startsOn(path)
+        for (const run of [unclean, clean, unclean, unclean]) expect(yield* run).toBeUndefined()
+        for (const run of [clean, unclean, unclean]) expect(yield* run).toBe("proven")
+        // A loop of crashes ends with one refusal, which locks nothing.
+        expect([yield* clean, yield* clean]).toEqual(["state", "proven"])
+        writeFileSync(file, sound)
+        expect(yield* clean).toBeUndefined()
+      }).pipe(withLog)
   )
 
-  it.live("refuses a cut file at once and every time, unless only free pages are missing", () =>
-    Effect.gen(function* () {
-      const { file, open } = yield* setUp
-      const { tables } = yield* open
-      const usedBytes = () =>
-        lmdbPageBytes *
-        (1 + Math.max(...pagesInUse(readFileSync(file), lmdbPageBytes).map(({ number }) => number)))
-      for (let count = 0; count < 20 && usedBytes() === statSync(file).size; count++)
-        tables.kv.putSync(Buffer.of(1), Buffer.of(count))
-      const copy = yield* temporaryDirectory
-      const sound = readFileSync(file).subarray(0, usedBytes())
-      expect(sound.length).toBeLessThan(statSync(file).size)
-      const { clean } = yield* startsOn(copy)
-      const cutAt = (bytes: number) =>
-        Effect.suspend(() => {
-          writeFileSync(join(copy, basename(file)), sound.subarray(0, bytes))
-          return clean
-        })
-      expect(yield* cutAt(sound.length)).toBeUndefined()
-      for (let bytes = 2 * lmdbPageBytes; bytes < sound.length; bytes += lmdbPageBytes)
-        expect(yield* cutAt(bytes)).toBe("state")
-    }).pipe(withLog)
+  it.live(
+    "refuses a truncated state file at once and every time, unless only unused LMDB pages are missing",
+    () =>
+      Effect.gen(function* () {
+        const { file, open } = yield* setUp
+        const { tables } = yield* open
+        const usedBytes = () =>
+          lmdbPageBytes *
+          (1 +
+            Math.max(...pagesInUse(readFileSync(file), lmdbPageBytes).map(({ number }) => number)))
+        for (let count = 0; count < 20 && usedBytes() === statSync(file).size; count++)
+          tables.kv.putSync(Buffer.of(1), Buffer.of(count))
+        const copy = yield* temporaryDirectory
+        const sound = readFileSync(file).subarray(0, usedBytes())
+        expect(sound.length).toBeLessThan(statSync(file).size)
+        const { clean } = yield* startsOn(copy)
+        const cutAt = (bytes: number) =>
+          Effect.suspend(() => {
+            writeFileSync(join(copy, basename(file)), sound.subarray(0, bytes))
+            return clean
+          })
+        expect(yield* cutAt(sound.length)).toBeUndefined()
+        for (let bytes = 2 * lmdbPageBytes; bytes < sound.length; bytes += lmdbPageBytes)
+          expect(yield* cutAt(bytes)).toBe("state")
+      }).pipe(withLog)
   )
 
   it.live("with a forced rebuild does not open a file that has lost rows", () =>
@@ -181,7 +188,7 @@ describe("a start", () => {
 })
 
 it.live.each([9, 150, 255])(
-  "a walk does not mistake the damaged page of row %i for the table's end",
+  "a table scan throws at the damaged LMDB page of row %i instead of ending early",
   (at) =>
     Effect.gen(function* () {
       const { file, open } = yield* setUp
@@ -207,25 +214,27 @@ it.live.each([9, 150, 255])(
     })
 )
 
-it.live("a walk finds no damage in any small sound table", () =>
-  Effect.gen(function* () {
-    const environment = yield* (yield* setUp).open
-    const { kv } = environment.tables
-    const { walk } = readerOfTables(StateReads.latest(environment as never, groupId))
-    const keys = [[0], [0, 0], [1], [255]].map((bytes) => Buffer.from(bytes))
-    for (let subset = 0; subset < 2 ** keys.length; subset++) {
-      const stored = keys.filter((_, at) => (subset >> at) & 1)
-      yield* Effect.promise(() =>
-        Promise.all(keys.map((key) => (stored.includes(key) ? kv.put(key, key) : kv.remove(key))))
-      )
-      for (const start of keys) {
-        const seen = (direction: "up" | "down") =>
-          [...walk!("kv", start, direction)].map(({ key }) => Buffer.from(key))
-        expect(seen("up")).toEqual(stored.filter((key) => key.compare(start) >= 0))
-        expect(seen("down").reverse()).toEqual(stored.filter((key) => key.compare(start) <= 0))
+it.live(
+  "a scan of a small undamaged table returns the right keys from any start, in both directions",
+  () =>
+    Effect.gen(function* () {
+      const environment = yield* (yield* setUp).open
+      const { kv } = environment.tables
+      const { walk } = readerOfTables(StateReads.latest(environment as never, groupId))
+      const keys = [[0], [0, 0], [1], [255]].map((bytes) => Buffer.from(bytes))
+      for (let subset = 0; subset < 2 ** keys.length; subset++) {
+        const stored = keys.filter((_, at) => (subset >> at) & 1)
+        yield* Effect.promise(() =>
+          Promise.all(keys.map((key) => (stored.includes(key) ? kv.put(key, key) : kv.remove(key))))
+        )
+        for (const start of keys) {
+          const seen = (direction: "up" | "down") =>
+            [...walk!("kv", start, direction)].map(({ key }) => Buffer.from(key))
+          expect(seen("up")).toEqual(stored.filter((key) => key.compare(start) >= 0))
+          expect(seen("down").reverse()).toEqual(stored.filter((key) => key.compare(start) <= 0))
+        }
       }
-    }
-  })
+    })
 )
 
 it.live("a table whose name is damaged does not open as an empty table", () =>

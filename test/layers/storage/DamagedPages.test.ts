@@ -34,39 +34,43 @@ const setUp = Effect.gen(function* () {
   return { file, store, zero }
 })
 
-it.live("a failed read fails no later read, of any reader", () =>
-  Effect.gen(function* () {
-    const { store, zero } = yield* setUp
-    zero(0)
-    const readers = [store.reader, (yield* store.snapshot).reader, (yield* store.snapshot).reader]
-    for (const failing of readers) {
-      for (const read of [
-        () => failing.get("kv", keyOf(150)),
-        () => failing.range("kv", { from: keyOf(150) })
-      ]) {
-        expect(read).toThrow(RecordCorrupted)
-        for (const reader of readers) {
-          expect(reader.get("kv", keyOf(0))).toBeDefined()
-          expect(reader.range("kv", { from: keyOf(290) })).toHaveLength(10)
+it.live(
+  "after a read fails at a damaged LMDB page, every reader can still read the undamaged rows",
+  () =>
+    Effect.gen(function* () {
+      const { store, zero } = yield* setUp
+      zero(0)
+      const readers = [store.reader, (yield* store.snapshot).reader, (yield* store.snapshot).reader]
+      for (const failing of readers) {
+        for (const read of [
+          () => failing.get("kv", keyOf(150)),
+          () => failing.range("kv", { from: keyOf(150) })
+        ]) {
+          expect(read).toThrow(RecordCorrupted)
+          for (const reader of readers) {
+            expect(reader.get("kv", keyOf(0))).toBeDefined()
+            expect(reader.range("kv", { from: keyOf(290) })).toHaveLength(10)
+          }
+          expect(store.sizeOf("kv").rowCount).toBe(300)
         }
-        expect(store.sizeOf("kv").rowCount).toBe(300)
       }
-    }
-  })
+    })
 )
 
-it.live("a failed view never continues in a later commit", () =>
-  Effect.gen(function* () {
-    const { store, zero } = yield* setUp
-    zero(0)
-    const [failing, other] = [(yield* store.snapshot).reader, (yield* store.snapshot).reader]
-    store.transact((transaction) => transaction.remove("kv", keyOf(0)))
-    yield* store.flush
-    expect(() => failing.get("kv", keyOf(150))).toThrow(RecordCorrupted)
-    expect(() => failing.get("kv", keyOf(0))).toThrow(RecordCorrupted)
-    expect(other.get("kv", keyOf(0))).toBeDefined()
-    expect(store.reader.get("kv", keyOf(0))).toBeUndefined()
-  })
+it.live(
+  "a snapshot reader that has hit a damaged LMDB page keeps failing instead of returning newer data",
+  () =>
+    Effect.gen(function* () {
+      const { store, zero } = yield* setUp
+      zero(0)
+      const [failing, other] = [(yield* store.snapshot).reader, (yield* store.snapshot).reader]
+      store.transact((transaction) => transaction.remove("kv", keyOf(0)))
+      yield* store.flush
+      expect(() => failing.get("kv", keyOf(150))).toThrow(RecordCorrupted)
+      expect(() => failing.get("kv", keyOf(0))).toThrow(RecordCorrupted)
+      expect(other.get("kv", keyOf(0))).toBeDefined()
+      expect(store.reader.get("kv", keyOf(0))).toBeUndefined()
+    })
 )
 
 it.live.each(["name", "root"] as const)("a table with a damaged %s does not look empty", (field) =>
@@ -86,22 +90,24 @@ it.live.each(["name", "root"] as const)("a table with a damaged %s does not look
   })
 )
 
-it.live("a row that a walk has lost does not look absent, even without checksums", () =>
-  Effect.gen(function* () {
-    const { store, zero } = yield* setUp
-    zero(1)
-    const { reader } = yield* store.snapshot
-    expect(() => reader.range("kv", {})).toThrow(RecordCorrupted)
-    for (const key of keys) {
-      const read = Effect.try(() => store.reader.get("kv", key))
-      expect(yield* Effect.orElseSucceed(read, () => "refused")).toBeDefined()
-    }
-    expect(store.reader.get("kv", keyOf(999))).toBeUndefined()
-  })
+it.live(
+  "after a range read hits a damaged LMDB page, no get reports a stored key as absent, even without checksums",
+  () =>
+    Effect.gen(function* () {
+      const { store, zero } = yield* setUp
+      zero(1)
+      const { reader } = yield* store.snapshot
+      expect(() => reader.range("kv", {})).toThrow(RecordCorrupted)
+      for (const key of keys) {
+        const read = Effect.try(() => store.reader.get("kv", key))
+        expect(yield* Effect.orElseSucceed(read, () => "refused")).toBeDefined()
+      }
+      expect(store.reader.get("kv", keyOf(999))).toBeUndefined()
+    })
 )
 
 it.live.each([0, 1] as const)(
-  "a descending range never passes a page whose half %i is lost",
+  "a descending range read fails instead of skipping an LMDB page whose half %i is zeroed",
   (half) =>
     Effect.gen(function* () {
       const { store, zero } = yield* setUp

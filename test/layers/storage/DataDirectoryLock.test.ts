@@ -79,21 +79,23 @@ describe("DataDirectoryLock", () => {
     })
   )
 
-  it.live("refuses a second opening in the same process, and allows it after the first", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      const inside = Effect.gen(function* () {
-        const error = yield* Effect.flip(opened(directory, Effect.void))
-        // Closing the file of the refused opening must not drop the lock of the first.
-        const other = yield* holder(directory)
-        return [error, yield* other.answer]
+  it.live(
+    "refuses to lock a directory a second time in one process until the first lock is released",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        const inside = Effect.gen(function* () {
+          const error = yield* Effect.flip(opened(directory, Effect.void))
+          // Closing the file of the refused opening must not drop the lock of the first.
+          const other = yield* holder(directory)
+          return [error, yield* other.answer]
+        })
+        const [error, answer] = yield* opened(directory, Effect.scoped(inside))
+        expect(error).toMatchObject({ _tag: "DataDirectoryLocked", directory })
+        expect(String(error)).toContain("another layer of this program")
+        expect(answer).toBe("refused")
+        yield* opened(directory, Effect.void)
       })
-      const [error, answer] = yield* opened(directory, Effect.scoped(inside))
-      expect(error).toMatchObject({ _tag: "DataDirectoryLocked", directory })
-      expect(String(error)).toContain("another layer of this program")
-      expect(answer).toBe("refused")
-      yield* opened(directory, Effect.void)
-    })
   )
 
   it.live("recognizes a locked directory behind a link", () =>
@@ -106,7 +108,7 @@ describe("DataDirectoryLock", () => {
     })
   )
 
-  it.live("refuses another process while it is held, and the refusal frees nothing", () =>
+  it.live("refuses another process while it is held, and stays held after that refusal", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const answers = Effect.gen(function* () {
@@ -199,34 +201,39 @@ describe("a node whose program has read LOCK, and so has lost the kernel's lock"
     })
   )
 
-  it.live("is not confused with a process that has reused its id, and reads LOCK", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      record(directory, LinuxProcess.own!.replace(/-.*/, "-1"))
-      yield* Effect.acquireRelease(
-        Effect.sync(() => openSync(join(directory, "LOCK"), "a")),
-        (descriptor) => Effect.sync(() => closeSync(descriptor))
-      )
-      expect(yield* answerOfOther(directory)).toBe("locked")
-    })
-  )
-
-  it.live("starts again after a crash, whatever the old records name, and removes them", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      yield* onStores(directory)(Effect.void)
-      const threads = readdirSync("/proc/self/task").map((id) => {
-        const stat = readFileSync(`/proc/self/task/${id}/stat`, "latin1")
-        return `${id}-${stat.split(") ").at(-1)!.split(" ")[19]}`
+  it.live(
+    "no longer blocks the directory once it has ended, even if another process has its process id and has LOCK open",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        record(directory, LinuxProcess.own!.replace(/-.*/, "-1"))
+        yield* Effect.acquireRelease(
+          Effect.sync(() => openSync(join(directory, "LOCK"), "a")),
+          (descriptor) => Effect.sync(() => closeSync(descriptor))
+        )
+        expect(yield* answerOfOther(directory)).toBe("locked")
       })
-      expect(threads).toContain(LinuxProcess.own)
-      for (const identity of [...threads, "99999999-1", "1-1", "self"]) record(directory, identity)
-      const records = yield* onStores(directory)(Effect.sync(() => recordsIn(directory)))
-      expect(records).toEqual([`node-${LinuxProcess.own}.unfinished`])
-    })
   )
 
-  it.live("starts even if its record cannot be written", () =>
+  it.live(
+    "starts again after a crash, and removes the old process id records, whichever process they name",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        yield* onStores(directory)(Effect.void)
+        const threads = readdirSync("/proc/self/task").map((id) => {
+          const stat = readFileSync(`/proc/self/task/${id}/stat`, "latin1")
+          return `${id}-${stat.split(") ").at(-1)!.split(" ")[19]}`
+        })
+        expect(threads).toContain(LinuxProcess.own)
+        for (const identity of [...threads, "99999999-1", "1-1", "self"])
+          record(directory, identity)
+        const records = yield* onStores(directory)(Effect.sync(() => recordsIn(directory)))
+        expect(records).toEqual([`node-${LinuxProcess.own}.unfinished`])
+      })
+  )
+
+  it.live("starts even if it cannot record its process id in the directory", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       yield* onStores(directory)(Effect.void)
@@ -236,7 +243,7 @@ describe("a node whose program has read LOCK, and so has lost the kernel's lock"
     })
   )
 
-  it.live("leaves no record while a tool has the directory open", () =>
+  it.live("records no process id if only an offline tool has the directory open", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const records = Effect.sync(() => recordsIn(directory))

@@ -16,7 +16,7 @@ const temporaryDirectory = TemporaryDirectory.make("foreign-errors")
 const open = (directory: string) => Layer.build(DataDirectoryLock.layer({ directory }))
 const missingFile = () => Result.merge(Result.try(() => readFileSync("/no/such/file")))
 
-describe("Node's errors in another context", () => {
+describe("errors of Node.js in another VM context, as under Jest", () => {
   beforeEach(() => void vi.stubGlobal("Error", runInNewContext("Error")))
   afterEach(() => void vi.unstubAllGlobals())
 
@@ -25,12 +25,14 @@ describe("Node's errors in another context", () => {
     expect(missingFile() instanceof Error).toBe(false)
   })
 
-  it.live("do not prevent a nested data directory", () =>
-    Effect.gen(function* () {
-      const directory = join(yield* temporaryDirectory, "a", "b", "c")
-      yield* open(directory)
-      expect(existsSync(join(directory, "LOCK"))).toBe(true)
-    })
+  it.live(
+    "do not prevent the creation of a data directory whose parent directories are missing",
+    () =>
+      Effect.gen(function* () {
+        const directory = join(yield* temporaryDirectory, "a", "b", "c")
+        yield* open(directory)
+        expect(existsSync(join(directory, "LOCK"))).toBe(true)
+      })
   )
 
   it.live("still say that the directory is locked", () =>

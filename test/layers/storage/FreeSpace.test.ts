@@ -238,39 +238,42 @@ describe("a commit that would leave too little disk space (SPEC §8)", () => {
 })
 
 describe("FreeSpaceStatfs", () => {
-  it.live("measures once per turn, and again after a release or for a commit", () => {
-    let reads = 0
-    let free = 2 * freeBytesMin
-    const read = () => {
-      reads += 1
-      return free
+  it.live(
+    "reads the free space once per turn of the event loop, and again after a reservation is released or before a commit",
+    () => {
+      let reads = 0
+      let free = 2 * freeBytesMin
+      const read = () => {
+        reads += 1
+        return free
+      }
+      return Effect.gen(function* () {
+        const space = yield* FreeSpaceStatfs.make(FreeSpaceStatfs.readingOfTurn(read))
+        const { freeBytes, release, reserve, shortage } = space
+        const readsOf = (ask: () => void) => {
+          const before = reads
+          ask()
+          return reads - before
+        }
+        const tenRequests = () => {
+          for (let count = 0; count < 10; count++) expect(reserve(1)).toBeUndefined()
+        }
+        yield* Effect.promise(() => setImmediate())
+        expect(readsOf(tenRequests)).toBe(1)
+        expect(readsOf(tenRequests)).toBe(0)
+        free = freeBytesMin
+        yield* Effect.promise(() => setImmediate())
+        expect(reserve(1)?._tag, "an idle node has no reading").toBe("SpaceLow")
+        free = 2 * freeBytesMin
+        for (let count = 0; count < 20; count++) release(1)
+        expect(readsOf(tenRequests)).toBe(1)
+        free = 0
+        expect(shortage(0)?._tag).toBe("DiskFullFailure")
+        free = freeBytesMin
+        expect(freeBytes()).toBe(freeBytesMin)
+      }).pipe(Effect.provide(NodeConfigLive.layer()))
     }
-    return Effect.gen(function* () {
-      const space = yield* FreeSpaceStatfs.make(FreeSpaceStatfs.readingOfTurn(read))
-      const { freeBytes, release, reserve, shortage } = space
-      const readsOf = (ask: () => void) => {
-        const before = reads
-        ask()
-        return reads - before
-      }
-      const tenRequests = () => {
-        for (let count = 0; count < 10; count++) expect(reserve(1)).toBeUndefined()
-      }
-      yield* Effect.promise(() => setImmediate())
-      expect(readsOf(tenRequests)).toBe(1)
-      expect(readsOf(tenRequests)).toBe(0)
-      free = freeBytesMin
-      yield* Effect.promise(() => setImmediate())
-      expect(reserve(1)?._tag, "an idle node has no reading").toBe("SpaceLow")
-      free = 2 * freeBytesMin
-      for (let count = 0; count < 20; count++) release(1)
-      expect(readsOf(tenRequests)).toBe(1)
-      free = 0
-      expect(shortage(0)?._tag).toBe("DiskFullFailure")
-      free = freeBytesMin
-      expect(freeBytes()).toBe(freeBytesMin)
-    }).pipe(Effect.provide(NodeConfigLive.layer()))
-  })
+  )
 
   it.live("caches its measurement briefly if the disk has plenty of space", () =>
     Effect.gen(function* () {

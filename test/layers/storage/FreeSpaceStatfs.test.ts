@@ -42,15 +42,18 @@ describe("the free space of a disk", () => {
   it.each([
     ["ENOENT", 4096],
     ["EIO", 0]
-  ])("after a reading of 4096 bytes and then %s is %d", (code, bytes) => {
-    const readings = [{ bavail: 1, bsize: 4096, frsize: 4096 }]
-    const statfs = () => {
-      if (readings.length === 0) throw Object.assign(new Error(code), { code })
-      return readings.pop()!
+  ])(
+    "if statfs first reports 4096 bytes and then fails with %s, is reported as %d bytes",
+    (code, bytes) => {
+      const readings = [{ bavail: 1, bsize: 4096, frsize: 4096 }]
+      const statfs = () => {
+        if (readings.length === 0) throw Object.assign(new Error(code), { code })
+        return readings.pop()!
+      }
+      const read = FreeSpaceStatfs.reader("/", { statfs, unitOf: neverAsked })
+      expect([read(), read()]).toEqual([4096, bytes])
     }
-    const read = FreeSpaceStatfs.reader("/", { statfs, unitOf: neverAsked })
-    expect([read(), read()]).toEqual([4096, bytes])
-  })
+  )
 
   it("is the same by stat and by Node.js on a real disk", () => {
     // Omit the field, as Node.js 22 does.

@@ -76,7 +76,7 @@ const withBytes = (value: number, from: number, until: number) =>
   Buffer.from(file).fill(value, from, until)
 
 describe("a data file of LMDB", () => {
-  it("is opened when it is new, after each commit, and before each commit's header", () => {
+  it("opens when it is new, after each commit, and if a commit was interrupted before it wrote the header", () => {
     const files = [newFile, ...earlierFiles, file]
     const interrupted = files
       .slice(1)

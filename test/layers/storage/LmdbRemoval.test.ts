@@ -63,9 +63,9 @@ const replaced = [
   ["state/0", renewState]
 ] as const
 
-describe("an inherited descriptor", () => {
+describe("a process that still holds a descriptor of an old data file", () => {
   for (const [folder, renew] of replaced) {
-    it.live(`reads nothing from ${folder} once it is replaced`, () =>
+    it.live(`sees an empty file once the node has replaced the file in ${folder}`, () =>
       Effect.gen(function* () {
         const { inherit, warnings, withStores } = yield* place
         const size = yield* withStores(
@@ -76,7 +76,7 @@ describe("an inherited descriptor", () => {
     )
   }
 
-  it.live("reads nothing from a copy of the state that was abandoned", () =>
+  it.live("sees an empty file once the node has abandoned that unfinished copy of the state", () =>
     Effect.gen(function* () {
       const { inherit, withStores } = yield* place
       const stage = StateStore.use((store) => Effect.andThen(store.stage, inherit("state/1")))
@@ -85,7 +85,7 @@ describe("an inherited descriptor", () => {
   )
 
   for (const folder of ["log/successor.unfinished", "state/7"]) {
-    it.live(`reads nothing from ${folder} after the next start`, () =>
+    it.live(`sees an empty file once the next start has removed the leftover ${folder}`, () =>
       Effect.gen(function* () {
         const { inherit, leave, withStores } = yield* place
         yield* withStores(Effect.void)
@@ -96,7 +96,7 @@ describe("an inherited descriptor", () => {
     )
   }
 
-  it.live("reads nothing from a file that takes several steps to empty", () =>
+  it.live("sees an empty file once the node has replaced a log file of 100 MB", () =>
     Effect.gen(function* () {
       const { fileIn, inherit, withStores } = yield* place
       yield* withStores(Effect.void)
@@ -107,35 +107,39 @@ describe("an inherited descriptor", () => {
     })
   )
 
-  it.live("reads nothing from a failed copy of the log after the next attempt", () =>
-    Effect.gen(function* () {
-      const { inherit, leave, withStores } = yield* place
-      yield* withStores(
-        Effect.gen(function* () {
-          leave("log/successor.unfinished")
-          const size = yield* inherit("log/successor.unfinished")
-          yield* renewLog
-          expect(size()).toBe(0)
-        })
-      )
-    })
+  it.live(
+    "sees an empty file once a new attempt to copy the log has removed the unfinished earlier copy",
+    () =>
+      Effect.gen(function* () {
+        const { inherit, leave, withStores } = yield* place
+        yield* withStores(
+          Effect.gen(function* () {
+            leave("log/successor.unfinished")
+            const size = yield* inherit("log/successor.unfinished")
+            yield* renewLog
+            expect(size()).toBe(0)
+          })
+        )
+      })
   )
 
   for (const [name, remove] of [
     ["a scrub removes it", removeOld],
     ["another takes its place", setAside]
   ] as const) {
-    it.live(`reads a state that was set aside until ${name}`, () =>
-      Effect.gen(function* () {
-        const { fileIn, inherit, warnings, withStores } = yield* place
-        const size = yield* withStores(
-          Effect.tap(inherit("state/0"), Effect.andThen(setAside, replaceState))
-        )
-        expect(fs.existsSync(fileIn("state/0"))).toBe(false)
-        expect(size()).toBeGreaterThan(0)
-        yield* withStores(remove)
-        expect([size(), warnings()]).toEqual([0, []])
-      })
+    it.live(
+      `still sees the data of a state file that was set aside as damaged, until ${name}`,
+      () =>
+        Effect.gen(function* () {
+          const { fileIn, inherit, warnings, withStores } = yield* place
+          const size = yield* withStores(
+            Effect.tap(inherit("state/0"), Effect.andThen(setAside, replaceState))
+          )
+          expect(fs.existsSync(fileIn("state/0"))).toBe(false)
+          expect(size()).toBeGreaterThan(0)
+          yield* withStores(remove)
+          expect([size(), warnings()]).toEqual([0, []])
+        })
     )
   }
 })
@@ -233,15 +237,17 @@ describe("a replaced file is not emptied", () => {
     })
   )
 
-  it.live("if it is the current state, and only its name `damaged` is removed", () =>
-    Effect.gen(function* () {
-      const { inherit, warnings, withStores } = yield* place
-      const size = yield* withStores(
-        Effect.tap(inherit("state/0"), Effect.andThen(setAside, removeOld))
-      )
-      expect(size()).toBeGreaterThan(0)
-      expect(warnings()).toEqual([])
-    })
+  it.live(
+    "if it is still the current state file, and only its hard link in `damaged` is removed",
+    () =>
+      Effect.gen(function* () {
+        const { inherit, warnings, withStores } = yield* place
+        const size = yield* withStores(
+          Effect.tap(inherit("state/0"), Effect.andThen(setAside, removeOld))
+        )
+        expect(size()).toBeGreaterThan(0)
+        expect(warnings()).toEqual([])
+      })
   )
 
   it.live("while a view reads it", () =>
@@ -265,7 +271,7 @@ describe("a replaced file is not emptied", () => {
     })
   )
 
-  it.live("while an older copy of the state is open, although it is no longer staged", () =>
+  it.live("if it is a superseded copy of the state that still has an open reader", () =>
     Effect.gen(function* () {
       const { fileIn, withStores } = yield* place
       const overtake = Effect.gen(function* () {

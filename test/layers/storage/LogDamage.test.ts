@@ -26,18 +26,21 @@ const setUp = Effect.gen(function* () {
   return { start, path: join(directory, "log"), file: join(directory, "log", "data.mdb") }
 })
 
-it.live("a sound log opens after a kill at its opening, and if its last pages are unwritten", () =>
-  Effect.gen(function* () {
-    const { file, path, start } = yield* setUp
-    Underway.begin(path, "opening")
-    yield* start
-    expect(Underway.has(path, "opening")).toBe(false)
-    const bytes = readFileSync(file)
-    for (const at of [144, lmdbPageBytes + 144]) bytes.writeUInt32LE(bytes.readUInt32LE(at) + 5, at)
-    writeFileSync(file, bytes)
-    expect(LmdbHeader.isShort(file)).toBe(true)
-    yield* start
-  })
+it.live(
+  "an undamaged log opens if the previous process was killed while opening it, or if its last LMDB pages were never written",
+  () =>
+    Effect.gen(function* () {
+      const { file, path, start } = yield* setUp
+      Underway.begin(path, "opening")
+      yield* start
+      expect(Underway.has(path, "opening")).toBe(false)
+      const bytes = readFileSync(file)
+      for (const at of [144, lmdbPageBytes + 144])
+        bytes.writeUInt32LE(bytes.readUInt32LE(at) + 5, at)
+      writeFileSync(file, bytes)
+      expect(LmdbHeader.isShort(file)).toBe(true)
+      yield* start
+    })
 )
 
 it.live(

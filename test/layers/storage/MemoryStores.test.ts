@@ -135,33 +135,36 @@ describe("MemoryDisk", () => {
     }).pipe(Effect.provide(LogEnvironmentMemory.layer({ disk, groupId })))
   })
 
-  it.effect("a crash during a write leaves all of it or nothing, and ends the opening", () => {
-    const disk = new MemoryDisk()
-    const opened = LogEnvironmentMemory.layer({ disk, groupId })
-    /** Crashes `millis` milliseconds into a write that takes 10. */
-    const crashAfter = (millis: number) =>
-      Effect.gen(function* () {
-        const { persist, reader } = yield* RaftLogStore
-        disk.logWriteMillis = 10
-        const fibre = yield* Effect.forkChild(Effect.exit(persist(write)), {
-          startImmediately: true
-        })
-        yield* TestClock.adjust(millis)
-        disk.crash({ keptCommits: 0 })
-        expect(reader.lastIndex()).toBe(0)
-        yield* TestClock.adjust(10)
-        disk.logWriteMillis = 0
-        expect(Exit.isFailure(yield* Fiber.join(fibre))).toBe(millis < 5)
-        expect((yield* Effect.flip(persist(write)))._tag).toBe("LogWriteFailure")
-        return disk.entries.size
-      }).pipe(Effect.provide(Layer.fresh(opened)))
-    return Effect.gen(function* () {
-      expect(yield* crashAfter(4)).toBe(0)
-      expect(yield* crashAfter(6)).toBe(1)
-      const { reader } = yield* RaftLogStore.pipe(Effect.provide(Layer.fresh(opened)))
-      expect(reader.lastIndex()).toBe(1)
-    })
-  })
+  it.effect(
+    "a crash during a log write stores all of the write or nothing, and later writes fail until the log is reopened",
+    () => {
+      const disk = new MemoryDisk()
+      const opened = LogEnvironmentMemory.layer({ disk, groupId })
+      /** Crashes `millis` milliseconds into a write that takes 10. */
+      const crashAfter = (millis: number) =>
+        Effect.gen(function* () {
+          const { persist, reader } = yield* RaftLogStore
+          disk.logWriteMillis = 10
+          const fibre = yield* Effect.forkChild(Effect.exit(persist(write)), {
+            startImmediately: true
+          })
+          yield* TestClock.adjust(millis)
+          disk.crash({ keptCommits: 0 })
+          expect(reader.lastIndex()).toBe(0)
+          yield* TestClock.adjust(10)
+          disk.logWriteMillis = 0
+          expect(Exit.isFailure(yield* Fiber.join(fibre))).toBe(millis < 5)
+          expect((yield* Effect.flip(persist(write)))._tag).toBe("LogWriteFailure")
+          return disk.entries.size
+        }).pipe(Effect.provide(Layer.fresh(opened)))
+      return Effect.gen(function* () {
+        expect(yield* crashAfter(4)).toBe(0)
+        expect(yield* crashAfter(6)).toBe(1)
+        const { reader } = yield* RaftLogStore.pipe(Effect.provide(Layer.fresh(opened)))
+        expect(reader.lastIndex()).toBe(1)
+      })
+    }
+  )
 
   it.effect("journals what reached the disk", () => {
     const disk = new MemoryDisk()

@@ -35,43 +35,49 @@ const reporting = (fields: () => Partial<OpenFilesStat.Stats>): OpenFilesStat.So
   fstat: async (descriptor) => ({ ...(await system.fstat(descriptor)), ...fields() })
 })
 
-it.live("the log counts as deleted only when its last name is gone, and a copy does not help", () =>
-  Effect.gen(function* () {
-    const { check, file } = yield* open()
-    Fs.linkSync(file, `${file}.link`)
-    expect(yield* check).toBeUndefined()
-    Fs.rmSync(file)
-    expect(yield* check).toMatchObject({ isLogDeleted: false })
-    Fs.copyFileSync(`${file}.link`, file)
-    Fs.appendFileSync(`${file}.link`, "more")
-    expect(yield* check).toMatchObject({ isLogDeleted: false })
-    Fs.rmSync(`${file}.link`)
-    expect(yield* check).toMatchObject({ isLogDeleted: true })
-  })
+it.live(
+  "the check of open files reports the log as deleted only when its last hard link is gone, even if a copy has its path",
+  () =>
+    Effect.gen(function* () {
+      const { check, file } = yield* open()
+      Fs.linkSync(file, `${file}.link`)
+      expect(yield* check).toBeUndefined()
+      Fs.rmSync(file)
+      expect(yield* check).toMatchObject({ isLogDeleted: false })
+      Fs.copyFileSync(`${file}.link`, file)
+      Fs.appendFileSync(`${file}.link`, "more")
+      expect(yield* check).toMatchObject({ isLogDeleted: false })
+      Fs.rmSync(`${file}.link`)
+      expect(yield* check).toMatchObject({ isLogDeleted: true })
+    })
 )
 
-it.live("notices that the configured link is gone", () =>
-  Effect.gen(function* () {
-    const { check, link } = yield* open()
-    Fs.unlinkSync(link)
-    expect((yield* check)?.detail).toContain(link)
-  })
+it.live(
+  "the check of open files reports that the symbolic link to the data directory was removed",
+  () =>
+    Effect.gen(function* () {
+      const { check, link } = yield* open()
+      Fs.unlinkSync(link)
+      expect((yield* check)?.detail).toContain(link)
+    })
 )
 
-it.live("reports nothing if the inode numbers change while the file grows", () =>
-  Effect.gen(function* () {
-    let ino = 0n
-    const { check, file } = yield* open(
-      reporting((): Partial<OpenFilesStat.Stats> => {
-        Fs.appendFileSync(file, "more")
-        return { ino: ino++ }
-      })
-    )
-    expect(yield* check).toBeUndefined()
-  })
+it.live(
+  "the check of open files reports no problem if inode numbers change while the file grows",
+  () =>
+    Effect.gen(function* () {
+      let ino = 0n
+      const { check, file } = yield* open(
+        reporting((): Partial<OpenFilesStat.Stats> => {
+          Fs.appendFileSync(file, "more")
+          return { ino: ino++ }
+        })
+      )
+      expect(yield* check).toBeUndefined()
+    })
 )
 
-it.live("keeps its last answer while the file system fails", () =>
+it.live("the check of open files repeats its last result while `stat` fails with EIO", () =>
   Effect.gen(function* () {
     let isFailing = true
     const stat = (path: string) => (isFailing ? Promise.reject({ code: "EIO" }) : system.stat(path))
@@ -85,49 +91,55 @@ it.live("keeps its last answer while the file system fails", () =>
   })
 )
 
-it.live("reports nothing if the node replaces the file during a check", () =>
-  Effect.gen(function* () {
-    const stat = (path: string): Promise<OpenFilesStat.Stats> => {
-      Fs.writeFileSync(`${file}.next`, "")
-      follow("log", `${file}.next`)
-      Fs.rmSync(file, { force: true })
-      return system.stat(path)
-    }
-    const { check, file, follow } = yield* open({ ...system, stat })
-    expect(yield* check).toBeUndefined()
-  })
-)
-
-it.live("the log keeps its file if the directory is deleted while the log is copied", () =>
-  Effect.gen(function* () {
-    const files = yield* open()
-    const { path: directory } = files
-    const options = { directory, files, tables: LogFileLmdb.tableNames, mapSizeBytes: 2 ** 24 }
-    const opening = LogFileLmdb.open({ ...options, environment: "log" })
-    const log = yield* Effect.acquireRelease(opening, ({ close }) => close)
-    const { tables } = log
-    const key = Buffer.from("key")
-    yield* log.writeAnew(key, () => {
-      Fs.rmSync(directory, { recursive: true })
-      return key
+it.live(
+  "the check of open files reports no problem if the node itself replaces the file during the check",
+  () =>
+    Effect.gen(function* () {
+      const stat = (path: string): Promise<OpenFilesStat.Stats> => {
+        Fs.writeFileSync(`${file}.next`, "")
+        follow("log", `${file}.next`)
+        Fs.rmSync(file, { force: true })
+        return system.stat(path)
+      }
+      const { check, file, follow } = yield* open({ ...system, stat })
+      expect(yield* check).toBeUndefined()
     })
-    expect(log.tables).toBe(tables)
-    expect(yield* Effect.promise(() => log.commit(() => tables.meta.put(key, key)))).toBe(true)
-  })
 )
 
-it.live("the store neither stages, completes nor removes a state while a file is detached", () =>
-  Effect.gen(function* () {
-    const directory = yield* TemporaryDirectory.make("open-files")
-    const stores = Layer.provide(Node.stores({ directory }), NodeConfigLive.layer())
-    const store = Context.get(yield* Layer.build(stores), StateStore)
-    const staging = yield* store.stage
-    Fs.renameSync(join(directory, "log"), join(directory, "moved"))
-    const refusal = { _tag: "DataDirectoryFailure", cause: expect.stringContaining("was moved") }
-    expect(yield* Effect.flip(store.stage)).toMatchObject(refusal)
-    expect(yield* Effect.flip(staging.complete)).toMatchObject(refusal)
-    expect(yield* Effect.flip(store.removeOld)).toMatchObject(refusal)
-    Fs.renameSync(join(directory, "moved"), join(directory, "log"))
-    yield* (yield* store.stage).complete
-  })
+it.live(
+  "the log keeps writing to its old file if the directory is deleted while the log is copied to a new file",
+  () =>
+    Effect.gen(function* () {
+      const files = yield* open()
+      const { path: directory } = files
+      const options = { directory, files, tables: LogFileLmdb.tableNames, mapSizeBytes: 2 ** 24 }
+      const opening = LogFileLmdb.open({ ...options, environment: "log" })
+      const log = yield* Effect.acquireRelease(opening, ({ close }) => close)
+      const { tables } = log
+      const key = Buffer.from("key")
+      yield* log.writeAnew(key, () => {
+        Fs.rmSync(directory, { recursive: true })
+        return key
+      })
+      expect(log.tables).toBe(tables)
+      expect(yield* Effect.promise(() => log.commit(() => tables.meta.put(key, key)))).toBe(true)
+    })
+)
+
+it.live(
+  "the store refuses to create, complete or remove a copy of the state while the log's directory is moved away",
+  () =>
+    Effect.gen(function* () {
+      const directory = yield* TemporaryDirectory.make("open-files")
+      const stores = Layer.provide(Node.stores({ directory }), NodeConfigLive.layer())
+      const store = Context.get(yield* Layer.build(stores), StateStore)
+      const staging = yield* store.stage
+      Fs.renameSync(join(directory, "log"), join(directory, "moved"))
+      const refusal = { _tag: "DataDirectoryFailure", cause: expect.stringContaining("was moved") }
+      expect(yield* Effect.flip(store.stage)).toMatchObject(refusal)
+      expect(yield* Effect.flip(staging.complete)).toMatchObject(refusal)
+      expect(yield* Effect.flip(store.removeOld)).toMatchObject(refusal)
+      Fs.renameSync(join(directory, "moved"), join(directory, "log"))
+      yield* (yield* store.stage).complete
+    })
 )

@@ -87,7 +87,7 @@ const untilSwept = <E, R>(start: Effect.Effect<void, E, R>) =>
     yield* Effect.promise(() => swept.promise)
   })
 
-describe("the sweep on LMDB", () => {
+describe("the re-encryption of key names on LMDB after a rotation", () => {
   it.live("finishes on an idle store", () =>
     Effect.gen(function* () {
       yield* fillLong

@@ -28,7 +28,7 @@ const mebibytes = (count: number) =>
     value: Buffer.alloc(1 << 20, at)
   }))
 
-describe("a state that is staged", () => {
+describe("a new copy of the state that is built beside the current one", () => {
   it.live("fails with SpaceLow if it cannot reserve space, and the store keeps working", () => {
     const directory = join(root, "space")
     let reserved = 0
@@ -91,17 +91,20 @@ describe("a state that is staged", () => {
     }).pipe(Effect.provide(storesIn(directory)))
   })
 
-  it.live("is spared when the old states are removed, whatever its generation", () => {
-    const directory = join(root, "spared")
-    return Effect.gen(function* () {
-      const store = yield* StateStore
-      const [, installed] = yield* Effect.replicateEffect(store.stage, 3)
-      yield* installed!.complete
-      yield* store.install(installed!, Effect.void)
-      yield* store.removeOld
-      expect(generationsIn(directory)).toEqual(["1", "2", "3"])
-    }).pipe(Effect.scoped, Effect.provide(storesIn(directory)))
-  })
+  it.live(
+    "is not deleted by `removeOld`, whether its generation is older or newer than the current one",
+    () => {
+      const directory = join(root, "spared")
+      return Effect.gen(function* () {
+        const store = yield* StateStore
+        const [, installed] = yield* Effect.replicateEffect(store.stage, 3)
+        yield* installed!.complete
+        yield* store.install(installed!, Effect.void)
+        yield* store.removeOld
+        expect(generationsIn(directory)).toEqual(["1", "2", "3"])
+      }).pipe(Effect.scoped, Effect.provide(storesIn(directory)))
+    }
+  )
 
   it.live("closing the store removes the old state, even while a reader holds it", () => {
     const directory = join(root, "closed")

@@ -85,14 +85,16 @@ describe("a commit of the state", () => {
     })
   )
 
-  it.live("of the writers is written without a flush, even during another write", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      yield* Effect.gen(function* () {
-        yield* put("members", 1)
-        yield* put("writers", 1)
-        yield* becomesDurable("writers")
-      }).pipe(Effect.provide(stores(directory)))
-    })
+  it.live(
+    "is written without a flush if it changes the table `writers`, even during another write",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        yield* Effect.gen(function* () {
+          yield* put("members", 1)
+          yield* put("writers", 1)
+          yield* becomesDurable("writers")
+        }).pipe(Effect.provide(stores(directory)))
+      })
   )
 })
