@@ -217,7 +217,7 @@ describe("the metrics follow what the node does", () => {
       ]
     }
   ]
-  it.effect.each(cases)("$name", ({ given, grows, when }) =>
+  it.effect.each(cases)("the expected metrics grow after $name", ({ given, grows, when }) =>
     onNode(
       Effect.gen(function* () {
         yield* enter(given)
@@ -228,32 +228,35 @@ describe("the metrics follow what the node does", () => {
     )
   )
 
-  it.effect("the time of a sync is that of the clock, and a slow one is in its bucket", () => {
-    const disk = new MemoryDisk()
-    return onNode(
-      Effect.gen(function* () {
-        yield* ready
-        disk.logWriteMillis = 300
-        const series = [
-          ["sealog_log_sync_seconds_sum"],
-          ["sealog_log_sync_seconds_bucket", { le: "0.256" }],
-          ["sealog_log_sync_seconds_bucket", { le: "0.512" }]
-        ] as const
-        const slowPut = Effect.gen(function* () {
-          const write = yield* start(put("a", "1"))
-          for (let at = 0; at < 4; at++) {
-            yield* settled
-            yield* TestClock.adjust(150)
-          }
-          yield* Fiber.join(write)
-        })
-        const [sum, below, at] = yield* growth(series, slowPut)
-        expect([below, at]).toEqual([0, 1])
-        expect(sum).toBeCloseTo(0.3, 9)
-      }),
-      disk
-    )
-  })
+  it.effect(
+    "a log sync of 300 ms adds 0.3 seconds to the sync histogram, in the right bucket",
+    () => {
+      const disk = new MemoryDisk()
+      return onNode(
+        Effect.gen(function* () {
+          yield* ready
+          disk.logWriteMillis = 300
+          const series = [
+            ["sealog_log_sync_seconds_sum"],
+            ["sealog_log_sync_seconds_bucket", { le: "0.256" }],
+            ["sealog_log_sync_seconds_bucket", { le: "0.512" }]
+          ] as const
+          const slowPut = Effect.gen(function* () {
+            const write = yield* start(put("a", "1"))
+            for (let at = 0; at < 4; at++) {
+              yield* settled
+              yield* TestClock.adjust(150)
+            }
+            yield* Fiber.join(write)
+          })
+          const [sum, below, at] = yield* growth(series, slowPut)
+          expect([below, at]).toEqual([0, 1])
+          expect(sum).toBeCloseTo(0.3, 9)
+        }),
+        disk
+      )
+    }
+  )
 
   it.effect("a barrier that is closed says so, and for how long", () =>
     onNode(

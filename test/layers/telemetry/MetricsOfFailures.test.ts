@@ -31,7 +31,7 @@ describe("a metric of failures", () => {
     return { disk, index }
   })
 
-  it.effect("grows when an entry does not open", () =>
+  it.effect("grows when a log entry cannot be decrypted", () =>
     Effect.gen(function* () {
       const { disk, index } = yield* laggingDisk
       const record = EntryRecord.decode(groupId, index, disk.entries.get(index)!)
@@ -52,7 +52,7 @@ describe("a metric of failures", () => {
     })
   )
 
-  it.effect("grows when a stored value does not open", () => {
+  it.effect("grows when a stored value cannot be decrypted", () => {
     const disk = new MemoryDisk()
     return onNode(
       Effect.gen(function* () {

@@ -99,19 +99,21 @@ it.effect.each([
   ["http://secret@collector.invalid", denies, "a user name or a password"],
   ["http://collector.invalid/secret?key=secret", denies, "status 401"],
   ["http://collector.invalid/secret?key=secret", isDown, "ECONNREFUSED"]
-] as const)("logs neither a credential nor a stack trace: %j", ([url, fetch, reason]) =>
-  Effect.gen(function* () {
-    const lines: Array<string> = []
-    yield* Effect.gen(function* () {
-      yield* Effect.useSpan("a span", Effect.succeed)
-      while (lines.length === 0) yield* TestClock.adjust(1_000)
-      yield* Effect.logWarning("another line")
-    }).pipe(
-      Effect.provide(TraceExport.layer(url, NodeName.make("n1"), {})),
-      Effect.provide(Logger.layer([Logger.map(Logger.formatLogFmt, (line) => lines.push(line))])),
-      Effect.provideService(FetchHttpClient.Fetch, fetch)
-    )
-    expect(lines).toEqual([reason, "another line"].map((text) => expect.stringContaining(text)))
-    expect(lines[0]).not.toMatch(/secret|cause=/)
-  })
+] as const)(
+  "a failed trace export logs its reason, but no credential and no stack trace: %j",
+  ([url, fetch, reason]) =>
+    Effect.gen(function* () {
+      const lines: Array<string> = []
+      yield* Effect.gen(function* () {
+        yield* Effect.useSpan("a span", Effect.succeed)
+        while (lines.length === 0) yield* TestClock.adjust(1_000)
+        yield* Effect.logWarning("another line")
+      }).pipe(
+        Effect.provide(TraceExport.layer(url, NodeName.make("n1"), {})),
+        Effect.provide(Logger.layer([Logger.map(Logger.formatLogFmt, (line) => lines.push(line))])),
+        Effect.provideService(FetchHttpClient.Fetch, fetch)
+      )
+      expect(lines).toEqual([reason, "another line"].map((text) => expect.stringContaining(text)))
+      expect(lines[0]).not.toMatch(/secret|cause=/)
+    })
 )
