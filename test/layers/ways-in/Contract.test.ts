@@ -288,7 +288,7 @@ const embedded = () =>
     Layer.provide([kek(), Layer.succeed(References.MinimumLogLevel, "None")])
   )
 
-describe("the contract of all ways in", () => {
+describe("the key-value behavior that every API must share", () => {
   it.live("holds for the embedded store", () =>
     Effect.flatMap(ownServices, (way) => check(way, allSteps)).pipe(Effect.provide(embedded()))
   )
