@@ -146,22 +146,24 @@ describe("a node that listens beyond its machine", () => {
     })
   )
 
-  live("answers once it has keys, and is rejected by a client of another cluster", () =>
-    Effect.gen(function* () {
-      let key: NodeKey.PrivateKey | undefined
-      const { at } = yield* served(() => key)
-      const connecting = Effect.scoped(
-        PlainClient.connect(at, { credentials: { key: app, fingerprint } })
-      )
-      expect((yield* Effect.flip(connecting))._tag).toBe("EndpointUnreachable")
-      key = stranger
-      // A client with the earlier fingerprint is still served.
-      yield* connecting
-      const ofAnother = { key: app, fingerprint: NodeKey.pinOf(app) }
-      const asking = Effect.scoped(PlainClient.connect(at, { credentials: ofAnother }))
-      const { message } = yield* Effect.flip(asking)
-      expect(message).toMatch(/not have the fingerprint in this access file.*sealog access list/)
-    })
+  live(
+    "is unreachable until it has its TLS keys, and is rejected by a client with another cluster's fingerprint",
+    () =>
+      Effect.gen(function* () {
+        let key: NodeKey.PrivateKey | undefined
+        const { at } = yield* served(() => key)
+        const connecting = Effect.scoped(
+          PlainClient.connect(at, { credentials: { key: app, fingerprint } })
+        )
+        expect((yield* Effect.flip(connecting))._tag).toBe("EndpointUnreachable")
+        key = stranger
+        // A client with the earlier fingerprint is still served.
+        yield* connecting
+        const ofAnother = { key: app, fingerprint: NodeKey.pinOf(app) }
+        const asking = Effect.scoped(PlainClient.connect(at, { credentials: ofAnother }))
+        const { message } = yield* Effect.flip(asking)
+        expect(message).toMatch(/not have the fingerprint in this access file.*sealog access list/)
+      })
   )
 })
 

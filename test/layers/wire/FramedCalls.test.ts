@@ -45,8 +45,8 @@ const nodeWith = (framed: Effect.Effect<unknown, unknown>) => {
   return { asked: requests, node: node as unknown as Rpc }
 }
 
-describe("calls to a node that does not support frames", () => {
-  it.effect("are sent one by one, and no further frame is tried", () =>
+describe("calls to a node that does not support frames (several calls in one request)", () => {
+  it.effect("are sent one by one, and later calls do not try a combined request again", () =>
     Effect.gen(function* () {
       const { asked: requests, node } = nodeWith(Effect.die("Unknown request tag: KvWriteAll"))
       const answers = yield* FramedCalls.writeAll(node, writes)
