@@ -122,7 +122,7 @@ describe("the identity of a data directory (SPEC §3)", () => {
     })
   )
 
-  it.effect("is refused to another node name, and nothing is written", () =>
+  it.effect("makes a start under another node name fail, and stays unchanged", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* during(disk, {}, () => Effect.void)

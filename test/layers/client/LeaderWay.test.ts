@@ -140,11 +140,13 @@ describe("a client's route to the leader", () => {
     })
   )
 
-  it.effect("does not move between a socket and a network address", () =>
-    Effect.gen(function* () {
-      const { callFor } = yield* connect("/data/1", "n:3")
-      assert.deepStrictEqual(yield* callFor(20), [1])
-    })
+  it.effect(
+    "stays at a follower's local socket if the leader's endpoint is a network address",
+    () =>
+      Effect.gen(function* () {
+        const { callFor } = yield* connect("/data/1", "n:3")
+        assert.deepStrictEqual(yield* callFor(20), [1])
+      })
   )
 
   it.effect("returns to the first node at once when the leader fails", () =>

@@ -157,17 +157,19 @@ describe("KekProviderFile (SPEC §4)", () => {
     })
   )
 
-  it.live("names the path as its source and reads only when it is asked", () =>
-    Effect.gen(function* () {
-      const path = join(root, "later")
-      yield* Effect.gen(function* () {
-        const provider = yield* KekProvider
-        expect(provider.source).toBe(`file ${path}`)
-        expect(yield* Effect.flip(provider.load)).toMatchObject({ reason: "missing" })
-        writeFileSync(path, bytesOf(32), { mode: 0o600 })
-        expect(yield* provider.load).toBeInstanceOf(KeyEncryptionKey)
-      }).pipe(Effect.provide(KekProviderFile.layer({ path })))
-    })
+  it.live(
+    "reports the path as its source, and does not read the file until the KEK is loaded",
+    () =>
+      Effect.gen(function* () {
+        const path = join(root, "later")
+        yield* Effect.gen(function* () {
+          const provider = yield* KekProvider
+          expect(provider.source).toBe(`file ${path}`)
+          expect(yield* Effect.flip(provider.load)).toMatchObject({ reason: "missing" })
+          writeFileSync(path, bytesOf(32), { mode: 0o600 })
+          expect(yield* provider.load).toBeInstanceOf(KeyEncryptionKey)
+        }).pipe(Effect.provide(KekProviderFile.layer({ path })))
+      })
   )
 })
 

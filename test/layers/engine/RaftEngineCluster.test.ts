@@ -192,16 +192,20 @@ describe("a change of the members (SPEC §15)", () => {
     })
   )
 
-  it.effect("that a leader could not commit has an unknown outcome once it has left its term", () =>
-    Effect.gen(function* () {
-      const { cluster, leader, one } = yield* elected
-      isolate(cluster, leader)
-      const steps = [{ action: "remove" as const, member: cluster.memberId(one) }]
-      const asked = cluster
-        .engine(leader)
-        .changeMembership(Members.changeOf({ transition: "auto", steps }, []))
-      expect(yield* inTime(Effect.flip(asked))).toMatchObject({ _tag: "MembershipOutcomeUnknown" })
-    })
+  it.effect(
+    "fails with MembershipOutcomeUnknown if an isolated leader steps down before committing it",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, leader, one } = yield* elected
+        isolate(cluster, leader)
+        const steps = [{ action: "remove" as const, member: cluster.memberId(one) }]
+        const asked = cluster
+          .engine(leader)
+          .changeMembership(Members.changeOf({ transition: "auto", steps }, []))
+        expect(yield* inTime(Effect.flip(asked))).toMatchObject({
+          _tag: "MembershipOutcomeUnknown"
+        })
+      })
   )
 })
 

@@ -98,7 +98,7 @@ describe("the gateway for HTTP", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("answers while a client holds all connections", () =>
+  it.live("answers a new request even if idle connections fill its connection limit", () =>
     Effect.gen(function* () {
       const { address, ask } = yield* served
       const held = Array.from(
