@@ -49,7 +49,7 @@ it("the formats of expiring keys encode to the golden bytes", () => {
   expect([damageAt(-2), damageAt(-1)]).toEqual(["head", "body"])
 })
 
-it("a frame round-trips a deadline, and is refused without the byte for its kind", () => {
+it("a KvFrame keeps a put's deadline, and fails to decode without its last byte", () => {
   const command = expiringPut("k", 1) as KvFrame.Write["command"]
   const frame = KvFrame.encodeWrites([
     { command, content: Command.encode(command), session: undefined }

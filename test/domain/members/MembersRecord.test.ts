@@ -164,7 +164,7 @@ describe("a joining learner", () => {
     expect(MembersContext.decode(bytes, 11)).toBeUndefined()
   })
 
-  it("is stored as version 3, and as version 2 once it has joined", () => {
+  it("is stored in record format 3 while it joins, and in format 2 afterwards", () => {
     const withRow = (row: Member): Members => ({
       ...members,
       level: 12,
