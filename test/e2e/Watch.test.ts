@@ -120,7 +120,7 @@ it.live("a node that has long been without a leader ends its watches with NotLea
   })
 )
 
-it.live("sealog kv watch prints a line for each request, from a revision on", () =>
+it.live("sealog kv watch --revision prints the past puts and deletes, one per line", () =>
   Effect.gen(function* () {
     const directory = yield* Process.temporaryDirectory
     const node = yield* Process.serve({ directory, nodeName: "a" })
