@@ -226,7 +226,7 @@ describe("sealog serve on a disk that fills up", () => {
 
         fillTo(path, 0)
         const refused = yield* Process.sealogProcess(...serveArguments(options))
-        assertRefused(refused, /data directory \S+ cannot be used .*full/)
+        assertRefused(refused, /only 0 bytes are free .*\(DiskFullFailure\)/)
         rmSync(ballast)
         const again = yield* serve(options)
         const reader = yield* PlainClient.connect(again.endpoint)
