@@ -54,7 +54,7 @@ describe("changeKek", () => {
   )
 
   it.live(
-    "keeps both KEKs if it is interrupted before the removal, and finishes when run again",
+    "keeps both KEKs if it is interrupted before it removes the old KEK, and finishes when run again",
     () =>
       Effect.gen(function* () {
         const { install, run } = yield* setUp
@@ -97,16 +97,18 @@ it.live(
     })
 )
 
-it.effect("the old KEK stays while a member might not know the new KEK", () =>
-  Effect.gen(function* () {
-    const client = {
-      deadlineMillis: 1_000,
-      addSlot: () => Effect.succeed({ index: 5 }),
-      encryptionSurvey: Effect.succeed([{ nodeName: "n3", status: undefined }]),
-      encryptionStatus: Effect.succeed({}),
-      removeSlots: () => Effect.die("the old KEK was removed")
-    } as unknown as Client
-    const failure = yield* inTime(Effect.flip(runProcedure(make(client, { name: "next", kek }))))
-    expect(failure).toMatchObject({ _tag: "KekNotTakenIn", nodes: ["n3"] })
-  })
+it.effect(
+  "a KEK change fails and keeps the old KEK if an unreachable member cannot confirm the new KEK",
+  () =>
+    Effect.gen(function* () {
+      const client = {
+        deadlineMillis: 1_000,
+        addSlot: () => Effect.succeed({ index: 5 }),
+        encryptionSurvey: Effect.succeed([{ nodeName: "n3", status: undefined }]),
+        encryptionStatus: Effect.succeed({}),
+        removeSlots: () => Effect.die("the old KEK was removed")
+      } as unknown as Client
+      const failure = yield* inTime(Effect.flip(runProcedure(make(client, { name: "next", kek }))))
+      expect(failure).toMatchObject({ _tag: "KekNotTakenIn", nodes: ["n3"] })
+    })
 )

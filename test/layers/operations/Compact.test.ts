@@ -34,9 +34,9 @@ const quiet = Logger.layer([])
 const compact = runProcedure(NodeProcedures.compact())
 const steps = Effect.map(NodeStatus.status, ({ unfinished }) => unfinished?.map(({ step }) => step))
 
-describe("compact", () => {
+describe("the `compact` procedure", () => {
   it.live.each([false, true])(
-    "returns the space of the log and the state; encrypted: %s",
+    "shrinks the log and state files after large values are deleted; encrypted: %s",
     (beginSealed) =>
       Effect.flatMap(temporaryDirectory, (directory) =>
         Effect.gen(function* () {
@@ -61,7 +61,7 @@ describe("compact", () => {
   )
 
   it.effect(
-    "skips files that are already compacted through the index, refuses a future index, and never reports plaintext files as clean",
+    "skips files already compacted through the requested log index, refuses a future index, and never reports unencrypted files as free of plaintext",
     () =>
       Effect.gen(function* () {
         yield* ready
@@ -114,7 +114,7 @@ describe("the removal of a KEK", () => {
     }
   }
 
-  it.live("leaves no copy of the removed KEK's slot key in any LMDB file", () =>
+  it.live("leaves no copy of the removed KEK's public key (`slotKey`) in any LMDB file", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const { change, source } = rotation()
@@ -142,24 +142,27 @@ describe("the removal of a KEK", () => {
     })
   )
 
-  it.effect("stays unfinished on a full disk until compact has run, also after a restart", () => {
-    const { change, source } = rotation()
-    const disk = new MemoryDisk()
-    const onNode = Effect.provide(Sealog.layerKvMemory({ disk, nodeName, beginSealed: true }))
-    return Effect.gen(function* () {
-      yield* onNode(Kv.put("a", "1"))
-      disk.freeBytes = 100 * mebibyte
-      expect(yield* onNode(change)).toMatchObject({
-        removed: ["kek"],
-        uncompacted: { nodeNames: ["n1"] }
-      })
-      expect(yield* onNode(Effect.flip(compact))).toMatchObject({ _tag: "ScrubSpaceLow" })
-      expect(yield* onNode(steps)).toEqual(["compact"])
-      disk.freeBytes = 200 * mebibyte
-      yield* onNode(compact)
-      expect(yield* onNode(steps)).toEqual([])
-    }).pipe(Effect.provide([source, quiet]), inTime)
-  })
+  it.effect(
+    "is listed as unfinished, even after a restart, if the disk is too full to compact the files, until `compact` succeeds",
+    () => {
+      const { change, source } = rotation()
+      const disk = new MemoryDisk()
+      const onNode = Effect.provide(Sealog.layerKvMemory({ disk, nodeName, beginSealed: true }))
+      return Effect.gen(function* () {
+        yield* onNode(Kv.put("a", "1"))
+        disk.freeBytes = 100 * mebibyte
+        expect(yield* onNode(change)).toMatchObject({
+          removed: ["kek"],
+          uncompacted: { nodeNames: ["n1"] }
+        })
+        expect(yield* onNode(Effect.flip(compact))).toMatchObject({ _tag: "ScrubSpaceLow" })
+        expect(yield* onNode(steps)).toEqual(["compact"])
+        disk.freeBytes = 200 * mebibyte
+        yield* onNode(compact)
+        expect(yield* onNode(steps)).toEqual([])
+      }).pipe(Effect.provide([source, quiet]), inTime)
+    }
+  )
 
   it.effect("reports only the member that lacks disk space as not yet compacted", () => {
     const { change, source } = rotation()

@@ -12,38 +12,42 @@ const put = Effect.flatMap(KvStore, (store) => store.put(bytes, bytes))
 const status = Effect.flatMap(ClusterOperations, (cluster) => cluster.encryptionStatus())
 
 describe("encryptEverything", () => {
-  it.live("reports its steps in order as plain data, and ends with a clean audit", () =>
-    Effect.gen(function* () {
-      const run = yield* clientAt((yield* servedNode).address)
-      yield* run(put)
-      const events = yield* run(Stream.runCollect(encryptEverything))
-      expect(events.map(nameOf).filter((name) => name !== "RewriteProgress")).toEqual([
-        ...["storageEnvelope", "StepDone", "dryRun", "StepDone", "cutover", "StepDone"],
-        ...["rewrite", "StepDone", "scrub", "ScrubPlanned", "MemberScrubStarted"],
-        ...["MemberScrubbed", "StepDone", "audit", "StepDone", "Done"]
-      ])
-      expect(JSON.parse(JSON.stringify(events))).toEqual(events)
-      const last = events.at(-1)
-      assert(last?._tag === "Done")
-      expect(last.result.isClean).toBe(true)
-      expect(last.result.audit.members[0]?.audit?.values.clearCount).toBe(0)
-    })
+  it.live(
+    "reports its steps in order as JSON-serializable events, and ends with an audit that finds no plaintext",
+    () =>
+      Effect.gen(function* () {
+        const run = yield* clientAt((yield* servedNode).address)
+        yield* run(put)
+        const events = yield* run(Stream.runCollect(encryptEverything))
+        expect(events.map(nameOf).filter((name) => name !== "RewriteProgress")).toEqual([
+          ...["storageEnvelope", "StepDone", "dryRun", "StepDone", "cutover", "StepDone"],
+          ...["rewrite", "StepDone", "scrub", "ScrubPlanned", "MemberScrubStarted"],
+          ...["MemberScrubbed", "StepDone", "audit", "StepDone", "Done"]
+        ])
+        expect(JSON.parse(JSON.stringify(events))).toEqual(events)
+        const last = events.at(-1)
+        assert(last?._tag === "Done")
+        expect(last.result.isClean).toBe(true)
+        expect(last.result.audit.members[0]?.audit?.values.clearCount).toBe(0)
+      })
   )
 
-  it.live("stops before the cutover if it is interrupted there, and finishes when run again", () =>
-    Effect.gen(function* () {
-      const run = yield* clientAt((yield* servedNode).address)
-      yield* run(put)
-      yield* run(stopAt(encryptEverything, "cutover"))
-      expect((yield* run(status)).phase).toBe(1)
-      yield* run(stopAt(encryptEverything, "scrub"))
-      expect(yield* run(runProcedure(encryptEverything))).toMatchObject({
-        isClean: true,
-        storageEnvelope: { wasAlreadyActive: true },
-        cutover: { wasAlreadyActive: true },
-        rewrite: { wasAlreadyBegun: true }
+  it.live(
+    "does not perform the cutover if it is interrupted just before that step, and finishes when run again",
+    () =>
+      Effect.gen(function* () {
+        const run = yield* clientAt((yield* servedNode).address)
+        yield* run(put)
+        yield* run(stopAt(encryptEverything, "cutover"))
+        expect((yield* run(status)).phase).toBe(1)
+        yield* run(stopAt(encryptEverything, "scrub"))
+        expect(yield* run(runProcedure(encryptEverything))).toMatchObject({
+          isClean: true,
+          storageEnvelope: { wasAlreadyActive: true },
+          cutover: { wasAlreadyActive: true },
+          rewrite: { wasAlreadyBegun: true }
+        })
       })
-    })
   )
 
   it.live("fails with a typed error and changes nothing if a node has no KEK", () =>

@@ -27,7 +27,7 @@ const keyCount = Stream.runCount(Kv.entries())
 
 describe("importKeys", () => {
   it.effect(
-    "puts `prefix` before the names of env and Vault input, refuses invalid options, and warns of an input without keys",
+    "prepends `prefix` to keys imported from env and Vault files, refuses invalid options, and warns about an input without keys",
     () =>
       Effect.gen(function* () {
         const load = (text: string, options: Omit<ImportOptions, "from">) =>
@@ -53,22 +53,24 @@ describe("importKeys", () => {
       }).pipe(Effect.provide(quietNode()))
   )
 
-  it.live("checks a file, then writes it, and reports how far it is", () =>
-    Effect.gen(function* () {
-      const run = yield* clientAt((yield* servedNode).address)
-      const from = yield* fileOf(lines)
-      const events = yield* run(Stream.runCollect(importKeys({ from, format: "jsonl" })))
-      const reads = [0, lines.length].map((readBytes) => ({
-        _tag: "Read",
-        readBytes,
-        totalBytes: lines.length
-      }))
-      expect(events).toEqual([
-        ...[{ _tag: "Step", step: "check" }, ...reads, { _tag: "Step", step: "write" }, ...reads],
-        ...[128, 256, 300].map((count) => ({ _tag: "Written", count })),
-        { _tag: "Done", result: { count: 300, revision: 3 } }
-      ])
-    })
+  it.live(
+    "validates the whole file before it writes the keys, and reports the progress of both steps",
+    () =>
+      Effect.gen(function* () {
+        const run = yield* clientAt((yield* servedNode).address)
+        const from = yield* fileOf(lines)
+        const events = yield* run(Stream.runCollect(importKeys({ from, format: "jsonl" })))
+        const reads = [0, lines.length].map((readBytes) => ({
+          _tag: "Read",
+          readBytes,
+          totalBytes: lines.length
+        }))
+        expect(events).toEqual([
+          ...[{ _tag: "Step", step: "check" }, ...reads, { _tag: "Step", step: "write" }, ...reads],
+          ...[128, 256, 300].map((count) => ({ _tag: "Written", count })),
+          { _tag: "Done", result: { count: 300, revision: 3 } }
+        ])
+      })
   )
 
   it.live("keeps what it wrote if it is interrupted, and writes the rest when run again", () =>
@@ -88,7 +90,7 @@ describe("importKeys", () => {
     })
   )
 
-  it.live("reads the chosen columns of a table", () =>
+  it.live("imports a CSV file whose key column is chosen with `keyColumn`", () =>
     Effect.gen(function* () {
       const run = yield* clientAt((yield* servedNode).address)
       const from = Stream.make(Buffer.from("id;value;note\na;1;x\nb;2;y"))
@@ -98,7 +100,7 @@ describe("importKeys", () => {
   )
 
   it.live(
-    "warns that it drops Consul flags and does not expand variables, and puts `--prefix` before env names",
+    "warns that it drops the flags of a Consul export and does not expand variables in an env file, whose keys get the `--prefix`",
     () =>
       Effect.gen(function* () {
         const { address } = yield* servedNode

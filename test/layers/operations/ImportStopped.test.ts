@@ -14,7 +14,7 @@ const stopOf = Effect.fnUntraced(function* (text: string) {
 })
 
 it.effect(
-  "no `Failure` predicate matches ImportStopped, but its cause can be tested for an outage",
+  "the `Failure` predicates never match an import's ImportStopped error, but on its `cause` they distinguish an outage from invalid input",
   () =>
     Effect.gen(function* () {
       const bad = yield* stopOf("not JSON\n")

@@ -27,13 +27,15 @@ const writeWith = (code: string) =>
     return { result: result._tag, exists: yield* real.exists(path) }
   }).pipe(Effect.scoped, Effect.provide(NodeFileSystem.layer))
 
-it.live("fails and leaves no file if the disk fails while the directory is synced", () =>
-  Effect.map(writeWith("EIO"), (outcome) =>
-    assert.deepStrictEqual(outcome, { result: "Failure", exists: false })
-  )
+it.live(
+  "NewFile.write fails and leaves no file if syncing the parent directory fails with EIO",
+  () =>
+    Effect.map(writeWith("EIO"), (outcome) =>
+      assert.deepStrictEqual(outcome, { result: "Failure", exists: false })
+    )
 )
 
-it.live("succeeds on a file system that cannot sync directories", () =>
+it.live("NewFile.write succeeds on a file system that cannot sync directories", () =>
   Effect.map(writeWith("EINVAL"), (outcome) =>
     assert.deepStrictEqual(outcome, { result: "Success", exists: true })
   )

@@ -45,7 +45,7 @@ const setUp = Effect.gen(function* () {
 })
 
 it.effect(
-  "a paged range read returns one revision despite concurrent writes, or no result if the node runs an earlier release",
+  "a paged range read returns all keys at a single revision despite concurrent writes, or no result if the node runs an earlier release",
   () =>
     Effect.gen(function* () {
       const { range, write } = yield* setUp
@@ -62,7 +62,7 @@ it.effect(
 )
 
 it.effect(
-  "a paged range read in descending order returns one revision despite concurrent writes",
+  "a paged range read in descending order returns all keys at a single revision despite concurrent writes",
   () =>
     Effect.gen(function* () {
       const { range, write } = yield* setUp
@@ -77,7 +77,7 @@ it.effect(
 )
 
 it.effect(
-  "a client may hold two of the eight read views, and a finished reader frees its view",
+  "a node holds a fixed revision for at most eight paged range reads, two per client, and a finished read no longer counts",
   () =>
     Effect.gen(function* () {
       const { range, revisions } = yield* setUp
@@ -100,7 +100,7 @@ it.effect.each([
   { pauseMillis: 6_000, mebibytes: 15, expected: [3, 3, 3] },
   { pauseMillis: 6_000, mebibytes: 18, expected: [3, 4, 4] }
 ])(
-  "if the data files grow, a paged range read loses its fixed revision only if the reader is slow: %j",
+  "a paged range read stays at one revision unless the reader pauses for seconds and the data files also grow past a limit: %j",
   ({ expected, mebibytes, pauseMillis }) =>
     Effect.gen(function* () {
       const { cluster, name, revisions } = yield* setUp
@@ -113,7 +113,7 @@ it.effect.each([
 )
 
 it.effect.each(["a stall", "a scrub", "low space"] as const)(
-  "after %s, a paged range read loses its fixed revision, and its later pages show newer data",
+  "a paged range read no longer stays at its first revision if this happens between two of its pages: %s",
   (cause) =>
     Effect.gen(function* () {
       const { cluster, name, revisions } = yield* setUp
@@ -130,7 +130,7 @@ it.effect.each(["a stall", "a scrub", "low space"] as const)(
 )
 
 it.effect(
-  "a paged range read cannot hold a revision whose data key is no longer in the keystore",
+  "a node refuses to hold a fixed revision for a paged range read if that revision's DEK is not in the keystore",
   () =>
     Effect.gen(function* () {
       const { cluster, name } = yield* setUp

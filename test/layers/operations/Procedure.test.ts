@@ -20,40 +20,46 @@ const twoSteps = <E>(log: Array<string>, end: Effect.Effect<number, E>) =>
   )
 
 describe("a procedure", () => {
-  it.live("does a step only after a slow consumer has handled its event", () =>
-    Effect.gen(function* () {
-      const log: Array<string> = []
-      const procedure = twoSteps(log, Effect.succeed(7))
-      expect(log).toEqual([])
-      const result = yield* Procedure.run(procedure, ({ step }) =>
-        Effect.map(Effect.sleep(5), () => void log.push(`saw ${step}`))
-      )
-      expect(log).toEqual(["saw first", "did first", "saw second", "did second"])
-      expect(result).toBe(7)
-    })
+  it.live(
+    "runs a step only after the consumer of its progress events has handled the event that announces the step",
+    () =>
+      Effect.gen(function* () {
+        const log: Array<string> = []
+        const procedure = twoSteps(log, Effect.succeed(7))
+        expect(log).toEqual([])
+        const result = yield* Procedure.run(procedure, ({ step }) =>
+          Effect.map(Effect.sleep(5), () => void log.push(`saw ${step}`))
+        )
+        expect(log).toEqual(["saw first", "did first", "saw second", "did second"])
+        expect(result).toBe(7)
+      })
   )
 
-  it.live("does not do the step at which its consumer stops", () =>
-    Effect.gen(function* () {
-      const log: Array<string> = []
-      yield* Stream.runDrain(Stream.take(twoSteps(log, Effect.succeed(7)), 2))
-      expect(log).toEqual(["did first", "interrupted"])
-    })
+  it.live(
+    "does not run a step if the consumer stops reading at the event that announces the step",
+    () =>
+      Effect.gen(function* () {
+        const log: Array<string> = []
+        yield* Stream.runDrain(Stream.take(twoSteps(log, Effect.succeed(7)), 2))
+        expect(log).toEqual(["did first", "interrupted"])
+      })
   )
 
-  it.live("interrupts its running step when its consumer is interrupted", () =>
-    Effect.gen(function* () {
-      const log: Array<string> = []
-      const started = yield* Deferred.make<void>()
-      const end = Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
-      const fiber = yield* Effect.forkChild(Procedure.run(twoSteps(log, end)))
-      yield* Deferred.await(started)
-      yield* Fiber.interrupt(fiber)
-      expect(log).toEqual(["did first", "did second", "interrupted"])
-    })
+  it.live(
+    "interrupts its running step when the consumer of its progress events is interrupted",
+    () =>
+      Effect.gen(function* () {
+        const log: Array<string> = []
+        const started = yield* Deferred.make<void>()
+        const end = Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
+        const fiber = yield* Effect.forkChild(Procedure.run(twoSteps(log, end)))
+        yield* Deferred.await(started)
+        yield* Fiber.interrupt(fiber)
+        expect(log).toEqual(["did first", "did second", "interrupted"])
+      })
   )
 
-  it.live("delivers every event before its failure, and no result", () =>
+  it.live("that fails delivers all earlier progress events, then the error, and no result", () =>
     Effect.gen(function* () {
       const tags: Array<string> = []
       const failure = yield* twoSteps([], Effect.fail("refused")).pipe(

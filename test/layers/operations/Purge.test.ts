@@ -43,7 +43,7 @@ const resume = runProcedure(NodeProcedures.purge({ resume: true }))
 
 for (const beginSealed of [false, true]) {
   it.live(
-    `a purge erases deleted data from real files, also from branch pages (sealed: ${beginSealed})`,
+    `a purge erases deleted keys and values from the files on disk, including LMDB branch pages (encrypted: ${beginSealed})`,
     () =>
       Effect.gen(function* () {
         const directory = yield* temporaryDirectory
@@ -75,17 +75,19 @@ for (const beginSealed of [false, true]) {
   )
 }
 
-it.live("a purge stays unfinished while its final check finds an unknown file", () =>
-  Effect.gen(function* () {
-    const directory = yield* temporaryDirectory
-    const node = Layer.provideMerge(Sealog.layerKv({ directory, nodeName }), [kek(), silence])
-    yield* Effect.gen(function* () {
-      writeFileSync(join(directory, "copy"), "deleted data")
-      expect(yield* Effect.flip(purge)).toMatchObject({ _tag: "PurgeIncomplete" })
-      rmSync(join(directory, "copy"))
-      expect(yield* resume).toMatchObject({ wasFinished: false })
-    }).pipe(Effect.provide(node))
-  })
+it.live(
+  "a purge fails with PurgeIncomplete if the data directory contains an unknown file, and can be resumed once the file is removed",
+  () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      const node = Layer.provideMerge(Sealog.layerKv({ directory, nodeName }), [kek(), silence])
+      yield* Effect.gen(function* () {
+        writeFileSync(join(directory, "copy"), "deleted data")
+        expect(yield* Effect.flip(purge)).toMatchObject({ _tag: "PurgeIncomplete" })
+        rmSync(join(directory, "copy"))
+        expect(yield* resume).toMatchObject({ wasFinished: false })
+      }).pipe(Effect.provide(node))
+    })
 )
 
 it.effect(
@@ -175,20 +177,22 @@ it.effect("a purge refuses bad options before it changes anything", () =>
 it.effect.each([
   ["makes no progress", undefined, 130_000],
   ["cannot read", "cannot read its state", 20_000]
-] as const)("a purge gives up on a leader that %s", ([problem, obstacle, millis]) =>
-  Effect.gen(function* () {
-    const status = {
-      purge: { graceMillis: 0 },
-      work: { activity: "history", leftCount: 1 },
-      obstacle
-    }
-    const client = { deadlineMillis: 1_000, call: () => Effect.succeed(status) }
-    const attempt = runProcedure(Purge.make(client as never, { resume: true }))
-    const caller = yield* Effect.forkChild(Effect.flip(Effect.timeout(attempt, millis)))
-    yield* TestClock.adjust(millis)
-    expect(yield* Fiber.join(caller)).toMatchObject({
-      _tag: "PurgeIncomplete",
-      problems: [expect.stringContaining(problem)]
+] as const)(
+  "a purge fails with PurgeIncomplete instead of waiting forever if the leader %s",
+  ([problem, obstacle, millis]) =>
+    Effect.gen(function* () {
+      const status = {
+        purge: { graceMillis: 0 },
+        work: { activity: "history", leftCount: 1 },
+        obstacle
+      }
+      const client = { deadlineMillis: 1_000, call: () => Effect.succeed(status) }
+      const attempt = runProcedure(Purge.make(client as never, { resume: true }))
+      const caller = yield* Effect.forkChild(Effect.flip(Effect.timeout(attempt, millis)))
+      yield* TestClock.adjust(millis)
+      expect(yield* Fiber.join(caller)).toMatchObject({
+        _tag: "PurgeIncomplete",
+        problems: [expect.stringContaining(problem)]
+      })
     })
-  })
 )

@@ -16,7 +16,7 @@ const problemsOf = (audit: object | undefined, isConfirmed = true): ReadonlyArra
     { revision: 5, endedIndex: 9 } as never
   )
 
-it("the final check of a purge passes if every member just meets its requirements, but fails if the member list is unconfirmed", () => {
+it("the final check of a purge passes if no member keeps data from before the purge, but fails if the member list is unconfirmed", () => {
   expect(problemsOf(clean)).toEqual([])
   expect(problemsOf(clean, false)).toHaveLength(1)
 })
@@ -28,6 +28,9 @@ it.for<[string, object | undefined]>([
   ["still has its old state", { ...clean, oldest: { ...oldest, stateIndex: 8 } }],
   ["still has revision 5", { ...clean, oldest: { ...oldest, historyRevision: 5 } }],
   ["has state/damaged", { oldest, remains: [{ kind: "otherState", path: "state/damaged" }] }]
-])("the final check of a purge fails if a learner %s", ([text, audit]) => {
-  expect(problemsOf(audit)).toEqual([expect.stringContaining(`n2 ${text}`)])
-})
+])(
+  "the final check of a purge reports a learner that may still hold purged data, with the problem: %s",
+  ([text, audit]) => {
+    expect(problemsOf(audit)).toEqual([expect.stringContaining(`n2 ${text}`)])
+  }
+)

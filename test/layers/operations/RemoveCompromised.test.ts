@@ -7,22 +7,24 @@ import * as Procedure from "../../../src/layers/operations/Procedure.ts"
 import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
 import * as RemoveCompromised from "../../../src/layers/operations/RemoveCompromised.ts"
 
-it.live("removing a compromised member rotates both data keys, despite a missing leader", () =>
-  Effect.gen(function* () {
-    const requests: Array<string> = []
-    const client = {
-      call: () => Effect.succeed({ id: 3 }),
-      rotateDek: ({ purpose }: { purpose: string }) =>
-        Effect.suspend(() =>
-          requests.push(purpose) === 1
-            ? Effect.fail(new NotLeader({ leader: undefined }))
-            : Effect.succeed({ keyId: 7 })
-        ),
-      renewClusterKey: () => Effect.succeed("fingerprint"),
-      accesses: Effect.succeed([])
-    } as unknown as Client
-    const result = yield* Procedure.run(RemoveCompromised.make(client, NodeName.make("n3")))
-    expect(result).toEqual({ id: 3, fingerprint: "fingerprint", clients: [] })
-    expect(requests).toEqual(["raft", "raft", "storage"])
-  })
+it.live(
+  "removing a compromised member rotates the raft and storage data keys, and retries a rotation that fails with NotLeader",
+  () =>
+    Effect.gen(function* () {
+      const requests: Array<string> = []
+      const client = {
+        call: () => Effect.succeed({ id: 3 }),
+        rotateDek: ({ purpose }: { purpose: string }) =>
+          Effect.suspend(() =>
+            requests.push(purpose) === 1
+              ? Effect.fail(new NotLeader({ leader: undefined }))
+              : Effect.succeed({ keyId: 7 })
+          ),
+        renewClusterKey: () => Effect.succeed("fingerprint"),
+        accesses: Effect.succeed([])
+      } as unknown as Client
+      const result = yield* Procedure.run(RemoveCompromised.make(client, NodeName.make("n3")))
+      expect(result).toEqual({ id: 3, fingerprint: "fingerprint", clients: [] })
+      expect(requests).toEqual(["raft", "raft", "storage"])
+    })
 )

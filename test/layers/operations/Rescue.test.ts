@@ -41,22 +41,24 @@ const recover = (directory: string, flags = ["--skip-damaged"]) =>
 
 const whole = { code: 0, keyCount, lostCount: 0, lost: [], lostRecords: [] }
 
-describe.each([false, true])("recover, encrypted: %s", (isEncrypted) => {
-  it.live("saves the keys between zeroed pages, and counts the rest", () =>
-    Effect.gen(function* () {
-      const { directory, state } = yield* setUp(isEncrypted)
-      zero(state, "leaf of kv", 0, 5, -2)
-      expect((yield* recover(directory, [])).message).toContain("pass --skip-damaged")
-      const result = yield* recover(directory)
-      expect(result.keyCount + result.lostCount).toBe(keyCount)
-      // A page holds at most 50 of these rows.
-      expect(result.lostCount).toBeLessThanOrEqual(3 * 50)
-      expect(result.lost).toHaveLength(isEncrypted ? result.lostCount : 3)
-    })
+describe.each([false, true])("with a damaged state file (encrypted: %s)", (isEncrypted) => {
+  it.live(
+    "`recover --skip-damaged` rescues the keys outside the zeroed LMDB pages, and counts the lost keys",
+    () =>
+      Effect.gen(function* () {
+        const { directory, state } = yield* setUp(isEncrypted)
+        zero(state, "leaf of kv", 0, 5, -2)
+        expect((yield* recover(directory, [])).message).toContain("pass --skip-damaged")
+        const result = yield* recover(directory)
+        expect(result.keyCount + result.lostCount).toBe(keyCount)
+        // A page holds at most 50 of these rows.
+        expect(result.lostCount).toBeLessThanOrEqual(3 * 50)
+        expect(result.lost).toHaveLength(isEncrypted ? result.lostCount : 3)
+      })
   )
 
   it.live(
-    "saves every key although an LMDB page of the history is zeroed, and does not change source files behind symbolic links",
+    "`recover` rescues every key although an LMDB page of the history is zeroed, and does not change source files behind symbolic links",
     () =>
       Effect.gen(function* () {
         const { directory, log, state } = yield* setUp(isEncrypted, true)
@@ -73,7 +75,7 @@ describe.each([false, true])("recover, encrypted: %s", (isEncrypted) => {
   )
 
   it.live(
-    "a node halts when it replays writes whose session row is damaged, and recover saves those writes",
+    "a node halts when it replays writes whose session row is damaged, and `recover` rescues those writes",
     () =>
       Effect.gen(function* () {
         const { directory, state } = yield* setUp(isEncrypted, true)
@@ -109,7 +111,7 @@ it.live.each([
   "leaf of applied",
   "leaf of sessions",
   "leaf of writers"
-])("recover saves every key although the %s is zeroed", (what) =>
+])("`recover` rescues every key although this LMDB page of the state file is zeroed: %s", (what) =>
   Effect.gen(function* () {
     const { directory, state } = yield* setUp(true)
     zero(state, what, 0)
@@ -118,7 +120,7 @@ it.live.each([
 )
 
 it.live(
-  "recover saves every key although an LMDB page of the session table is zeroed, and counts the possible retries",
+  "`recover` rescues every key although an LMDB page of the session table is zeroed, and counts the replayed writes that may be duplicates",
   () =>
     Effect.gen(function* () {
       const { directory, state } = yield* setUp(true, true)
@@ -127,31 +129,36 @@ it.live(
     })
 )
 
-it.live("recover starts fewer processes than a truncated file has leaf pages", () =>
-  Effect.gen(function* () {
-    const { directory, state } = yield* setUp(true)
-    const leaves = pagesInUse(fs.readFileSync(state), 8192).filter(
-      ({ what }) => what === "leaf of kv"
-    )
-    fs.truncateSync(state, 8192 * leaves.map(({ number }) => number).toSorted((a, b) => b - a)[3]!)
-    const line = [
-      "recover",
-      "--skip-damaged",
-      "--data-dir",
-      directory,
-      "--into",
-      `${directory}-new`
-    ]
-    const recovery = yield* NodeProcess.start([...line, "--kek-file", join(folder, "kek")], {
-      environment: { NODE_DEBUG: "child_process" }
+it.live(
+  "`recover` reads a truncated state file with fewer child processes than one per LMDB leaf page",
+  () =>
+    Effect.gen(function* () {
+      const { directory, state } = yield* setUp(true)
+      const leaves = pagesInUse(fs.readFileSync(state), 8192).filter(
+        ({ what }) => what === "leaf of kv"
+      )
+      fs.truncateSync(
+        state,
+        8192 * leaves.map(({ number }) => number).toSorted((a, b) => b - a)[3]!
+      )
+      const line = [
+        "recover",
+        "--skip-damaged",
+        "--data-dir",
+        directory,
+        "--into",
+        `${directory}-new`
+      ]
+      const recovery = yield* NodeProcess.start([...line, "--kek-file", join(folder, "kek")], {
+        environment: { NODE_DEBUG: "child_process" }
+      })
+      const { stderr } = yield* recovery.end
+      expect(stderr.match(/^CHILD_PROCESS \d+: spawn/gm)?.length).toBeLessThan(leaves.length)
     })
-    const { stderr } = yield* recovery.end
-    expect(stderr.match(/^CHILD_PROCESS \d+: spawn/gm)?.length).toBeLessThan(leaves.length)
-  })
 )
 
 it.live(
-  "recover saves every key of a plaintext file although the LMDB page that records its format is zeroed",
+  "`recover` rescues every key of a plaintext state file although the LMDB page that records its format is zeroed",
   () =>
     Effect.gen(function* () {
       const { directory, state } = yield* setUp(false, true)
@@ -224,7 +231,7 @@ it.live.each([
   { files: ["log"], savedCount: 2 },
   { files: ["state", "log"], savedCount: 1 }
 ] as const)(
-  "with a whole log, recover saves $savedCount of 2 keys if one is damaged in $files",
+  "if the log was never compacted, `recover` rescues $savedCount of 2 keys when one value is damaged in these files: $files",
   ({ files, savedCount }) =>
     Effect.gen(function* () {
       const directory = `${(yield* setUp(false)).directory}-young`

@@ -33,7 +33,7 @@ const waitWith = (...statuses: ReadonlyArray<object | undefined>) =>
   })
 
 describe("the wait for a rewrite (the re-encryption of stored values)", () => {
-  it.effect("ignores the end of an earlier rewrite", () =>
+  it.effect("continues while a lagging node still reports that an earlier rewrite has ended", () =>
     Effect.gen(function* () {
       const { reported, result } = yield* waitWith(undefined, earlier, running, ended)
       expect(result).toMatchObject({ success: ended })
@@ -41,18 +41,20 @@ describe("the wait for a rewrite (the re-encryption of stored values)", () => {
     })
   )
 
-  it.effect("accepts the end of a rewrite that replaced it", () =>
+  it.effect("succeeds if a later rewrite replaces the awaited rewrite and finishes", () =>
     Effect.gen(function* () {
       const later = { keyId: 3, begunIndex: 25, endedIndex: 40 }
       expect((yield* waitWith(running, later)).result).toMatchObject({ success: later })
     })
   )
 
-  it.effect("pauses between reads, and fails at the deadline if the node never catches up", () =>
-    Effect.gen(function* () {
-      const { readCount, result } = yield* waitWith(earlier)
-      expect(result).toMatchObject({ failure: { _tag: "RewriteNotSeen", begunIndex: 20 } })
-      expect(readCount).toBeLessThan(20)
-    })
+  it.effect(
+    "pauses between status polls, and fails with RewriteNotSeen at the deadline if the node never reports the rewrite",
+    () =>
+      Effect.gen(function* () {
+        const { readCount, result } = yield* waitWith(earlier)
+        expect(result).toMatchObject({ failure: { _tag: "RewriteNotSeen", begunIndex: 20 } })
+        expect(readCount).toBeLessThan(20)
+      })
   )
 })

@@ -30,61 +30,65 @@ const withKeys = <E>(
     Effect.provide(client)
   )
 
-it.live("reads secrets, nested names, records and arrays", () =>
-  withKeys(
-    { TOKEN: "secret", "db/port": "5", "db/pool_size": "2", "hosts/0": "a", "hosts/1": "b" },
-    Effect.gen(function* () {
-      expect(Redacted.value(yield* Config.Redacted("TOKEN"))).toBe("secret")
-      expect(yield* Config.nested(Config.Int("port"), "db")).toBe(5)
-      expect(yield* Config.Int("db/port")).toBe(5)
-      expect(yield* Config.schema(Schema.Record(Schema.String, Schema.Int), "db")).toEqual({
-        port: 5,
-        pool_size: 2
+it.live(
+  "the config provider reads secrets, nested settings, records and arrays from the keys under its prefix",
+  () =>
+    withKeys(
+      { TOKEN: "secret", "db/port": "5", "db/pool_size": "2", "hosts/0": "a", "hosts/1": "b" },
+      Effect.gen(function* () {
+        expect(Redacted.value(yield* Config.Redacted("TOKEN"))).toBe("secret")
+        expect(yield* Config.nested(Config.Int("port"), "db")).toBe(5)
+        expect(yield* Config.Int("db/port")).toBe(5)
+        expect(yield* Config.schema(Schema.Record(Schema.String, Schema.Int), "db")).toEqual({
+          port: 5,
+          pool_size: 2
+        })
+        expect(yield* Config.schema(Schema.Array(Schema.String), "hosts")).toEqual(["a", "b"])
+      }).pipe(Effect.provide(SealogConfigProvider.layer({ prefix })))
+    )
+)
+
+it.live(
+  "a config default applies if the stored value is missing or empty, but a value that is not UTF-8 is an error",
+  () =>
+    withKeys(
+      { empty: "", binary: Uint8Array.of(0xff) },
+      Effect.gen(function* () {
+        const read = (name: string, preserveEmptyStrings = false) =>
+          Effect.provide(
+            Config.withDefault(Config.String(name), "default"),
+            SealogConfigProvider.layer({ prefix, preserveEmptyStrings })
+          )
+        expect(
+          yield* Effect.all([read("constructor"), read("empty"), read("empty", true)])
+        ).toEqual(["default", "default", ""])
+        expect((yield* Effect.flip(read("binary"))).message).toContain("not UTF-8")
       })
-      expect(yield* Config.schema(Schema.Array(Schema.String), "hosts")).toEqual(["a", "b"])
-    }).pipe(Effect.provide(SealogConfigProvider.layer({ prefix })))
-  )
+    )
 )
 
-it.live("uses a default for a missing or empty value, but not for one that is not text", () =>
-  withKeys(
-    { empty: "", binary: Uint8Array.of(0xff) },
-    Effect.gen(function* () {
-      const read = (name: string, preserveEmptyStrings = false) =>
-        Effect.provide(
-          Config.withDefault(Config.String(name), "default"),
-          SealogConfigProvider.layer({ prefix, preserveEmptyStrings })
+it.live(
+  "the config provider loads all keys at a single revision, even if a key changes between two of its range reads",
+  () =>
+    withKeys(
+      { a: "old", b: "old" },
+      Effect.gen(function* () {
+        const store = yield* KvStore
+        const change = Effect.orDie(store.put(Buffer.from("app/b"), Buffer.from("new")))
+        const provider = yield* Effect.provideService(
+          SealogConfigProvider.make({ prefix }),
+          KvStore,
+          {
+            ...store,
+            range: (options) => Effect.tap(store.range({ ...options, limit: 1 }), change)
+          }
         )
-      expect(yield* Effect.all([read("constructor"), read("empty"), read("empty", true)])).toEqual([
-        "default",
-        "default",
-        ""
-      ])
-      expect((yield* Effect.flip(read("binary"))).message).toContain("not UTF-8")
-    })
-  )
+        expect(yield* Config.String("b").parse(provider)).toBe("old")
+      })
+    )
 )
 
-it.live("shows one revision, although a key changes between two pages", () =>
-  withKeys(
-    { a: "old", b: "old" },
-    Effect.gen(function* () {
-      const store = yield* KvStore
-      const change = Effect.orDie(store.put(Buffer.from("app/b"), Buffer.from("new")))
-      const provider = yield* Effect.provideService(
-        SealogConfigProvider.make({ prefix }),
-        KvStore,
-        {
-          ...store,
-          range: (options) => Effect.tap(store.range({ ...options, limit: 1 }), change)
-        }
-      )
-      expect(yield* Config.String("b").parse(provider)).toBe("old")
-    })
-  )
-)
-
-it.live("refuses a prefix that is too large", () => {
+it.live("the config provider fails if the keys under its prefix hold more than 4 MiB", () => {
   const value = new Uint8Array(Limits.mebibyte)
   return withKeys(
     { a: value, b: value, c: value, d: value },
@@ -95,7 +99,7 @@ it.live("refuses a prefix that is too large", () => {
 })
 
 it.live(
-  "reads the same configuration as the environment variables of `sealog run`, even if Consul's empty folder keys are present",
+  "the config provider yields the same settings as the environment variables of `sealog run`, even if Consul's empty folder keys are present",
   () =>
     withKeys(
       {
@@ -128,7 +132,7 @@ it.live(
 )
 
 it.live(
-  "prefers the key that matches a config path exactly, and fails if two keys match only after their separators are converted",
+  "the config provider prefers the key that matches a path exactly, and fails on an ambiguous match, such as `c-d` and `c.d` for `c_d`",
   () =>
     withKeys(
       { "a/b": "1", a_b: "2", "c-d": "3", "c.d": "4", e_f: Uint8Array.of(0xff) },
@@ -145,35 +149,39 @@ it.live(
     )
 )
 
-it.live("warns of a prefix without keys or without its slash, and of a gap in an array", () =>
-  withKeys(
-    { "hosts/1": "a", "hosts/2": "b", "good_hosts/0": "a" },
-    Effect.gen(function* () {
-      const lines = new LogLines()
-      const hosts = Config.option(Config.schema(Schema.Array(Schema.String), "hosts"))
-      for (const prefix of ["ap/", "app", "app/", "app/good_"]) {
-        yield* Effect.all([hosts, hosts]).pipe(
-          Effect.provide(SealogConfigProvider.layer({ prefix })),
-          Effect.provide(Logger.layer([lines.logger]))
+it.live(
+  "the config provider warns if its prefix matches no key or lacks the trailing slash, or if an array's indexes do not start at 0",
+  () =>
+    withKeys(
+      { "hosts/1": "a", "hosts/2": "b", "good_hosts/0": "a" },
+      Effect.gen(function* () {
+        const lines = new LogLines()
+        const hosts = Config.option(Config.schema(Schema.Array(Schema.String), "hosts"))
+        for (const prefix of ["ap/", "app", "app/", "app/good_"]) {
+          yield* Effect.all([hosts, hosts]).pipe(
+            Effect.provide(SealogConfigProvider.layer({ prefix })),
+            Effect.provide(Logger.layer([lines.logger]))
+          )
+        }
+        expect(lines.all.map(({ message }) => message)).toEqual(
+          [/no key has/, /add the \//, /"hosts".*from 0/].map((text) => expect.stringMatching(text))
         )
-      }
-      expect(lines.all.map(({ message }) => message)).toEqual(
-        [/no key has/, /add the \//, /"hosts".*from 0/].map((text) => expect.stringMatching(text))
-      )
-    })
-  )
+      })
+    )
 )
 
-it.live("a key such as PORT_ADMIN does not hide PORT in the fallback provider", () =>
-  withKeys(
-    { PORT_ADMIN: "1" },
-    Effect.gen(function* () {
-      const environment = ConfigProvider.layer(ConfigProvider.fromEnvRecord({ PORT: "2" }))
-      const both = ConfigProvider.layerAdd(SealogConfigProvider.make({ prefix }), {
-        asPrimary: true
+it.live(
+  "a stored key PORT_ADMIN does not stop the setting PORT from being read from a fallback config provider",
+  () =>
+    withKeys(
+      { PORT_ADMIN: "1" },
+      Effect.gen(function* () {
+        const environment = ConfigProvider.layer(ConfigProvider.fromEnvRecord({ PORT: "2" }))
+        const both = ConfigProvider.layerAdd(SealogConfigProvider.make({ prefix }), {
+          asPrimary: true
+        })
+        const ports = Effect.all([Config.nested(Config.Int("ADMIN"), "PORT"), Config.Int("PORT")])
+        expect(yield* Effect.provide(ports, Layer.provide(both, environment))).toEqual([1, 2])
       })
-      const ports = Effect.all([Config.nested(Config.Int("ADMIN"), "PORT"), Config.Int("PORT")])
-      expect(yield* Effect.provide(ports, Layer.provide(both, environment))).toEqual([1, 2])
-    })
-  )
+    )
 )

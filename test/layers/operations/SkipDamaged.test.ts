@@ -48,7 +48,7 @@ const nodeIn = (directory: string, level: number) =>
   )
 
 it.live(
-  "`kv export` fails with advice at a damaged key, and exports the other keys with `--skip-damaged`",
+  "`kv export` fails at a damaged key and suggests `--skip-damaged`, which then exports the other keys",
   () =>
     Effect.gen(function* () {
       const { address, node } = yield* servedNode
@@ -126,42 +126,47 @@ it.live(
     })
 )
 
-describe.each([11, 12])("at level %i", (level) => {
+describe.each([11, 12])("at format level %i", (level) => {
   const on = <A, E, R>(directory: string, work: Effect.Effect<A, E, R>) =>
     Effect.provide(Effect.andThen(ready, work), nodeIn(directory, level), { local: true })
 
-  it.live("recover saves a node that halts at a damaged row", () =>
-    Effect.gen(function* () {
-      const [directory, into] = [yield* temporaryDirectory, join(yield* temporaryDirectory, "new")]
-      const compare = KvStore.use(({ txn }) =>
-        txn({
-          compares: [{ _tag: "Value", key: text("b"), operator: "equal", value: text("b") }],
-          onSuccess: [],
-          onFailure: [{ _tag: "Delete", key: text("a") }]
-        })
-      )
-      // With a whole log, `recover` would lose nothing.
-      yield* Effect.andThen(fill, runProcedure(NodeProcedures.compact())).pipe(
-        Effect.provide(Member.layerKv({ directory, nodeName, beginSealed: true })),
-        Effect.provide([kek(), Logger.layer([]), Layer.succeed(LevelLimit, level)])
-      )
-      yield* on(directory, Effect.all([flip("kv", "b"), Effect.flip(compare)]))
-      const recover = (skipsDamaged: boolean) =>
-        Recovery.recover({ directory, into, keepsAccess: false, skipsDamaged }).pipe(
-          Effect.scoped,
-          Effect.provide(kek()),
-          Effect.provideService(LevelLimit, level)
+  it.live(
+    "`recover` with `skipsDamaged` rescues the other keys of a node that halted at a damaged row",
+    () =>
+      Effect.gen(function* () {
+        const [directory, into] = [
+          yield* temporaryDirectory,
+          join(yield* temporaryDirectory, "new")
+        ]
+        const compare = KvStore.use(({ txn }) =>
+          txn({
+            compares: [{ _tag: "Value", key: text("b"), operator: "equal", value: text("b") }],
+            onSuccess: [],
+            onFailure: [{ _tag: "Delete", key: text("a") }]
+          })
         )
-      expect(yield* Effect.flip(recover(false))).toMatchObject({
-        _tag: "SurvivorDamaged",
-        canSkip: true
+        // With a whole log, `recover` would lose nothing.
+        yield* Effect.andThen(fill, runProcedure(NodeProcedures.compact())).pipe(
+          Effect.provide(Member.layerKv({ directory, nodeName, beginSealed: true })),
+          Effect.provide([kek(), Logger.layer([]), Layer.succeed(LevelLimit, level)])
+        )
+        yield* on(directory, Effect.all([flip("kv", "b"), Effect.flip(compare)]))
+        const recover = (skipsDamaged: boolean) =>
+          Recovery.recover({ directory, into, keepsAccess: false, skipsDamaged }).pipe(
+            Effect.scoped,
+            Effect.provide(kek()),
+            Effect.provideService(LevelLimit, level)
+          )
+        expect(yield* Effect.flip(recover(false))).toMatchObject({
+          _tag: "SurvivorDamaged",
+          canSkip: true
+        })
+        expect(yield* recover(true)).toMatchObject({
+          lost: [{ key: text("b") }],
+          incomplete: { cause: { _tag: "ApplyFailed" } }
+        })
+        expect(yield* on(into, values)).toEqual(["a", undefined, "c"])
       })
-      expect(yield* recover(true)).toMatchObject({
-        lost: [{ key: text("b") }],
-        incomplete: { cause: { _tag: "ApplyFailed" } }
-      })
-      expect(yield* on(into, values)).toEqual(["a", undefined, "c"])
-    })
   )
 
   it.live(

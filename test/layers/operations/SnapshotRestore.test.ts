@@ -36,24 +36,26 @@ const setUp = Effect.gen(function* () {
 })
 
 describe("restoreSnapshot", () => {
-  it.live("reports its steps in order, and makes a directory that a node starts on", () =>
-    Effect.gen(function* () {
-      const { options } = yield* setUp
-      const from = join(yield* temporaryDirectory, "snapshot")
-      writeFileSync(from, Buffer.concat(yield* Stream.runCollect(options.from)))
-      const events = yield* Stream.runCollect(restoreSnapshot({ ...options, from }))
-      expect(events.map(nameOf)).toEqual(["copy", "Read", "Read", "check", "install", "Done"])
-      const last = events.at(-1)
-      assert(last?._tag === "Done")
-      expect(last.result).toMatchObject({ keyCount: 1, isAuthenticated: true })
-      const nodeKey = readFileSync(join(options.directory, "NODE-KEY"), "latin1")
-      expect(nodeKey).not.toContain("PRIVATE KEY")
-      const stored = yield* Effect.gen(function* () {
-        yield* (yield* Replica).caughtUp
-        return yield* (yield* KvStore).get(bytes)
-      }).pipe(Effect.provide(Sealog.layerKv({ directory: options.directory, nodeName })))
-      expect(stored && Buffer.from(stored.value)).toEqual(bytes)
-    }).pipe(Effect.provide(kek))
+  it.live(
+    "reports its steps in order, and creates a data directory from which a node serves the restored data",
+    () =>
+      Effect.gen(function* () {
+        const { options } = yield* setUp
+        const from = join(yield* temporaryDirectory, "snapshot")
+        writeFileSync(from, Buffer.concat(yield* Stream.runCollect(options.from)))
+        const events = yield* Stream.runCollect(restoreSnapshot({ ...options, from }))
+        expect(events.map(nameOf)).toEqual(["copy", "Read", "Read", "check", "install", "Done"])
+        const last = events.at(-1)
+        assert(last?._tag === "Done")
+        expect(last.result).toMatchObject({ keyCount: 1, isAuthenticated: true })
+        const nodeKey = readFileSync(join(options.directory, "NODE-KEY"), "latin1")
+        expect(nodeKey).not.toContain("PRIVATE KEY")
+        const stored = yield* Effect.gen(function* () {
+          yield* (yield* Replica).caughtUp
+          return yield* (yield* KvStore).get(bytes)
+        }).pipe(Effect.provide(Sealog.layerKv({ directory: options.directory, nodeName })))
+        expect(stored && Buffer.from(stored.value)).toEqual(bytes)
+      }).pipe(Effect.provide(kek))
   )
 
   it.live("leaves nothing behind if it is interrupted, and succeeds when run again", () =>
@@ -68,18 +70,20 @@ describe("restoreSnapshot", () => {
     }).pipe(Effect.provide(kek))
   )
 
-  it.live("does not overwrite a directory that was filled while it ran", () =>
-    Effect.gen(function* () {
-      const { options, parent } = yield* setUp
-      const other = Effect.asVoid(Effect.orDie(runProcedure(restoreSnapshot(options))))
-      const failure = yield* Effect.flip(
-        runProcedure(restoreSnapshot(options), (event) =>
-          nameOf(event) === "check" ? other : Effect.void
+  it.live(
+    "fails with DirectoryInUse if another restore fills the target directory while it runs",
+    () =>
+      Effect.gen(function* () {
+        const { options, parent } = yield* setUp
+        const other = Effect.asVoid(Effect.orDie(runProcedure(restoreSnapshot(options))))
+        const failure = yield* Effect.flip(
+          runProcedure(restoreSnapshot(options), (event) =>
+            nameOf(event) === "check" ? other : Effect.void
+          )
         )
-      )
-      expect(failure._tag).toBe("DirectoryInUse")
-      expect(readdirSync(parent)).toEqual(["data"])
-    }).pipe(Effect.provide(kek))
+        expect(failure._tag).toBe("DirectoryInUse")
+        expect(readdirSync(parent)).toEqual(["data"])
+      }).pipe(Effect.provide(kek))
   )
 
   it.live("fails with a typed error for a bad directory or node name, and changes nothing", () =>
@@ -99,7 +103,7 @@ describe("restoreSnapshot", () => {
     }).pipe(Effect.provide(kek))
   )
 
-  it.live("accepts a directory with a slash at its end", () =>
+  it.live("accepts a target directory with a trailing slash", () =>
     Effect.gen(function* () {
       const { options, parent } = yield* setUp
       yield* runProcedure(restoreSnapshot({ ...options, directory: `${options.directory}/` }))
@@ -107,17 +111,19 @@ describe("restoreSnapshot", () => {
     }).pipe(Effect.provide(kek))
   )
 
-  it.live("fails with a typed error without the KEK, or with too few digits of a fingerprint", () =>
-    Effect.gen(function* () {
-      const { options, parent } = yield* setUp
-      const withoutKek = Effect.provide(
-        runProcedure(restoreSnapshot(options)),
-        KekProviderNone.layer
-      )
-      expect((yield* Effect.flip(withoutKek))._tag).toBe("SnapshotKeyMissing")
-      const anySigner = runProcedure(restoreSnapshot({ ...options, fingerprint: "" }))
-      expect((yield* Effect.flip(anySigner))._tag).toBe("SnapshotNotAuthenticated")
-      expect(readdirSync(parent)).toEqual([])
-    }).pipe(Effect.provide(kek))
+  it.live(
+    "fails with a typed error if the KEK is missing, or if the expected fingerprint of the snapshot's signer is empty",
+    () =>
+      Effect.gen(function* () {
+        const { options, parent } = yield* setUp
+        const withoutKek = Effect.provide(
+          runProcedure(restoreSnapshot(options)),
+          KekProviderNone.layer
+        )
+        expect((yield* Effect.flip(withoutKek))._tag).toBe("SnapshotKeyMissing")
+        const anySigner = runProcedure(restoreSnapshot({ ...options, fingerprint: "" }))
+        expect((yield* Effect.flip(anySigner))._tag).toBe("SnapshotNotAuthenticated")
+        expect(readdirSync(parent)).toEqual([])
+      }).pipe(Effect.provide(kek))
   )
 })

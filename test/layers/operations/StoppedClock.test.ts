@@ -46,70 +46,74 @@ const nodes: Record<string, () => Layer.Layer<Services, unknown, KekProvider>> =
   "a sole member": () => Member.layerKvMemory({ cluster: new MemoryCluster(["n1"]), nodeName })
 }
 
-describe.each(Object.entries(nodes))("with a stopped test clock, %s", (_, nodeOf) => {
-  const test = (
-    name: string,
-    body: (kek: { value: number }) => Generator<Effect.Effect<unknown, unknown, Services>, void>
-  ) =>
-    it.effect(name, () => {
-      const kek = { value: 1 }
-      const load = Effect.sync(() => keyOf(kek.value))
-      return Effect.andThen(fill, Effect.fnUntraced(body)(kek)).pipe(
-        Effect.provide(nodeOf()),
-        Effect.provide([Layer.succeed(KekProvider, { source: "test", load }), Logger.layer([])])
-      )
+describe.each(Object.entries(nodes))(
+  "while the test clock does not advance by itself, %s",
+  (_, nodeOf) => {
+    const test = (
+      name: string,
+      body: (kek: { value: number }) => Generator<Effect.Effect<unknown, unknown, Services>, void>
+    ) =>
+      it.effect(name, () => {
+        const kek = { value: 1 }
+        const load = Effect.sync(() => keyOf(kek.value))
+        return Effect.andThen(fill, Effect.fnUntraced(body)(kek)).pipe(
+          Effect.provide(nodeOf()),
+          Effect.provide([Layer.succeed(KekProvider, { source: "test", load }), Logger.layer([])])
+        )
+      })
+
+    test("finishes encryptEverything during concurrent writes, and finishes a second call too", function* () {
+      const encrypting = yield* Effect.forkChild(encrypt)
+      while (encrypting.pollUnsafe() === undefined) yield* Kv.put("a", "1")
+      expect((yield* Fiber.join(encrypting)).isClean).toBe(true)
+      expect((yield* encrypt).isClean).toBe(true)
     })
 
-  test("finishes encryptEverything during concurrent writes, and finishes a second call too", function* () {
-    const encrypting = yield* Effect.forkChild(encrypt)
-    while (encrypting.pollUnsafe() === undefined) yield* Kv.put("a", "1")
-    expect((yield* Fiber.join(encrypting)).isClean).toBe(true)
-    expect((yield* encrypt).isClean).toBe(true)
-  })
+    test("finishes rotateDek and retireDek for its raft and storage data keys", function* () {
+      yield* encrypt
+      for (const purpose of ["raft", "storage", "raft"] as const) {
+        const { replacedKeyId: keyId } = yield* rotate(purpose)
+        yield* runProcedure(NodeProcedures.retireDek({ keyId }))
+      }
+      expect((yield* EncryptionAdmin.status).keys).toHaveLength(2)
+    })
 
-  test("rotates and retires its data keys", function* () {
-    yield* encrypt
-    for (const purpose of ["raft", "storage", "raft"] as const) {
-      const { replacedKeyId: keyId } = yield* rotate(purpose)
-      yield* runProcedure(NodeProcedures.retireDek({ keyId }))
-    }
-    expect((yield* EncryptionAdmin.status).keys).toHaveLength(2)
-  })
+    test("finishes changeKek", function* (kek) {
+      yield* encrypt
+      kek.value = 2
+      const result = yield* runProcedure(NodeProcedures.changeKek({ name: "new", kek: keyOf(2) }))
+      expect([result.waitsFor, result.uncompacted]).toEqual([[], undefined])
+      for (const keyId of result.exposedKeys)
+        yield* runProcedure(NodeProcedures.retireDek({ keyId }))
+    })
 
-  test("changes its KEK", function* (kek) {
-    yield* encrypt
-    kek.value = 2
-    const result = yield* runProcedure(NodeProcedures.changeKek({ name: "new", kek: keyOf(2) }))
-    expect([result.waitsFor, result.uncompacted]).toEqual([[], undefined])
-    for (const keyId of result.exposedKeys) yield* runProcedure(NodeProcedures.retireDek({ keyId }))
-  })
+    test("finishes compact, checkCluster and saveSnapshot", function* () {
+      yield* runProcedure(NodeProcedures.compact())
+      expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
+      yield* Effect.flatMap(temporaryDirectory, (directory) =>
+        runProcedure(NodeProcedures.saveSnapshot({ to: join(directory, "backup") }))
+      ).pipe(Effect.scoped)
+    })
 
-  test("finishes compact, checkCluster and saveSnapshot", function* () {
-    yield* runProcedure(NodeProcedures.compact())
-    expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
-    yield* Effect.flatMap(temporaryDirectory, (directory) =>
-      runProcedure(NodeProcedures.saveSnapshot({ to: join(directory, "backup") }))
-    ).pipe(Effect.scoped)
-  })
+    test("finishes a purge, even while its stored values are being re-encrypted", function* () {
+      yield* purge
+      yield* encrypt
+      yield* rotate("storage")
+      yield* EncryptionAdmin.use(({ rewrite }) => rewrite)
+      expect((yield* purge).wasFinished).toBe(false)
+    })
 
-  test("purges, also during a rewrite", function* () {
-    yield* purge
-    yield* encrypt
-    yield* rotate("storage")
-    yield* EncryptionAdmin.use(({ rewrite }) => rewrite)
-    expect((yield* purge).wasFinished).toBe(false)
-  })
-
-  test("purges after exactly the grace period", function* () {
-    const grace = yield* Latch.make()
-    const purging = yield* runProcedure(
-      NodeProcedures.purge({ graceMillis: 2_345, raiseLevel }),
-      ({ _tag }) => (_tag === "PurgeProgress" ? Effect.asVoid(grace.open) : Effect.void)
-    ).pipe(Effect.forkChild)
-    yield* grace.await
-    yield* TestClock.adjust(2_344)
-    expect(purging.pollUnsafe()).toBeUndefined()
-    yield* TestClock.adjust(1)
-    yield* Fiber.join(purging)
-  })
-})
+    test("finishes a purge only once the test advances the clock by the whole grace period", function* () {
+      const grace = yield* Latch.make()
+      const purging = yield* runProcedure(
+        NodeProcedures.purge({ graceMillis: 2_345, raiseLevel }),
+        ({ _tag }) => (_tag === "PurgeProgress" ? Effect.asVoid(grace.open) : Effect.void)
+      ).pipe(Effect.forkChild)
+      yield* grace.await
+      yield* TestClock.adjust(2_344)
+      expect(purging.pollUnsafe()).toBeUndefined()
+      yield* TestClock.adjust(1)
+      yield* Fiber.join(purging)
+    })
+  }
+)
