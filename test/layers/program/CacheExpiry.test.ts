@@ -59,7 +59,7 @@ const setUp = Effect.gen(function* () {
 })
 
 it.effect(
-  "the cache deletes the successes and failures that Effect's Persistence has stored once they expire",
+  "SealogKeyValueStore deletes the results that Effect's Persistence has cached in it once they expire",
   () =>
     Effect.gen(function* () {
       const { cache, nextSleep, persistence } = yield* setUp
@@ -78,53 +78,59 @@ it.effect(
     })
 )
 
-it.effect("the cache's sweep removes expired entries of earlier processes, and nothing else", () =>
-  Effect.gen(function* () {
-    const { cache, nextSleep, unswept } = yield* setUp
-    yield* unswept.set("s:old", entry(-1))
-    yield* unswept.set("off:old", entry(-1))
-    yield* unswept.set("off:new", entry(1))
-    const others = {
-      "audit:1": entry(0),
-      "no store id": entry(1),
-      "s:pair": '["a",0]',
-      "s:more fields": '[{"_tag":"Success","value":1,"by":"me"},0]',
-      "s:three parts": '[{"_tag":"Success","value":1},0,0]',
-      "s:broken": '[{"_tag":"Success","value":',
-      "s:for ever": entry(null),
-      "s:later": entry(5_000)
-    }
-    for (const [key, value] of Object.entries(others)) yield* cache.set(key, value)
-    yield* nextSleep
-    assert.sameMembers([...(yield* cache.keys)], [...Object.keys(others), "off:old", "off:new"])
-  })
+it.effect(
+  "the sweep for expired cache entries also deletes those that an earlier process wrote, and keeps all other keys",
+  () =>
+    Effect.gen(function* () {
+      const { cache, nextSleep, unswept } = yield* setUp
+      yield* unswept.set("s:old", entry(-1))
+      yield* unswept.set("off:old", entry(-1))
+      yield* unswept.set("off:new", entry(1))
+      const others = {
+        "audit:1": entry(0),
+        "no store id": entry(1),
+        "s:pair": '["a",0]',
+        "s:more fields": '[{"_tag":"Success","value":1,"by":"me"},0]',
+        "s:three parts": '[{"_tag":"Success","value":1},0,0]',
+        "s:broken": '[{"_tag":"Success","value":',
+        "s:for ever": entry(null),
+        "s:later": entry(5_000)
+      }
+      for (const [key, value] of Object.entries(others)) yield* cache.set(key, value)
+      yield* nextSleep
+      assert.sameMembers([...(yield* cache.keys)], [...Object.keys(others), "off:old", "off:new"])
+    })
 )
 
-it.effect("keeps an entry that is set again during a sweep", () =>
-  Effect.gen(function* () {
-    const { beforeTxn, cache, nextSleep, unswept } = yield* setUp
-    for (const key of ["s:a", "s:b"]) yield* unswept.set(key, entry(0))
-    beforeTxn(1, unswept.set("s:a", entry(5_000)))
-    yield* cache.set("s:c", entry(5_000))
-    yield* nextSleep
-    assert.deepStrictEqual(yield* cache.keys, ["s:a", "s:c"])
-  })
+it.effect(
+  "the sweep for expired cache entries keeps an entry that is set again while the sweep runs",
+  () =>
+    Effect.gen(function* () {
+      const { beforeTxn, cache, nextSleep, unswept } = yield* setUp
+      for (const key of ["s:a", "s:b"]) yield* unswept.set(key, entry(0))
+      beforeTxn(1, unswept.set("s:a", entry(5_000)))
+      yield* cache.set("s:c", entry(5_000))
+      yield* nextSleep
+      assert.deepStrictEqual(yield* cache.keys, ["s:a", "s:c"])
+    })
 )
 
-it.effect("the cache's sweep sleeps until the next expiry, and wakes for an earlier one", () =>
-  Effect.gen(function* () {
-    const { cache, nextSleep } = yield* setUp
-    yield* cache.set("s:a", entry(600_000))
-    yield* (yield* nextSleep).wake
-    assert.strictEqual((yield* nextSleep).millis, 599_000)
-    yield* cache.set("s:b", entry(3_000))
-    yield* (yield* nextSleep).wake
-    yield* nextSleep
-    assert.deepStrictEqual(yield* cache.keys, ["s:a"])
-  })
+it.effect(
+  "the sweep for expired cache entries sleeps until the next expiry, and wakes sooner if a new entry expires earlier",
+  () =>
+    Effect.gen(function* () {
+      const { cache, nextSleep } = yield* setUp
+      yield* cache.set("s:a", entry(600_000))
+      yield* (yield* nextSleep).wake
+      assert.strictEqual((yield* nextSleep).millis, 599_000)
+      yield* cache.set("s:b", entry(3_000))
+      yield* (yield* nextSleep).wake
+      yield* nextSleep
+      assert.deepStrictEqual(yield* cache.keys, ["s:a"])
+    })
 )
 
-it.effect("the cache's sweep runs again after a failure", () =>
+it.effect("the sweep for expired cache entries runs again after a read of the store fails", () =>
   Effect.gen(function* () {
     const { cache, hooks, nextSleep, store } = yield* setUp
     hooks.range = () => Effect.fail(new KeyEmpty({}))

@@ -62,19 +62,21 @@ const setUp = Effect.gen(function* () {
   return { ...node, clock, count: yield* program(), hold, program, sweepAt }
 })
 
-describe("updates", () => {
-  it.effect("of a thousand concurrent callers take two writes, and keep their order", () =>
-    Effect.gen(function* () {
-      const { count, hold, store } = yield* setUp
-      const { release } = yield* hold
-      const calls = yield* Effect.forEach(Array.from({ length: 1_000 }), () => start(count("a")))
-      yield* release
-      expect(yield* Fiber.joinAll(calls)).toEqual(calls.map((_, at) => at + 1))
-      expect((yield* store.get(text("r/a")))?.revision).toBe(2)
-    })
+describe("read-modify-write updates through ExpiringRecords", () => {
+  it.effect(
+    "are applied in order and batched into two writes if 1,000 callers update one key concurrently",
+    () =>
+      Effect.gen(function* () {
+        const { count, hold, store } = yield* setUp
+        const { release } = yield* hold
+        const calls = yield* Effect.forEach(Array.from({ length: 1_000 }), () => start(count("a")))
+        yield* release
+        expect(yield* Fiber.joinAll(calls)).toEqual(calls.map((_, at) => at + 1))
+        expect((yield* store.get(text("r/a")))?.revision).toBe(2)
+      })
   )
 
-  it.effect("run again after a conflict, a limited number of times", () =>
+  it.effect("are retried after a write conflict, and fail after `attemptsMax` conflicts", () =>
     Effect.gen(function* () {
       const { beforeTxn, count, hooks, program, store } = yield* setUp
       beforeTxn(1, (yield* program())("a"))
@@ -90,40 +92,42 @@ describe("updates", () => {
     })
   )
 
-  it.effect("of 20 busy programs take at most 4 writes each, and starve no program", () =>
-    Effect.gen(function* () {
-      const { clock, program, store } = yield* setUp
-      const onClock = Effect.provideService(Clock.Clock, clock)
-      let [writeCount, callCount] = [0, 0]
-      const delayed = <A, E>(millis: number, call: Effect.Effect<A, E>) =>
-        Effect.andThen(onClock(Effect.sleep(millis)), call)
-      const slowStore: typeof store = {
-        ...store,
-        get: (key) => delayed(2, store.get(key)),
-        txn: (options) => {
-          writeCount += 1
-          return delayed(5, store.txn(options))
+  it.effect(
+    "need at most 4 write attempts on average if 20 programs compete for one key, and starve no program",
+    () =>
+      Effect.gen(function* () {
+        const { clock, program, store } = yield* setUp
+        const onClock = Effect.provideService(Clock.Clock, clock)
+        let [writeCount, callCount] = [0, 0]
+        const delayed = <A, E>(millis: number, call: Effect.Effect<A, E>) =>
+          Effect.andThen(onClock(Effect.sleep(millis)), call)
+        const slowStore: typeof store = {
+          ...store,
+          get: (key) => delayed(2, store.get(key)),
+          txn: (options) => {
+            writeCount += 1
+            return delayed(5, store.txn(options))
+          }
         }
-      }
-      const callers = (yield* Effect.replicateEffect(program(clock, slowStore), 20)).map(
-        Effect.fnUntraced(function* (count) {
-          const results: Array<number> = []
-          while (callCount++ < 200) results.push(yield* onClock(count("a", 60_000)))
-          return results
-        })
-      )
-      const results = yield* whileTicking(
-        Effect.all(callers, { concurrency: "unbounded" }),
-        clock.adjust(1)
-      )
-      expect(new Set(results.flat()).size).toBe(200)
-      expect(writeCount).toBeLessThanOrEqual(4 * 200)
-      for (const own of results) expect(own.length).toBeGreaterThan(1)
-    }).pipe(Random.withSeed(1))
+        const callers = (yield* Effect.replicateEffect(program(clock, slowStore), 20)).map(
+          Effect.fnUntraced(function* (count) {
+            const results: Array<number> = []
+            while (callCount++ < 200) results.push(yield* onClock(count("a", 60_000)))
+            return results
+          })
+        )
+        const results = yield* whileTicking(
+          Effect.all(callers, { concurrency: "unbounded" }),
+          clock.adjust(1)
+        )
+        expect(new Set(results.flat()).size).toBe(200)
+        expect(writeCount).toBeLessThanOrEqual(4 * 200)
+        for (const own of results) expect(own.length).toBeGreaterThan(1)
+      }).pipe(Random.withSeed(1))
   )
 
   it.effect(
-    "time out even if uninterruptible, and are never written if they were still queued",
+    "time out behind a stalled write even if they are uninterruptible, and those still queued are never written",
     () =>
       Effect.gen(function* () {
         const { clock, count, hold } = yield* setUp
@@ -141,7 +145,7 @@ describe("updates", () => {
       })
   )
 
-  it.effect("are refused while too many are unsettled", () =>
+  it.effect("are refused while `callsMax` earlier updates are still pending", () =>
     Effect.gen(function* () {
       const { count, hold } = yield* setUp
       const { release } = yield* hold
@@ -155,18 +159,20 @@ describe("updates", () => {
     })
   )
 
-  it.effect("fail when their scope closes, and afterwards", () =>
-    Effect.gen(function* () {
-      const { hold, program } = yield* setUp
-      const scope = yield* Scope.make()
-      const count = yield* Scope.provide(program(), scope)
-      const { reached } = yield* hold
-      const waiting = yield* start(Effect.flip(count("a")))
-      yield* reached
-      yield* Scope.close(scope, Exit.void)
-      expect(yield* Fiber.join(waiting)).toMatchObject({ reason: "closed" })
-      expect(yield* Effect.flip(count("a"))).toMatchObject({ reason: "closed" })
-    })
+  it.effect(
+    "fail if they are pending when the ExpiringRecords scope closes, or start after it has closed",
+    () =>
+      Effect.gen(function* () {
+        const { hold, program } = yield* setUp
+        const scope = yield* Scope.make()
+        const count = yield* Scope.provide(program(), scope)
+        const { reached } = yield* hold
+        const waiting = yield* start(Effect.flip(count("a")))
+        yield* reached
+        yield* Scope.close(scope, Exit.void)
+        expect(yield* Fiber.join(waiting)).toMatchObject({ reason: "closed" })
+        expect(yield* Effect.flip(count("a"))).toMatchObject({ reason: "closed" })
+      })
   )
 })
 
@@ -186,7 +192,7 @@ describe("the sweep that deletes expired records", () => {
     })
   )
 
-  it.effect("keeps a record that is written during the sweep", () =>
+  it.effect("keeps an expired record that is updated while the sweep runs", () =>
     Effect.gen(function* () {
       const { beforeTxn, count, keysUnder, sweepAt } = yield* setUp
       for (const key of ["a", "b", "c"]) yield* count(key)
@@ -196,7 +202,7 @@ describe("the sweep that deletes expired records", () => {
     })
   )
 
-  it.effect("runs again after a failure", () =>
+  it.effect("deletes the records on its next run if its transaction times out", () =>
     Effect.gen(function* () {
       const { count, hooks, keysUnder, store, sweepAt } = yield* setUp
       yield* count("a")

@@ -8,19 +8,19 @@ const encode = (key: string) => Result.getOrThrow(keys.encode(key))
 const keys = KeyText.make("café/")
 
 describe("KeyText", () => {
-  it("puts the prefix before a key, and takes it off", () => {
+  it("prepends its prefix when it encodes a key, and strips the prefix when it decodes the key", () => {
     expect(Buffer.from(encode("ada")).toString()).toBe("café/ada")
     for (const key of ["", "ada", "\u{feff}x", "\u{1f511}", "\u0000", "café/"]) {
       expect(Result.getOrThrow(keys.decode(encode(key)))).toBe(key)
     }
   })
 
-  it("refuses a lone surrogate, which would collide with other keys", () => {
+  it("refuses to encode a key with a lone UTF-16 surrogate, whose bytes would collide with other keys", () => {
     expect(Result.isFailure(keys.encode("\ud83d"))).toBe(true)
     expect(() => KeyText.make("\udd11")).toThrow(Schema.SchemaError)
   })
 
-  it("refuses bytes that are not UTF-8", () => {
+  it("refuses to decode a key that is not valid UTF-8", () => {
     const alien = keys.decode(Buffer.concat([keys.prefix, Buffer.of(0xff)]))
     expect(Result.getOrThrow(Result.flip(alien))).toMatchObject({ _tag: "Malformed" })
   })

@@ -63,7 +63,7 @@ const observe = Effect.fnUntraced(function* (call: Call, { isEarlierRelease = fa
 })
 
 it.live.each(calls)(
-  "%s transfers no values, and also works with a node of an earlier release",
+  "the operation `%s` fetches keys without their values, and still works if a node of an earlier release sends the values",
   ([, call, result]) =>
     Effect.gen(function* () {
       expect(yield* observe(call)).toEqual({ result, values: "" })

@@ -27,8 +27,8 @@ const throughJson = (failure: typeof KvWriteFailure.Type) => {
   return Schema.decodeSync(json)(Schema.encodeSync(json)(failure))
 }
 
-describe("the schemas of failures", () => {
-  it("cover every failure of the store", () => {
+describe("the exported error schemas, such as KvWriteFailure,", () => {
+  it("include every error type that reads, writes and locks can fail with", () => {
     type Uncovered =
       | Exclude<LockFailure | LockLost, typeof LockFailure.Type>
       | Exclude<FailureOf<"get" | "range">, typeof KvReadFailure.Type>
@@ -42,13 +42,15 @@ describe("the schemas of failures", () => {
     expect(Schema.is(KvReadFailure)(new KeyContended({ attemptCount: 1 }))).toBe(false)
   })
 
-  it.effect("keep the class and the meaning of a failure", () =>
-    Effect.gen(function* () {
-      const refusal = yield* Effect.flip(
-        Effect.catchTag(Kv.put("", "a"), "SchemaError", Effect.die)
-      )
-      expect(throughJson(refusal)).toBeInstanceOf(KeyEmpty)
-      expect(Failure.isOpen(throughJson(new ProposalTimedOut({ timeoutMillis: 1 })))).toBe(true)
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "preserve an error's class, and whether its write may have been applied, through a JSON round trip",
+    () =>
+      Effect.gen(function* () {
+        const refusal = yield* Effect.flip(
+          Effect.catchTag(Kv.put("", "a"), "SchemaError", Effect.die)
+        )
+        expect(throughJson(refusal)).toBeInstanceOf(KeyEmpty)
+        expect(Failure.isOpen(throughJson(new ProposalTimedOut({ timeoutMillis: 1 })))).toBe(true)
+      }).pipe(Effect.provide(quietNode()))
   )
 })

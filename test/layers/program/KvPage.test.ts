@@ -59,7 +59,7 @@ it.effect(
 )
 
 it.effect.each([false, true])(
-  "a page has no key outside `from` and `until`, even if the cursor `after` is forged; reverse: %s",
+  "Kv.page and KvValues.page return no key outside `from` and `until`, even if the cursor `after` is forged; reverse: %s",
   (reverse) =>
     Effect.gen(function* () {
       const view = yield* filled
@@ -150,14 +150,14 @@ it.effect(
     )
 )
 
-it("the protocol refuses reverse together with skipsDamaged", () => {
+it("the schema of the KvRange request rejects `reverse` combined with `skipsDamaged`", () => {
   const isValid = Schema.is(KvApi.requests.get("KvRange")!.payloadSchema)
   const payload = { span: KvSpan.all, limit: 1, stale: false, reverse: true }
   expect([isValid(payload), isValid({ ...payload, skipsDamaged: true })]).toEqual([true, false])
 })
 
 it.live(
-  "`entries` obeys `reverse` and `keysOnly`, and Kv.entries works as the callback of Array.map",
+  "the Promise client's `entries` obeys `reverse` and `keysOnly`, and Kv.entries works as the callback of Array.map",
   () =>
     Effect.gen(function* () {
       const { address, node } = yield* servedNode

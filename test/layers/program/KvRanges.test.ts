@@ -10,63 +10,69 @@ import { quietNode } from "../../support/QuietNode.ts"
 const keys = Array.from({ length: 100 }, (_, at) => `a/${at}`)
 const fill = Kv.txn({ onSuccess: [...keys, "b"].map((key) => KvOperation.put(key, "v")) })
 
-it.effect("count and deleteRange follow the continuation through all pages", () =>
-  Effect.gen(function* () {
-    yield* fill
-    expect([yield* Kv.count(), yield* Kv.count({ prefix: "a/", from: "a/9" })]).toEqual([101, 11])
-    expect(yield* Kv.deleteRange({ prefix: "a/" })).toEqual({ deletedCount: 100, revision: 5 })
-    expect(yield* Kv.deleteRange({ prefix: "a/" })).toEqual({ deletedCount: 0, revision: 5 })
-    expect(yield* Kv.deleteRange({ all: true, until: "b" })).toMatchObject({ deletedCount: 0 })
-    expect(yield* Kv.deleteRange({ all: true })).toMatchObject({ deletedCount: 1 })
-  }).pipe(
-    Effect.updateService(KvStore, (store) => ({
-      ...store,
-      range: (options) => store.range({ ...options, limit: 30 })
-    })),
-    Effect.provide(quietNode())
-  )
+it.effect(
+  "Kv.count and Kv.deleteRange cover all selected keys, even if that takes several range reads",
+  () =>
+    Effect.gen(function* () {
+      yield* fill
+      expect([yield* Kv.count(), yield* Kv.count({ prefix: "a/", from: "a/9" })]).toEqual([101, 11])
+      expect(yield* Kv.deleteRange({ prefix: "a/" })).toEqual({ deletedCount: 100, revision: 5 })
+      expect(yield* Kv.deleteRange({ prefix: "a/" })).toEqual({ deletedCount: 0, revision: 5 })
+      expect(yield* Kv.deleteRange({ all: true, until: "b" })).toMatchObject({ deletedCount: 0 })
+      expect(yield* Kv.deleteRange({ all: true })).toMatchObject({ deletedCount: 1 })
+    }).pipe(
+      Effect.updateService(KvStore, (store) => ({
+        ...store,
+        range: (options) => store.range({ ...options, limit: 30 })
+      })),
+      Effect.provide(quietNode())
+    )
 )
 
-it.effect("deleteRange deletes nothing without a clear selection", () =>
-  Effect.gen(function* () {
-    yield* fill
-    const unnamed = [
-      undefined,
-      {},
-      { prefix: "" },
-      { prefix: undefined },
-      { prefix: Buffer.of(), from: "a" },
-      { from: "a", until: "" },
-      { all: "false" }
-    ]
-    for (const options of unnamed)
-      expect((yield* Effect.flip(Kv.deleteRange(options as never)))._tag).toBe("KeysNotNamed")
-    const invalid = [
-      "a/",
-      { prefix: null, from: "a" },
-      { prefix: "a/", limit: 1 },
-      { prefix: "a/", dryRun: true },
-      { from: "a", to: "a/5" },
-      { all: true, key: "b" },
-      { prefix: "a/", key: "a/1" },
-      { all: true, prefx: "b" }
-    ]
-    for (const options of invalid) {
-      const defect = yield* Effect.catchDefect(Kv.deleteRange(options as never), Effect.succeed)
-      expect(defect, JSON.stringify(options)).toBeInstanceOf(TypeError)
-    }
-    expect(yield* Kv.count()).toBe(101)
-  }).pipe(Effect.provide(quietNode()))
+it.effect(
+  "Kv.deleteRange fails and deletes nothing if its options are missing, empty or unknown",
+  () =>
+    Effect.gen(function* () {
+      yield* fill
+      const unnamed = [
+        undefined,
+        {},
+        { prefix: "" },
+        { prefix: undefined },
+        { prefix: Buffer.of(), from: "a" },
+        { from: "a", until: "" },
+        { all: "false" }
+      ]
+      for (const options of unnamed)
+        expect((yield* Effect.flip(Kv.deleteRange(options as never)))._tag).toBe("KeysNotNamed")
+      const invalid = [
+        "a/",
+        { prefix: null, from: "a" },
+        { prefix: "a/", limit: 1 },
+        { prefix: "a/", dryRun: true },
+        { from: "a", to: "a/5" },
+        { all: true, key: "b" },
+        { prefix: "a/", key: "a/1" },
+        { all: true, prefx: "b" }
+      ]
+      for (const options of invalid) {
+        const defect = yield* Effect.catchDefect(Kv.deleteRange(options as never), Effect.succeed)
+        expect(defect, JSON.stringify(options)).toBeInstanceOf(TypeError)
+      }
+      expect(yield* Kv.count()).toBe(101)
+    }).pipe(Effect.provide(quietNode()))
 )
 
-it.effect("deleteRange treats an undefined bound as absent, and refuses an empty one", () =>
-  Effect.gen(function* () {
-    yield* fill
-    const refusal = yield* Effect.flip(Kv.deleteRange({ prefix: "a/", until: "" }))
-    expect(refusal._tag).toBe("KeysNotNamed")
-    const { deletedCount } = yield* Kv.deleteRange({ prefix: "a/", until: undefined })
-    expect(deletedCount).toBe(100)
-  }).pipe(Effect.provide(quietNode()))
+it.effect(
+  "Kv.deleteRange ignores an `until` that is undefined, but refuses an `until` that is an empty string",
+  () =>
+    Effect.gen(function* () {
+      yield* fill
+      const refusal = yield* Effect.flip(Kv.deleteRange({ prefix: "a/", until: "" }))
+      expect(refusal._tag).toBe("KeysNotNamed")
+      const { deletedCount } = yield* Kv.deleteRange({ prefix: "a/", until: undefined })
+      expect(deletedCount).toBe(100)
+    }).pipe(Effect.provide(quietNode()))
 )
 
 it.effect.each([
@@ -77,7 +83,7 @@ it.effect.each([
   [{ from: "secret" }, 0, []],
   [{ from: "", all: true }, 100, []]
 ] as const)(
-  "deleteRange warns of a bound outside its prefix that spares no key: %j",
+  "Kv.deleteRange warns only if `from` or `until` lies outside the prefix and so excludes no key from the deletion: %j",
   ([bounds, deletedCount, names]) =>
     Effect.gen(function* () {
       yield* fill
@@ -94,7 +100,7 @@ it.effect.each([
 const filledView = Effect.andThen(fill, KvValues.make({ prefix: "a/", value: Schema.Int }))
 
 it.effect(
-  "KvValues.count and KvValues.deleteRange take bounds without the prefix, and include malformed values",
+  "KvValues.count and KvValues.deleteRange take `from` and `until` relative to the prefix, and include values that do not match the schema",
   () =>
     Effect.gen(function* () {
       const view = yield* filledView
@@ -112,7 +118,7 @@ it.effect(
 )
 
 it.effect(
-  "KvValues.deleteRange fails and deletes nothing if a bound is unset or an option is unknown",
+  "KvValues.deleteRange fails and deletes nothing if `from` or `until` is passed as undefined or null, or an option is unknown",
   () =>
     Effect.gen(function* () {
       const view = yield* filledView

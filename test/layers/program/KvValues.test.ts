@@ -12,7 +12,7 @@ const users = KvValues.make({ prefix: "user/", value: User })
 const ada = { name: "Ada", age: 36 }
 
 describe("KvValues", () => {
-  it.effect("puts, gets, lists and deletes", () =>
+  it.effect("stores a typed value as JSON under its prefix, and can get, list and delete it", () =>
     Effect.gen(function* () {
       const store = yield* users
       expect(yield* store.put("ada", ada)).toEqual({ revision: 1 })
@@ -27,7 +27,7 @@ describe("KvValues", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("lists more than a page has, each once and in order", () =>
+  it.effect("lists each value once and in key order, even if that takes several range reads", () =>
     Effect.gen(function* () {
       const store = yield* users
       const kv = yield* KvStore
@@ -42,7 +42,7 @@ describe("KvValues", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("has a schema for exactly the keys that it accepts", () =>
+  it.effect("accepts a key in `put` exactly if the key matches `keySchema`", () =>
     Effect.gen(function* () {
       const store = yield* users
       for (const key of ["", "ada", "\ud800", "é".repeat(509), "é".repeat(510)]) {

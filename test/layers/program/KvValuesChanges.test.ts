@@ -10,57 +10,61 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 const counters = KvValues.make({ prefix: "count/", value: Schema.Int })
 const keys = [..."abcdefgh"]
 
-describe("the changes of KvValues", () => {
-  it.effect.each([1, 2, 3, 4, 5])("show each key's writes once and in order: seed %i", (seed) =>
-    Effect.gen(function* () {
-      const numbers = seededNumbers(seed)
-      const writer = yield* counters
-      /** The states of each key, oldest first. A put writes a new number, and a delete writes `undefined`. */
-      const history = new Map(keys.map((key) => [key, [] as Array<number | undefined>]))
-      let next = 0
-      const write = Effect.suspend(() => {
-        const key = keys[numbers.below(keys.length)]!
-        const states = history.get(key)!
-        const value = states.at(-1) !== undefined && numbers.below(3) === 0 ? undefined : next++
-        states.push(value)
-        return Effect.orDie(
-          Effect.asVoid(value === undefined ? writer.delete(key) : writer.put(key, value))
+describe("the `changes` stream of KvValues", () => {
+  it.effect.each([1, 2, 3, 4, 5])(
+    "emits each key's current value and then its later writes, once and in order, despite writes during the initial listing: seed %i",
+    (seed) =>
+      Effect.gen(function* () {
+        const numbers = seededNumbers(seed)
+        const writer = yield* counters
+        /** The states of each key, oldest first. A put writes a new number, and a delete writes `undefined`. */
+        const history = new Map(keys.map((key) => [key, [] as Array<number | undefined>]))
+        let next = 0
+        const write = Effect.suspend(() => {
+          const key = keys[numbers.below(keys.length)]!
+          const states = history.get(key)!
+          const value = states.at(-1) !== undefined && numbers.below(3) === 0 ? undefined : next++
+          states.push(value)
+          return Effect.orDie(
+            Effect.asVoid(value === undefined ? writer.delete(key) : writer.put(key, value))
+          )
+        })
+        const writes = Effect.replicateEffect(write, 8)
+        yield* writes
+        /** How many states each key had when its page was read. */
+        const listedCounts = new Map<string, number>()
+        const reader = yield* Effect.updateService(counters, KvStore, (store) => ({
+          ...store,
+          range: (options: Parameters<typeof store.range>[0]) =>
+            Effect.tap(Effect.andThen(writes, store.range({ ...options, limit: 2 })), (page) => {
+              const last = page.continuation
+                ? Buffer.from(page.continuation).toString().at(-1)!
+                : "z"
+              for (const key of keys) {
+                if (key <= last && !listedCounts.has(key))
+                  listedCounts.set(key, history.get(key)!.length)
+              }
+              return writes
+            })
+        }))
+        const events = yield* reader.changes().pipe(
+          Stream.tap(({ _tag }) =>
+            _tag === "Listed" ? Effect.andThen(writes, writer.put("end", 0)) : Effect.void
+          ),
+          Stream.takeUntil((event) => event._tag === "Put" && event.key === "end"),
+          Stream.runCollect
         )
-      })
-      const writes = Effect.replicateEffect(write, 8)
-      yield* writes
-      /** How many states each key had when its page was read. */
-      const listedCounts = new Map<string, number>()
-      const reader = yield* Effect.updateService(counters, KvStore, (store) => ({
-        ...store,
-        range: (options: Parameters<typeof store.range>[0]) =>
-          Effect.tap(Effect.andThen(writes, store.range({ ...options, limit: 2 })), (page) => {
-            const last = page.continuation ? Buffer.from(page.continuation).toString().at(-1)! : "z"
-            for (const key of keys) {
-              if (key <= last && !listedCounts.has(key))
-                listedCounts.set(key, history.get(key)!.length)
-            }
-            return writes
-          })
-      }))
-      const events = yield* reader.changes().pipe(
-        Stream.tap(({ _tag }) =>
-          _tag === "Listed" ? Effect.andThen(writes, writer.put("end", 0)) : Effect.void
-        ),
-        Stream.takeUntil((event) => event._tag === "Put" && event.key === "end"),
-        Stream.runCollect
-      )
-      expect(events.filter(({ _tag }) => _tag === "Listed")).toHaveLength(1)
-      for (const [key, states] of history) {
-        const seen = events.flatMap((event) =>
-          event._tag === "Listed" || event.key !== key
-            ? []
-            : [event._tag === "Put" ? event.value : undefined]
-        )
-        const count = listedCounts.get(key)!
-        const listed = states[count - 1] === undefined ? [] : [states[count - 1]]
-        expect(seen, key).toEqual([...listed, ...states.slice(count)])
-      }
-    }).pipe(Effect.provide(quietNode()))
+        expect(events.filter(({ _tag }) => _tag === "Listed")).toHaveLength(1)
+        for (const [key, states] of history) {
+          const seen = events.flatMap((event) =>
+            event._tag === "Listed" || event.key !== key
+              ? []
+              : [event._tag === "Put" ? event.value : undefined]
+          )
+          const count = listedCounts.get(key)!
+          const listed = states[count - 1] === undefined ? [] : [states[count - 1]]
+          expect(seen, key).toEqual([...listed, ...states.slice(count)])
+        }
+      }).pipe(Effect.provide(quietNode()))
   )
 })

@@ -29,7 +29,7 @@ const countersOver = (over: (store: Store) => Partial<Store>) =>
   Effect.updateService(counters, KvStore, (store) => ({ ...store, ...over(store) }))
 const increment = (count = 0) => count + 1
 
-describe("calls of modify that are queued for the same key", () => {
+describe("KvValues updates that are queued for the same key", () => {
   /** Three calls for one key, of which the first fails. */
   const outcomesAfter = Effect.fnUntraced(
     function* (failure: unknown, isInChange = false) {
@@ -49,23 +49,27 @@ describe("calls of modify that are queued for the same key", () => {
   )
   const timedOut = new ProposalTimedOut({ timeoutMillis: 1 })
 
-  it.effect("fail with NotLeader if the call ahead of them times out or loses its leader", () =>
-    Effect.gen(function* () {
-      for (const failure of [timedOut, new LeaderLost({ leader: 0, cause: "no answer" })])
-        expect(yield* outcomesAfter(failure)).toEqual([failure._tag, "NotLeader", "NotLeader", 1])
-    })
+  it.effect(
+    "fail with NotLeader if the update ahead of them times out or gets no response from the leader",
+    () =>
+      Effect.gen(function* () {
+        for (const failure of [timedOut, new LeaderLost({ leader: 0, cause: "no answer" })])
+          expect(yield* outcomesAfter(failure)).toEqual([failure._tag, "NotLeader", "NotLeader", 1])
+      })
   )
 
-  it.effect("go on after an election, and after an error of the caller's function", () =>
-    Effect.gen(function* () {
-      const deposed = new LeaderLost({ leader: 2, cause: "member 3 is the leader now" })
-      expect(yield* outcomesAfter(deposed)).toEqual(["LeaderLost", 1, 2, 3])
-      expect(yield* outcomesAfter(timedOut, true)).toEqual(["ProposalTimedOut", 1, 2, 3])
-    })
+  it.effect(
+    "still run if the update ahead of them fails because a new leader was elected, or fails in its own callback",
+    () =>
+      Effect.gen(function* () {
+        const deposed = new LeaderLost({ leader: 2, cause: "member 3 is the leader now" })
+        expect(yield* outcomesAfter(deposed)).toEqual(["LeaderLost", 1, 2, 3])
+        expect(yield* outcomesAfter(timedOut, true)).toEqual(["ProposalTimedOut", 1, 2, 3])
+      })
   )
 })
 
-describe("modify and upsert", () => {
+describe("`modify` and `upsert` of KvValues", () => {
   it.effect(
     "write nothing if the update fails or returns an invalid value, and only upsert creates a missing key",
     () =>
@@ -90,7 +94,7 @@ describe("modify and upsert", () => {
       }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("lose no write of other processes", () =>
+  it.effect("lose no update if several processes increment the same key concurrently", () =>
     Effect.gen(function* () {
       const views = yield* Effect.replicateEffect(
         countersOver(() => ({})),
@@ -111,31 +115,33 @@ describe("modify and upsert", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("read inside the transaction only after a recent conflict on that key", () =>
-    Effect.gen(function* () {
-      const calls: Array<string> = []
-      const noting = <A>(name: string, call: A) => {
-        calls.push(name)
-        return call
-      }
-      const view = yield* countersOver(({ get, txn }) => ({
-        get: (key, options) => noting("get", get(key, options)),
-        txn: (options) => noting(options.onFailure.length > 0 ? "both" : "swap", txn(options))
-      }))
-      const callsOf = (key: string, ...rivalValues: Array<number>) =>
-        Effect.map(
-          view.upsert(key, () =>
-            Effect.as(rivalValues.length > 0 ? view.put(key, rivalValues.pop()!) : Effect.void, 1)
-          ),
-          () => calls.splice(0).join(" ")
-        )
-      expect(yield* callsOf("a", 7, 8)).toBe("get swap get both both")
-      expect(yield* callsOf("a", 1)).toBe("get both both")
-      expect(yield* callsOf("b")).toBe("get swap")
-      for (let count = 1; count < successesMin; count++)
-        expect(yield* callsOf("a")).toBe("get both")
-      expect(yield* callsOf("a")).toBe("get swap")
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "ask their transaction to return the current value on a conflict only if that key had a recent conflict",
+    () =>
+      Effect.gen(function* () {
+        const calls: Array<string> = []
+        const noting = <A>(name: string, call: A) => {
+          calls.push(name)
+          return call
+        }
+        const view = yield* countersOver(({ get, txn }) => ({
+          get: (key, options) => noting("get", get(key, options)),
+          txn: (options) => noting(options.onFailure.length > 0 ? "both" : "swap", txn(options))
+        }))
+        const callsOf = (key: string, ...rivalValues: Array<number>) =>
+          Effect.map(
+            view.upsert(key, () =>
+              Effect.as(rivalValues.length > 0 ? view.put(key, rivalValues.pop()!) : Effect.void, 1)
+            ),
+            () => calls.splice(0).join(" ")
+          )
+        expect(yield* callsOf("a", 7, 8)).toBe("get swap get both both")
+        expect(yield* callsOf("a", 1)).toBe("get both both")
+        expect(yield* callsOf("b")).toBe("get swap")
+        for (let count = 1; count < successesMin; count++)
+          expect(yield* callsOf("a")).toBe("get both")
+        expect(yield* callsOf("a")).toBe("get swap")
+      }).pipe(Effect.provide(quietNode()))
   )
 
   it.effect(
@@ -183,7 +189,7 @@ describe("modify and upsert", () => {
       }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("give up if another writer always comes first", () =>
+  it.effect("fail with KeyContended if every attempt conflicts with another write", () =>
     Effect.gen(function* () {
       const view = yield* counters
       const failure = yield* Effect.flip(view.upsert("a", () => Effect.as(view.put("a", 7), 8)))
@@ -192,18 +198,20 @@ describe("modify and upsert", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("refuse a nested call instead of waiting for their own turn", () =>
-    Effect.gen(function* () {
-      const view = yield* counters
-      const cause = yield* Effect.flip(
-        Effect.sandbox(view.upsert("a", () => view.upsert("a", increment)))
-      )
-      expect(Cause.pretty(cause)).toContain("modify and upsert cannot be nested")
-      expect(yield* view.upsert("a", increment)).toBe(1)
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "refuse a call from inside another call's update function, instead of deadlocking",
+    () =>
+      Effect.gen(function* () {
+        const view = yield* counters
+        const cause = yield* Effect.flip(
+          Effect.sandbox(view.upsert("a", () => view.upsert("a", increment)))
+        )
+        expect(Cause.pretty(cause)).toContain("modify and upsert cannot be nested")
+        expect(yield* view.upsert("a", increment)).toBe(1)
+      }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("do not repeat an attempt whose outcome is unknown", () =>
+  it.effect("do not retry a write that timed out and may have been applied", () =>
     Effect.gen(function* () {
       const timedOut = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
       const view = yield* countersOver(({ txn }) => ({
@@ -216,41 +224,45 @@ describe("modify and upsert", () => {
 })
 
 describe("KvValues", () => {
-  it.effect("writes under a lease", () =>
-    Effect.gen(function* () {
-      const [view, leases] = [yield* counters, yield* Leases]
-      const { leaseId: lease } = yield* leases.grant({
-        leaseId: yield* LeaseId.random,
-        ttlMillis: 60_000
-      })
-      yield* view.put("a", 1, { lease })
-      yield* view.modify("a", increment, { lease })
-      yield* view.upsert("b", increment, { lease })
-      yield* Kv.txn({ onSuccess: [view.operation.put("c", 1, { lease })] })
-      const read = Effect.forEach(["a", "b", "c"], (key) => view.get(key))
-      expect(yield* read).toEqual([2, 1, 1])
-      yield* leases.revoke(lease)
-      expect(yield* read).toEqual([undefined, undefined, undefined])
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "attaches a key to the `lease` passed to any of its writes, so revoking the lease deletes the key",
+    () =>
+      Effect.gen(function* () {
+        const [view, leases] = [yield* counters, yield* Leases]
+        const { leaseId: lease } = yield* leases.grant({
+          leaseId: yield* LeaseId.random,
+          ttlMillis: 60_000
+        })
+        yield* view.put("a", 1, { lease })
+        yield* view.modify("a", increment, { lease })
+        yield* view.upsert("b", increment, { lease })
+        yield* Kv.txn({ onSuccess: [view.operation.put("c", 1, { lease })] })
+        const read = Effect.forEach(["a", "b", "c"], (key) => view.get(key))
+        expect(yield* read).toEqual([2, 1, 1])
+        yield* leases.revoke(lease)
+        expect(yield* read).toEqual([undefined, undefined, undefined])
+      }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("builds the parts of a transaction under its prefix", () =>
-    Effect.gen(function* () {
-      const view = yield* counters
-      yield* view.put("a", 1)
-      const found = (yield* view.find("a"))!
-      const move = (value: number) =>
-        Kv.txn({
-          compares: [
-            KvCompare.unchanged(found),
-            view.compare.exists("a"),
-            view.compare.missing("b")
-          ],
-          onSuccess: [view.operation.delete("a"), view.operation.put("b", value)]
-        })
-      expect((yield* Effect.flip(move(0.5)))._tag).toBe("SchemaError")
-      expect([(yield* move(2)).succeeded, (yield* move(3)).succeeded]).toEqual([true, false])
-      expect([yield* view.get("a"), yield* view.get("b")]).toEqual([undefined, 2])
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "builds comparisons and operations for Kv.txn that use its key prefix and its value schema",
+    () =>
+      Effect.gen(function* () {
+        const view = yield* counters
+        yield* view.put("a", 1)
+        const found = (yield* view.find("a"))!
+        const move = (value: number) =>
+          Kv.txn({
+            compares: [
+              KvCompare.unchanged(found),
+              view.compare.exists("a"),
+              view.compare.missing("b")
+            ],
+            onSuccess: [view.operation.delete("a"), view.operation.put("b", value)]
+          })
+        expect((yield* Effect.flip(move(0.5)))._tag).toBe("SchemaError")
+        expect([(yield* move(2)).succeeded, (yield* move(3)).succeeded]).toEqual([true, false])
+        expect([yield* view.get("a"), yield* view.get("b")]).toEqual([undefined, 2])
+      }).pipe(Effect.provide(quietNode()))
   )
 })

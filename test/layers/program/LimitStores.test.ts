@@ -101,85 +101,82 @@ function randomLimitCall(numbers: SeededNumbers, epoch: number) {
   )
 }
 
-describe.each([1, 2, 3])(
-  "random calls get the answers of Effect's memory store, seed %i",
-  (seed) => {
-    it.effect("from the rate limiter's store", () =>
-      Effect.gen(function* () {
-        const { clock, memory, onClock, programs } = yield* setUp
-        const numbers = seededNumbers(seed)
-        const phases = new Set<string>()
-        let epoch = 0
-        for (let step = 0; step < 400; step++) {
-          const isIdle = numbers.below(60) === 0
-          yield* clock.adjust(isIdle ? 61_000 : pick(numbers, 0, 0, 1, 250, 1_000))
-          const call = randomLimitCall(numbers, epoch)
-          const expected = yield* onClock(call(memory.limits))
-          const actual = yield* onClock(call(pick(numbers, ...programs).limits))
-          expect(actual, `step ${step}`).toEqual(expected)
-          const paced = expected as Partial<RateLimiter.AdaptiveConsumeResult> | undefined
-          if (paced?.phase !== undefined) phases.add(paced.phase)
-          epoch = paced?.epoch ?? epoch
-        }
-        expect([...phases].toSorted()).toEqual(["cooldown", "inactive", "learned", "learning"])
-      })
-    )
+describe.each([1, 2, 3])("for a random sequence of calls with seed %i", (seed) => {
+  it.effect("SealogRateLimiterStore returns the same results as Effect's in-memory store", () =>
+    Effect.gen(function* () {
+      const { clock, memory, onClock, programs } = yield* setUp
+      const numbers = seededNumbers(seed)
+      const phases = new Set<string>()
+      let epoch = 0
+      for (let step = 0; step < 400; step++) {
+        const isIdle = numbers.below(60) === 0
+        yield* clock.adjust(isIdle ? 61_000 : pick(numbers, 0, 0, 1, 250, 1_000))
+        const call = randomLimitCall(numbers, epoch)
+        const expected = yield* onClock(call(memory.limits))
+        const actual = yield* onClock(call(pick(numbers, ...programs).limits))
+        expect(actual, `step ${step}`).toEqual(expected)
+        const paced = expected as Partial<RateLimiter.AdaptiveConsumeResult> | undefined
+        if (paced?.phase !== undefined) phases.add(paced.phase)
+        epoch = paced?.epoch ?? epoch
+      }
+      expect([...phases].toSorted()).toEqual(["cooldown", "inactive", "learned", "learning"])
+    })
+  )
 
-    it.effect("from the circuit breaker's store", () =>
-      Effect.gen(function* () {
-        const { clock, memory, onClock, programs } = yield* setUp
-        const numbers = seededNumbers(seed)
-        const policies = {
-          a: CircuitBreaker.consecutive(2),
-          b: CircuitBreaker.rate({ threshold: 0.6, size: 4, minimumCalls: 2 })
-        }
-        const edges = new Set<string>()
-        const calls: Array<{ key: "a" | "b"; generations: readonly [number, number] }> = []
-        type Store = Contract.Stores["circuits"]
-        const both = <A, E, R>(call: (store: Store, side: 0 | 1) => Effect.Effect<A, E, R>) =>
-          onClock(
-            Effect.all([call(memory.circuits, 0), call(pick(numbers, ...programs).circuits, 1)])
-          )
-        /** Generations are opaque, so they may differ. */
-        const visible = Result.match({
-          onSuccess: (admission: CircuitBreaker.Admission) => ({ ...admission, generation: 0 }),
-          onFailure: ({ reason }: CircuitBreaker.CircuitBreakerError) => JSON.stringify(reason)
-        })
-        for (let step = 0; step < 300; step++) {
-          // Whole seconds, because Sealog rounds the idle time up to a second.
-          yield* clock.adjust(1_000 * (numbers.below(40) === 0 ? 19 : pick(numbers, 0, 0, 1)))
-          const key = pick(numbers, "a" as const, "b" as const)
-          const [expected, actual] = yield* both((store) => Effect.result(store.admit(key)))
-          expect(visible(actual), `step ${step}`).toEqual(visible(expected))
-          if (Result.isSuccess(expected) && Result.isSuccess(actual)) {
-            calls.push({
-              key,
-              generations: [expected.success.generation, actual.success.generation]
-            })
-          }
-          while (calls.length > numbers.below(4)) {
-            const call = calls.splice(numbers.below(calls.length), 1)[0]!
-            const report = {
-              key: call.key,
-              tripPolicy: policies[call.key],
-              outcome: pick(numbers, ...(["Success", "Failure", "Failure", "Ignored"] as const)),
-              openFor: Duration.seconds(pick(numbers, 0, 1, 3))
-            }
-            const transitions = yield* both((store, side) =>
-              store.record({ ...report, generation: call.generations[side] })
-            )
-            expect(transitions[1], `step ${step}`).toEqual(transitions[0])
-            if (transitions[0]) edges.add(`${transitions[0].from} to ${transitions[0].to}`)
-          }
-          const states = yield* both((store) => store.state(key))
-          expect(states[1], `step ${step}`).toEqual(states[0])
-        }
-        expect([...edges].toSorted()).toEqual([
-          "Closed to Open",
-          "HalfOpen to Closed",
-          "HalfOpen to Open"
-        ])
+  it.effect("SealogCircuitBreakerStore returns the same results as Effect's in-memory store", () =>
+    Effect.gen(function* () {
+      const { clock, memory, onClock, programs } = yield* setUp
+      const numbers = seededNumbers(seed)
+      const policies = {
+        a: CircuitBreaker.consecutive(2),
+        b: CircuitBreaker.rate({ threshold: 0.6, size: 4, minimumCalls: 2 })
+      }
+      const edges = new Set<string>()
+      const calls: Array<{ key: "a" | "b"; generations: readonly [number, number] }> = []
+      type Store = Contract.Stores["circuits"]
+      const both = <A, E, R>(call: (store: Store, side: 0 | 1) => Effect.Effect<A, E, R>) =>
+        onClock(
+          Effect.all([call(memory.circuits, 0), call(pick(numbers, ...programs).circuits, 1)])
+        )
+      /** Generations are opaque, so they may differ. */
+      const visible = Result.match({
+        onSuccess: (admission: CircuitBreaker.Admission) => ({ ...admission, generation: 0 }),
+        onFailure: ({ reason }: CircuitBreaker.CircuitBreakerError) => JSON.stringify(reason)
       })
-    )
-  }
-)
+      for (let step = 0; step < 300; step++) {
+        // Whole seconds, because Sealog rounds the idle time up to a second.
+        yield* clock.adjust(1_000 * (numbers.below(40) === 0 ? 19 : pick(numbers, 0, 0, 1)))
+        const key = pick(numbers, "a" as const, "b" as const)
+        const [expected, actual] = yield* both((store) => Effect.result(store.admit(key)))
+        expect(visible(actual), `step ${step}`).toEqual(visible(expected))
+        if (Result.isSuccess(expected) && Result.isSuccess(actual)) {
+          calls.push({
+            key,
+            generations: [expected.success.generation, actual.success.generation]
+          })
+        }
+        while (calls.length > numbers.below(4)) {
+          const call = calls.splice(numbers.below(calls.length), 1)[0]!
+          const report = {
+            key: call.key,
+            tripPolicy: policies[call.key],
+            outcome: pick(numbers, ...(["Success", "Failure", "Failure", "Ignored"] as const)),
+            openFor: Duration.seconds(pick(numbers, 0, 1, 3))
+          }
+          const transitions = yield* both((store, side) =>
+            store.record({ ...report, generation: call.generations[side] })
+          )
+          expect(transitions[1], `step ${step}`).toEqual(transitions[0])
+          if (transitions[0]) edges.add(`${transitions[0].from} to ${transitions[0].to}`)
+        }
+        const states = yield* both((store) => store.state(key))
+        expect(states[1], `step ${step}`).toEqual(states[0])
+      }
+      expect([...edges].toSorted()).toEqual([
+        "Closed to Open",
+        "HalfOpen to Closed",
+        "HalfOpen to Open"
+      ])
+    })
+  )
+})

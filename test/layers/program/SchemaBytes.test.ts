@@ -19,7 +19,7 @@ const order = { amount: 5, id: "a", proof: new Uint8Array([1, 2]), at: new Date(
 const text = '{"id":"a","amount":5,"at":"1970-01-01T00:00:00.000Z","proof":"AQI="}'
 
 describe("SchemaBytes", () => {
-  it("writes JSON in the order of the schema, and reads it in any", () => {
+  it("encodes JSON fields in the schema's order, and decodes them in any order", () => {
     expect(Buffer.from(orders.encode(order)).toString()).toBe(text)
     const { amount, at, id, proof } = order
     expect(orders.encode({ proof, at, amount, id })).toEqual(orders.encode(order))
@@ -40,7 +40,7 @@ describe("SchemaBytes", () => {
     { arbitrary: { seed: 1 } }
   )
 
-  it("fails with Malformed for bytes that do not match, and does not show them", () => {
+  it("fails with Malformed when it decodes bytes that do not match the schema, and keeps those bytes out of the error", () => {
     const bad = [
       "",
       "secret",
@@ -58,7 +58,7 @@ describe("SchemaBytes", () => {
     }
   })
 
-  it("names the key and the path of a value that it cannot read, but no key of a record", () => {
+  it("names the store key and the JSON path in a decoding error, but masks the property names of a Schema.Record", () => {
     const line = Schema.NullOr(Schema.Struct({ amount: Schema.Int }))
     const carts = SchemaBytes.make(
       Schema.Struct({ lines: Schema.Record(Schema.String, Schema.Array(line)) }),
@@ -73,7 +73,7 @@ describe("SchemaBytes", () => {
     expect(read("{")).toThrow("at $;")
   })
 
-  it("refuses a value that its schema refuses", () => {
+  it("refuses to encode a value that does not match its schema", () => {
     const wrong = { ...order, amount: 0.5 }
     expect(() => orders.encode(wrong)).toThrow(Schema.SchemaError)
     const refused = Result.getOrThrow(Result.flip(orders.encodeChecked(wrong)))

@@ -47,7 +47,7 @@ const node = () =>
 
 describe("SchemaValues", () => {
   it.effect.each([0, 1, 99, 100, 101, 250])(
-    "lists each of %i values once, and no others",
+    "lists each of the %i values under its prefix once, and no value under a neighboring prefix",
     (count) =>
       Effect.gen(function* () {
         const { propose, read } = yield* machine.replica
@@ -80,7 +80,7 @@ describe("SchemaValues", () => {
     }).pipe(Effect.provide(node()))
   )
 
-  it("refuses to store a value that it could not read back", () => {
+  it("refuses to store a value that its schema encodes but cannot decode again", () => {
     const narrow = Schema.String.pipe(
       Schema.decodeTo(Schema.String.check(Schema.isMinLength(4)), {
         decode: SchemaGetter.transform((stored: string) => stored.slice(0, 2)),
@@ -96,7 +96,7 @@ describe("SchemaValues", () => {
     expect(stored).toHaveLength(1)
   })
 
-  it("names only the prefix of a value that it cannot read, because the node logs that error", () => {
+  it("names only the prefix, not the full key, in a decoding error, because the node logs that error", () => {
     const entry = { key: Buffer.from("n/secret"), value: Buffer.from('"many"') }
     const page = { entries: [entry], isComplete: true }
     const store = { get: () => entry, range: () => page } as unknown as ValueStore
@@ -107,7 +107,7 @@ describe("SchemaValues", () => {
     }
   })
 
-  it("exposes a schema that accepts only valid keys", () => {
+  it("has a `key` schema that rejects a key that is invalid Unicode, or is empty or too long together with the prefix", () => {
     const isKey = Schema.is(numbers.key)
     const isBareKey = Schema.is(SchemaValues.make({ prefix: "", value: Schema.Int }).key)
     expect(["", "a", "é".repeat(511)].map(isKey)).toEqual([true, true, true])
@@ -121,11 +121,13 @@ describe("SchemaValues", () => {
   })
 })
 
-it.effect("every key that the schema takes is stored, also the longest", () =>
-  Effect.gen(function* () {
-    const { propose, read } = yield* machine.replica
-    const longest = "é".repeat(511)
-    yield* propose({ put: [longest], remove: [] })
-    expect((yield* read(longest)).one).toBe(511)
-  }).pipe(Effect.provide(node()))
+it.effect(
+  "SchemaValues can store and read a value under the longest key that its `key` schema accepts",
+  () =>
+    Effect.gen(function* () {
+      const { propose, read } = yield* machine.replica
+      const longest = "é".repeat(511)
+      yield* propose({ put: [longest], remove: [] })
+      expect((yield* read(longest)).one).toBe(511)
+    }).pipe(Effect.provide(node()))
 )

@@ -28,7 +28,7 @@ const setUp = Effect.gen(function* () {
 })
 
 it.effect(
-  "a half-open circuit blocks other programs during a long trial call, even if one renewal of that call's lease fails",
+  "a half-open circuit breaker blocks other programs during a long trial call, even if one renewal of that call's lease fails",
   () =>
     Effect.gen(function* () {
       const { clock, first, hooks, second, store } = yield* setUp
@@ -52,7 +52,7 @@ it.effect(
 )
 
 it.effect(
-  "a half-open circuit allows a new trial call if a frozen program holds the old one for 30 seconds, and ignores the old result",
+  "a half-open circuit breaker allows a new trial call once a frozen program's trial call is 30 seconds old, and ignores the old call's result",
   () =>
     Effect.gen(function* () {
       const { clock, first, second } = yield* setUp
@@ -72,7 +72,7 @@ it.effect(
 )
 
 it.effect(
-  "a half-open circuit makes no trial call if the write that reserves the call has an unknown outcome",
+  "a half-open circuit breaker makes no trial call if the write that reserves the call times out",
   () =>
     Effect.gen(function* () {
       const { clock, first, hooks, second, store } = yield* setUp
@@ -99,7 +99,7 @@ it.effect("a circuit breaker writes its state only once a second while its calls
 )
 
 it.effect.each(["probeLease", "idleTimeToLive", "timeout"])(
-  "the store dies with a RangeError if the option %s is zero",
+  "building the circuit breaker store dies with a RangeError if the option %s is zero",
   (option) =>
     Effect.gen(function* () {
       const { program } = yield* setUp

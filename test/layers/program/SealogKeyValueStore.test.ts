@@ -76,34 +76,36 @@ describe("SealogKeyValueStore", () => {
     }).pipe(Effect.provide(storeOn(new MemoryDisk())))
   )
 
-  it.effect("clears its own entries, however many, and none beside them", () =>
-    Effect.gen(function* () {
-      const kv = yield* KvStore
-      const store = yield* KeyValueStore.KeyValueStore
-      const beside = ["cache", "cache.", "cache0", "z"].map(text)
-      for (const key of beside) yield* kv.put(key, key)
-      const many = Array.from(
-        { length: 10_300 },
-        (_, at) => `${at % 2 === 0 ? "even" : "odd"}/${at}`
-      )
-      yield* Effect.forEach(many, (key) => store.set(key, key), {
-        concurrency: "unbounded",
-        discard: true
-      })
-      expect(yield* store.size).toBe(10_300)
-      expect([...(yield* store.keys)].sort()).toEqual([...many].sort())
-      yield* store.clearPrefix("odd/")
-      expect(yield* store.size).toBe(5_150)
-      yield* store.clear
-      expect([yield* store.size, yield* store.isEmpty]).toEqual([0, true])
-      const remaining = yield* kv.range({ span: { _tag: "Prefix", prefix: text("") }, limit: 10 })
-      expect(remaining.entries.map(({ key }) => Buffer.from(key))).toEqual(
-        beside.map((one) => Buffer.from(one))
-      )
-    }).pipe(Effect.provide(storeOn(new MemoryDisk())))
+  it.effect(
+    "deletes thousands of keys under its prefix with `clear`, and no key outside the prefix",
+    () =>
+      Effect.gen(function* () {
+        const kv = yield* KvStore
+        const store = yield* KeyValueStore.KeyValueStore
+        const beside = ["cache", "cache.", "cache0", "z"].map(text)
+        for (const key of beside) yield* kv.put(key, key)
+        const many = Array.from(
+          { length: 10_300 },
+          (_, at) => `${at % 2 === 0 ? "even" : "odd"}/${at}`
+        )
+        yield* Effect.forEach(many, (key) => store.set(key, key), {
+          concurrency: "unbounded",
+          discard: true
+        })
+        expect(yield* store.size).toBe(10_300)
+        expect([...(yield* store.keys)].sort()).toEqual([...many].sort())
+        yield* store.clearPrefix("odd/")
+        expect(yield* store.size).toBe(5_150)
+        yield* store.clear
+        expect([yield* store.size, yield* store.isEmpty]).toEqual([0, true])
+        const remaining = yield* kv.range({ span: { _tag: "Prefix", prefix: text("") }, limit: 10 })
+        expect(remaining.entries.map(({ key }) => Buffer.from(key))).toEqual(
+          beside.map((one) => Buffer.from(one))
+        )
+      }).pipe(Effect.provide(storeOn(new MemoryDisk())))
   )
 
-  it.effect("counts and clears large values that span several pages", () =>
+  it.effect("counts and clears nine values of the maximum size, and refuses a larger value", () =>
     Effect.gen(function* () {
       const store = yield* KeyValueStore.KeyValueStore
       const large = "x".repeat(1024 * 1024)
@@ -130,23 +132,27 @@ describe("SealogKeyValueStore", () => {
     }).pipe(Effect.provide(storeOn(disk)))
   })
 
-  it.effect("refuses data that would not read back unchanged, and names no key", () =>
-    Effect.gen(function* () {
-      const store = yield* KeyValueStore.KeyValueStore
-      yield* store.set("bytes", new Uint8Array([255]))
-      const refusals = [
-        [store.get("bytes"), "Malformed"],
-        [store.set("half", "\ud83d"), "SchemaError"],
-        [store.get("\ud83d secret"), "SchemaError"],
-        [store.set("secret".repeat(200), ""), "KeyTooLarge"]
-      ] as const
-      for (const [refused, tag] of refusals) {
-        const error = yield* Effect.flip<unknown, KeyValueStore.KeyValueStoreError, never>(refused)
-        expect(error).toMatchObject({ _tag: "KeyValueStoreError", cause: { _tag: tag } })
-        expect(JSON.stringify(error)).not.toContain("secret")
-      }
-      expect(yield* store.keys).toEqual(["bytes"])
-    }).pipe(Effect.provide(storeOn(new MemoryDisk())))
+  it.effect(
+    "fails for invalid Unicode text or an oversized key, and keeps the key out of the error",
+    () =>
+      Effect.gen(function* () {
+        const store = yield* KeyValueStore.KeyValueStore
+        yield* store.set("bytes", new Uint8Array([255]))
+        const refusals = [
+          [store.get("bytes"), "Malformed"],
+          [store.set("half", "\ud83d"), "SchemaError"],
+          [store.get("\ud83d secret"), "SchemaError"],
+          [store.set("secret".repeat(200), ""), "KeyTooLarge"]
+        ] as const
+        for (const [refused, tag] of refusals) {
+          const error = yield* Effect.flip<unknown, KeyValueStore.KeyValueStoreError, never>(
+            refused
+          )
+          expect(error).toMatchObject({ _tag: "KeyValueStoreError", cause: { _tag: tag } })
+          expect(JSON.stringify(error)).not.toContain("secret")
+        }
+        expect(yield* store.keys).toEqual(["bytes"])
+      }).pipe(Effect.provide(storeOn(new MemoryDisk())))
   )
 
   it.effect(
@@ -166,19 +172,22 @@ describe("SealogKeyValueStore", () => {
   )
 })
 
-it.effect("builds a separate store for each of two nodes from one layer", () => {
-  const cache = SealogKeyValueStore.layer({ prefix: "cache/" })
-  const [one, other] = [new MemoryDisk(), new MemoryDisk()].map((disk) =>
-    Layer.provide(cache, nodeOn(disk))
-  )
-  const set = Effect.flatMap(KeyValueStore.KeyValueStore, (store) => store.set("of", "one"))
-  const size = Effect.flatMap(KeyValueStore.KeyValueStore, (store) => store.size)
-  return Effect.gen(function* () {
-    yield* set
-    expect(yield* Effect.provide(size, other!), "nothing of the other node").toBe(0)
-    expect(yield* size).toBe(1)
-  }).pipe(Effect.provide(one!))
-})
+it.effect(
+  "one SealogKeyValueStore layer that is provided with two different nodes builds two separate stores",
+  () => {
+    const cache = SealogKeyValueStore.layer({ prefix: "cache/" })
+    const [one, other] = [new MemoryDisk(), new MemoryDisk()].map((disk) =>
+      Layer.provide(cache, nodeOn(disk))
+    )
+    const set = Effect.flatMap(KeyValueStore.KeyValueStore, (store) => store.set("of", "one"))
+    const size = Effect.flatMap(KeyValueStore.KeyValueStore, (store) => store.size)
+    return Effect.gen(function* () {
+      yield* set
+      expect(yield* Effect.provide(size, other!), "nothing of the other node").toBe(0)
+      expect(yield* size).toBe(1)
+    }).pipe(Effect.provide(one!))
+  }
+)
 
 const User = Schema.Struct({ name: Schema.String, since: Schema.Date })
 const ada = { name: "Ada of the canary", since: new Date(0) }
@@ -188,29 +197,32 @@ class UserById extends Persistable.Class<{ readonly payload: { readonly id: stri
   { primaryKey: ({ id }) => id, success: User, error: Schema.String }
 ) {}
 
-describe("Effect's modules on SealogKeyValueStore", () => {
+describe("with SealogKeyValueStore on an encrypted node", () => {
   const expectSealed = (disk: MemoryDisk) => {
     expect(stolen(disk).length).toBeGreaterThan(500)
     expect(canaries(stolen(disk), { name: text(ada.name) })).toEqual([])
   }
 
-  it.effect("toSchemaStore reads a typed value back, and leaves no plaintext of it on disk", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      const users = KeyValueStore.toSchemaStore(yield* KeyValueStore.KeyValueStore, User)
-      yield* users.set("ada", ada)
-      expect(yield* users.get("ada")).toMatchObject({ value: ada })
-      expectSealed(disk)
-      // Control: without encryption, the search does find the same bytes.
-      const plaintextDisk = new MemoryDisk()
-      const put = Effect.flatMap(KvStore, (kv) => kv.put(text("ada"), text(ada.name)))
-      yield* Effect.provide(put, nodeOn(plaintextDisk))
-      expect(canaries(stolen(plaintextDisk), { name: text(ada.name) })).not.toEqual([])
-    }).pipe(Effect.provide(storeOn(disk)))
-  })
+  it.effect(
+    "Effect's toSchemaStore reads a typed value back, and leaves no plaintext of it on disk",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        const users = KeyValueStore.toSchemaStore(yield* KeyValueStore.KeyValueStore, User)
+        yield* users.set("ada", ada)
+        expect(yield* users.get("ada")).toMatchObject({ value: ada })
+        expectSealed(disk)
+        // Control: without encryption, the search does find the same bytes.
+        const plaintextDisk = new MemoryDisk()
+        const put = Effect.flatMap(KvStore, (kv) => kv.put(text("ada"), text(ada.name)))
+        yield* Effect.provide(put, nodeOn(plaintextDisk))
+        expect(canaries(stolen(plaintextDisk), { name: text(ada.name) })).not.toEqual([])
+      }).pipe(Effect.provide(storeOn(disk)))
+    }
+  )
 
   it.effect(
-    "Persistence keeps a result across restarts until it expires, and leaves no plaintext of it on disk",
+    "Effect's Persistence keeps a result across restarts until it expires, and leaves no plaintext of it on disk",
     () => {
       const disk = new MemoryDisk()
       const make = Effect.flatMap(Persistence.Persistence, (persistence) =>
@@ -232,7 +244,7 @@ describe("Effect's modules on SealogKeyValueStore", () => {
   )
 
   it.effect(
-    "PersistedCache does not repeat a lookup after a restart, and leaves no plaintext of the cached value on disk",
+    "Effect's PersistedCache does not repeat a lookup after a restart, and leaves no plaintext of the cached value on disk",
     () => {
       const disk = new MemoryDisk()
       let lookups = 0

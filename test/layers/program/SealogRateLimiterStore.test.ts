@@ -25,40 +25,42 @@ const setUp = Effect.gen(function* () {
 
 const algorithms = ["fixed-window", "token-bucket"] as const
 
-it.effect.each(algorithms)("gives no token twice if writes are lost or late: %s", (algorithm) =>
-  Effect.gen(function* () {
-    const { hooks, programAt, store } = yield* setUp
-    const numbers = seededNumbers(1)
-    const unknown = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
-    const late: Array<Effect.Effect<unknown>> = []
-    hooks.txn = Effect.fnUntraced(function* (options) {
-      yield* Effect.all(late.splice(0, numbers.below(2)))
-      const fate = (["lost", "late", "unanswered"] as const)[numbers.below(8)]
-      if (fate === "late") late.push(Effect.orDie(store.txn(options)))
-      if (fate === "unanswered") yield* store.txn(options)
-      return yield* fate === undefined ? store.txn(options) : unknown
+it.effect.each(algorithms)(
+  "the rate limiter never grants the same token twice, even if its writes are lost or applied late; algorithm: %s",
+  (algorithm) =>
+    Effect.gen(function* () {
+      const { hooks, programAt, store } = yield* setUp
+      const numbers = seededNumbers(1)
+      const unknown = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
+      const late: Array<Effect.Effect<unknown>> = []
+      hooks.txn = Effect.fnUntraced(function* (options) {
+        yield* Effect.all(late.splice(0, numbers.below(2)))
+        const fate = (["lost", "late", "unanswered"] as const)[numbers.below(8)]
+        if (fate === "late") late.push(Effect.orDie(store.txn(options)))
+        if (fate === "unanswered") yield* store.txn(options)
+        return yield* fate === undefined ? store.txn(options) : unknown
+      })
+      const answers: Array<string> = []
+      const callUntilRefused = (limiter: RateLimiter.RateLimiter) =>
+        consume(limiter, { algorithm, limit: 200 }).pipe(
+          Effect.tap((answer) => Effect.sync(() => answers.push(answer))),
+          Effect.repeat({ until: (answer) => answer.startsWith("retry") })
+        )
+      const programs = yield* Effect.all([programAt(0), programAt(0), programAt(0)])
+      yield* Effect.forEach([...programs, ...programs], callUntilRefused, {
+        concurrency: "unbounded"
+      })
+      const passed = answers.filter((answer) => /^\d+ left$/.test(answer))
+      const failed = answers.filter((answer) => answer.startsWith("cannot update a rate limit"))
+      expect(new Set(passed).size).toBe(passed.length)
+      // Some tokens are wasted, but only by calls that failed.
+      expect(passed.length).toBeLessThan(200)
+      expect(passed.length + failed.length).toBeGreaterThanOrEqual(200)
     })
-    const answers: Array<string> = []
-    const callUntilRefused = (limiter: RateLimiter.RateLimiter) =>
-      consume(limiter, { algorithm, limit: 200 }).pipe(
-        Effect.tap((answer) => Effect.sync(() => answers.push(answer))),
-        Effect.repeat({ until: (answer) => answer.startsWith("retry") })
-      )
-    const programs = yield* Effect.all([programAt(0), programAt(0), programAt(0)])
-    yield* Effect.forEach([...programs, ...programs], callUntilRefused, {
-      concurrency: "unbounded"
-    })
-    const passed = answers.filter((answer) => /^\d+ left$/.test(answer))
-    const failed = answers.filter((answer) => answer.startsWith("cannot update a rate limit"))
-    expect(new Set(passed).size).toBe(passed.length)
-    // Some tokens are wasted, but only by calls that failed.
-    expect(passed.length).toBeLessThan(200)
-    expect(passed.length + failed.length).toBeGreaterThanOrEqual(200)
-  })
 )
 
 it.effect.each(algorithms)(
-  "an exhausted rate limit survives a restart of the program, and rejecting a call writes nothing: %s",
+  "an exhausted rate limit survives a restart of the program, and rejecting a call writes nothing; algorithm: %s",
   (algorithm) =>
     Effect.gen(function* () {
       const { hooks, programAt } = yield* setUp
@@ -71,7 +73,7 @@ it.effect.each(algorithms)(
 )
 
 it.effect.each(algorithms)(
-  "gives a program with a fast clock extra tokens only once: %s",
+  "a rate limit shared by two programs grants extra tokens only once if one program's clock is ahead; algorithm: %s",
   (algorithm) =>
     Effect.gen(function* () {
       const { programAt } = yield* setUp
@@ -89,7 +91,7 @@ it.effect.each(algorithms)(
 )
 
 it.effect(
-  "a program whose clock is behind gets no longer retry delay from an exhausted rate limit",
+  "the retry delay of an exhausted rate limit does not grow for a program whose clock is behind",
   () =>
     Effect.gen(function* () {
       const { programAt } = yield* setUp
@@ -98,17 +100,19 @@ it.effect(
     })
 )
 
-it.effect("keeps its keys under its prefix", () =>
-  Effect.gen(function* () {
-    const { keysUnder, programAt } = yield* setUp
-    yield* consume(yield* programAt(0))
-    yield* consume(yield* programAt(0, { prefix: "shop/" }), { algorithm: "token-bucket" })
-    expect(yield* keysUnder("")).toEqual(["rate-limiter/window/a", "shop/bucket/a"])
-  })
+it.effect(
+  "the rate limiter stores its keys under the configured prefix, which is `rate-limiter/` by default",
+  () =>
+    Effect.gen(function* () {
+      const { keysUnder, programAt } = yield* setUp
+      yield* consume(yield* programAt(0))
+      yield* consume(yield* programAt(0, { prefix: "shop/" }), { algorithm: "token-bucket" })
+      expect(yield* keysUnder("")).toEqual(["rate-limiter/window/a", "shop/bucket/a"])
+    })
 )
 
 it.effect(
-  "fails with RateLimitStoreError for an invalid key, token count or stored value, and keeps the key out of the error",
+  "the rate limiter fails with RateLimitStoreError for an invalid key, token count or stored value, and keeps the key out of the error",
   () =>
     Effect.gen(function* () {
       const { keysUnder, programAt, store } = yield* setUp
