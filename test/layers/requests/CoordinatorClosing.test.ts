@@ -15,7 +15,7 @@ import {
   propose
 } from "../../support/HeldEngine.ts"
 
-describe("a coordinator that closes", () => {
+describe("closing the request coordinator", () => {
   it.effect("fails queued requests at once, and finishes the batch in flight", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {

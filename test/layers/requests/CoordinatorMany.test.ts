@@ -24,7 +24,7 @@ const proposeAll = (...texts: ReadonlyArray<string>) =>
   )
 
 describe("the requests of one `proposeAll`", () => {
-  it.effect("are one batch, and are answered together", () => {
+  it.effect("are proposed as one batch, and their results are returned together", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       expect(yield* proposeAll()).toEqual([])
@@ -38,7 +38,7 @@ describe("the requests of one `proposeAll`", () => {
     }).pipe(Effect.provide(coordinatorOver(engine)))
   })
 
-  it.effect("share a batch with the other calls of the same turn", () => {
+  it.effect("share a batch with other `proposeAll` calls made in the same event loop turn", () => {
     const engine = new HeldEngine()
     return Effect.gen(function* () {
       yield* settled
@@ -54,18 +54,21 @@ describe("the requests of one `proposeAll`", () => {
     }).pipe(Effect.provide(coordinatorOver(engine)))
   })
 
-  it.effect("are refused individually if the queue is full", () => {
-    const engine = new HeldEngine()
-    return Effect.gen(function* () {
-      yield* start(propose("first"))
-      const first = yield* engine.proposal(1)
-      const all = yield* start(proposeAll("a", "b", "c"))
-      first.appended()
-      const held = yield* engine.proposal(2)
-      held.applied(echoed(held))
-      expect(yield* Fiber.join(all)).toEqual(["A", "B", "TooManyProposals"])
-    }).pipe(Effect.provide(coordinatorOver(engine, { settings: { pendingCountMax: 2 } })))
-  })
+  it.effect(
+    "fail with TooManyProposals if they do not fit in the queue, while those that fit succeed",
+    () => {
+      const engine = new HeldEngine()
+      return Effect.gen(function* () {
+        yield* start(propose("first"))
+        const first = yield* engine.proposal(1)
+        const all = yield* start(proposeAll("a", "b", "c"))
+        first.appended()
+        const held = yield* engine.proposal(2)
+        held.applied(echoed(held))
+        expect(yield* Fiber.join(all)).toEqual(["A", "B", "TooManyProposals"])
+      }).pipe(Effect.provide(coordinatorOver(engine, { settings: { pendingCountMax: 2 } })))
+    }
+  )
 
   it.effect("time out individually, and those already applied keep their results", () => {
     const engine = new HeldEngine()

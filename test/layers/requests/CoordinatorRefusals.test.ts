@@ -13,9 +13,9 @@ import {
   requestsOf
 } from "../../support/HeldEngine.ts"
 
-describe("a coordinator", () => {
+describe("the request coordinator", () => {
   it.effect.each([0, -1, 1.5, Number.NaN, 2 ** 53])(
-    "refuses the sequence %d, which no entry can carry, and goes on",
+    "refuses a session write with the invalid sequence number %d, and still proposes the next request",
     (sequence) => {
       const engine = new HeldEngine()
       return Effect.gen(function* () {

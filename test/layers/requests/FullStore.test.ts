@@ -60,29 +60,32 @@ it.effect(
   }
 )
 
-it.effect("deletes flush the state after every 1,024 keys only if the disk is nearly full", () => {
-  const disk = new MemoryDisk()
-  return Effect.gen(function* () {
-    const events: Array<number | string> = []
-    const flush = Effect.sync(() => void events.push("flush"))
-    const pace = yield* Effect.provideService(DeletePace.make, StateStore, {
-      ...(yield* StateStore),
-      flush
-    })
-    const onSuccess = Array.from({ length: 128 }, (_, at) => deletion(`${at}`))
-    const writes = Array.from({ length: 10 }, () =>
-      writeOf({ _tag: "Txn", compares: [], onSuccess, onFailure: [] })
-    )
-    for (const mebibytes of [300, 200]) {
-      disk.freeBytes = mebibytes * mebibyte
-      yield* pace.runAll(writes, (part) => Effect.sync(() => [events.push(part.length)]))
-    }
-    expect(events).toEqual([10, 8, "flush", 2, "flush"])
-  }).pipe(Effect.provide(memoryNode({ disk })), inTime)
-})
+it.effect(
+  "a bulk delete flushes the state to disk after every 1,024 keys, but only if the disk is nearly full",
+  () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      const events: Array<number | string> = []
+      const flush = Effect.sync(() => void events.push("flush"))
+      const pace = yield* Effect.provideService(DeletePace.make, StateStore, {
+        ...(yield* StateStore),
+        flush
+      })
+      const onSuccess = Array.from({ length: 128 }, (_, at) => deletion(`${at}`))
+      const writes = Array.from({ length: 10 }, () =>
+        writeOf({ _tag: "Txn", compares: [], onSuccess, onFailure: [] })
+      )
+      for (const mebibytes of [300, 200]) {
+        disk.freeBytes = mebibytes * mebibyte
+        yield* pace.runAll(writes, (part) => Effect.sync(() => [events.push(part.length)]))
+      }
+      expect(events).toEqual([10, 8, "flush", 2, "flush"])
+    }).pipe(Effect.provide(memoryNode({ disk })), inTime)
+  }
+)
 
 it.effect(
-  "the quota refuses puts, but no retry and no delete, and a delete lifts the refusal",
+  "a store at its quota refuses new puts, allows deletes and retries of applied puts, and accepts puts again after a delete",
   () =>
     Effect.gen(function* () {
       yield* ready

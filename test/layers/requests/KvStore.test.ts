@@ -23,12 +23,12 @@ const freshNode = Effect.suspend(() => Layer.build(memoryNode({ disk: new Memory
 const freshNodeSealing = Effect.tap(freshNode, (node) => Effect.provideContext(enableStorage, node))
 
 describeKvStore(
-  "KvStore in process, plain",
+  "an unencrypted KvStore in process",
   Effect.map(freshNode, (node) => Context.get(node, KvStore))
 )
 
 describeKvStore(
-  "KvStore over a socket, sealed",
+  "an encrypted KvStore over a socket",
   Effect.gen(function* () {
     const node = yield* freshNodeSealing
     const server = Layer.provide(
@@ -43,7 +43,7 @@ describeKvStore(
 )
 
 describe("KvStore (SPEC §7)", () => {
-  it.effect("proposes no entry for a range or a read-only transaction", () =>
+  it.effect("writes no log entry for a range read or a read-only transaction", () =>
     Effect.gen(function* () {
       yield* ready
       yield* put("a", "1")
@@ -60,32 +60,35 @@ describe("KvStore (SPEC §7)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("replays transactions over a restart to the same revisions", () => {
-    const disk = new MemoryDisk()
-    const node = memoryNode({ disk })
-    return Effect.gen(function* () {
-      yield* Effect.gen(function* () {
-        yield* ready
-        yield* enableStorage
-        const store = yield* KvStore
-        for (const value of ["1", "2"]) {
-          const onSuccess = ["a", "b"].map(
-            (key) => ({ _tag: "Put", key: text(key), value: text(value) }) as const
-          )
-          yield* store.txn({ compares: [], onSuccess, onFailure: [] })
-        }
-      }).pipe(Effect.provide(node))
-      disk.crash({ keptCommits: 0 })
-      yield* Effect.gen(function* () {
-        yield* ready
-        assert.strictEqual(yield* get("b"), "2")
-        assert.deepStrictEqual(yield* put("c", "3"), { revision: 3 })
-      }).pipe(Effect.provide(memoryNode({ disk })))
-    })
-  })
+  it.effect(
+    "reaches the same value and revision when it replays transactions after a crash",
+    () => {
+      const disk = new MemoryDisk()
+      const node = memoryNode({ disk })
+      return Effect.gen(function* () {
+        yield* Effect.gen(function* () {
+          yield* ready
+          yield* enableStorage
+          const store = yield* KvStore
+          for (const value of ["1", "2"]) {
+            const onSuccess = ["a", "b"].map(
+              (key) => ({ _tag: "Put", key: text(key), value: text(value) }) as const
+            )
+            yield* store.txn({ compares: [], onSuccess, onFailure: [] })
+          }
+        }).pipe(Effect.provide(node))
+        disk.crash({ keptCommits: 0 })
+        yield* Effect.gen(function* () {
+          yield* ready
+          assert.strictEqual(yield* get("b"), "2")
+          assert.deepStrictEqual(yield* put("c", "3"), { revision: 3 })
+        }).pipe(Effect.provide(memoryNode({ disk })))
+      })
+    }
+  )
 
   it.effect(
-    "after a crash, a range read and a read-only transaction wait until all acknowledged writes are replayed",
+    "delays a range read and a read-only transaction after a crash until all acknowledged writes are replayed",
     () => {
       const disk = new MemoryDisk()
       return Effect.gen(function* () {

@@ -117,27 +117,29 @@ describe("a lease whose remaining time was recorded in the log", () => {
     }).pipe(Effect.provide(memoryNode({ disk })), timed)
   })
 
-  it.effect("gets its full TTL when a grant that timed out is retried", () =>
-    Effect.gen(function* () {
-      const { cluster, leader } = yield* founded
-      const granting = cluster.on(leader, grant(1, 5_000))
-      yield* pass(1_000)
-      // Followers answer heartbeats, and take no entries yet: they take in a snapshot, say.
-      cluster.network.fate = (message) =>
-        message._tag === "Append" && message.entries.length > 0 ? [] : [0]
-      expect(yield* inTime(Effect.flip(granting))).toMatchObject({ _tag: "ProposalTimedOut" })
-      const again = yield* start(granting)
-      yield* pass(500)
-      cluster.network.fate = () => [0]
-      yield* until(() => again.pollUnsafe() !== undefined)
-      expect(again.pollUnsafe()).toMatchObject({ _tag: "Success" })
-      expect(yield* inTime(cluster.on(leader, keep(1)))).toEqual({ ttlMillis: 5_000 })
-      const askedAt = yield* Clock.currentTimeMillis
-      yield* cluster.stop(leader)
-      yield* until(() => cluster.readyLeader() !== undefined)
-      yield* pass(askedAt + 4_500 - (yield* Clock.currentTimeMillis))
-      expect(yield* inTime(cluster.on(cluster.readyLeader()!, list))).toHaveLength(1)
-    }).pipe(timed)
+  it.effect(
+    "lasts its full TTL, even under the next leader, if its `grant` call timed out and was retried",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, leader } = yield* founded
+        const granting = cluster.on(leader, grant(1, 5_000))
+        yield* pass(1_000)
+        // Followers answer heartbeats, and take no entries yet: they take in a snapshot, say.
+        cluster.network.fate = (message) =>
+          message._tag === "Append" && message.entries.length > 0 ? [] : [0]
+        expect(yield* inTime(Effect.flip(granting))).toMatchObject({ _tag: "ProposalTimedOut" })
+        const again = yield* start(granting)
+        yield* pass(500)
+        cluster.network.fate = () => [0]
+        yield* until(() => again.pollUnsafe() !== undefined)
+        expect(again.pollUnsafe()).toMatchObject({ _tag: "Success" })
+        expect(yield* inTime(cluster.on(leader, keep(1)))).toEqual({ ttlMillis: 5_000 })
+        const askedAt = yield* Clock.currentTimeMillis
+        yield* cluster.stop(leader)
+        yield* until(() => cluster.readyLeader() !== undefined)
+        yield* pass(askedAt + 4_500 - (yield* Clock.currentTimeMillis))
+        expect(yield* inTime(cluster.on(cluster.readyLeader()!, list))).toHaveLength(1)
+      }).pipe(timed)
   )
 
   it.effect(
@@ -156,7 +158,7 @@ describe("a lease whose remaining time was recorded in the log", () => {
   )
 
   it.effect(
-    "does not expire early if a re-elected leader measured the lease's time in its earlier term",
+    "does not expire early if another leader renewed it between two terms of the same leader",
     () =>
       timed(
         deposedAndBack({

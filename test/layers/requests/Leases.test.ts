@@ -28,7 +28,7 @@ const pass = Effect.fnUntraced(function* (millis: number) {
 const isThere = (key: string) => Effect.map(get(key), (found) => found !== undefined)
 
 describe("a lease (SPEC §23)", () => {
-  it.effect("deletes its keys in one entry when it expires", () =>
+  it.effect("deletes all of its keys with a single log entry when it expires", () =>
     Effect.gen(function* () {
       yield* ready
       const { grant, list } = yield* Leases
@@ -47,7 +47,7 @@ describe("a lease (SPEC §23)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("lives as long as it is renewed, and renewals write no entry", () =>
+  it.effect("lives as long as it is renewed, and renewals write no log entry", () =>
     Effect.gen(function* () {
       yield* ready
       const { grant, keepAlive, list } = yield* Leases
@@ -65,52 +65,56 @@ describe("a lease (SPEC §23)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("is refused beyond a client's share, even for concurrent grants", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const { grant, revoke } = yield* Leases
-      yield* grant({ leaseId, ttlMillis })
-      const leasesMax = Limits.leasesMax / 4
-      const caller = { _tag: "Client", pin: "ab".repeat(32) as Pin } as const
-      const ids = Array.from({ length: leasesMax + 200 }, (_, at) =>
-        OwnedLease.of(caller, idOf(at))
-      )
-      const grantOwn = (id: LeaseId) => Effect.result(grant({ leaseId: id, ttlMillis }))
-      const answers = yield* Effect.forEach(ids, grantOwn, { concurrency: "unbounded" }).pipe(
-        Effect.provideService(RequestCaller, caller)
-      )
-      const refused = answers.flatMap((answer) =>
-        answer._tag === "Failure" ? [answer.failure] : []
-      )
-      expect([...new Set(refused.map(({ _tag }) => _tag))]).toEqual(["TooManyLeases"])
-      expect(refused).toHaveLength(200)
-      expect(refused[0]).toMatchObject({ _tag: "TooManyLeases", leasesMax, isOwn: true })
-      yield* grant({ leaseId: idOf(2), ttlMillis })
-      yield* revoke(ids[0]!)
-      const again = yield* Effect.provideService(grantOwn(ids.at(-1)!), RequestCaller, caller)
-      expect(again._tag).toBe("Success")
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "is refused with TooManyLeases once a client has its maximum number of leases, even if they are requested concurrently",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const { grant, revoke } = yield* Leases
+        yield* grant({ leaseId, ttlMillis })
+        const leasesMax = Limits.leasesMax / 4
+        const caller = { _tag: "Client", pin: "ab".repeat(32) as Pin } as const
+        const ids = Array.from({ length: leasesMax + 200 }, (_, at) =>
+          OwnedLease.of(caller, idOf(at))
+        )
+        const grantOwn = (id: LeaseId) => Effect.result(grant({ leaseId: id, ttlMillis }))
+        const answers = yield* Effect.forEach(ids, grantOwn, { concurrency: "unbounded" }).pipe(
+          Effect.provideService(RequestCaller, caller)
+        )
+        const refused = answers.flatMap((answer) =>
+          answer._tag === "Failure" ? [answer.failure] : []
+        )
+        expect([...new Set(refused.map(({ _tag }) => _tag))]).toEqual(["TooManyLeases"])
+        expect(refused).toHaveLength(200)
+        expect(refused[0]).toMatchObject({ _tag: "TooManyLeases", leasesMax, isOwn: true })
+        yield* grant({ leaseId: idOf(2), ttlMillis })
+        yield* revoke(ids[0]!)
+        const again = yield* Effect.provideService(grantOwn(ids.at(-1)!), RequestCaller, caller)
+        expect(again._tag).toBe("Success")
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("lets transactions compare the keys that it has", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const { grant } = yield* Leases
-      const { txn } = yield* KvStore
-      yield* grant({ leaseId, ttlMillis })
-      const { revision } = yield* put("a")
-      const key = text("a")
-      const compare = { key, operator: "equal", revision } as const
-      const deleted = yield* txn({
-        compares: [
-          { _tag: "Revision", ...compare },
-          { _tag: "Exists", key: text("b"), exists: false }
-        ],
-        onSuccess: [{ _tag: "Delete", key }],
-        onFailure: []
-      })
-      expect([deleted.succeeded, yield* isThere("a")]).toEqual([true, false])
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "does not prevent a transaction from comparing and deleting a key that is attached to it",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const { grant } = yield* Leases
+        const { txn } = yield* KvStore
+        yield* grant({ leaseId, ttlMillis })
+        const { revision } = yield* put("a")
+        const key = text("a")
+        const compare = { key, operator: "equal", revision } as const
+        const deleted = yield* txn({
+          compares: [
+            { _tag: "Revision", ...compare },
+            { _tag: "Exists", key: text("b"), exists: false }
+          ],
+          onSuccess: [{ _tag: "Delete", key }],
+          onFailure: []
+        })
+        expect([deleted.succeeded, yield* isThere("a")]).toEqual([true, false])
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("gets its full TTL again under a new leader", () => {
@@ -188,21 +192,23 @@ describe("a lease (SPEC §23)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("is revoked at once, and granted once however often that is asked for", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const { grant, list, revoke } = yield* Leases
-      yield* grant({ leaseId, ttlMillis })
-      yield* put("a")
-      expect(yield* grant({ leaseId, ttlMillis: 90_000 })).toEqual({ leaseId })
-      expect(yield* list).toMatchObject([{ ttlMillis, keyCount: 1 }])
-      expect(yield* revoke(leaseId)).toEqual({ wasThere: true })
-      expect(yield* revoke(leaseId)).toEqual({ wasThere: false })
-      expect(yield* isThere("a")).toBe(false)
-      for (const bad of [0, 999, 1.5, Number.NaN, 31 * 24 * 60 * 60_000]) {
-        const refusal = yield* Effect.flip(grant({ leaseId, ttlMillis: bad }))
-        expect(refusal).toMatchObject({ _tag: "LeaseTimeOutOfRange" })
-      }
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "is unchanged by a repeated `grant` with the same id, and its keys are deleted as soon as it is revoked",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const { grant, list, revoke } = yield* Leases
+        yield* grant({ leaseId, ttlMillis })
+        yield* put("a")
+        expect(yield* grant({ leaseId, ttlMillis: 90_000 })).toEqual({ leaseId })
+        expect(yield* list).toMatchObject([{ ttlMillis, keyCount: 1 }])
+        expect(yield* revoke(leaseId)).toEqual({ wasThere: true })
+        expect(yield* revoke(leaseId)).toEqual({ wasThere: false })
+        expect(yield* isThere("a")).toBe(false)
+        for (const bad of [0, 999, 1.5, Number.NaN, 31 * 24 * 60 * 60_000]) {
+          const refusal = yield* Effect.flip(grant({ leaseId, ttlMillis: bad }))
+          expect(refusal).toMatchObject({ _tag: "LeaseTimeOutOfRange" })
+        }
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 })

@@ -9,7 +9,7 @@ import { kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 it.live.each(["bare rows", "checksums", "sealed names"])(
-  "paged range reads return the stored keys in ascending and descending order from an LMDB file with %s",
+  "paged range reads return the stored keys in ascending and descending order from an LMDB file in the format: %s",
   (format) =>
     Effect.gen(function* () {
       const directory = `${yield* temporaryDirectory}/data`

@@ -19,7 +19,7 @@ import { put } from "../../support/NodeCalls.ts"
 const highest = 2 ** 47
 const raise = (atLeast: number) => KvStore.use((store) => store.raiseRevision!(atLeast))
 
-it("RaiseRevision has a stable encoding, and rejects a revision out of range", () => {
+it("the RaiseRevision command encodes to fixed bytes, and decoding rejects a revision out of range", () => {
   const command = { _tag: "RaiseRevision", atLeast: highest as Revision } as const
   const decode = (hex: string) => Result.merge(Payload.decode(Buffer.from(hex, "hex")))
   expect(Payload.encode(command).toString("hex")).toBe("0e010000800000000000")
@@ -70,10 +70,12 @@ it.effect.each([
   [11, 5, "UpgradeUnfinished"],
   [12, highest + 1, "RevisionOutOfRange"],
   [12, 0.5, "RevisionOutOfRange"]
-] as const)("a refused raise of the revision changes nothing: %j", ([level, atLeast, tag]) =>
-  Effect.gen(function* () {
-    const { at, cluster, leader } = yield* elected({ level })
-    expect((yield* inTime(Effect.flip(at(leader, raise(atLeast)))))._tag).toBe(tag)
-    expect(cluster.applier(leader).revision).toBe(0)
-  }).pipe(Effect.provideService(LevelLimit, level))
+] as const)(
+  "raiseRevision fails and changes nothing if the format level is too low or the revision is invalid; format level: %j",
+  ([level, atLeast, tag]) =>
+    Effect.gen(function* () {
+      const { at, cluster, leader } = yield* elected({ level })
+      expect((yield* inTime(Effect.flip(at(leader, raise(atLeast)))))._tag).toBe(tag)
+      expect(cluster.applier(leader).revision).toBe(0)
+    }).pipe(Effect.provideService(LevelLimit, level))
 )

@@ -32,47 +32,52 @@ const write = (sessionId: SessionId, sequence: number) =>
     )
   )
 
-describe("the housekeeping of sessions (SPEC §7)", () => {
-  it.effect("ends only idle sessions", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* ready
-      yield* open(used)
-      yield* open(idle)
-      yield* write(idle, 1)
-      for (let sequence = 1; sequence <= 15; sequence++) {
-        yield* write(used, sequence)
-        yield* TestClock.adjust(settings.sessionScanMillis)
-      }
-      expect(yield* Effect.flip(write(idle, 2))).toMatchObject({ _tag: "SessionUnknown" })
-      yield* write(used, 16)
-      const before = (yield* entriesOf).length
-      yield* TestClock.adjust(2 * settings.sessionScanMillis)
-      expect(yield* entriesOf, "one entry ended it").toHaveLength(before)
-    }).pipe(Effect.provide(memoryNode({ disk, settings })))
-  })
+describe("session expiry (SPEC §7)", () => {
+  it.effect(
+    "ends a session that is idle for `sessionIdleMillis`, and keeps a session that is in use",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* ready
+        yield* open(used)
+        yield* open(idle)
+        yield* write(idle, 1)
+        for (let sequence = 1; sequence <= 15; sequence++) {
+          yield* write(used, sequence)
+          yield* TestClock.adjust(settings.sessionScanMillis)
+        }
+        expect(yield* Effect.flip(write(idle, 2))).toMatchObject({ _tag: "SessionUnknown" })
+        yield* write(used, 16)
+        const before = (yield* entriesOf).length
+        yield* TestClock.adjust(2 * settings.sessionScanMillis)
+        expect(yield* entriesOf, "one entry ended it").toHaveLength(before)
+      }).pipe(Effect.provide(memoryNode({ disk, settings })))
+    }
+  )
 
-  it.effect("ends many sessions in several entries of a bounded size", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const count = 2 * entrySessionsMax + 1
-      const sessions = Array.from({ length: count }, (_, at) =>
-        SessionId.make(at.toString(16).padStart(32, "0"))
-      )
-      for (const session of sessions) yield* open(session)
-      const before = (yield* entriesOf).length
-      yield* TestClock.adjust(settings.sessionIdleMillis + 2 * settings.sessionScanMillis)
-      for (const session of sessions) {
-        expect(yield* Effect.flip(write(session, 1))).toMatchObject({ _tag: "SessionUnknown" })
-      }
-      const ended = (yield* entriesOf).slice(before, before + 3).map(({ data }) => {
-        const payload = Payload.decode(ProposalEnvelope.bodyOf(data)!)
-        return Result.getOrThrow(payload)
-      })
-      expect(
-        ended.map((payload) => payload._tag === "ExpireSessions" && payload.sessions.length)
-      ).toEqual([entrySessionsMax, entrySessionsMax, 1])
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), settings })))
+  it.effect(
+    "ends many idle sessions in several log entries, with at most `entrySessionsMax` sessions in each",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const count = 2 * entrySessionsMax + 1
+        const sessions = Array.from({ length: count }, (_, at) =>
+          SessionId.make(at.toString(16).padStart(32, "0"))
+        )
+        for (const session of sessions) yield* open(session)
+        const before = (yield* entriesOf).length
+        yield* TestClock.adjust(settings.sessionIdleMillis + 2 * settings.sessionScanMillis)
+        for (const session of sessions) {
+          expect(yield* Effect.flip(write(session, 1))).toMatchObject({ _tag: "SessionUnknown" })
+        }
+        const ended = (yield* entriesOf).slice(before, before + 3).map(({ data }) => {
+          const payload = Payload.decode(ProposalEnvelope.bodyOf(data)!)
+          return Result.getOrThrow(payload)
+        })
+        expect(
+          ended.map((payload) => payload._tag === "ExpireSessions" && payload.sessions.length)
+        ).toEqual([entrySessionsMax, entrySessionsMax, 1])
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), settings })))
   )
 
   it.effect("ends no session when the wall clock jumps forward", () =>

@@ -47,10 +47,10 @@ const grant = Effect.gen(function* () {
 const onNode = () => Effect.provide(memoryNode({ disk: new MemoryDisk() }))
 
 it.effect.each([
-  { name: "a grant", own: granted, other: ungranted },
+  { name: "a client with a grant", own: granted, other: ungranted },
   { name: "the callers without a grant", own: ungranted, other: granted }
 ])(
-  "at the session limit of $name, opening a new session ends that owner's oldest idle sessions",
+  "when the sessions of $name reach their limit, opening another evicts the oldest idle ones, and no session of other clients",
   ({ other, own }) =>
     Effect.gen(function* () {
       yield* grant
@@ -78,29 +78,33 @@ it.effect.each([
     }).pipe(onNode())
 )
 
-it.effect("a full session table from an earlier release evicts sessions of the same owner", () =>
-  Effect.gen(function* () {
-    yield* grant
-    const ids = idsOf(ungranted, sessionsMax - 1)
-    yield* Effect.forEach([...ids, granted(0)], (yield* Coordinator).openSession)
-    expect(yield* limitOf(granted(1))).toBe(sessionsMax)
-    yield* TestClock.adjust(retryMillisDefault + 2_000)
-    yield* open(granted(1))
-    expect(yield* endedOf([...ids, granted(0)])).toEqual([granted(0)])
-    yield* (yield* Replica).openSession(ungranted(late))
-    expect(yield* endedOf(ids)).toHaveLength(sessionsMax - ownedSessionsMax)
-  }).pipe(onNode())
+it.effect(
+  "if an earlier release has filled the session table, opening a session evicts only idle sessions of the same client",
+  () =>
+    Effect.gen(function* () {
+      yield* grant
+      const ids = idsOf(ungranted, sessionsMax - 1)
+      yield* Effect.forEach([...ids, granted(0)], (yield* Coordinator).openSession)
+      expect(yield* limitOf(granted(1))).toBe(sessionsMax)
+      yield* TestClock.adjust(retryMillisDefault + 2_000)
+      yield* open(granted(1))
+      expect(yield* endedOf([...ids, granted(0)])).toEqual([granted(0)])
+      yield* (yield* Replica).openSession(ungranted(late))
+      expect(yield* endedOf(ids)).toHaveLength(sessionsMax - ownedSessionsMax)
+    }).pipe(onNode())
 )
 
-it.effect("a new leader evicts idle sessions at once, also for a forwarded request", () =>
-  Effect.gen(function* () {
-    const { at, cluster, crash, followers, leader } = yield* elected()
-    const ids = idsOf(ungranted, ownedSessionsMax)
-    yield* inTime(at(leader, Effect.forEach(ids, open, { concurrency: "unbounded" })))
-    yield* inTime(Effect.sleep(retryMillisDefault + 2_000))
-    yield* crash(leader)
-    yield* until(() => followers.includes(cluster.readyLeader()!))
-    const follower = followers.find((name) => name !== cluster.readyLeader())!
-    expect(yield* inTime(at(follower, limitOf(ungranted(late))))).toBeUndefined()
-  })
+it.effect(
+  "at the session limit, a newly elected leader evicts idle sessions without further waiting when a follower forwards an `openSession`",
+  () =>
+    Effect.gen(function* () {
+      const { at, cluster, crash, followers, leader } = yield* elected()
+      const ids = idsOf(ungranted, ownedSessionsMax)
+      yield* inTime(at(leader, Effect.forEach(ids, open, { concurrency: "unbounded" })))
+      yield* inTime(Effect.sleep(retryMillisDefault + 2_000))
+      yield* crash(leader)
+      yield* until(() => followers.includes(cluster.readyLeader()!))
+      const follower = followers.find((name) => name !== cluster.readyLeader())!
+      expect(yield* inTime(at(follower, limitOf(ungranted(late))))).toBeUndefined()
+    })
 )

@@ -33,21 +33,24 @@ const once = (sequence: number, command: KvCommand.Command) =>
 const putOnce = (sequence: number, value: string) =>
   once(sequence, { _tag: "Put", key: text("k"), value: text(value) })
 
-describe("a write of a session", () => {
-  it.effect("is applied once, and answered as it was the first time", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* ready
-      yield* openSession
-      yield* openSession
-      const first = yield* putOnce(1, "one")
-      yield* putOnce(2, "two")
-      const before = (yield* entriesOf).length
-      expect(yield* putOnce(1, "one")).toEqual(first)
-      expect((yield* entriesOf).length).toBe(before + 1)
-      expect(yield* get("k")).toBe("two")
-    }).pipe(Effect.provide(memoryNode({ disk })))
-  })
+describe("a write in a session", () => {
+  it.effect(
+    "is applied only once if it is retried, and the retry returns the original result",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* ready
+        yield* openSession
+        yield* openSession
+        const first = yield* putOnce(1, "one")
+        yield* putOnce(2, "two")
+        const before = (yield* entriesOf).length
+        expect(yield* putOnce(1, "one")).toEqual(first)
+        expect((yield* entriesOf).length).toBe(before + 1)
+        expect(yield* get("k")).toBe("two")
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    }
+  )
 
   it.effect("fails with SessionUnknown once its session is closed and its rows are freed", () =>
     Effect.gen(function* () {
@@ -66,35 +69,38 @@ describe("a write of a session", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("returns its recorded result after a crash has lost the answer", () => {
-    const disk = new MemoryDisk()
-    const gate = new Gate()
-    return Effect.gen(function* () {
-      yield* Effect.gen(function* () {
-        yield* ready
-        yield* openSession
-        yield* putOnce(1, "one")
-        gate.close()
-        yield* Effect.forkChild(putOnce(2, "two"))
-        yield* gate.reached
-        const entries = disk.entries.size
-        gate.open()
-        // The entry is durable; the node goes down and nobody waits for its answer any more.
-        yield* Effect.repeat(Effect.yieldNow, { while: () => disk.entries.size === entries })
-      }).pipe(Effect.provide(gatedNode({ disk, gate })))
-      disk.crash({ keptCommits: 0 })
-      yield* Effect.gen(function* () {
-        yield* ready
-        yield* put("other", "x")
-        expect(yield* putOnce(2, "two")).toMatchObject({ _tag: "Written", revision: 2 })
-        expect(yield* putOnce(1, "one")).toMatchObject({ _tag: "Written", revision: 1 })
-        expect(yield* putOnce(3, "three")).toMatchObject({ _tag: "Written", revision: 4 })
-        expect(yield* get("k")).toBe("three")
-      }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
-    })
-  })
+  it.effect(
+    "returns its original result if it is retried after the node crashed before responding",
+    () => {
+      const disk = new MemoryDisk()
+      const gate = new Gate()
+      return Effect.gen(function* () {
+        yield* Effect.gen(function* () {
+          yield* ready
+          yield* openSession
+          yield* putOnce(1, "one")
+          gate.close()
+          yield* Effect.forkChild(putOnce(2, "two"))
+          yield* gate.reached
+          const entries = disk.entries.size
+          gate.open()
+          // The entry is durable; the node goes down and nobody waits for its answer any more.
+          yield* Effect.repeat(Effect.yieldNow, { while: () => disk.entries.size === entries })
+        }).pipe(Effect.provide(gatedNode({ disk, gate })))
+        disk.crash({ keptCommits: 0 })
+        yield* Effect.gen(function* () {
+          yield* ready
+          yield* put("other", "x")
+          expect(yield* putOnce(2, "two")).toMatchObject({ _tag: "Written", revision: 2 })
+          expect(yield* putOnce(1, "one")).toMatchObject({ _tag: "Written", revision: 1 })
+          expect(yield* putOnce(3, "three")).toMatchObject({ _tag: "Written", revision: 4 })
+          expect(yield* get("k")).toBe("three")
+        }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
+      })
+    }
+  )
 
-  it.effect("proposed twice at once is applied once", () => {
+  it.effect("is applied once if it is proposed twice in the same batch", () => {
     const disk = new MemoryDisk()
     const gate = new Gate()
     return Effect.gen(function* () {
@@ -115,7 +121,7 @@ describe("a write of a session", () => {
     }).pipe(Effect.provide(gatedNode({ disk, gate })))
   })
 
-  it.effect("is refused without a session, and nothing is applied", () => {
+  it.effect("fails with SessionUnknown and is not applied if the session was never opened", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -124,33 +130,36 @@ describe("a write of a session", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("can be retried after the cutover, and its recorded result is sealed", () => {
-    const disk = new MemoryDisk()
-    const secret = "a value that nobody may read"
-    const read = { _tag: "Get", key: text("k") } as const
-    const everything = () =>
-      Buffer.concat(
-        disk.journal.flatMap((record) => {
-          if (record.environment === "log") return record.changes.entries.map((e) => e.record)
-          const values: Array<Uint8Array> = []
-          record.changes.forEach((_table, _text, { value }) => {
-            if (value !== undefined) values.push(value)
+  it.effect(
+    "returns its original result when retried on an encrypted node, which never stores that result in plaintext",
+    () => {
+      const disk = new MemoryDisk()
+      const secret = "a value that nobody may read"
+      const read = { _tag: "Get", key: text("k") } as const
+      const everything = () =>
+        Buffer.concat(
+          disk.journal.flatMap((record) => {
+            if (record.environment === "log") return record.changes.entries.map((e) => e.record)
+            const values: Array<Uint8Array> = []
+            record.changes.forEach((_table, _text, { value }) => {
+              if (value !== undefined) values.push(value)
+            })
+            return values
           })
-          return values
-        })
-      ).toString("latin1")
-    return Effect.gen(function* () {
-      yield* ready
-      yield* openSession
-      yield* enableStorage
-      yield* cutOver
-      yield* putOnce(1, secret)
-      const found = yield* once(2, read)
-      expect(found).toMatchObject({ _tag: "Found", found: { value: text(secret) } })
-      yield* put("k", "changed")
-      expect(yield* once(2, read)).toEqual(found)
-      expect(everything().length).toBeGreaterThan(500)
-      expect(everything()).not.toContain(secret)
-    }).pipe(Effect.provide(memoryNode({ disk })))
-  })
+        ).toString("latin1")
+      return Effect.gen(function* () {
+        yield* ready
+        yield* openSession
+        yield* enableStorage
+        yield* cutOver
+        yield* putOnce(1, secret)
+        const found = yield* once(2, read)
+        expect(found).toMatchObject({ _tag: "Found", found: { value: text(secret) } })
+        yield* put("k", "changed")
+        expect(yield* once(2, read)).toEqual(found)
+        expect(everything().length).toBeGreaterThan(500)
+        expect(everything()).not.toContain(secret)
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    }
+  )
 })

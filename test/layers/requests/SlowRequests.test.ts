@@ -95,9 +95,9 @@ const makeCluster = Effect.fnUntraced(function* (settings: Partial<NodeSettings>
   return { cluster, events, hold, holdThread, leader, log, release, syncing, write }
 })
 
-describe("the event of a slow write", () => {
+describe("the RequestSlow event of a slow write", () => {
   it.effect.each(["sync", "commit", "apply"] as const)(
-    "attributes a delayed %s to that phase",
+    "reports a delay in the %s phase as the duration of that phase",
     (phase) =>
       Effect.gen(function* () {
         const { events, hold, release, write } = yield* makeCluster()
@@ -152,23 +152,25 @@ describe("the event of a slow write", () => {
       })
   )
 
-  it.effect("counts only the wait after the leader's sync as commit time", () =>
-    Effect.gen(function* () {
-      const { events, hold, log, release, write } = yield* makeCluster()
-      hold.sync()
-      hold.commit()
-      yield* start(write)
-      yield* pass(300)
-      log.open()
-      yield* pass(400)
-      yield* release
-      expect(events()).toMatchObject([
-        { ...applied, totalMillis: 700, syncMillis: 300, commitMillis: 400 }
-      ])
-    })
+  it.effect(
+    "counts as `commitMillis` only the wait for the followers that remains after the leader's disk sync",
+    () =>
+      Effect.gen(function* () {
+        const { events, hold, log, release, write } = yield* makeCluster()
+        hold.sync()
+        hold.commit()
+        yield* start(write)
+        yield* pass(300)
+        log.open()
+        yield* pass(400)
+        yield* release
+        expect(events()).toMatchObject([
+          { ...applied, totalMillis: 700, syncMillis: 300, commitMillis: 400 }
+        ])
+      })
   )
 
-  it.effect("is absent up to the threshold of the settings", () =>
+  it.effect("is logged only if the write takes longer than `slowRequestMillis`", () =>
     Effect.gen(function* () {
       const { events, syncing, write } = yield* makeCluster({ slowRequestMillis: 900 })
       yield* syncing(900, write)
@@ -178,12 +180,14 @@ describe("the event of a slow write", () => {
     })
   )
 
-  it.effect("comes once in ten seconds, with the number of writes left out", () =>
-    Effect.gen(function* () {
-      const { events, syncing, write } = yield* makeCluster()
-      for (let count = 0; count < 11; count++) yield* syncing(1_000, write)
-      expect(events()).toMatchObject([{ unreportedCount: 0 }, { unreportedCount: 9 }])
-    })
+  it.effect(
+    "is logged at most once in ten seconds, with the number of slow writes that were not logged",
+    () =>
+      Effect.gen(function* () {
+        const { events, syncing, write } = yield* makeCluster()
+        for (let count = 0; count < 11; count++) yield* syncing(1_000, write)
+        expect(events()).toMatchObject([{ unreportedCount: 0 }, { unreportedCount: 9 }])
+      })
   )
 
   it.effect.each(["sync", "commit", "apply"] as const)(
@@ -205,7 +209,7 @@ describe("the event of a slow write", () => {
       })
   )
 
-  it.effect("names the error and the phase of a write that fails", () =>
+  it.effect("names the error and the last phase reached if the write fails", () =>
     Effect.gen(function* () {
       const { cluster, events, leader, syncing, write } = yield* makeCluster()
       cluster.disk(leader).nextLogFault = new Error("EIO")
@@ -232,57 +236,69 @@ function recording() {
 }
 
 describe("the tracing span of a slow write", () => {
-  it.effect("is under the request's span, with the figures of the event and nothing else", () =>
-    Effect.gen(function* () {
-      const { figures, spans, traced } = recording()
-      const { events, syncing, write } = yield* makeCluster()
-      yield* traced(write)
-      const startTime = yield* Clock.currentTimeNanos
-      yield* syncing(700, traced(Effect.withSpan(write, "request")))
-      const expected = { ...applied, totalMillis: 700, syncMillis: 700 }
-      expect(figures()).toEqual([expected])
-      const labels = { event: "RequestSlow", node: expect.any(String), group: 0 }
-      expect(events()).toEqual([{ ...expected, ...labels, unreportedCount: 0 }])
-      const [span] = spans()
-      expect(Option.getOrThrow(span!.parent)).toMatchObject({ name: "request" })
-      const endTime = startTime + 700_000_000n
-      expect(span!.status).toMatchObject({ startTime, endTime, exit: { _tag: "Success" } })
-    })
+  it.effect(
+    "is a child of the request's span, and has only the timings and outcome of the RequestSlow event as attributes",
+    () =>
+      Effect.gen(function* () {
+        const { figures, spans, traced } = recording()
+        const { events, syncing, write } = yield* makeCluster()
+        yield* traced(write)
+        const startTime = yield* Clock.currentTimeNanos
+        yield* syncing(700, traced(Effect.withSpan(write, "request")))
+        const expected = { ...applied, totalMillis: 700, syncMillis: 700 }
+        expect(figures()).toEqual([expected])
+        const labels = { event: "RequestSlow", node: expect.any(String), group: 0 }
+        expect(events()).toEqual([{ ...expected, ...labels, unreportedCount: 0 }])
+        const [span] = spans()
+        expect(Option.getOrThrow(span!.parent)).toMatchObject({ name: "request" })
+        const endTime = startTime + 700_000_000n
+        expect(span!.status).toMatchObject({ startTime, endTime, exit: { _tag: "Success" } })
+      })
   )
 
-  it.effect("has its own request's queue time, and is absent for a fast request in the batch", () =>
-    Effect.gen(function* () {
-      const { figures, traced } = recording()
-      const { hold, release, write } = yield* makeCluster()
-      hold.sync()
-      // The last three share a batch.
-      for (const millis of [100, 200, 500, 100]) {
-        yield* start(traced(write))
-        yield* pass(millis)
-      }
-      yield* release
-      expect(figures()).toEqual([
-        { ...applied, totalMillis: 900, syncMillis: 900 },
-        { ...applied, totalMillis: 800, queueMillis: 800 },
-        { ...applied, totalMillis: 600, queueMillis: 600 }
-      ])
-    })
+  it.effect(
+    "reports the queue time of its own request, and is not recorded for a fast request in the same batch",
+    () =>
+      Effect.gen(function* () {
+        const { figures, traced } = recording()
+        const { hold, release, write } = yield* makeCluster()
+        hold.sync()
+        // The last three share a batch.
+        for (const millis of [100, 200, 500, 100]) {
+          yield* start(traced(write))
+          yield* pass(millis)
+        }
+        yield* release
+        expect(figures()).toEqual([
+          { ...applied, totalMillis: 900, syncMillis: 900 },
+          { ...applied, totalMillis: 800, queueMillis: 800 },
+          { ...applied, totalMillis: 600, queueMillis: 600 }
+        ])
+      })
   )
 
-  it.effect("names the queue for a write that is abandoned before it joins a batch", () =>
-    Effect.gen(function* () {
-      const { figures, traced } = recording()
-      const { hold, write } = yield* makeCluster()
-      hold.sync()
-      yield* start(write)
-      yield* settled
-      const fiber = yield* start(traced(write))
-      yield* pass(700)
-      yield* Fiber.interrupt(fiber)
-      expect(figures()).toEqual([
-        { ...noTime, totalMillis: 700, queueMillis: 700, outcome: "Abandoned", lastPhase: "queue" }
-      ])
-    })
+  it.effect(
+    "names `queue` as the last phase if the caller is interrupted before the write joins a batch",
+    () =>
+      Effect.gen(function* () {
+        const { figures, traced } = recording()
+        const { hold, write } = yield* makeCluster()
+        hold.sync()
+        yield* start(write)
+        yield* settled
+        const fiber = yield* start(traced(write))
+        yield* pass(700)
+        yield* Fiber.interrupt(fiber)
+        expect(figures()).toEqual([
+          {
+            ...noTime,
+            totalMillis: 700,
+            queueMillis: 700,
+            outcome: "Abandoned",
+            lastPhase: "queue"
+          }
+        ])
+      })
   )
 
   it.effect("is recorded only once for all writes of one `proposeAll`", () =>

@@ -19,7 +19,7 @@ const servicesOf = (context: Context.Context<KvStore | Watch>) => ({
 })
 
 describeWatch(
-  "Watch of a client",
+  "Watch over a remote client",
   Effect.gen(function* () {
     const { address } = yield* servedNode
     return servicesOf(yield* Layer.build(SealogClient.layer({ endpoints: [address] })))
@@ -43,7 +43,7 @@ it.live(
     })
 )
 
-it.live("many watchers yield the thread to other work while they are notified", () =>
+it.live("notifying 200 slow watchers of a change lets other fibers run in between", () =>
   Effect.gen(function* () {
     const { node } = yield* servedNode
     const { store, watch } = servicesOf(node)

@@ -62,7 +62,7 @@ function makeNode() {
 }
 
 describe("the watchers of one key range", () => {
-  it("share one read and one encoded message for a change, and are not all notified in one turn", () => {
+  it("share one read and one encoded message for a change, and are notified over several event loop turns", () => {
     const { counts, join, run, write } = makeNode()
     const between: Span.Span = { _tag: "Between", from: Buffer.from("a"), until: Buffer.from("b") }
     const all = Array.from({ length: 1_000 }, (_, at) => join(at % 2 === 0 ? spanOf("a") : between))
@@ -78,7 +78,7 @@ describe("the watchers of one key range", () => {
     expect(other.frames).toEqual([])
   })
 
-  it("get a mark when only other keys change, and end with the revision to resume from when the change feed restarts", () => {
+  it("get a progress mark when only other keys change, and end with the revision to resume from when the node's change feed restarts", () => {
     const { feed, join, run, write } = makeNode()
     const watcher = join(spanOf("a"))
     write("b", 4)

@@ -11,7 +11,7 @@ import { memoryNode } from "../../support/MemoryNode.ts"
 import { ready } from "../../support/NodeCalls.ts"
 
 it.effect(
-  "turning on the history raises the format level for an embedding program, but fails with UpgradeUnfinished for a remote client",
+  "turning on the change history at too low a format level raises the level for an embedding program, but fails with UpgradeUnfinished for a remote client",
   () =>
     Effect.gen(function* () {
       yield* ready
