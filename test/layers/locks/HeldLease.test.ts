@@ -32,24 +32,27 @@ const leasesOf = (keepAlive: Leases["Service"]["keepAlive"], calls: Array<string
       )
   })
 
-it.effect("a held lease is renewed, and revoked when its scope closes", () => {
-  const calls: Array<string> = []
-  return Effect.gen(function* () {
-    yield* Effect.scoped(
-      Effect.gen(function* () {
-        const held = yield* HeldLease.make({ ttlMillis })
-        yield* TestClock.adjust(10 * ttlMillis)
-        expect(held.isLost()).toBe(false)
-      })
-    )
-    const keeps = calls.filter((call) => call === "keep").length
-    expect(keeps).toBeGreaterThanOrEqual(30)
-    expect(keeps).toBeLessThan(35)
-    expect([calls[0], calls.at(-1)]).toEqual(["grant", "revoke"])
-  }).pipe(Effect.provide(leasesOf(() => Effect.succeed({ ttlMillis }), calls)))
-})
+it.effect(
+  "HeldLease keeps renewing its lease while its scope is open, and revokes the lease when the scope closes",
+  () => {
+    const calls: Array<string> = []
+    return Effect.gen(function* () {
+      yield* Effect.scoped(
+        Effect.gen(function* () {
+          const held = yield* HeldLease.make({ ttlMillis })
+          yield* TestClock.adjust(10 * ttlMillis)
+          expect(held.isLost()).toBe(false)
+        })
+      )
+      const keeps = calls.filter((call) => call === "keep").length
+      expect(keeps).toBeGreaterThanOrEqual(30)
+      expect(keeps).toBeLessThan(35)
+      expect([calls[0], calls.at(-1)]).toEqual(["grant", "revoke"])
+    }).pipe(Effect.provide(leasesOf(() => Effect.succeed({ ttlMillis }), calls)))
+  }
+)
 
-it.effect("a held lease is lost after one TTL without an answered renewal", () =>
+it.effect("HeldLease reports its lease as lost if no renewal is answered for one TTL", () =>
   Effect.gen(function* () {
     const held = yield* HeldLease.make({ ttlMillis })
     const loss = yield* Effect.forkScoped(held.lost)
@@ -62,26 +65,29 @@ it.effect("a held lease is lost after one TTL without an answered renewal", () =
   }).pipe(Effect.provide(leasesOf(() => Effect.never)))
 )
 
-it.effect("a held lease survives temporary refusals, but is lost at LeaseUnknown", () => {
-  let refusals = 0
-  const elections = leasesOf(() =>
-    ++refusals % 4 === 0
-      ? Effect.succeed({ ttlMillis })
-      : Effect.fail(new NotLeader({ leader: undefined }))
-  )
-  const gone = leasesOf((leaseId) => Effect.fail(new LeaseUnknown({ leaseId })))
-  return Effect.gen(function* () {
-    const held = yield* Effect.provide(HeldLease.make({ ttlMillis }), elections)
-    yield* TestClock.adjust(5 * ttlMillis)
-    expect(held.isLost()).toBe(false)
-    const revoked = yield* Effect.provide(HeldLease.make({ ttlMillis }), gone)
-    yield* TestClock.adjust(1)
-    expect(revoked.isLost()).toBe(true)
-  })
-})
+it.effect(
+  "HeldLease keeps its lease if some renewals fail with NotLeader, but reports it as lost if a renewal fails with LeaseUnknown",
+  () => {
+    let refusals = 0
+    const elections = leasesOf(() =>
+      ++refusals % 4 === 0
+        ? Effect.succeed({ ttlMillis })
+        : Effect.fail(new NotLeader({ leader: undefined }))
+    )
+    const gone = leasesOf((leaseId) => Effect.fail(new LeaseUnknown({ leaseId })))
+    return Effect.gen(function* () {
+      const held = yield* Effect.provide(HeldLease.make({ ttlMillis }), elections)
+      yield* TestClock.adjust(5 * ttlMillis)
+      expect(held.isLost()).toBe(false)
+      const revoked = yield* Effect.provide(HeldLease.make({ ttlMillis }), gone)
+      yield* TestClock.adjust(1)
+      expect(revoked.isLost()).toBe(true)
+    })
+  }
+)
 
 it.effect(
-  "a held lease is reported as lost within its TTL, even if a renewal is answered late",
+  "HeldLease counts the TTL from when a renewal was sent, so a late response does not delay reporting the lease as lost",
   () =>
     Effect.gen(function* () {
       const held = yield* HeldLease.make({ ttlMillis })

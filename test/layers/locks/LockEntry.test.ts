@@ -41,20 +41,22 @@ const setUp = Effect.fnUntraced(function* (disturb: (put: Put) => Put) {
   return { enter: withLock("b", () => Effect.void), holding, line }
 })
 
-it.effect("a lock attempt times out, and its waiter key is removed if it is written late", () =>
-  Effect.gen(function* () {
-    const { enter, line } = yield* setUp(Effect.delay("30 seconds"))
-    const entering = yield* Effect.forkDetach(Effect.flip(Effect.timeout(enter, 500)))
-    yield* TestClock.adjust("1 second")
-    expect(entering.pollUnsafe()).toMatchObject({ value: { _tag: "TimeoutError" } })
-    yield* TestClock.adjust("30 seconds")
-    // Three revisions: the place of `a`, the place of `b`, and its removal.
-    expect(yield* line).toMatchObject({ entries: [], revision: 3 })
-  })
+it.effect(
+  "a caller can time out while its write to join a lock's queue is delayed, and the key is removed once that write is applied",
+  () =>
+    Effect.gen(function* () {
+      const { enter, line } = yield* setUp(Effect.delay("30 seconds"))
+      const entering = yield* Effect.forkDetach(Effect.flip(Effect.timeout(enter, 500)))
+      yield* TestClock.adjust("1 second")
+      expect(entering.pollUnsafe()).toMatchObject({ value: { _tag: "TimeoutError" } })
+      yield* TestClock.adjust("30 seconds")
+      // Three revisions: the place of `a`, the place of `b`, and its removal.
+      expect(yield* line).toMatchObject({ entries: [], revision: 3 })
+    })
 )
 
 it.effect(
-  "a lock attempt whose write times out leaves the program's other locks held, and its waiter key is removed if it is written late",
+  "if the write to join a lock's queue times out, the program keeps its other locks, and removes the key if it is written later",
   () =>
     Effect.gen(function* () {
       const timedOut = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))

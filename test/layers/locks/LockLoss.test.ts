@@ -43,16 +43,18 @@ const reasonOf = (exit: Exit.Exit<unknown, unknown>) =>
   Exit.isFailure(exit) && Cause.squash(exit.cause)
 const lockLost = { _tag: "LockLost", name: "index" }
 
-it.effect("the loss of a lock interrupts its holder, with the reason in the exit", () =>
-  Effect.gen(function* () {
-    const exit = yield* exitOf(Effect.andThen(take, lose))
-    expect(reasonOf(exit)).toMatchObject(lockLost)
-    expect(Exit.hasInterrupts(exit)).toBe(true)
-  }).pipe(Effect.provide(node()))
+it.effect(
+  "losing a lock interrupts the fiber that holds it, and the fiber's Exit contains LockLost",
+  () =>
+    Effect.gen(function* () {
+      const exit = yield* exitOf(Effect.andThen(take, lose))
+      expect(reasonOf(exit)).toMatchObject(lockLost)
+      expect(Exit.hasInterrupts(exit)).toBe(true)
+    }).pipe(Effect.provide(node()))
 )
 
 it.effect(
-  "a lost lock is logged, and fails its scope even after the taking fiber has ended",
+  "losing a lock logs an event and fails the lock's scope with LockLost, even if the fiber that took the lock has ended",
   () => {
     const lines = new LogLines()
     return Effect.gen(function* () {
@@ -62,26 +64,31 @@ it.effect(
   }
 )
 
-it.effect("a lost lock does not fail a holder that awaited the loss, or had released it", () => {
-  const lines = new LogLines()
-  return Effect.gen(function* () {
-    yield* Effect.scoped(take)
-    const work = Effect.flatMap(takeInChild, ({ lost }) => Effect.andThen(lose, lost!))
-    expect(reasonOf(yield* exitOf(work))).toBe(false)
-    expect(lines.of("LockLost")).toHaveLength(1)
-  }).pipe(Effect.provide(node(lines)))
-})
+it.effect(
+  "losing a lock's lease does not fail a holder that handles it by awaiting `lost`, or that has already released the lock",
+  () => {
+    const lines = new LogLines()
+    return Effect.gen(function* () {
+      yield* Effect.scoped(take)
+      const work = Effect.flatMap(takeInChild, ({ lost }) => Effect.andThen(lose, lost!))
+      expect(reasonOf(yield* exitOf(work))).toBe(false)
+      expect(lines.of("LockLost")).toHaveLength(1)
+    }).pipe(Effect.provide(node(lines)))
+  }
+)
 
-it.effect("counts a lock as lost when the layer of the locks closes first", () =>
-  Effect.gen(function* () {
-    const scope = yield* Scope.make()
-    const locks = Context.get(yield* Layer.buildWithScope(SealogLocks.layer(), scope), Locks)
-    const work = Effect.andThen(
-      Effect.provideService(takeInChild, Locks, locks),
-      Scope.close(scope, Exit.void)
-    )
-    expect(reasonOf(yield* exitOf(work))).toMatchObject(lockLost)
-  }).pipe(Effect.provide(node()))
+it.effect(
+  "the holder of a lock fails with LockLost if the SealogLocks layer closes while the lock is held",
+  () =>
+    Effect.gen(function* () {
+      const scope = yield* Scope.make()
+      const locks = Context.get(yield* Layer.buildWithScope(SealogLocks.layer(), scope), Locks)
+      const work = Effect.andThen(
+        Effect.provideService(takeInChild, Locks, locks),
+        Scope.close(scope, Exit.void)
+      )
+      expect(reasonOf(yield* exitOf(work))).toMatchObject(lockLost)
+    }).pipe(Effect.provide(node()))
 )
 
 it.effect(
@@ -97,7 +104,7 @@ it.effect(
     }).pipe(Effect.provide(node()))
 )
 
-it.effect("rejects a ttl that is not a duration with a typed error", () =>
+it.effect("SealogLocks.layer fails with a typed error if its `ttl` is not a duration", () =>
   Effect.gen(function* () {
     const failure = yield* Effect.flip(
       Effect.provide(take, SealogLocks.layer({ ttl: "soon" as never }))

@@ -76,48 +76,52 @@ describe("a lock", () => {
     })
   )
 
-  it.live("ignores other keys and locks whose names share its prefix", () =>
-    Effect.gen(function* () {
-      const context = yield* (yield* programs)()
-      const { take, withLock } = yield* Effect.provideContext(Locks, context)
-      const store = yield* Effect.provideContext(KvStore, context)
-      yield* store.put(Buffer.from("job/settings"), Buffer.from("of somebody else"))
-      yield* take("job/nightly")
-      expect(yield* withLock("job", () => Effect.succeed("alone"))).toBe("alone")
-    }).pipe(Effect.scoped)
+  it.live(
+    "is not blocked by an ordinary key or another lock whose name starts with its own name",
+    () =>
+      Effect.gen(function* () {
+        const context = yield* (yield* programs)()
+        const { take, withLock } = yield* Effect.provideContext(Locks, context)
+        const store = yield* Effect.provideContext(KvStore, context)
+        yield* store.put(Buffer.from("job/settings"), Buffer.from("of somebody else"))
+        yield* take("job/nightly")
+        expect(yield* withLock("job", () => Effect.succeed("alone"))).toBe("alone")
+      }).pipe(Effect.scoped)
   )
 
-  it.live("interrupts its holder when it is lost, and lets the next one in", () =>
-    Effect.gen(function* () {
-      const another = yield* programs
-      const [one, other] = [yield* another(), yield* another()]
-      const { withLock } = yield* Effect.provideContext(Locks, one)
-      const isTaken = yield* Deferred.make<void>()
-      let wasInterrupted = false
-      const used = withLock("job", () =>
-        Effect.andThen(Deferred.succeed(isTaken, undefined), Effect.never).pipe(
-          Effect.onInterrupt(() =>
-            Effect.sync(() => {
-              wasInterrupted = true
-            })
+  it.live(
+    "interrupts its holder and passes to the next waiter when the holder's lease is revoked",
+    () =>
+      Effect.gen(function* () {
+        const another = yield* programs
+        const [one, other] = [yield* another(), yield* another()]
+        const { withLock } = yield* Effect.provideContext(Locks, one)
+        const isTaken = yield* Deferred.make<void>()
+        let wasInterrupted = false
+        const used = withLock("job", () =>
+          Effect.andThen(Deferred.succeed(isTaken, undefined), Effect.never).pipe(
+            Effect.onInterrupt(() =>
+              Effect.sync(() => {
+                wasInterrupted = true
+              })
+            )
           )
         )
-      )
-      const holding = yield* Effect.forkScoped(used)
-      yield* Deferred.await(isTaken)
-      const next = yield* Effect.provideContext(Locks, other)
-      const successor = yield* Effect.forkScoped(next.withLock("job", Effect.succeed))
-      // Revoke the lease, as if the program had been unreachable for too long.
-      const { list, revoke } = yield* Effect.provideContext(Leases, other)
-      const [lease] = (yield* list).filter(({ keyCount }) => keyCount > 0)
-      yield* revoke(lease!.leaseId)
-      expect(yield* Effect.flip(Fiber.join(holding))).toMatchObject({
-        _tag: "LockLost",
-        name: "job"
+        const holding = yield* Effect.forkScoped(used)
+        yield* Deferred.await(isTaken)
+        const next = yield* Effect.provideContext(Locks, other)
+        const successor = yield* Effect.forkScoped(next.withLock("job", Effect.succeed))
+        // Revoke the lease, as if the program had been unreachable for too long.
+        const { list, revoke } = yield* Effect.provideContext(Leases, other)
+        const [lease] = (yield* list).filter(({ keyCount }) => keyCount > 0)
+        yield* revoke(lease!.leaseId)
+        expect(yield* Effect.flip(Fiber.join(holding))).toMatchObject({
+          _tag: "LockLost",
+          name: "job"
+        })
+        expect(wasInterrupted).toBe(true)
+        expect((yield* Fiber.join(successor)).fencing).toBeGreaterThan(0)
       })
-      expect(wasInterrupted).toBe(true)
-      expect((yield* Fiber.join(successor)).fencing).toBeGreaterThan(0)
-    })
   )
 
   it.live("is released when its scope closes, and skips a waiter that has given up", () =>
@@ -166,7 +170,7 @@ describe("a lock", () => {
       })
   )
 
-  it.live("has one holder at a time even if its waiters fill several pages", () =>
+  it.live("has one holder at a time even if listing its waiters takes several range reads", () =>
     Effect.gen(function* () {
       const few = (store: Store): Store => ({
         ...store,
@@ -191,36 +195,38 @@ describe("a lock", () => {
   )
 })
 
-it.live("an election has one leader at a time, which every program can observe", () =>
-  Effect.gen(function* () {
-    const another = yield* programs
-    const [one, other] = [yield* another(), yield* another()]
-    const { campaign, leader } = yield* Effect.provideContext(Elections, one)
-    const watching = yield* Effect.provideContext(Elections, other)
-    expect(yield* leader("boss")).toBeUndefined()
-    const leaderNames = yield* Queue.bounded<string | undefined>(100)
-    const observe = Stream.runForEach(watching.leaders("boss"), (one) =>
-      Queue.offer(leaderNames, one?.value)
-    )
-    yield* Effect.forkScoped(observe)
-    expect(yield* Queue.take(leaderNames)).toBeUndefined()
-    const resign = yield* Deferred.make<void>()
-    const isLeading = yield* Deferred.make<void>()
-    const first = yield* Effect.forkScoped(
-      campaign("boss", "n1", () =>
-        Effect.andThen(Deferred.succeed(isLeading, undefined), Deferred.await(resign))
+it.live(
+  "an election among client programs (`Elections.campaign`) has one leader at a time, which the other programs can observe",
+  () =>
+    Effect.gen(function* () {
+      const another = yield* programs
+      const [one, other] = [yield* another(), yield* another()]
+      const { campaign, leader } = yield* Effect.provideContext(Elections, one)
+      const watching = yield* Effect.provideContext(Elections, other)
+      expect(yield* leader("boss")).toBeUndefined()
+      const leaderNames = yield* Queue.bounded<string | undefined>(100)
+      const observe = Stream.runForEach(watching.leaders("boss"), (one) =>
+        Queue.offer(leaderNames, one?.value)
       )
-    )
-    yield* Deferred.await(isLeading)
-    expect(yield* watching.leader("boss")).toMatchObject({ value: "n1" })
-    expect(yield* Queue.take(leaderNames)).toBe("n1")
-    const second = yield* Effect.forkScoped(
-      watching.campaign("boss", "n2", () => watching.leader("boss"))
-    )
-    yield* Deferred.succeed(resign, undefined)
-    yield* Fiber.join(first)
-    expect(yield* Fiber.join(second)).toMatchObject({ value: "n2" })
-    // There may have been no leader between the two.
-    expect((yield* Queue.take(leaderNames)) ?? (yield* Queue.take(leaderNames))).toBe("n2")
-  })
+      yield* Effect.forkScoped(observe)
+      expect(yield* Queue.take(leaderNames)).toBeUndefined()
+      const resign = yield* Deferred.make<void>()
+      const isLeading = yield* Deferred.make<void>()
+      const first = yield* Effect.forkScoped(
+        campaign("boss", "n1", () =>
+          Effect.andThen(Deferred.succeed(isLeading, undefined), Deferred.await(resign))
+        )
+      )
+      yield* Deferred.await(isLeading)
+      expect(yield* watching.leader("boss")).toMatchObject({ value: "n1" })
+      expect(yield* Queue.take(leaderNames)).toBe("n1")
+      const second = yield* Effect.forkScoped(
+        watching.campaign("boss", "n2", () => watching.leader("boss"))
+      )
+      yield* Deferred.succeed(resign, undefined)
+      yield* Fiber.join(first)
+      expect(yield* Fiber.join(second)).toMatchObject({ value: "n2" })
+      // There may have been no leader between the two.
+      expect((yield* Queue.take(leaderNames)) ?? (yield* Queue.take(leaderNames))).toBe("n2")
+    })
 )

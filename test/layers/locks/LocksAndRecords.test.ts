@@ -58,8 +58,10 @@ describe("a read with `withExpiry`", () => {
     for (const entry of (yield* range(query)).entries) expect(entry).not.toHaveProperty("lease")
   }).pipe(Effect.scoped)
 
-  it.effect("shows leases on an embedded node", () => Effect.provide(check, quietNode()))
-  it.live("shows leases to a client", () =>
+  it.effect("returns each key's lease on an embedded node", () =>
+    Effect.provide(check, quietNode())
+  )
+  it.live("returns each key's lease to a remote client", () =>
     Effect.flatMap(servedNode, ({ address }) =>
       Effect.provide(check, SealogClient.layer({ endpoints: [address] }))
     )
@@ -75,9 +77,9 @@ const onNode = (
   >
 ): void => it.effect(name, () => Effect.gen(test).pipe(Effect.scoped, Effect.provide(quietNode())))
 
-describe("a key without a lease", () => {
+describe("a key that is named like a lock waiter's key but has no lease", () => {
   onNode(
-    "holds no lock and leads no election, unless the store does not show leases",
+    "counts as neither lock holder nor election leader, but blocks the lock if the store's reads omit leases, as in earlier releases",
     function* () {
       yield* Kv.put(`job/${id}`, "a record")
       expect(yield* isFree("job")).toBe(true)
@@ -87,14 +89,17 @@ describe("a key without a lease", () => {
     }
   )
 
-  onNode("holds a lock if the store attaches no waiter to a lease", function* () {
-    const detached = Effect.updateService(KvStore, (store) =>
-      KvStore.of({ ...store, put: (key, value) => store.put(key, value) })
-    )
-    expect(yield* isFree("job").pipe(holding("job"), detached)).toBe(false)
-  })
+  onNode(
+    "counts as the lock's holder if the store writes all waiter keys without a lease",
+    function* () {
+      const detached = Effect.updateService(KvStore, (store) =>
+        KvStore.of({ ...store, put: (key, value) => store.put(key, value) })
+      )
+      expect(yield* isFree("job").pipe(holding("job"), detached)).toBe(false)
+    }
+  )
 
-  onNode("stops blocking the waiter that is behind it", function* () {
+  onNode("unblocks the next waiter when it overwrites the holder's leased key", function* () {
     yield* Kv.put(`job/${id}`, "", { lease: yield* newLease })
     const isWatching = yield* Latch.make(false)
     const waiter = yield* holding("job")(Effect.void).pipe(
@@ -112,15 +117,18 @@ describe("a key without a lease", () => {
     yield* Fiber.join(waiter)
   })
 
-  onNode("does not move a remote caller ahead in the lock's queue", function* () {
-    const leaseId = yield* newLease
-    const { revision } = yield* Kv.put(`job/${leaseId}`, "")
-    const { fencing } = yield* (yield* RemoteLockWaiter.make).take({ name: "job", leaseId })
-    expect(fencing).toBeGreaterThan(revision)
-  })
+  onNode(
+    "does not give a remote caller with the same key name an earlier place in the lock's queue",
+    function* () {
+      const leaseId = yield* newLease
+      const { revision } = yield* Kv.put(`job/${leaseId}`, "")
+      const { fencing } = yield* (yield* RemoteLockWaiter.make).take({ name: "job", leaseId })
+      expect(fencing).toBeGreaterThan(revision)
+    }
+  )
 })
 
-describe("a typed view", () => {
+describe("a KvValues whose prefix also holds the keys of lock waiters", () => {
   const view = KvValues.make({ prefix: "t/", value: Schema.Int })
   const list = Effect.flatMap(view, (values) => Stream.runCollect(values.list))
   /** Follows the view. Returns an effect that ends the stream and yields its events. */
@@ -138,7 +146,7 @@ describe("a typed view", () => {
     return Effect.andThen(values.put("end", 0), Fiber.join(events))
   })
 
-  onNode("lists every record and no waiter", function* () {
+  onNode("lists all of its own values and no waiter's key", function* () {
     yield* Kv.put("t/a", "1")
     yield* Kv.put(`t/b/${id}`, "2", { lease: yield* newLease })
     const records = [
@@ -152,23 +160,26 @@ describe("a typed view", () => {
     }
   })
 
-  onNode("follows every record, and no waiter that comes or goes", function* () {
-    const lease = yield* newLease
-    yield* Kv.put(`t/a/${id}`, "", { lease })
-    const events = yield* follow
-    yield* Kv.delete(`t/a/${id}`)
-    yield* holding("t/a")(Kv.put("t/a", "1"))
-    for (const value of ["n1", "n2", "3"]) yield* Kv.put(`t/${id}`, value, { lease })
-    yield* Kv.delete(`t/${id}`)
-    expect(yield* events).toEqual(["Listed", "Put a", `Put ${id}`, `Delete ${id}`])
-  })
+  onNode(
+    "streams the changes of its own values, but not the creation or deletion of a waiter's key",
+    function* () {
+      const lease = yield* newLease
+      yield* Kv.put(`t/a/${id}`, "", { lease })
+      const events = yield* follow
+      yield* Kv.delete(`t/a/${id}`)
+      yield* holding("t/a")(Kv.put("t/a", "1"))
+      for (const value of ["n1", "n2", "3"]) yield* Kv.put(`t/${id}`, value, { lease })
+      yield* Kv.delete(`t/${id}`)
+      expect(yield* events).toEqual(["Listed", "Put a", `Put ${id}`, `Delete ${id}`])
+    }
+  )
 
   for (const [value, isLeased] of [
     ["damaged", false],
     ['"another schema"', true]
   ] as const) {
     onNode(
-      `fails with Malformed for the value ${value} under a key that looks like a waiter's`,
+      `fails with Malformed if a key is named like a waiter's key but holds this invalid value: ${value}`,
       function* () {
         const events = yield* follow
         yield* Kv.put(`t/${id}`, value, { lease: isLeased ? yield* newLease : undefined })
@@ -179,7 +190,7 @@ describe("a typed view", () => {
   }
 })
 
-onNode("an empty name is refused", function* () {
+onNode("an empty lock name or election name is refused with KeyEmpty", function* () {
   const places = yield* RemoteLockWaiter.make
   const place = { name: "", leaseId: yield* newLease }
   const failures = [

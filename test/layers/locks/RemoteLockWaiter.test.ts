@@ -29,65 +29,69 @@ const tagOf = <A, E extends { readonly _tag: string }, R>(refused: Effect.Effect
   Effect.map(Effect.flip(refused), ({ _tag }) => _tag)
 
 describe("a remote waiter's place in a lock's queue", () => {
-  it.live("is kept between requests, in order of arrival, whichever instance serves them", () =>
-    Effect.gen(function* () {
-      const context = yield* services
-      yield* Effect.gen(function* () {
-        const places = yield* RemoteLockWaiter.make
-        const currentHolder = Effect.map(places.holder(name), (found) =>
-          Buffer.from(found!.value).toString()
-        )
-        const [a, b, c] = [yield* granted(long), yield* granted(short), yield* granted(short)]
-        const first = yield* places.take(a, Buffer.from("a"))
-        expect(yield* places.take(a)).toEqual(first)
-        expect(yield* tagOf(places.take(b, Buffer.from("b")))).toBe("LockHeld")
-        expect(yield* currentHolder).toBe("a")
-        yield* places.take(a, Buffer.from("another word"))
-        expect(yield* currentHolder).toBe("another word")
+  it.live(
+    "is kept between its requests, in order of arrival, even if another RemoteLockWaiter instance serves them",
+    () =>
+      Effect.gen(function* () {
+        const context = yield* services
+        yield* Effect.gen(function* () {
+          const places = yield* RemoteLockWaiter.make
+          const currentHolder = Effect.map(places.holder(name), (found) =>
+            Buffer.from(found!.value).toString()
+          )
+          const [a, b, c] = [yield* granted(long), yield* granted(short), yield* granted(short)]
+          const first = yield* places.take(a, Buffer.from("a"))
+          expect(yield* places.take(a)).toEqual(first)
+          expect(yield* tagOf(places.take(b, Buffer.from("b")))).toBe("LockHeld")
+          expect(yield* currentHolder).toBe("a")
+          yield* places.take(a, Buffer.from("another word"))
+          expect(yield* currentHolder).toBe("another word")
 
-        // Only the stored queue decides the order: this new instance has no memory of earlier callers.
-        const others = yield* RemoteLockWaiter.make
-        const patient = (place: RemoteLockWaiter.Place) =>
-          Effect.retry(others.take(place), { while: ({ _tag }) => _tag === "LockHeld" })
-        const waiting = yield* Effect.forkChild(patient(c))
-        const keptAlive = yield* Effect.forkChild(patient(b))
-        expect(yield* places.leave(a)).toMatchObject({ deleted: true })
-        const second = yield* Fiber.join(keptAlive)
-        expect(second.fencing).toBeGreaterThan(first.fencing)
-        yield* places.leave(b)
-        expect((yield* Fiber.join(waiting)).fencing).toBeGreaterThan(second.fencing)
-      }).pipe(Effect.provideContext(context))
-    }).pipe(Effect.scoped)
+          // Only the stored queue decides the order: this new instance has no memory of earlier callers.
+          const others = yield* RemoteLockWaiter.make
+          const patient = (place: RemoteLockWaiter.Place) =>
+            Effect.retry(others.take(place), { while: ({ _tag }) => _tag === "LockHeld" })
+          const waiting = yield* Effect.forkChild(patient(c))
+          const keptAlive = yield* Effect.forkChild(patient(b))
+          expect(yield* places.leave(a)).toMatchObject({ deleted: true })
+          const second = yield* Fiber.join(keptAlive)
+          expect(second.fencing).toBeGreaterThan(first.fencing)
+          yield* places.leave(b)
+          expect((yield* Fiber.join(waiting)).fencing).toBeGreaterThan(second.fencing)
+        }).pipe(Effect.provideContext(context))
+      }).pipe(Effect.scoped)
   )
 
-  it.live("ends with its lease, and shares the queue with callers of `withLock`", () =>
-    Effect.gen(function* () {
-      const context = yield* services
-      yield* Effect.gen(function* () {
-        const places = yield* RemoteLockWaiter.make
-        const { revoke } = yield* Leases
-        const { withLock } = yield* Locks
-        const place = yield* granted(short)
-        const { fencing } = yield* places.take(place)
-        const isIn = yield* Deferred.make<number>()
-        const free = yield* Deferred.make<void>()
-        const holding = yield* Effect.forkChild(
-          withLock(name, (held) =>
-            Effect.andThen(Deferred.succeed(isIn, held.fencing), Deferred.await(free))
+  it.live(
+    "is lost when its lease expires, so the lock passes to a waiting caller of `withLock`",
+    () =>
+      Effect.gen(function* () {
+        const context = yield* services
+        yield* Effect.gen(function* () {
+          const places = yield* RemoteLockWaiter.make
+          const { revoke } = yield* Leases
+          const { withLock } = yield* Locks
+          const place = yield* granted(short)
+          const { fencing } = yield* places.take(place)
+          const isIn = yield* Deferred.make<number>()
+          const free = yield* Deferred.make<void>()
+          const holding = yield* Effect.forkChild(
+            withLock(name, (held) =>
+              Effect.andThen(Deferred.succeed(isIn, held.fencing), Deferred.await(free))
+            )
           )
-        )
-        // The lease is not renewed, as if its holder had died.
-        expect(yield* Deferred.await(isIn)).toBeGreaterThan(fencing)
-        expect(yield* tagOf(places.take(place))).toBe("LeaseUnknown")
-        const late = yield* granted(short)
-        expect(yield* tagOf(places.take(late))).toBe("LockHeld")
-        yield* revoke(late.leaseId)
-        yield* Deferred.succeed(free, undefined)
-        yield* Fiber.join(holding)
-        expect(yield* Effect.repeat(places.holder(name), { until: (found) => !found })).toBe(
-          undefined
-        )
-      }).pipe(Effect.provideContext(context))
-    }).pipe(Effect.scoped)
+          // The lease is not renewed, as if its holder had died.
+          expect(yield* Deferred.await(isIn)).toBeGreaterThan(fencing)
+          expect(yield* tagOf(places.take(place))).toBe("LeaseUnknown")
+          const late = yield* granted(short)
+          expect(yield* tagOf(places.take(late))).toBe("LockHeld")
+          yield* revoke(late.leaseId)
+          yield* Deferred.succeed(free, undefined)
+          yield* Fiber.join(holding)
+          expect(yield* Effect.repeat(places.holder(name), { until: (found) => !found })).toBe(
+            undefined
+          )
+        }).pipe(Effect.provideContext(context))
+      }).pipe(Effect.scoped)
   )
 })

@@ -40,14 +40,14 @@ const checkLongUse = Effect.fnUntraced(function* <E, R>(
   expect(counts).toEqual([1, 1, 0])
 })
 
-describe("the shared lease is revoked one TTL after its last use by", () => {
-  it.effect("a long holder of a lock", () =>
+describe("the lease that a program's locks or queue items share", () => {
+  it.effect("stays alive while a lock is held, and is revoked one TTL after the release", () =>
     checkLongUse(LocksLive.withLock("a")).pipe(
       Effect.provide(Layer.provideMerge(locks(), quietNode()))
     )
   )
 
-  it.effect("a long consumer of a queue item", () =>
+  it.effect("stays alive while a queue item is processed, and is revoked one TTL afterwards", () =>
     Effect.gen(function* () {
       const queue = yield* PersistedQueue.make({ name: "q", schema: Schema.Int })
       yield* queue.offer(1)
@@ -62,39 +62,46 @@ describe("the shared lease is revoked one TTL after its last use by", () => {
     )
   )
 
-  it.effect("the pending write of a caller that was interrupted", () =>
-    checkLongUse(
-      Effect.fnUntraced(function* (work) {
-        const store = yield* KvStore
-        const put: typeof store.put = (...input) => Effect.andThen(work, store.put(...input))
-        const slow = yield* Layer.build(
-          Layer.provide(locks(), Layer.succeed(KvStore, { ...store, put }))
-        )
-        yield* Effect.timeoutOption(Effect.provide(LocksLive.withLock(Effect.void, "a"), slow), 500)
-        yield* work
-      })
-    ).pipe(Effect.scoped, Effect.provide(quietNode()))
+  it.effect(
+    "stays alive while an interrupted lock attempt still has a write pending, and is revoked one TTL afterwards",
+    () =>
+      checkLongUse(
+        Effect.fnUntraced(function* (work) {
+          const store = yield* KvStore
+          const put: typeof store.put = (...input) => Effect.andThen(work, store.put(...input))
+          const slow = yield* Layer.build(
+            Layer.provide(locks(), Layer.succeed(KvStore, { ...store, put }))
+          )
+          yield* Effect.timeoutOption(
+            Effect.provide(LocksLive.withLock(Effect.void, "a"), slow),
+            500
+          )
+          yield* work
+        })
+      ).pipe(Effect.scoped, Effect.provide(quietNode()))
   )
 })
 
-it.effect("a waiter keeps its lease and its place for longer than the TTL", () =>
-  Effect.gen(function* () {
-    const done = yield* Latch.make()
-    const start = (work: Effect.Effect<void>) =>
-      Effect.forkChild(Effect.provide(LocksLive.withLock(work, "a"), Layer.fresh(locks())))
-    yield* Effect.andThen(start(done.await), settled)
-    const waiter = yield* start(Effect.void)
-    const ids = Leases.use(({ list }) =>
-      Effect.map(list, (all) => all.map(({ leaseId }) => leaseId))
-    )
-    const before = yield* Effect.andThen(pass(500), ids)
-    expect([before.length, yield* Effect.andThen(pass(4 * ttlMillis), ids)]).toEqual([2, before])
-    yield* Effect.andThen(done.open, Fiber.join(waiter))
-  }).pipe(Effect.provide(quietNode()))
+it.effect(
+  "a caller that waits for a lock for several TTLs keeps the same lease, and then gets the lock",
+  () =>
+    Effect.gen(function* () {
+      const done = yield* Latch.make()
+      const start = (work: Effect.Effect<void>) =>
+        Effect.forkChild(Effect.provide(LocksLive.withLock(work, "a"), Layer.fresh(locks())))
+      yield* Effect.andThen(start(done.await), settled)
+      const waiter = yield* start(Effect.void)
+      const ids = Leases.use(({ list }) =>
+        Effect.map(list, (all) => all.map(({ leaseId }) => leaseId))
+      )
+      const before = yield* Effect.andThen(pass(500), ids)
+      expect([before.length, yield* Effect.andThen(pass(4 * ttlMillis), ids)]).toEqual([2, before])
+      yield* Effect.andThen(done.open, Fiber.join(waiter))
+    }).pipe(Effect.provide(quietNode()))
 )
 
 it.effect.each([-1, 0, 1])(
-  "a caller that arrives %i ms after the idle shared lease starts to be revoked gets a valid lease",
+  "a caller gets a valid lease if it arrives %i ms after the program starts to revoke its idle shared lease",
   (millis) =>
     Effect.gen(function* () {
       const revoked = new Set<string>()

@@ -17,23 +17,25 @@ const fencing = SealogLocks.Holding.useSync((held) => held.fencing)
 const tryLock = SealogLocks.withLockIfAvailable(fencing, "job")
 
 describe("withLockIfAvailable", () => {
-  it.effect("skips its work while the lock is held, and leaves the line", () =>
-    Effect.gen(function* () {
-      const [holder, other] = [yield* anotherProcess, yield* anotherProcess]
-      const tries = Effect.forEach([holder, other], (locks) => Effect.provide(tryLock, locks))
-      const [first, results] = yield* Effect.all([fencing, tries]).pipe(
-        SealogLocks.withLock("job"),
-        Effect.provide(holder)
-      )
-      expect(results).toEqual([Option.none(), Option.none()])
-      // This call would wait forever behind a place that a skipped call has left in the line.
-      const second = yield* Effect.provide(SealogLocks.withLock(fencing, "job"), other)
-      expect(second).toBeGreaterThan(first)
-      expect(Option.getOrThrow(yield* Effect.provide(tryLock, other))).toBeGreaterThan(second)
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "skips its work if the lock is already held, and does not stay in the lock's queue",
+    () =>
+      Effect.gen(function* () {
+        const [holder, other] = [yield* anotherProcess, yield* anotherProcess]
+        const tries = Effect.forEach([holder, other], (locks) => Effect.provide(tryLock, locks))
+        const [first, results] = yield* Effect.all([fencing, tries]).pipe(
+          SealogLocks.withLock("job"),
+          Effect.provide(holder)
+        )
+        expect(results).toEqual([Option.none(), Option.none()])
+        // This call would wait forever behind a place that a skipped call has left in the line.
+        const second = yield* Effect.provide(SealogLocks.withLock(fencing, "job"), other)
+        expect(second).toBeGreaterThan(first)
+        expect(Option.getOrThrow(yield* Effect.provide(tryLock, other))).toBeGreaterThan(second)
+      }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("lets exactly one of many simultaneous callers in", () =>
+  it.effect("runs the work of exactly one of several simultaneous callers", () =>
     Effect.gen(function* () {
       const processes = yield* Effect.replicateEffect(anotherProcess, 3)
       const othersEnded = yield* Deferred.make<void>()
@@ -55,7 +57,7 @@ describe("withLockIfAvailable", () => {
     }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("gets a new lease if the cluster has ended the old lease", () =>
+  it.effect("still acquires a free lock after the program's previous lease was revoked", () =>
     Effect.gen(function* () {
       const attempt = Effect.provide(tryLock, yield* anotherProcess)
       yield* attempt
@@ -88,32 +90,39 @@ it.effect(
 )
 
 describe("SealogLeases.keep", () => {
-  it.effect("keeps its keys beyond the ttl, and removes them when the scope closes", () =>
-    Effect.gen(function* () {
-      yield* Effect.scoped(
-        Effect.gen(function* () {
-          const { leaseId } = yield* SealogLeases.keep("3 seconds")
-          yield* Kv.put("here", "yes", { lease: leaseId })
-          for (let step = 0; step < 20; step++) {
-            yield* TestClock.adjust(500)
-            expect(yield* Kv.getText("here")).toBe("yes")
-          }
-        })
-      )
-      expect(yield* Kv.getText("here")).toBeUndefined()
-    }).pipe(Effect.provide(quietNode()))
+  it.effect(
+    "keeps the lease's keys alive beyond the TTL, and removes them when the scope closes",
+    () =>
+      Effect.gen(function* () {
+        yield* Effect.scoped(
+          Effect.gen(function* () {
+            const { leaseId } = yield* SealogLeases.keep("3 seconds")
+            yield* Kv.put("here", "yes", { lease: leaseId })
+            for (let step = 0; step < 20; step++) {
+              yield* TestClock.adjust(500)
+              expect(yield* Kv.getText("here")).toBe("yes")
+            }
+          })
+        )
+        expect(yield* Kv.getText("here")).toBeUndefined()
+      }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect("reports a lost lease, and refuses a ttl that is out of range", () =>
-    Effect.gen(function* () {
-      const { leaseId, lost } = yield* SealogLeases.keep("3 seconds")
-      const waiting = yield* Effect.forkChild(lost)
-      yield* (yield* Leases).revoke(leaseId)
-      yield* TestClock.adjust("3 seconds")
-      yield* Fiber.join(waiting)
-      for (const ttl of ["1 millis", Number.POSITIVE_INFINITY] as const) {
-        expect((yield* Effect.flip(SealogLeases.keep(ttl)))._tag).toBe("LeaseTimeOutOfRange")
-      }
-    }).pipe(Effect.provide(quietNode()), Effect.provideService(References.MinimumLogLevel, "None"))
+  it.effect(
+    "completes `lost` when the lease is revoked, and refuses a TTL that is out of range",
+    () =>
+      Effect.gen(function* () {
+        const { leaseId, lost } = yield* SealogLeases.keep("3 seconds")
+        const waiting = yield* Effect.forkChild(lost)
+        yield* (yield* Leases).revoke(leaseId)
+        yield* TestClock.adjust("3 seconds")
+        yield* Fiber.join(waiting)
+        for (const ttl of ["1 millis", Number.POSITIVE_INFINITY] as const) {
+          expect((yield* Effect.flip(SealogLeases.keep(ttl)))._tag).toBe("LeaseTimeOutOfRange")
+        }
+      }).pipe(
+        Effect.provide(quietNode()),
+        Effect.provideService(References.MinimumLogLevel, "None")
+      )
   )
 })
