@@ -77,7 +77,7 @@ it.live(
 )
 
 it.live(
-  "a streamed reply fails if a chunk exceeds the size limit, and the entity still serves the next request",
+  "a streamed reply of an Effect cluster entity fails if a chunk exceeds the size limit, and the entity still serves the next request",
   () => {
     const Files = Entity.make("Files", [
       Rpc.make("read", { payload: { size: Schema.Int }, success: Schema.String, stream: true })

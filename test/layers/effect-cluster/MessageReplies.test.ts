@@ -50,7 +50,7 @@ it.effect(
 )
 
 it.effect(
-  "the message storage stores a reply of the maximum size inside a transaction, and stores a defect instead of a larger reply",
+  "the message storage stores a reply of the maximum size inside a transaction, and replaces a larger reply with an error that names the limit",
   () =>
     Effect.gen(function* () {
       const { keysUnder, replies, storage } = yield* setUp
@@ -66,7 +66,7 @@ it.effect(
 )
 
 it.effect(
-  "a crash while a large reply is stored in pieces leaves no visible reply, and the next reply removes the pieces",
+  "a crash while a large reply is being split across several keys leaves no visible reply, and the next reply removes those keys",
   () =>
     Effect.gen(function* () {
       const { beforeTxn, keysUnder, replies, storage } = yield* setUp
@@ -83,7 +83,7 @@ it.effect(
 )
 
 it.effect.each([1, 2, 3])(
-  "saving a large reply fails if another reply to the same request is stored before its write number %i",
+  "saving a large reply in several transactions fails if another reply to the same request is stored before transaction %i",
   (number) =>
     Effect.gen(function* () {
       const { beforeTxn, replies, storage } = yield* setUp
@@ -96,7 +96,7 @@ it.effect.each([1, 2, 3])(
 )
 
 it.effect(
-  "a large reply is stored whole, even if a concurrent save that rolls back overwrites some of its pieces",
+  "a large reply that is split across several keys is stored intact, even if a concurrent save overwrites those keys and rolls back",
   () =>
     Effect.gen(function* () {
       const { beforeTxn, replies, storage } = yield* setUp
@@ -119,7 +119,7 @@ it.effect(
 )
 
 it.effect(
-  "`clearAddress` also removes a reply chunk that is stored while it removes the request",
+  "the message storage's `clearAddress` leaves no key behind, even if a reply chunk is saved while it deletes the request",
   () =>
     Effect.gen(function* () {
       const { beforeTxn, keysUnder, storage } = yield* setUp
@@ -129,18 +129,20 @@ it.effect(
     })
 )
 
-it.effect("`deleteProcessed` keeps a request whose replies are cleared while it runs", () =>
-  Effect.gen(function* () {
-    const { beforeTxn, storage } = yield* setUp
-    yield* storage.saveReply(exit(7, 1))
-    beforeTxn(1, storage.clearReplies(flake(idAt(1))))
-    assert.strictEqual(yield* storage.deleteProcessed(retention), 0)
-    assert.deepStrictEqual(yield* given(storage), [1])
-  })
+it.effect(
+  "the message storage's `deleteProcessed` keeps a request that becomes unprocessed again because its replies are cleared concurrently",
+  () =>
+    Effect.gen(function* () {
+      const { beforeTxn, storage } = yield* setUp
+      yield* storage.saveReply(exit(7, 1))
+      beforeTxn(1, storage.clearReplies(flake(idAt(1))))
+      assert.strictEqual(yield* storage.deleteProcessed(retention), 0)
+      assert.deepStrictEqual(yield* given(storage), [1])
+    })
 )
 
 it.effect(
-  "a large final reply is stored in pieces that earlier releases ignore, and a missing piece is reported as ReplyDamaged",
+  "a large final reply is split across keys that earlier releases ignore, and reading it fails with ReplyDamaged if one key is missing",
   () =>
     Effect.gen(function* () {
       const { keysUnder, replies, storage, store } = yield* setUp

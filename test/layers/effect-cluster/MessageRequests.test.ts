@@ -79,7 +79,7 @@ it.effect(
 )
 
 it.effect(
-  "requests with negative ids are delivered in order, and can be completed even if an earlier release stored them",
+  "the message storage delivers requests with negative ids in order, and can complete such a request that an earlier release stored",
   () =>
     Effect.gen(function* () {
       const { keysUnder, storage, store } = yield* setUp

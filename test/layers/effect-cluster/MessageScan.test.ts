@@ -9,7 +9,7 @@ import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { given, now, request, save } from "../../contracts/MessageStorage.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
-describe("MessageScan", () => {
+describe("the scan for unprocessed messages", () => {
   const keys = MessageRecords.keysUnder("message/")
   const began = () => {
     const clock = { millis: 0 }
@@ -18,7 +18,7 @@ describe("MessageScan", () => {
   const fromOf = (scan: MessageScan) =>
     scan.begin(now).spans.map((span) => (span._tag === "Between" ? span.from : undefined))
 
-  it("scans a short list in full each time", () => {
+  it("reads the whole backlog every time while the backlog is short", () => {
     const { scan } = began()
     for (let round = 0; round < 3; round++) {
       assert.deepStrictEqual(fromOf(scan), [keys.allPending])
@@ -26,7 +26,7 @@ describe("MessageScan", () => {
     }
   })
 
-  it("scans only new messages for a while after a full pass over a long list", () => {
+  it("reads only new messages for a while after it has read all of a long backlog", () => {
     const { clock, scan } = began()
     assert.isTrue(scan.begin(now).isPass)
     scan.passed(10_000, undefined)
@@ -40,7 +40,7 @@ describe("MessageScan", () => {
     assert.deepStrictEqual(fromOf(scan), [keys.allPending])
   })
 
-  it("makes another full pass if it is restarted during a pass", () => {
+  it("reads the whole backlog again if `restart` is called while it is reading", () => {
     const { scan } = began()
     scan.begin(now)
     scan.restart()
@@ -48,7 +48,7 @@ describe("MessageScan", () => {
     assert.deepStrictEqual(fromOf(scan), [keys.allPending])
   })
 
-  it("resumes where it reached its limit, and then scans the new messages", () => {
+  it("continues at the next key if the previous scan stopped at its message limit, and then reads the new messages", () => {
     const { scan } = began()
     scan.begin(now)
     const next = keys.pending("77", null)
@@ -58,34 +58,36 @@ describe("MessageScan", () => {
     assert.lengthOf(recent, 2)
   })
 
-  it.live("reads each row only a few times while a long backlog is delivered", () =>
-    Effect.gen(function* () {
-      const { node } = yield* servedNode
-      const store = Context.get(node, KvStore)
-      let rows = 0
-      const range: typeof store.range = (options) =>
-        Effect.tap(store.range(options), ({ entries }) =>
-          Effect.sync(() => {
-            rows += entries.length
-          })
+  it.live(
+    "reads each stored message only a few times on average while a long backlog is delivered",
+    () =>
+      Effect.gen(function* () {
+        const { node } = yield* servedNode
+        const store = Context.get(node, KvStore)
+        let rows = 0
+        const range: typeof store.range = (options) =>
+          Effect.tap(store.range(options), ({ entries }) =>
+            Effect.sync(() => {
+              rows += entries.length
+            })
+          )
+        const storage = yield* Effect.provideService(
+          SealogMessageStorage.makeEncoded({ prefix: "cluster/" }),
+          KvStore,
+          { ...store, range }
         )
-      const storage = yield* Effect.provideService(
-        SealogMessageStorage.makeEncoded({ prefix: "cluster/" }),
-        KvStore,
-        { ...store, range }
-      )
-      const count = 4_000
-      const all = Array.from({ length: count }, (_, at) => save(storage, request(at)))
-      yield* Effect.all(all, { concurrency: 256, discard: true })
-      const delivered = new Set<unknown>()
-      // At this time, all messages are old.
-      const scan = given(storage, [1], { limit: 250 }, now + 60_000)
-      for (let messages = yield* scan; messages.length > 0; messages = yield* scan) {
-        for (const one of messages) delivered.add(one)
-      }
-      assert.strictEqual(delivered.size, count)
-      // A page holds more rows than the limit, so it is read again for the rest.
-      assert.isBelow(rows, 6 * count)
-    }).pipe(Effect.scoped)
+        const count = 4_000
+        const all = Array.from({ length: count }, (_, at) => save(storage, request(at)))
+        yield* Effect.all(all, { concurrency: 256, discard: true })
+        const delivered = new Set<unknown>()
+        // At this time, all messages are old.
+        const scan = given(storage, [1], { limit: 250 }, now + 60_000)
+        for (let messages = yield* scan; messages.length > 0; messages = yield* scan) {
+          for (const one of messages) delivered.add(one)
+        }
+        assert.strictEqual(delivered.size, count)
+        // A page holds more rows than the limit, so it is read again for the rest.
+        assert.isBelow(rows, 6 * count)
+      }).pipe(Effect.scoped)
   )
 })

@@ -12,7 +12,7 @@ import * as SealogMessageStorage from "../../../src/layers/effect-cluster/Sealog
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 
 it.effect(
-  "a call to a store that does not answer keeps waiting while the runner is up, and fails two seconds after its shutdown",
+  "a message storage call to an unresponsive store keeps waiting while the runner is up, and fails two seconds after the runner's shutdown",
   () => {
     let isSilent = true
     let isShutdown = false

@@ -36,7 +36,7 @@ const setUp = Effect.gen(function* () {
 })
 
 it.effect.each(["range", "watch", "grant", "txn", "answer"])(
-  "a queue worker survives temporary failures of the call: %s",
+  "a queue worker still receives its item after three timeouts at this step of taking it: %s",
   (broken) =>
     Effect.gen(function* () {
       const { context, hooks, offer, program, store } = yield* setUp
@@ -73,15 +73,17 @@ it.effect.each(["range", "watch", "grant", "txn", "answer"])(
     })
 )
 
-it.effect("a worker can be interrupted during an outage, and fails on a lasting refusal", () =>
-  Effect.gen(function* () {
-    const { hooks, program } = yield* setUp
-    const take = Effect.provide(takeId(yield* program()), Logger.layer([]))
-    hooks.range = () => Effect.fail(timedOut)
-    yield* Fiber.interrupt(yield* start(take))
-    hooks.range = () => Effect.fail({ _tag: "AccessDenied", message: "denied" } as never)
-    assert.strictEqual((yield* Effect.flip(take)).message, "denied")
-  })
+it.effect(
+  "a queue worker can be interrupted while the store keeps timing out, and fails if the store denies access",
+  () =>
+    Effect.gen(function* () {
+      const { hooks, program } = yield* setUp
+      const take = Effect.provide(takeId(yield* program()), Logger.layer([]))
+      hooks.range = () => Effect.fail(timedOut)
+      yield* Fiber.interrupt(yield* start(take))
+      hooks.range = () => Effect.fail({ _tag: "AccessDenied", message: "denied" } as never)
+      assert.strictEqual((yield* Effect.flip(take)).message, "denied")
+    })
 )
 
 it.effect(

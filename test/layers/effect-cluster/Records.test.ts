@@ -11,7 +11,7 @@ it.effect.each([
   { _tag: "NotLeader", takesMillis: 4_000, attemptCount: 3 },
   { _tag: "ValueTooLarge", takesMillis: 0, attemptCount: 1 }
 ])(
-  "a call that keeps failing with $_tag is attempted $attemptCount times",
+  "the retry policy of the Effect cluster storages gives a call that keeps failing with $_tag a total of $attemptCount attempt(s)",
   ({ _tag, attemptCount, takesMillis }) =>
     Effect.gen(function* () {
       let count = 0

@@ -54,7 +54,7 @@ it.effect.each([
 )
 
 it.effect.each(["release", "releaseAll"] as const)(
-  "a delayed %s does not free a shard that was acquired again",
+  "a runner's `%s` call that reaches the store late does not free a shard that the runner has since acquired again",
   (method) =>
     Effect.gen(function* () {
       const { join } = yield* RunnerStores.make(35_000)
@@ -80,11 +80,13 @@ it.effect.each(["release", "releaseAll"] as const)(
     })
 )
 
-it.effect("a runner cannot refresh a shard that it never held, even at clock time zero", () =>
-  Effect.gen(function* () {
-    const storage = yield* (yield* RunnerStores.make(35_000)).join
-    expect(yield* storage.refresh(a.address, [shard])).toEqual([])
-  })
+it.effect(
+  "a runner cannot refresh the lock of a shard that it never acquired, even while the clock reads zero",
+  () =>
+    Effect.gen(function* () {
+      const storage = yield* (yield* RunnerStores.make(35_000)).join
+      expect(yield* storage.refresh(a.address, [shard])).toEqual([])
+    })
 )
 
 // Effect probes an unhealthy storage with an empty refresh, and gives the probe little time.

@@ -29,7 +29,7 @@ const setUp = Effect.gen(function* () {
   return { expireUntil, first, join, leases, putReleased, second, store }
 })
 
-it("a freed runner number is reused last, however long it was held", () => {
+it("a freed machine id is assigned to a runner again only after the other free ids, however long it was in use", () => {
   for (const heldFor of [0, 1_023, 1_500]) {
     let history: ReadonlyArray<number> = []
     const draw = (...taken: ReadonlyArray<number>) => {
@@ -48,21 +48,23 @@ it("a freed runner number is reused last, however long it was held", () => {
   }
 })
 
-it.effect("does not reuse the number of a runner that left, expired or restarted", () =>
-  Effect.gen(function* () {
-    const { expireUntil, first, join, second } = yield* setUp
-    const numbers = [yield* first.register(a, true)]
-    expect(yield* first.register(a, true)).toBe(numbers[0])
-    yield* first.unregister(a.address)
-    numbers.push(yield* second.register(b, true), yield* first.register(a, true))
-    yield* expireUntil(1)
-    numbers.push(yield* second.register(c, true), yield* first.register(a, true))
-    numbers.push(yield* (yield* join).register(a, true))
-    expect(new Set(numbers).size).toBe(6)
-  })
+it.effect(
+  "a runner that registers does not get the machine id of a runner that unregistered, expired or restarted",
+  () =>
+    Effect.gen(function* () {
+      const { expireUntil, first, join, second } = yield* setUp
+      const numbers = [yield* first.register(a, true)]
+      expect(yield* first.register(a, true)).toBe(numbers[0])
+      yield* first.unregister(a.address)
+      numbers.push(yield* second.register(b, true), yield* first.register(a, true))
+      yield* expireUntil(1)
+      numbers.push(yield* second.register(c, true), yield* first.register(a, true))
+      numbers.push(yield* (yield* join).register(a, true))
+      expect(new Set(numbers).size).toBe(6)
+    })
 )
 
-it.effect("runners that register at once get different numbers", () =>
+it.effect("runners that register concurrently get different machine ids", () =>
   Effect.gen(function* () {
     const { join } = yield* setUp
     const numbers = yield* Effect.forEach(
@@ -94,7 +96,7 @@ it.effect(
 )
 
 it.effect.each([true, false])(
-  "a runner's records expire with its lease, even after another runner has set its health to %s",
+  "a runner's registration expires with its lease, even after another runner has set its `isHealthy` to %s",
   (isHealthy) =>
     Effect.gen(function* () {
       const { expireUntil, first, second, store } = yield* setUp
@@ -111,7 +113,7 @@ it.effect.each([true, false])(
 )
 
 it.effect(
-  "a runner can register again, and gets a new number, after an operator has revoked its lease",
+  "a runner can register again, and gets a new machine id, after an operator has revoked its lease",
   () =>
     Effect.gen(function* () {
       const { first, leases } = yield* setUp
@@ -123,7 +125,7 @@ it.effect(
 )
 
 it.effect(
-  "a runner of an earlier release that takes over an address stays listed, and its number is given to no other runner",
+  "a runner of an earlier release that takes over another runner's address stays listed, and no new runner gets its machine id",
   () =>
     Effect.gen(function* () {
       const { expireUntil, first, putReleased, second, store } = yield* setUp
@@ -137,7 +139,7 @@ it.effect(
 )
 
 it.effect(
-  "a runner that registers replaces the record that an earlier release left for its address with a record that expires",
+  "a runner that registers replaces the permanent registration that an earlier release left for its address with a registration that expires",
   () =>
     Effect.gen(function* () {
       const { expireUntil, first, putReleased, second, store } = yield* setUp

@@ -23,7 +23,7 @@ import { servedNode } from "../../support/ServedNode.ts"
 const ours = SealogMessageStorage.makeEncoded({ prefix: "cluster/" })
 
 describeMessageStorage(
-  "MessageStorage in Sealog, by a client",
+  "Sealog's MessageStorage over a remote client",
   Effect.gen(function* () {
     const { address } = yield* servedNode
     const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
@@ -32,12 +32,12 @@ describeMessageStorage(
 )
 
 describeMessageStorage(
-  "MessageStorage in Sealog, of a node in the program",
+  "Sealog's MessageStorage on an embedded node",
   Effect.flatMap(servedNode, ({ node }) => Effect.provideContext(ours, node))
 )
 
 describeMessageStorage(
-  "MessageStorage of Effect in memory",
+  "Effect's in-memory MessageStorage",
   MessageStorage.MemoryDriver.make.pipe(
     Effect.map(({ encoded }) => encoded),
     Effect.provide(Snowflake.layerGenerator)
@@ -72,23 +72,25 @@ it.live(
     }).pipe(Effect.scoped)
 )
 
-it.live("delivers the requests of a failed scan in the next scan", () =>
-  Effect.gen(function* () {
-    const { node } = yield* servedNode
-    const store = Context.get(node, KvStore)
-    let pages = 0
-    let lostPage = 0
-    const range: typeof store.range = (options) =>
-      Effect.suspend(() => {
-        pages += 1
-        return pages === lostPage ? Effect.die("lost") : store.range(options)
-      })
-    const storage = yield* Effect.provideService(ours, KvStore, { ...store, range })
-    for (const at of [1, 2, 3]) yield* save(storage, request(at))
-    assert.deepStrictEqual(yield* given(storage, [1], { limit: 1 }), [1])
-    // The next scan finds both messages on its first page, and then loses its second page.
-    lostPage = pages + 2
-    assert.isTrue(Exit.isFailure(yield* Effect.exit(given(storage))))
-    assert.deepStrictEqual(yield* given(storage), [2, 3])
-  }).pipe(Effect.scoped)
+it.live(
+  "if a scan for unprocessed messages fails midway, the next scan delivers the requests that it had found",
+  () =>
+    Effect.gen(function* () {
+      const { node } = yield* servedNode
+      const store = Context.get(node, KvStore)
+      let pages = 0
+      let lostPage = 0
+      const range: typeof store.range = (options) =>
+        Effect.suspend(() => {
+          pages += 1
+          return pages === lostPage ? Effect.die("lost") : store.range(options)
+        })
+      const storage = yield* Effect.provideService(ours, KvStore, { ...store, range })
+      for (const at of [1, 2, 3]) yield* save(storage, request(at))
+      assert.deepStrictEqual(yield* given(storage, [1], { limit: 1 }), [1])
+      // The next scan finds both messages on its first page, and then loses its second page.
+      lostPage = pages + 2
+      assert.isTrue(Exit.isFailure(yield* Effect.exit(given(storage))))
+      assert.deepStrictEqual(yield* given(storage), [2, 3])
+    }).pipe(Effect.scoped)
 )

@@ -27,32 +27,38 @@ const joined = (address: string, lockExpiration?: number) =>
   )
 
 describePersistedQueue(
-  "PersistedQueue in Sealog, each program with a client",
+  "Sealog's PersistedQueue with one client per program",
   Effect.map(servedNode, ({ address }) => joined(address))
 )
 
 describePersistedQueue(
-  "PersistedQueue of Effect in memory",
+  "Effect's in-memory PersistedQueue",
   Effect.map(Layer.build(Layer.fresh(PersistedQueue.layerStoreMemory)), (context) =>
     Effect.succeed(Context.get(context, PersistedQueue.PersistedQueueStore))
   ),
   1
 )
 
-it.live("delivers an item to another program once its consumer has stopped", () =>
-  Effect.gen(function* () {
-    const { address } = yield* servedNode
-    const options = { name: "jobs", maxAttempts: 2, retryDelay: () => Effect.die("nothing fails") }
-    const program = yield* Scope.make()
-    const store = yield* Scope.provide(joined(address), program)
-    yield* store.offer({ name: "jobs", id: "1", element: { job: 1 }, isCustomId: true })
-    // Take the item and never report its outcome.
-    yield* Scope.provide(store.take(options), yield* Scope.make())
-    yield* Scope.close(program, Exit.void)
-    const other = yield* joined(address)
-    const item = yield* other.take(options)
-    assert.deepStrictEqual(item, { id: "1", attempts: 2, element: { job: 1 } })
-  }).pipe(Effect.scoped)
+it.live(
+  "a queue delivers an item to another program if the program that took it stops without completing it",
+  () =>
+    Effect.gen(function* () {
+      const { address } = yield* servedNode
+      const options = {
+        name: "jobs",
+        maxAttempts: 2,
+        retryDelay: () => Effect.die("nothing fails")
+      }
+      const program = yield* Scope.make()
+      const store = yield* Scope.provide(joined(address), program)
+      yield* store.offer({ name: "jobs", id: "1", element: { job: 1 }, isCustomId: true })
+      // Take the item and never report its outcome.
+      yield* Scope.provide(store.take(options), yield* Scope.make())
+      yield* Scope.close(program, Exit.void)
+      const other = yield* joined(address)
+      const item = yield* other.take(options)
+      assert.deepStrictEqual(item, { id: "1", attempts: 2, element: { job: 1 } })
+    }).pipe(Effect.scoped)
 )
 
 it.live(

@@ -11,7 +11,7 @@ import { describeRunnerStorage } from "../../contracts/RunnerStorage.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 describeRunnerStorage(
-  "RunnerStorage in Sealog, each runner with a client",
+  "Sealog's RunnerStorage with one client per runner",
   Effect.map(servedNode, ({ address }) => (shardLockExpiration: number) => {
     const storage = SealogRunnerStorage.layer({ prefix: "cluster/" }).pipe(
       Layer.provide(ShardingConfig.layer({ shardLockExpiration })),
@@ -24,7 +24,7 @@ describeRunnerStorage(
 )
 
 describeRunnerStorage(
-  "RunnerStorage of Effect in memory",
+  "Effect's in-memory RunnerStorage",
   Effect.map(RunnerStorage.makeMemory, (storage) => () => Effect.succeed(storage)),
   1
 )
