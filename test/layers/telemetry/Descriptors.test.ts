@@ -8,8 +8,8 @@ import type { NodeEvent } from "../../../src/domain/telemetry/NodeEvent.ts"
 import * as Descriptors from "../../../src/layers/telemetry/Descriptors.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 
-describe("file descriptors", () => {
-  it("are counted", (context) => {
+describe("the file descriptor monitor", () => {
+  it("reports a count that rises and falls as the process opens and closes files", (context) => {
     const read = Descriptors.reader()
     const before = read()
     context.skip(before === undefined, "no reason to count: this system has no /proc")
@@ -20,25 +20,27 @@ describe("file descriptors", () => {
     expect(before!.countMax).toBeGreaterThan(before!.openCount)
   })
 
-  it.effect("cause one event when they run low, and one when there are enough again", () =>
-    Effect.gen(function* () {
-      const events: Array<NodeEvent> = []
-      const report = (event: NodeEvent) => void events.push(event)
-      let openCount = 90
-      yield* Layer.build(
-        Descriptors.watch(() => ({ openCount, countMax: 100 })).pipe(
-          Layer.provide(Layer.succeed(Telemetry, { report } as Telemetry["Service"]))
+  it.effect(
+    "logs one event when free descriptors run low, and one when there are enough again",
+    () =>
+      Effect.gen(function* () {
+        const events: Array<NodeEvent> = []
+        const report = (event: NodeEvent) => void events.push(event)
+        let openCount = 90
+        yield* Layer.build(
+          Descriptors.watch(() => ({ openCount, countMax: 100 })).pipe(
+            Layer.provide(Layer.succeed(Telemetry, { report } as Telemetry["Service"]))
+          )
         )
-      )
-      const at = (count: number) => {
-        openCount = count
-        return TestClock.adjust("2 seconds")
-      }
-      for (const count of [90, 91, 100, 85, 81, 80, 50]) yield* at(count)
-      expect(events).toEqual([
-        { _tag: "DescriptorsLow", openCount: 91, countMax: 100 },
-        { _tag: "DescriptorsEnough", openCount: 80, countMax: 100 }
-      ])
-    })
+        const at = (count: number) => {
+          openCount = count
+          return TestClock.adjust("2 seconds")
+        }
+        for (const count of [90, 91, 100, 85, 81, 80, 50]) yield* at(count)
+        expect(events).toEqual([
+          { _tag: "DescriptorsLow", openCount: 91, countMax: 100 },
+          { _tag: "DescriptorsEnough", openCount: 80, countMax: 100 }
+        ])
+      })
   )
 })

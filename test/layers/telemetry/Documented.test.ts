@@ -48,7 +48,7 @@ const certificate: Certificate = {
 /** Every series has these labels, or they belong to the format. */
 const commonLabels = ["node", "group", "le"]
 
-it.effect("the generated parts of the reference are up to date", (context) =>
+it.effect("the generated sections of docs/reference match the current code", (context) =>
   withRegistry(
     Effect.gen(function* () {
       const ofNode = Array.from((yield* scrape).values(), (family) => {
@@ -76,7 +76,7 @@ it.effect("the generated parts of the reference are up to date", (context) =>
   )
 )
 
-it("every event is in the table of events", () => {
+it("docs/reference/events.md lists exactly the events that a node can log", () => {
   expect(named("events", "event")).toEqual([...eventTags].sort())
 })
 
@@ -88,7 +88,7 @@ it("every name in the manual's tables of errors exists in the sources", () => {
   expect(names.filter((name) => !sources.includes(`"${name}"`))).toEqual([])
 })
 
-it("the manual lists every failure of a request, with its meaning for a write", () => {
+it("the manual lists every error of a request, and states correctly whether the failed write may have been applied", () => {
   const lines = errors.split("\n")
   const rows = lines.filter((line) => line.startsWith("| `")).map((line) => line.split("|"))
   const words = {
@@ -105,7 +105,7 @@ it("the manual lists every failure of a request, with its meaning for a write", 
   }
 })
 
-it("the manual has one row for each error, or for each of its reasons", () => {
+it("the manual's error tables list no error twice, except in rows for its separate reasons", () => {
   const cells = Array.from(errors.matchAll(/^\| (`[^|]*)/gm), ([, cell]) => cell!)
   const names = cells
     .filter((cell) => !cell.includes("reason"))
@@ -113,7 +113,7 @@ it("the manual has one row for each error, or for each of its reasons", () => {
   expect(names.filter((name, at) => names.indexOf(name) !== at)).toEqual([])
 })
 
-it("every command is in the generated reference", () => {
+it("every CLI command has a generated section in docs/reference", () => {
   const markers = Manual.folder("reference").matchAll(/^<!-- generated: commands (.+) -->$/gm)
   const listed = [...markers].flatMap(([, names]) => names!.split(" "))
   const [{ subcommands }] = GeneratedReference.commandsAt([]) as [CommandSpec.Spec]

@@ -9,15 +9,17 @@ import * as MetricFamily from "../../../src/layers/telemetry/MetricFamily.ts"
 setFlagsFromString("--expose-gc")
 const collectGarbage: () => void = runInNewContext("gc")
 
-it.effect("a series is removed with its scope, also after a garbage collection", () =>
-  Effect.gen(function* () {
-    yield* Effect.gen(function* () {
-      yield* MetricFamily.register([MetricFamily.gauge("one", "A number.", () => 1)], {})
-      // A weak reference keeps its target until the current task ends.
-      yield* Effect.promise(() => setImmediate())
-      collectGarbage()
-      assert.lengthOf(yield* Metric.snapshot, 1)
-    }).pipe(Effect.scoped)
-    assert.isEmpty(yield* Metric.snapshot)
-  }).pipe(Effect.provideService(Metric.MetricRegistry, new Map()))
+it.effect(
+  "a registered metric survives a garbage collection, and is unregistered when its scope closes",
+  () =>
+    Effect.gen(function* () {
+      yield* Effect.gen(function* () {
+        yield* MetricFamily.register([MetricFamily.gauge("one", "A number.", () => 1)], {})
+        // A weak reference keeps its target until the current task ends.
+        yield* Effect.promise(() => setImmediate())
+        collectGarbage()
+        assert.lengthOf(yield* Metric.snapshot, 1)
+      }).pipe(Effect.scoped)
+      assert.isEmpty(yield* Metric.snapshot)
+    }).pipe(Effect.provideService(Metric.MetricRegistry, new Map()))
 )

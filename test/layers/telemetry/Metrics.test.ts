@@ -28,24 +28,26 @@ import {
 } from "../../support/Scraping.ts"
 
 describe("the metrics of a node", () => {
-  it.effect("are all there from the start, each with its node and group, and with zeros", () =>
-    onNode(
-      Effect.gen(function* () {
-        const families = [...(yield* scrape).values()]
-        expect(families.length).toBeGreaterThan(35)
-        for (const { name, samples, type } of families) {
-          expect(name).toMatch(/^sealog_/)
-          for (const { labels, value } of samples) {
-            expect(labels).toMatchObject({ node: "n1", group: "0" })
-            const isBegun = /^sealog_(entries_applied|leaderships)_total$/.test(name)
-            if (type === "counter" && !isBegun) expect(value, name).toBe(0)
+  it.effect(
+    "exist from startup with `node` and `group` labels, and the counters start at zero",
+    () =>
+      onNode(
+        Effect.gen(function* () {
+          const families = [...(yield* scrape).values()]
+          expect(families.length).toBeGreaterThan(35)
+          for (const { name, samples, type } of families) {
+            expect(name).toMatch(/^sealog_/)
+            for (const { labels, value } of samples) {
+              expect(labels).toMatchObject({ node: "n1", group: "0" })
+              const isBegun = /^sealog_(entries_applied|leaderships)_total$/.test(name)
+              if (type === "counter" && !isBegun) expect(value, name).toBe(0)
+            }
           }
-        }
-      })
-    )
+        })
+      )
   )
 
-  it.effect("leave the registry when the node is closed", () =>
+  it.effect("are removed from the metric registry when the node is closed", () =>
     withRegistry(
       Effect.gen(function* () {
         const scope = yield* Scope.make()
@@ -57,7 +59,7 @@ describe("the metrics of a node", () => {
     )
   )
 
-  it.effect("of two nodes in one process are kept apart", () =>
+  it.effect("are separate from those of another node in the same process", () =>
     withRegistry(
       Effect.gen(function* () {
         const build = (nodeName: string, seed: number) =>
@@ -79,49 +81,54 @@ describe("the metrics of a node", () => {
     )
   )
 
-  it.effect("of two nodes provided one inside the other are kept apart", () =>
-    withRegistry(
-      Effect.gen(function* () {
-        yield* Effect.andThen(ready, put("k", "v"))
-        const inner = Effect.andThen(ready, put("k", "v")).pipe(
-          Effect.andThen(put("k", "w")),
-          Effect.andThen(scrape),
-          Effect.provide(memoryNode({ disk: new MemoryDisk(), nodeName: "b", seed: 2 }))
-        )
-        const found = yield* inner
-        const applied = found.get("sealog_proposals_total")!.samples
-        const of = (node: string) =>
-          applied.find(({ labels }) => labels.node === node && labels.outcome === "applied")?.value
-        expect([of("a"), of("b")]).toEqual([1, 2])
-      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), nodeName: "a" })))
-    )
+  it.effect(
+    "are separate from those of a second node whose layer is provided inside the first node's scope",
+    () =>
+      withRegistry(
+        Effect.gen(function* () {
+          yield* Effect.andThen(ready, put("k", "v"))
+          const inner = Effect.andThen(ready, put("k", "v")).pipe(
+            Effect.andThen(put("k", "w")),
+            Effect.andThen(scrape),
+            Effect.provide(memoryNode({ disk: new MemoryDisk(), nodeName: "b", seed: 2 }))
+          )
+          const found = yield* inner
+          const applied = found.get("sealog_proposals_total")!.samples
+          const of = (node: string) =>
+            applied.find(({ labels }) => labels.node === node && labels.outcome === "applied")
+              ?.value
+          expect([of("a"), of("b")]).toEqual([1, 2])
+        }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), nodeName: "a" })))
+      )
   )
 })
 
 describe("a program that embeds a node", () => {
-  it.effect("finds its metrics beside its own, in its own registry and under its own labels", () =>
-    withRegistry(
-      Effect.gen(function* () {
-        yield* Metric.update(Metric.counter("accounts_total", { description: "Its own" }), 3)
-        const nodeName = NodeName.make("ledger")
-        const node = Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName })
-        yield* Effect.gen(function* () {
-          const store = yield* KvStore
-          yield* store.put(text("k"), text("v"))
-          const labels = { node: "ledger", group: "0", region: "north" }
-          const applied = { ...labels, outcome: "applied" }
-          expect(yield* valueOf("sealog_proposals_total", applied)).toBe(1)
-          expect(yield* valueOf("accounts_total")).toBe(3)
-        }).pipe(
-          Effect.provide(Layer.provide(node, [kek(), Logger.layer([])])),
-          Effect.provideService(Metric.CurrentMetricAttributes, { region: "north" })
-        )
-      })
-    )
+  it.effect(
+    "finds the node's metrics in its own metric registry, with the labels that the program has set",
+    () =>
+      withRegistry(
+        Effect.gen(function* () {
+          yield* Metric.update(Metric.counter("accounts_total", { description: "Its own" }), 3)
+          const nodeName = NodeName.make("ledger")
+          const node = Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName })
+          yield* Effect.gen(function* () {
+            const store = yield* KvStore
+            yield* store.put(text("k"), text("v"))
+            const labels = { node: "ledger", group: "0", region: "north" }
+            const applied = { ...labels, outcome: "applied" }
+            expect(yield* valueOf("sealog_proposals_total", applied)).toBe(1)
+            expect(yield* valueOf("accounts_total")).toBe(3)
+          }).pipe(
+            Effect.provide(Layer.provide(node, [kek(), Logger.layer([])])),
+            Effect.provideService(Metric.CurrentMetricAttributes, { region: "north" })
+          )
+        })
+      )
   )
 })
 
-describe("the metrics follow what the node does", () => {
+describe("in a node's metrics", () => {
   type Series = Parameters<typeof growth>[0][number]
   interface Case {
     readonly name: string
@@ -133,7 +140,7 @@ describe("the metrics follow what the node does", () => {
   const outcome = (fate: string) => ({ outcome: fate })
   const cases: ReadonlyArray<Case> = [
     {
-      name: "a write in phase 0",
+      name: "a write without encryption",
       given: 0,
       when: put("a", "1"),
       grows: [
@@ -156,7 +163,7 @@ describe("the metrics follow what the node does", () => {
       ]
     },
     {
-      name: "a write in phase 1",
+      name: "a write with only storage encryption",
       given: 1,
       when: put("a", "1"),
       grows: [
@@ -165,7 +172,7 @@ describe("the metrics follow what the node does", () => {
       ]
     },
     {
-      name: "a write in phase 2",
+      name: "a write with storage and log encryption",
       given: 2,
       when: put("a", "1"),
       grows: [
@@ -217,15 +224,17 @@ describe("the metrics follow what the node does", () => {
       ]
     }
   ]
-  it.effect.each(cases)("the expected metrics grow after $name", ({ given, grows, when }) =>
-    onNode(
-      Effect.gen(function* () {
-        yield* enter(given)
-        const series = grows.map(([name, labels]) => [name, labels] as const)
-        const found = yield* growth(series, when)
-        expect(series.map((one, at) => [...one, found[at]])).toEqual(grows)
-      })
-    )
+  it.effect.each(cases)(
+    "the related counters and gauges grow by exactly the expected amounts after $name",
+    ({ given, grows, when }) =>
+      onNode(
+        Effect.gen(function* () {
+          yield* enter(given)
+          const series = grows.map(([name, labels]) => [name, labels] as const)
+          const found = yield* growth(series, when)
+          expect(series.map((one, at) => [...one, found[at]])).toEqual(grows)
+        })
+      )
   )
 
   it.effect(
@@ -258,7 +267,7 @@ describe("the metrics follow what the node does", () => {
     }
   )
 
-  it.effect("a barrier that is closed says so, and for how long", () =>
+  it.effect("gauges show whether the quiescence barrier is closed, and for how long", () =>
     onNode(
       Effect.gen(function* () {
         yield* enter(1)
@@ -276,64 +285,73 @@ describe("the metrics follow what the node does", () => {
     )
   )
 
-  it.effect("the gauges show pending requests, and return to 0 afterwards", () => {
-    const gate = new Gate()
-    const disk = new MemoryDisk()
-    return withRegistry(
-      Effect.gen(function* () {
-        yield* ready
-        gate.close()
-        const first = yield* start(put("a", "1"))
-        yield* gate.reached
-        const waiting = [yield* start(put("b", "2")), yield* start(put("c", "3"))]
-        const read = yield* start(get("a"))
-        yield* settled
-        expect(yield* valueOf("sealog_pending_requests")).toBe(2)
-        expect(yield* valueOf("sealog_pending_bytes")).toBeGreaterThan(4)
-        expect(yield* valueOf("sealog_barrier_in_flight")).toBe(3)
-        expect(yield* valueOf("sealog_inbox_inputs")).toBe(1)
-        gate.open()
-        yield* Fiber.awaitAll([first, ...waiting, read])
-        for (const name of ["pending_requests", "pending_bytes", "barrier_in_flight"]) {
-          expect(yield* valueOf(`sealog_${name}`), name).toBe(0)
-        }
-      }).pipe(Effect.provide(gatedNode({ disk, gate })))
-    )
-  })
+  it.effect(
+    "gauges count the requests that wait behind a stalled log write, and return to 0 afterwards",
+    () => {
+      const gate = new Gate()
+      const disk = new MemoryDisk()
+      return withRegistry(
+        Effect.gen(function* () {
+          yield* ready
+          gate.close()
+          const first = yield* start(put("a", "1"))
+          yield* gate.reached
+          const waiting = [yield* start(put("b", "2")), yield* start(put("c", "3"))]
+          const read = yield* start(get("a"))
+          yield* settled
+          expect(yield* valueOf("sealog_pending_requests")).toBe(2)
+          expect(yield* valueOf("sealog_pending_bytes")).toBeGreaterThan(4)
+          expect(yield* valueOf("sealog_barrier_in_flight")).toBe(3)
+          expect(yield* valueOf("sealog_inbox_inputs")).toBe(1)
+          gate.open()
+          yield* Fiber.awaitAll([first, ...waiting, read])
+          for (const name of ["pending_requests", "pending_bytes", "barrier_in_flight"]) {
+            expect(yield* valueOf(`sealog_${name}`), name).toBe(0)
+          }
+        }).pipe(Effect.provide(gatedNode({ disk, gate })))
+      )
+    }
+  )
 
-  it.effect("the flushed index shows the durable state, and may lag the applied index", () => {
-    const disk = new MemoryDisk()
-    return onNode(
-      Effect.gen(function* () {
-        yield* ready
-        disk.flush()
-        const { index } = (yield* Applier).position
-        yield* put("a", "1")
-        expect(yield* valueOf("sealog_applied_index")).toBe(index + 1)
-        expect(yield* valueOf("sealog_flushed_index")).toBe(index)
-        disk.flush()
-        expect(yield* valueOf("sealog_flushed_index")).toBe(index + 1)
-      }),
-      disk
-    )
-  })
+  it.effect(
+    "`sealog_flushed_index` stays behind `sealog_applied_index` until the state is flushed to disk",
+    () => {
+      const disk = new MemoryDisk()
+      return onNode(
+        Effect.gen(function* () {
+          yield* ready
+          disk.flush()
+          const { index } = (yield* Applier).position
+          yield* put("a", "1")
+          expect(yield* valueOf("sealog_applied_index")).toBe(index + 1)
+          expect(yield* valueOf("sealog_flushed_index")).toBe(index)
+          disk.flush()
+          expect(yield* valueOf("sealog_flushed_index")).toBe(index + 1)
+        }),
+        disk
+      )
+    }
+  )
 
-  it.effect("low disk space shows in the free bytes, the marks and the refusals", () => {
-    const disk = new MemoryDisk()
-    return onNode(
-      Effect.gen(function* () {
-        yield* ready
-        const { freeBytesHalt, freeBytesMin } = yield* NodeConfig
-        expect(yield* valueOf("sealog_free_bytes_mark", { mark: "refuse" })).toBe(freeBytesMin)
-        expect(yield* valueOf("sealog_free_bytes_mark", { mark: "halt" })).toBe(freeBytesHalt)
-        expect(yield* valueOf("sealog_store_bytes")).toBeGreaterThan(0)
-        expect(yield* valueOf("sealog_store_quota_bytes")).toBe(0)
-        disk.freeBytes = freeBytesMin - 1
-        expect(yield* valueOf("sealog_free_bytes")).toBe(freeBytesMin - 1)
-        const refused = [["sealog_proposal_refusals_total", { reason: "SpaceLow" }]] as const
-        expect(yield* growth(refused, Effect.flip(put("a", "1")))).toEqual([1])
-      }),
-      disk
-    )
-  })
+  it.effect(
+    "gauges show the free disk space and its two limits, and a counter shows the writes refused for low space",
+    () => {
+      const disk = new MemoryDisk()
+      return onNode(
+        Effect.gen(function* () {
+          yield* ready
+          const { freeBytesHalt, freeBytesMin } = yield* NodeConfig
+          expect(yield* valueOf("sealog_free_bytes_mark", { mark: "refuse" })).toBe(freeBytesMin)
+          expect(yield* valueOf("sealog_free_bytes_mark", { mark: "halt" })).toBe(freeBytesHalt)
+          expect(yield* valueOf("sealog_store_bytes")).toBeGreaterThan(0)
+          expect(yield* valueOf("sealog_store_quota_bytes")).toBe(0)
+          disk.freeBytes = freeBytesMin - 1
+          expect(yield* valueOf("sealog_free_bytes")).toBe(freeBytesMin - 1)
+          const refused = [["sealog_proposal_refusals_total", { reason: "SpaceLow" }]] as const
+          expect(yield* growth(refused, Effect.flip(put("a", "1")))).toEqual([1])
+        }),
+        disk
+      )
+    }
+  )
 })

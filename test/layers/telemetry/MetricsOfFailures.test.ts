@@ -16,7 +16,7 @@ import { enter, growth, onNode, scrape, sealingReady, valueOf } from "../../supp
 
 const groupId = 0 as GroupId
 
-describe("a metric of failures", () => {
+describe("the failure metrics of a node", () => {
   /** A node that has cut over and sealed one value, then lost its applied state above the marker. */
   const laggingDisk = Effect.gen(function* () {
     const disk = new MemoryDisk()
@@ -31,7 +31,7 @@ describe("a metric of failures", () => {
     return { disk, index }
   })
 
-  it.effect("grows when a log entry cannot be decrypted", () =>
+  it.effect("count a log entry that cannot be decrypted", () =>
     Effect.gen(function* () {
       const { disk, index } = yield* laggingDisk
       const record = EntryRecord.decode(groupId, index, disk.entries.get(index)!)
@@ -52,7 +52,7 @@ describe("a metric of failures", () => {
     })
   )
 
-  it.effect("grows when a stored value cannot be decrypted", () => {
+  it.effect("count a stored value that cannot be decrypted", () => {
     const disk = new MemoryDisk()
     return onNode(
       Effect.gen(function* () {
@@ -69,7 +69,7 @@ describe("a metric of failures", () => {
   })
 
   it.effect.each(["LocalEpochRollback", "LocalEpochExhausted"] as const)(
-    "shows a candidacy that was renounced for %s, as the status does",
+    "show the same reason as the status when the node has renounced becoming leader: %s",
     (reason) =>
       Effect.gen(function* () {
         const disk = new MemoryDisk()

@@ -89,7 +89,7 @@ const heldConnections = ({ address }: MetricsServer.MetricsServer) =>
   )
 
 describe("/healthz", () => {
-  it.live("is 200 while the node runs, even if it is not ready", () =>
+  it.live("returns 200 while the node runs, even if the node is not ready", () =>
     Effect.gen(function* () {
       let unready: Unready | undefined
       const server = yield* served(node(() => unready))
@@ -101,7 +101,7 @@ describe("/healthz", () => {
     })
   )
 
-  it.live("is 503 once it has halted", () =>
+  it.live("returns 503 once the node has halted", () =>
     Effect.gen(function* () {
       const server = yield* served(node(() => ({ reason: "Halted", detail: "a disk" })))
       assert.strictEqual(yield* asked(server, "healthz"), "503 halted")
@@ -109,7 +109,7 @@ describe("/healthz", () => {
     })
   )
 
-  it.live("is 503 once it is told to stop, while it still answers requests", () =>
+  it.live("returns 503 while the node is shutting down", () =>
     Effect.gen(function* () {
       const health = node()
       const server = yield* served(health)
@@ -120,40 +120,46 @@ describe("/healthz", () => {
   )
 })
 
-describe("the socket of the metrics", () => {
-  it.live("answers probes while a client holds all connections", () =>
-    Effect.gen(function* () {
-      for (const isSecure of [false, true]) {
-        const server = yield* isSecure ? servedSecurely : served(node())
-        yield* heldConnections(server)
-        for (const path of ["/healthz", "/readyz"]) {
-          const answer = yield* answerTo(server, { path, isSecure })
-          assert.deepInclude(answer, { status: 200, text: "ok\n" })
+describe("the metrics HTTP server", () => {
+  it.live(
+    "answers /healthz and /readyz even if idle connections have used up its connection limit",
+    () =>
+      Effect.gen(function* () {
+        for (const isSecure of [false, true]) {
+          const server = yield* isSecure ? servedSecurely : served(node())
+          yield* heldConnections(server)
+          for (const path of ["/healthz", "/readyz"]) {
+            const answer = yield* answerTo(server, { path, isSecure })
+            assert.deepInclude(answer, { status: 200, text: "ok\n" })
+          }
         }
-      }
-    }).pipe(Effect.scoped)
+      }).pipe(Effect.scoped)
   )
 
-  it.live("serves metrics for an IP address or localhost, but not for another host name", () =>
-    Effect.gen(function* () {
-      const server = yield* served(node(() => ({ reason: "NoLeader", detail: "nobody leads" })))
-      for (const host of ["localhost:9464", "127.0.0.1:9464", "10.0.0.1:9090", "[::1]:9464"]) {
-        assert.deepInclude(yield* answerTo(server, { path: "/metrics", host }), { status: 200 })
-      }
-      const host = "evil.example"
-      assert.deepInclude(yield* answerTo(server, { path: "/metrics", host }), { status: 421 })
-      assert.deepInclude(yield* answerTo(server, { path: "/healthz", host }), { status: 200 })
-      const { text } = yield* answerTo(server, { path: "/readyz", host })
-      assert.strictEqual(text, "unavailable\n")
-    }).pipe(Effect.scoped)
+  it.live(
+    "serves /metrics if the Host header is an IP address or localhost, but not if it is another host name",
+    () =>
+      Effect.gen(function* () {
+        const server = yield* served(node(() => ({ reason: "NoLeader", detail: "nobody leads" })))
+        for (const host of ["localhost:9464", "127.0.0.1:9464", "10.0.0.1:9090", "[::1]:9464"]) {
+          assert.deepInclude(yield* answerTo(server, { path: "/metrics", host }), { status: 200 })
+        }
+        const host = "evil.example"
+        assert.deepInclude(yield* answerTo(server, { path: "/metrics", host }), { status: 421 })
+        assert.deepInclude(yield* answerTo(server, { path: "/healthz", host }), { status: 200 })
+        const { text } = yield* answerTo(server, { path: "/readyz", host })
+        assert.strictEqual(text, "unavailable\n")
+      }).pipe(Effect.scoped)
   )
 
-  it.live("refuses metrics without a key if they need access", () =>
-    Effect.gen(function* () {
-      const server = yield* servedSecurely
-      const answer = yield* answerTo(server, { path: "/metrics", isSecure: true })
-      assert.deepInclude(answer, { status: 403 })
-    }).pipe(Effect.scoped)
+  it.live(
+    "answers /metrics with 403 if authentication is required and the client presents no TLS key",
+    () =>
+      Effect.gen(function* () {
+        const server = yield* servedSecurely
+        const answer = yield* answerTo(server, { path: "/metrics", isSecure: true })
+        assert.deepInclude(answer, { status: 403 })
+      }).pipe(Effect.scoped)
   )
 
   it.live("answers a POST with 405 and an Allow header, and an unknown path with 404", () =>
@@ -167,7 +173,7 @@ describe("the socket of the metrics", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("closes at once, also under a client that never ends its request", () =>
+  it.live("shuts down without waiting for a client that never finishes its request", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()
       const { address } = yield* Scope.provide(served(node()), scope)

@@ -34,57 +34,61 @@ const logged = <A, E, R extends NodeServices>(
 }
 
 describe("the event log of a node", () => {
-  it.effect("reports each step from start to stop once, in order", () =>
-    Effect.gen(function* () {
-      const disk = new MemoryDisk()
-      const lines = yield* logged(
-        Effect.gen(function* () {
-          yield* enter(2)
-          for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v")
-        }),
-        { disk }
-      )
-      expect(lines.events).toEqual([
-        "Opened",
-        // Of the one voter, by the entry that founds the cluster.
-        "MembershipChanged",
-        "LeadershipGained",
-        // Between the entry that brings the keys and the one that enables the storage envelope.
-        "Registered",
-        "PhaseEntered",
-        "CutoverStarted",
-        "CutoverDrained",
-        "MarkerAppended",
-        "CutoverEnded",
-        "PhaseEntered",
-        "Stopping"
-      ])
-      for (const { fields, level } of lines.all) {
-        expect(fields).toMatchObject({ node: "n1", group: 0 })
-        expect(level).toBe("Info")
-      }
-      expect(lines.of("PhaseEntered")).toMatchObject([{ phase: 1 }, { phase: 2, index: 6 }])
-      expect(lines.of("MarkerAppended")).toMatchObject([{ index: 6 }])
-      expect(lines.of("CutoverEnded")).toMatchObject([{ end: "CutOver" }])
+  it.effect(
+    "reports startup, election, each step of enabling encryption and shutdown once, in order",
+    () =>
+      Effect.gen(function* () {
+        const disk = new MemoryDisk()
+        const lines = yield* logged(
+          Effect.gen(function* () {
+            yield* enter(2)
+            for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v")
+          }),
+          { disk }
+        )
+        expect(lines.events).toEqual([
+          "Opened",
+          // Of the one voter, by the entry that founds the cluster.
+          "MembershipChanged",
+          "LeadershipGained",
+          // Between the entry that brings the keys and the one that enables the storage envelope.
+          "Registered",
+          "PhaseEntered",
+          "CutoverStarted",
+          "CutoverDrained",
+          "MarkerAppended",
+          "CutoverEnded",
+          "PhaseEntered",
+          "Stopping"
+        ])
+        for (const { fields, level } of lines.all) {
+          expect(fields).toMatchObject({ node: "n1", group: 0 })
+          expect(level).toBe("Info")
+        }
+        expect(lines.of("PhaseEntered")).toMatchObject([{ phase: 1 }, { phase: 2, index: 6 }])
+        expect(lines.of("MarkerAppended")).toMatchObject([{ index: 6 }])
+        expect(lines.of("CutoverEnded")).toMatchObject([{ end: "CutOver" }])
 
-      const again = yield* logged(Effect.andThen(ready, sealingReady), { disk, seed: 2 })
-      expect(again.of("Opened")).toMatchObject([
-        { bootCount: 2, phase: 2, cutoverIndex: 6, hasKek: true, appliedIndex: 26, lastIndex: 26 }
-      ])
-      expect(again.events).toEqual(["Opened", "LeadershipGained", "Registered", "Stopping"])
-      expect(again.of("Registered")).toMatchObject([{ localEpoch: 2 }])
-    })
+        const again = yield* logged(Effect.andThen(ready, sealingReady), { disk, seed: 2 })
+        expect(again.of("Opened")).toMatchObject([
+          { bootCount: 2, phase: 2, cutoverIndex: 6, hasKek: true, appliedIndex: 26, lastIndex: 26 }
+        ])
+        expect(again.events).toEqual(["Opened", "LeadershipGained", "Registered", "Stopping"])
+        expect(again.of("Registered")).toMatchObject([{ localEpoch: 2 }])
+      })
   )
 
-  it.effect("says nothing of a start that is refused", () =>
-    Effect.gen(function* () {
-      const disk = new MemoryDisk()
-      yield* logged(ready, { disk })
-      const lines = new LogLines()
-      const refused = memoryNode({ disk, nodeName: "n2", loggers: [lines.logger] })
-      yield* Effect.flip(Effect.provide(ready, refused))
-      expect(lines.all).toEqual([])
-    })
+  it.effect(
+    "stays empty if the node refuses to start because the disk belongs to another node",
+    () =>
+      Effect.gen(function* () {
+        const disk = new MemoryDisk()
+        yield* logged(ready, { disk })
+        const lines = new LogLines()
+        const refused = memoryNode({ disk, nodeName: "n2", loggers: [lines.logger] })
+        yield* Effect.flip(Effect.provide(ready, refused))
+        expect(lines.all).toEqual([])
+      })
   )
 
   it.effect("says why a cutover was refused, and how a failed cutover ended", () =>
@@ -116,7 +120,7 @@ describe("the event log of a node", () => {
     })
   )
 
-  it.effect("says why it halts", () =>
+  it.effect("reports the error that halted the node", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const lines = yield* logged(
@@ -135,32 +139,34 @@ describe("the event log of a node", () => {
     })
   )
 
-  it.effect("says why the node may not lead, and that it has lost the leadership", () =>
-    Effect.gen(function* () {
-      const disk = new MemoryDisk()
-      yield* logged(enter(1), { disk })
-      const copy = disk.local!
-      yield* logged(Effect.andThen(ready, sealingReady), { disk, seed: 2 })
-      disk.local = copy
-      const follows = Effect.gen(function* () {
-        const engine = yield* RaftEngine
-        while (engine.status().role !== "Follower") yield* Effect.yieldNow
-        yield* settled
-        yield* TestClock.adjust("20 seconds")
+  it.effect(
+    "reports that the node has renounced and lost the leadership, and why, after its local epoch was rolled back",
+    () =>
+      Effect.gen(function* () {
+        const disk = new MemoryDisk()
+        yield* logged(enter(1), { disk })
+        const copy = disk.local!
+        yield* logged(Effect.andThen(ready, sealingReady), { disk, seed: 2 })
+        disk.local = copy
+        const follows = Effect.gen(function* () {
+          const engine = yield* RaftEngine
+          while (engine.status().role !== "Follower") yield* Effect.yieldNow
+          yield* settled
+          yield* TestClock.adjust("20 seconds")
+        })
+        const lines = yield* logged(follows, { disk, seed: 3 })
+        expect(lines.events).toEqual([
+          "Opened",
+          "LeadershipGained",
+          "CandidacyRenounced",
+          "LeadershipLost",
+          "Stopping"
+        ])
+        expect(lines.of("CandidacyRenounced")).toMatchObject([{ reason: "LocalEpochRollback" }])
       })
-      const lines = yield* logged(follows, { disk, seed: 3 })
-      expect(lines.events).toEqual([
-        "Opened",
-        "LeadershipGained",
-        "CandidacyRenounced",
-        "LeadershipLost",
-        "Stopping"
-      ])
-      expect(lines.of("CandidacyRenounced")).toMatchObject([{ reason: "LocalEpochRollback" }])
-    })
   )
 
-  it.effect("reports slow syncs at intervals, not each time", () =>
+  it.effect("rate-limits its LogSyncSlow events if every disk sync is slow", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const lines = yield* logged(
@@ -187,35 +193,37 @@ describe("the event log of a node", () => {
     })
   )
 
-  it.effect("blames a blocked thread, not the disk, for a write that the thread delayed", () =>
-    Effect.gen(function* () {
-      const clock = yield* Clock.Clock
-      let heldNanos = 0n
-      const monotonicTimeNanosUnsafe = () => clock.monotonicTimeNanosUnsafe() + heldNanos
-      const disk = new MemoryDisk()
-      const lines = yield* Effect.provideService(
-        logged(
-          Effect.gen(function* () {
-            yield* ready
-            disk.logWriteMillis = 10
-            const write = yield* start(put("a", "1"))
-            yield* settled
-            heldNanos = 5_000_000_000n
-            yield* TestClock.adjust(10)
-            yield* Fiber.join(write)
-            yield* TestClock.adjust(1_000)
-          }),
-          { disk }
-        ),
-        Clock.Clock,
-        { ...clock, monotonicTimeNanosUnsafe }
-      )
-      expect(lines.of("LogSyncSlow")).toEqual([])
-      expect(lines.of("ThreadHeld")).toMatchObject([{ millis: 5_000, unreportedCount: 0 }])
-    })
+  it.effect(
+    "reports ThreadHeld instead of LogSyncSlow if a blocked event loop, not the disk, delayed a write",
+    () =>
+      Effect.gen(function* () {
+        const clock = yield* Clock.Clock
+        let heldNanos = 0n
+        const monotonicTimeNanosUnsafe = () => clock.monotonicTimeNanosUnsafe() + heldNanos
+        const disk = new MemoryDisk()
+        const lines = yield* Effect.provideService(
+          logged(
+            Effect.gen(function* () {
+              yield* ready
+              disk.logWriteMillis = 10
+              const write = yield* start(put("a", "1"))
+              yield* settled
+              heldNanos = 5_000_000_000n
+              yield* TestClock.adjust(10)
+              yield* Fiber.join(write)
+              yield* TestClock.adjust(1_000)
+            }),
+            { disk }
+          ),
+          Clock.Clock,
+          { ...clock, monotonicTimeNanosUnsafe }
+        )
+        expect(lines.of("LogSyncSlow")).toEqual([])
+        expect(lines.of("ThreadHeld")).toMatchObject([{ millis: 5_000, unreportedCount: 0 }])
+      })
   )
 
-  it.effect("says once that space is low, and once that there is enough again", () =>
+  it.effect("reports once that disk space is low, and once that there is enough again", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const lines = yield* logged(
@@ -253,12 +261,15 @@ describe("the event log of a node", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), loggers: [broken] })))
   })
 
-  it.effect("names the node and the group that its layer was given", () => {
-    const lines = new LogLines()
-    const telemetry = TelemetryLive.layer({ nodeName: "east" as NodeName, groupId: 4 as GroupId })
-    return Effect.gen(function* () {
-      ;(yield* Telemetry).report({ _tag: "Stopping" })
-      expect(lines.of("Stopping")).toEqual([{ node: "east", group: 4, event: "Stopping" }])
-    }).pipe(Effect.provide(telemetry.pipe(Layer.provide(Logger.layer([lines.logger])))))
-  })
+  it.effect(
+    "labels an event with the node name and group id that were passed to the telemetry layer",
+    () => {
+      const lines = new LogLines()
+      const telemetry = TelemetryLive.layer({ nodeName: "east" as NodeName, groupId: 4 as GroupId })
+      return Effect.gen(function* () {
+        ;(yield* Telemetry).report({ _tag: "Stopping" })
+        expect(lines.of("Stopping")).toEqual([{ node: "east", group: 4, event: "Stopping" }])
+      }).pipe(Effect.provide(telemetry.pipe(Layer.provide(Logger.layer([lines.logger])))))
+    }
+  )
 })

@@ -10,8 +10,8 @@ const statusOf = (unready: () => Unready | undefined): NodeStatus["Service"] => 
 
 const textsOf = (health: NodeHealth) => [health.health().text, health.readiness().text]
 
-describe("the health of a served node", () => {
-  it("is good from the start, and ready once clients are served", () => {
+describe("NodeHealth", () => {
+  it("reports a node as healthy from startup, but as ready only once it serves clients", () => {
     const health = new NodeHealth()
     expect(textsOf(health)).toEqual(["ok", "starting"])
     health.waiting("n1 knows this node")
@@ -26,7 +26,7 @@ describe("the health of a served node", () => {
     expect(health.readiness().isGood).toBe(false)
   })
 
-  it("reports the reason from the status if the node is removed or halted", () => {
+  it("reports a removed or halted node as not ready, with the reason, and only the halted node as unhealthy", () => {
     const health = new NodeHealth()
     let unready: Unready | undefined = { reason: "Removed", detail: "stop it" }
     health.opened(statusOf(() => unready))

@@ -33,18 +33,22 @@ const exportSpan = Effect.fnUntraced(function* (
   return { request: requests[0], warnings }
 })
 
-it.live("the flag for the trace endpoint overrides the variable, and spans name the node", () =>
-  Effect.map(exportSpan({}, "/flag/"), ({ request }) => {
-    expect(request?.path).toBe("/flag/v1/traces")
-    expect(request?.body).toContain('"service.name","value":{"stringValue":"sealog"')
-    expect(request?.body).toContain('"service.instance.id","value":{"stringValue":"n1"')
-  })
+it.live(
+  "the flag for the trace endpoint overrides OTEL_EXPORTER_OTLP_ENDPOINT, and exported traces carry the node's name",
+  () =>
+    Effect.map(exportSpan({}, "/flag/"), ({ request }) => {
+      expect(request?.path).toBe("/flag/v1/traces")
+      expect(request?.body).toContain('"service.name","value":{"stringValue":"sealog"')
+      expect(request?.body).toContain('"service.instance.id","value":{"stringValue":"n1"')
+    })
 )
 
-it.live("the URL of the trace endpoint keeps its query", () =>
-  Effect.map(exportSpan({}, "/flag/?team=a/"), ({ request }) => {
-    expect(request?.path).toMatch(/^\/flag\/v1\/traces\?team=a(\/|%2F)$/)
-  })
+it.live(
+  "the trace export keeps the query string of the endpoint URL when it appends /v1/traces",
+  () =>
+    Effect.map(exportSpan({}, "/flag/?team=a/"), ({ request }) => {
+      expect(request?.path).toMatch(/^\/flag\/v1\/traces\?team=a(\/|%2F)$/)
+    })
 )
 
 it.live.each([
@@ -54,7 +58,7 @@ it.live.each([
   ["OTEL_EXPORTER_OTLP_HEADERS", "x-team=a%20b", /"x-team":"a b"/],
   ["OTEL_EXPORTER_OTLP_COMPRESSION", "gzip", /"content-encoding":"gzip"/],
   ["OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf", /application\/x-protobuf/]
-] as const)("the export of traces obeys %s", ([name, value, expected]) =>
+] as const)("the trace export obeys the environment variable %s", ([name, value, expected]) =>
   Effect.map(exportSpan({ [name]: value }), ({ request }) => {
     expect(JSON.stringify(request)).toMatch(expected)
   })
@@ -66,10 +70,12 @@ it.live.each([
   ["OTEL_SDK_DISABLED", "TRUE"],
   ["OTEL_TRACES_EXPORTER", "none"],
   ["OTEL_TRACES_SAMPLER", "always_off"]
-] as const)("no trace is exported if %s turns the export off", ([name, value]) =>
-  Effect.map(exportSpan({ [name]: value }), (result) => {
-    expect(result).toEqual({ request: undefined, warnings: [] })
-  })
+] as const)(
+  "no trace is exported if the environment variable %s turns the export off",
+  ([name, value]) =>
+    Effect.map(exportSpan({ [name]: value }), (result) => {
+      expect(result).toEqual({ request: undefined, warnings: [] })
+    })
 )
 
 it.live.each([
@@ -81,11 +87,13 @@ it.live.each([
   ["OTEL_RESOURCE_ATTRIBUTES", "zone:a"],
   ["OTEL_TRACES_SAMPLER", "xray"],
   ["OTEL_BSP_SCHEDULE_DELAY", "0"]
-] as const)("an invalid %s causes a warning that omits its value", ([name, value]) =>
-  Effect.map(exportSpan({ [name]: value }), (result) => {
-    expect(result).toEqual({ request: undefined, warnings: [expect.stringContaining(name)] })
-    expect(result.warnings[0]).not.toContain(value)
-  })
+] as const)(
+  "an invalid value in the environment variable %s turns the trace export off, with a warning that omits the value",
+  ([name, value]) =>
+    Effect.map(exportSpan({ [name]: value }), (result) => {
+      expect(result).toEqual({ request: undefined, warnings: [expect.stringContaining(name)] })
+      expect(result.warnings[0]).not.toContain(value)
+    })
 )
 
 const denies = async () => new Response("", { status: 401 })
