@@ -24,40 +24,44 @@ import {
   status
 } from "../../support/NodeCalls.ts"
 
-describe("the phases of encryption (SPEC §2, §12)", () => {
-  it.effect("go from plaintext to sealed values to a sealed log, each once", () =>
-    Effect.gen(function* () {
-      yield* ready
-      yield* put("before", "plain")
-      expect(yield* Effect.flip(cutOver)).toMatchObject({ _tag: "EncryptionNotBootstrapped" })
-      const storage = yield* enableStorage
-      expect(storage.wasAlreadyActive).toBe(false)
-      expect(yield* enableStorage).toEqual({ index: storage.index, wasAlreadyActive: true })
-      yield* put("middle", "sealed value, plain entry")
-      const done = yield* cutOver
-      expect(done.wasAlreadyActive).toBe(false)
-      const again = yield* cutOver
-      expect(again).toMatchObject({ cutoverIndex: done.cutoverIndex, wasAlreadyActive: true })
-      yield* put("after", "sealed canary")
-      for (const [key, value] of [
-        ["before", "plain"],
-        ["middle", "sealed value, plain entry"],
-        ["after", "sealed canary"]
-      ] as const) {
-        expect(yield* get(key)).toBe(value)
-      }
-      expect(yield* status).toMatchObject({
-        phase: 2,
-        cutoverIndex: done.cutoverIndex,
-        isBarrierClosed: false,
-        isWrapFlagSet: true
-      })
-      const log = yield* entriesOf
-      const bytesFrom = (from: number, until: number) =>
-        Buffer.concat(log.slice(from - 1, until - 1).map(({ data }) => Buffer.from(data)))
-      expect(bytesFrom(1, done.cutoverIndex).includes("plain entry")).toBe(true)
-      expect(bytesFrom(done.cutoverIndex + 1, log.length + 1).includes("sealed canary")).toBe(false)
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+describe("enabling encryption on a single node (SPEC §2, §12)", () => {
+  it.effect(
+    "first the values are encrypted and then the log, and repeating either step changes nothing",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        yield* put("before", "plain")
+        expect(yield* Effect.flip(cutOver)).toMatchObject({ _tag: "EncryptionNotBootstrapped" })
+        const storage = yield* enableStorage
+        expect(storage.wasAlreadyActive).toBe(false)
+        expect(yield* enableStorage).toEqual({ index: storage.index, wasAlreadyActive: true })
+        yield* put("middle", "sealed value, plain entry")
+        const done = yield* cutOver
+        expect(done.wasAlreadyActive).toBe(false)
+        const again = yield* cutOver
+        expect(again).toMatchObject({ cutoverIndex: done.cutoverIndex, wasAlreadyActive: true })
+        yield* put("after", "sealed canary")
+        for (const [key, value] of [
+          ["before", "plain"],
+          ["middle", "sealed value, plain entry"],
+          ["after", "sealed canary"]
+        ] as const) {
+          expect(yield* get(key)).toBe(value)
+        }
+        expect(yield* status).toMatchObject({
+          phase: 2,
+          cutoverIndex: done.cutoverIndex,
+          isBarrierClosed: false,
+          isWrapFlagSet: true
+        })
+        const log = yield* entriesOf
+        const bytesFrom = (from: number, until: number) =>
+          Buffer.concat(log.slice(from - 1, until - 1).map(({ data }) => Buffer.from(data)))
+        expect(bytesFrom(1, done.cutoverIndex).includes("plain entry")).toBe(true)
+        expect(bytesFrom(done.cutoverIndex + 1, log.length + 1).includes("sealed canary")).toBe(
+          false
+        )
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("a cutover under load loses no write, and refused writes succeed on a retry", () =>
@@ -94,28 +98,31 @@ describe("the phases of encryption (SPEC §2, §12)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("a restart restores the wrap flag from the state, and seals with a new epoch", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      const first = yield* Effect.gen(function* () {
-        yield* ready
-        yield* enableStorage
-        yield* cutOver
-        yield* put("a", "1")
-        return yield* status
-      }).pipe(Effect.provide(memoryNode({ disk })))
-      const second = yield* Effect.gen(function* () {
-        yield* ready
-        yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
-        expect(yield* get("a")).toBe("1")
-        yield* put("b", "2")
-        expect(yield* get("b")).toBe("2")
-        return yield* status
-      }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
-      expect(first.localEpoch).toBe(1)
-      expect(second).toMatchObject({ phase: 2, isWrapFlagSet: true, localEpoch: 2, writerId: 1 })
-    })
-  })
+  it.effect(
+    "a node that restarts after the cutover has its wrap flag set, and encrypts entries with the next local epoch",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        const first = yield* Effect.gen(function* () {
+          yield* ready
+          yield* enableStorage
+          yield* cutOver
+          yield* put("a", "1")
+          return yield* status
+        }).pipe(Effect.provide(memoryNode({ disk })))
+        const second = yield* Effect.gen(function* () {
+          yield* ready
+          yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
+          expect(yield* get("a")).toBe("1")
+          yield* put("b", "2")
+          expect(yield* get("b")).toBe("2")
+          return yield* status
+        }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
+        expect(first.localEpoch).toBe(1)
+        expect(second).toMatchObject({ phase: 2, isWrapFlagSet: true, localEpoch: 2, writerId: 1 })
+      })
+    }
+  )
 
   it.effect("a dry run makes the checks of a cutover, and appends nothing to the log", () =>
     Effect.gen(function* () {
@@ -152,7 +159,7 @@ describe("the phases of encryption (SPEC §2, §12)", () => {
   )
 
   it.effect(
-    "a cutover on a full disk is refused before the barrier closes, and works with space",
+    "a cutover on a full disk fails with SpaceLow before the barrier closes, and succeeds once space is free",
     () => {
       const disk = new MemoryDisk()
       return Effect.gen(function* () {
@@ -168,23 +175,25 @@ describe("the phases of encryption (SPEC §2, §12)", () => {
     }
   )
 
-  it.effect("a drain refuses a second cutover, and reopens the barrier when it times out", () =>
-    Effect.gen(function* () {
-      yield* ready
-      yield* enableStorage
-      yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
-      const barrier = yield* QuiescenceBarrier
-      const term = (yield* RaftEngine).status().term
-      barrier.letIn({ source: "user", term })
-      const first = yield* Effect.forkChild(Effect.flip(cutOver))
-      while (!barrier.state().isClosed) yield* Effect.yieldNow
-      expect(yield* Effect.flip(cutOver)).toMatchObject({ _tag: "CutoverInFlight" })
-      expect(yield* Effect.flip(put("a", "1"))).toMatchObject({ _tag: "CutoverInFlight" })
-      yield* TestClock.adjust("6 seconds")
-      expect(yield* Fiber.join(first)).toMatchObject({ _tag: "DrainTimedOut" })
-      expect(barrier.state().isClosed).toBe(false)
-      barrier.settle({ count: 1, term })
-      expect(yield* cutOver).toMatchObject({ wasAlreadyActive: false })
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "while a cutover drains pending writes, a second cutover is refused, and the barrier reopens if the drain times out",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        yield* enableStorage
+        yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
+        const barrier = yield* QuiescenceBarrier
+        const term = (yield* RaftEngine).status().term
+        barrier.letIn({ source: "user", term })
+        const first = yield* Effect.forkChild(Effect.flip(cutOver))
+        while (!barrier.state().isClosed) yield* Effect.yieldNow
+        expect(yield* Effect.flip(cutOver)).toMatchObject({ _tag: "CutoverInFlight" })
+        expect(yield* Effect.flip(put("a", "1"))).toMatchObject({ _tag: "CutoverInFlight" })
+        yield* TestClock.adjust("6 seconds")
+        expect(yield* Fiber.join(first)).toMatchObject({ _tag: "DrainTimedOut" })
+        expect(barrier.state().isClosed).toBe(false)
+        barrier.settle({ count: 1, term })
+        expect(yield* cutOver).toMatchObject({ wasAlreadyActive: false })
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 })

@@ -124,9 +124,9 @@ const ways = [
 
 const memberKinds = ["a follower that was away", "a learner that was away"] as const
 
-describe("a member catches up across the cutover marker, and then serves sealed data", () => {
+describe("a member that was disconnected during the cutover learns the cutover index, and encrypts new entries once it leads,", () => {
   for (const { after, ceiling, settings, way } of ways) {
-    it.effect.each(memberKinds)(`${way}: %s`, (role) =>
+    it.effect.each(memberKinds)(`if it catches up ${way} (member: %s)`, (role) =>
       Effect.gen(function* () {
         const fronted = yield* phase1(settings)
         const { at, cluster, followers, leader } = fronted
@@ -185,54 +185,58 @@ const withNextLeader = Effect.fnUntraced(function* (isHeld: (entry: Entry) => bo
 })
 
 describe("a new leader that inherits the cutover marker", () => {
-  it.effect("accepts no write until it has applied its noop, and so the marker", () =>
-    Effect.gen(function* () {
-      const noopOfAnother = ({ kind, term }: Entry) => kind === "noop" && term > 2
-      const { at, caller, cluster, index, next, third } = yield* withNextLeader(noopOfAnother)
-      expect(cluster.engine(next).intake()).toMatchObject({
-        reason: { _tag: "LeaderNotReady", awaits: "noop" }
+  it.effect(
+    "accepts no write until it has applied its noop, and therefore the marker before it",
+    () =>
+      Effect.gen(function* () {
+        const noopOfAnother = ({ kind, term }: Entry) => kind === "noop" && term > 2
+        const { at, caller, cluster, index, next, third } = yield* withNextLeader(noopOfAnother)
+        expect(cluster.engine(next).intake()).toMatchObject({
+          reason: { _tag: "LeaderNotReady", awaits: "noop" }
+        })
+        const raw = yield* Effect.flip(cluster.on(next, put("raw", "1")))
+        expect(raw).toMatchObject({ _tag: "LeaderNotReady", awaits: "noop" })
+        assert.strictEqual(cutoverIndexOf(cluster, next), 0)
+        const writing = yield* start(at(third, put("held", "1")))
+        const { fate } = cluster.network
+        cluster.network.fate = (message) => {
+          // The wrap flag must be correct in the very turn in which the intake opens.
+          const isOpen = cluster.engine(next).intake()._tag === "Open"
+          if (isOpen) assert.strictEqual(cutoverIndexOf(cluster, next), index)
+          if (isOpen) assert.isTrue(isFlagSet(cluster, next))
+          return message.from === cluster.memberId(next) ? [0] : fate(message)
+        }
+        yield* until(() => writing.pollUnsafe() !== undefined)
+        yield* Fiber.join(writing)
+        assert.strictEqual(cluster.readyLeader(), next)
+        heal(cluster)
+        yield* until(() => caller.pollUnsafe() !== undefined)
+        for (const name of founders) {
+          yield* until(() => cutoverIndexOf(cluster, name) === index)
+          assert.isTrue(isFlagSet(cluster, name), name)
+        }
       })
-      const raw = yield* Effect.flip(cluster.on(next, put("raw", "1")))
-      expect(raw).toMatchObject({ _tag: "LeaderNotReady", awaits: "noop" })
-      assert.strictEqual(cutoverIndexOf(cluster, next), 0)
-      const writing = yield* start(at(third, put("held", "1")))
-      const { fate } = cluster.network
-      cluster.network.fate = (message) => {
-        // The wrap flag must be correct in the very turn in which the intake opens.
-        const isOpen = cluster.engine(next).intake()._tag === "Open"
-        if (isOpen) assert.strictEqual(cutoverIndexOf(cluster, next), index)
-        if (isOpen) assert.isTrue(isFlagSet(cluster, next))
-        return message.from === cluster.memberId(next) ? [0] : fate(message)
-      }
-      yield* until(() => writing.pollUnsafe() !== undefined)
-      yield* Fiber.join(writing)
-      assert.strictEqual(cluster.readyLeader(), next)
-      heal(cluster)
-      yield* until(() => caller.pollUnsafe() !== undefined)
-      for (const name of founders) {
-        yield* until(() => cutoverIndexOf(cluster, name) === index)
-        assert.isTrue(isFlagSet(cluster, name), name)
-      }
-    })
   )
 
-  it.effect("seals nothing before its registration is applied", () =>
-    Effect.gen(function* () {
-      const registration = ({ kind, term }: Entry) => kind === "registration" && term > 2
-      const { at, cluster, index, next, third } = yield* withNextLeader(registration)
-      yield* until(() => cluster.engine(next).intake()._tag === "Open")
-      assert.strictEqual(cutoverIndexOf(cluster, next), index)
-      const before = cluster.engine(next).status().lastIndex
-      const raw = yield* Effect.flip(cluster.on(next, put("raw", "1")))
-      expect(raw).toMatchObject({ _tag: "LeaderNotReady", awaits: "registration" })
-      const writing = yield* start(at(third, put("held", "1")))
-      yield* settled
-      assert.strictEqual(cluster.engine(next).status().lastIndex, before, "nothing was sealed")
-      heal(cluster)
-      yield* until(() => writing.pollUnsafe() !== undefined)
-      yield* Fiber.join(writing)
-      const kinds = (yield* cluster.on(next, entriesOf)).map(({ kind }) => kind)
-      assert.isBelow(kinds.lastIndexOf("registration"), kinds.lastIndexOf("normal"))
-    })
+  it.effect(
+    "refuses writes with LeaderNotReady, and appends no encrypted entry, until its registration as a writer is applied",
+    () =>
+      Effect.gen(function* () {
+        const registration = ({ kind, term }: Entry) => kind === "registration" && term > 2
+        const { at, cluster, index, next, third } = yield* withNextLeader(registration)
+        yield* until(() => cluster.engine(next).intake()._tag === "Open")
+        assert.strictEqual(cutoverIndexOf(cluster, next), index)
+        const before = cluster.engine(next).status().lastIndex
+        const raw = yield* Effect.flip(cluster.on(next, put("raw", "1")))
+        expect(raw).toMatchObject({ _tag: "LeaderNotReady", awaits: "registration" })
+        const writing = yield* start(at(third, put("held", "1")))
+        yield* settled
+        assert.strictEqual(cluster.engine(next).status().lastIndex, before, "nothing was sealed")
+        heal(cluster)
+        yield* until(() => writing.pollUnsafe() !== undefined)
+        yield* Fiber.join(writing)
+        const kinds = (yield* cluster.on(next, entriesOf)).map(({ kind }) => kind)
+        assert.isBelow(kinds.lastIndexOf("registration"), kinds.lastIndexOf("normal"))
+      })
   )
 })

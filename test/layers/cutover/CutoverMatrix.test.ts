@@ -104,7 +104,7 @@ describe("a cutover ends cleanly and can be retried if it times out", () => {
     [Stages.durable, "CutoverOutcomeUnknown"]
   ])
   for (const [stage, answer] of told) {
-    it.effect(`${stage.name}: ${answer}`, () =>
+    it.effect(`${stage.name}, and the caller gets ${answer}`, () =>
       Effect.gen(function* () {
         const disk = yield* Stages.phase1
         const { caller, inNode, node } = yield* held(disk, stage)
@@ -119,7 +119,7 @@ describe("a cutover ends cleanly and can be retried if it times out", () => {
 })
 
 describe("the drain of a cutover", () => {
-  it.effect("waits for a write in flight even if its caller was interrupted", () =>
+  it.effect("waits for a write in flight even if the write's caller was interrupted", () =>
     Effect.gen(function* () {
       const disk = yield* Stages.phase1
       const { caller, early, inNode, node } = yield* held(disk, Stages.draining)
@@ -147,7 +147,7 @@ const assertTruth = (
   if (stage.isDraining) expect(answer).toBe("NodeStopped")
 }
 
-describe("a node restarts in the phase that its log shows, if it is stopped during a cutover", () => {
+describe("a node restarts with an encrypted log only if its log holds the marker, after it is stopped during a cutover", () => {
   for (const stage of Stages.stages) {
     it.effect(stage.name, () =>
       Effect.gen(function* () {
@@ -176,23 +176,25 @@ describe("a node restarts in the phase that its log shows, if it is stopped duri
   }
 })
 
-describe("a node restarts in the right phase, if it loses power during a cutover", () => {
+describe("after a power loss during a cutover, a node restarts with an encrypted log only if the marker was durable", () => {
   for (const stage of Stages.stages) {
     for (const isStateKept of [false, true]) {
-      it.effect(`${stage.name}, state ${isStateKept ? "flushed" : "behind the log"}`, () =>
-        Effect.gen(function* () {
-          const disk = yield* Stages.phase1
-          disk.flush()
-          const { caller, node } = yield* held(disk, stage)
-          disk.crash({ keptCommits: isStateKept ? disk.unflushedCommits : 0 })
-          disk.isOpen = true
-          node.holds.release()
-          assertTruth(disk, stage, yield* Fiber.await(caller))
-          yield* Scope.close(node.scope, Exit.void)
-          disk.isOpen = false
-          const reopened = Effect.andThen(started, assertResolved(stage.phaseAfterCrash))
-          yield* Effect.provide(reopened, memoryNode({ disk, seed: 3 }))
-        })
+      it.effect(
+        `(cutover step: ${stage.name}; state ${isStateKept ? "flushed" : "behind the log"})`,
+        () =>
+          Effect.gen(function* () {
+            const disk = yield* Stages.phase1
+            disk.flush()
+            const { caller, node } = yield* held(disk, stage)
+            disk.crash({ keptCommits: isStateKept ? disk.unflushedCommits : 0 })
+            disk.isOpen = true
+            node.holds.release()
+            assertTruth(disk, stage, yield* Fiber.await(caller))
+            yield* Scope.close(node.scope, Exit.void)
+            disk.isOpen = false
+            const reopened = Effect.andThen(started, assertResolved(stage.phaseAfterCrash))
+            yield* Effect.provide(reopened, memoryNode({ disk, seed: 3 }))
+          })
       )
     }
   }

@@ -62,81 +62,89 @@ const drainingCaller = Effect.gen(function* () {
   return { caller, settle: Effect.sync(() => barrier.settle({ count: 1, term })) }
 })
 
-describe("the raft DEK is rotated while a cutover is under way", () => {
-  it.effect("before the barrier closes: the cutover is refused, and proposes no marker", () =>
-    Effect.gen(function* () {
-      const node = yield* Stages.open(yield* Stages.phase1, Stages.gate)
-      yield* Effect.gen(function* () {
-        const caller = yield* Effect.forkChild(cutOver)
-        yield* Stages.reached(Stages.gate, node)
-        yield* rotate
+describe("if the raft DEK is rotated during a cutover", () => {
+  it.effect(
+    "before the barrier closes, the cutover fails with RaftDekChanged and proposes no marker",
+    () =>
+      Effect.gen(function* () {
+        const node = yield* Stages.open(yield* Stages.phase1, Stages.gate)
+        yield* Effect.gen(function* () {
+          const caller = yield* Effect.forkChild(cutOver)
+          yield* Stages.reached(Stages.gate, node)
+          yield* rotate
+          node.holds.release()
+          yield* assertRefused(caller, 0)
+          yield* assertSecondAttempt
+        }).pipe(Effect.provideContext(node.context))
+      })
+  )
+
+  it.effect(
+    "by a direct proposal during the drain, the rotation is applied, and the cutover fails with RaftDekChanged",
+    () =>
+      Effect.gen(function* () {
+        const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
         node.holds.release()
-        yield* assertRefused(caller, 0)
-        yield* assertSecondAttempt
-      }).pipe(Effect.provideContext(node.context))
-    })
+        yield* Effect.gen(function* () {
+          const { caller, settle } = yield* drainingCaller
+          yield* rotate
+          expect(yield* Stages.isShut).toBe(true)
+          yield* settle
+          yield* assertRefused(caller, 1)
+          yield* assertSecondAttempt
+        }).pipe(Effect.provideContext(node.context))
+      })
   )
 
-  it.effect("during the drain: the rotation passes the barrier, and the marker is stale", () =>
-    Effect.gen(function* () {
-      const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
-      node.holds.release()
-      yield* Effect.gen(function* () {
-        const { caller, settle } = yield* drainingCaller
-        yield* rotate
-        expect(yield* Stages.isShut).toBe(true)
-        yield* settle
-        yield* assertRefused(caller, 1)
-        yield* assertSecondAttempt
-      }).pipe(Effect.provideContext(node.context))
-    })
-  )
-
-  it.effect("during the drain, by an operator: the rotation waits for the cutover", () =>
-    Effect.gen(function* () {
-      const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
-      node.holds.release()
-      yield* Effect.gen(function* () {
-        const { caller, settle } = yield* drainingCaller
-        const admin = yield* EncryptionAdmin
-        const request = { purpose: "raft" } as const
-        expect(yield* Effect.flip(admin.rotateDek(request))).toMatchObject({
-          _tag: "CutoverInFlight"
-        })
-        const patient = yield* Layer.build(
-          Layer.provide(EncryptionAdminFront.layer, Layer.mock(MemberConnection, {}))
-        )
-        const operator = yield* Effect.forkChild(
-          Context.get(patient, EncryptionAdmin).rotateDek(request),
-          { startImmediately: true }
-        )
-        expect(yield* Stages.isShut).toBe(true)
-        yield* settle
-        const { cutoverIndex } = yield* Fiber.join(caller)
-        const { index, keyId } = yield* Fiber.join(operator)
-        expect(index).toBeGreaterThan(cutoverIndex)
-        expect((yield* Applier).sidecar.active.raft).toBe(keyId)
-        yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
-        yield* put("sealed", "1")
-        expect([yield* get("old"), yield* get("sealed")]).toEqual(["0", "1"])
-      }).pipe(Effect.provideContext(node.context), Effect.scoped)
-    })
-  )
-
-  it.effect("in an entry before the marker that is not applied yet: the marker is stale", () =>
-    Effect.gen(function* () {
-      const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
-      yield* Effect.gen(function* () {
-        const { caller, settle } = yield* drainingCaller
-        const rotating = yield* Effect.forkChild(rotate)
-        while (node.holds.beforeWrite.waitingCount === 0) yield* Effect.yieldNow
-        yield* settle
-        while (node.state() !== "Appending") yield* Effect.yieldNow
+  it.effect(
+    "by an operator's request during the drain, the rotation waits until the cutover has finished",
+    () =>
+      Effect.gen(function* () {
+        const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
         node.holds.release()
-        yield* Fiber.join(rotating)
-        yield* assertRefused(caller, 1)
-        yield* assertSecondAttempt
-      }).pipe(Effect.provideContext(node.context))
-    })
+        yield* Effect.gen(function* () {
+          const { caller, settle } = yield* drainingCaller
+          const admin = yield* EncryptionAdmin
+          const request = { purpose: "raft" } as const
+          expect(yield* Effect.flip(admin.rotateDek(request))).toMatchObject({
+            _tag: "CutoverInFlight"
+          })
+          const patient = yield* Layer.build(
+            Layer.provide(EncryptionAdminFront.layer, Layer.mock(MemberConnection, {}))
+          )
+          const operator = yield* Effect.forkChild(
+            Context.get(patient, EncryptionAdmin).rotateDek(request),
+            { startImmediately: true }
+          )
+          expect(yield* Stages.isShut).toBe(true)
+          yield* settle
+          const { cutoverIndex } = yield* Fiber.join(caller)
+          const { index, keyId } = yield* Fiber.join(operator)
+          expect(index).toBeGreaterThan(cutoverIndex)
+          expect((yield* Applier).sidecar.active.raft).toBe(keyId)
+          yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
+          yield* put("sealed", "1")
+          expect([yield* get("old"), yield* get("sealed")]).toEqual(["0", "1"])
+        }).pipe(Effect.provideContext(node.context), Effect.scoped)
+      })
+  )
+
+  it.effect(
+    "by an entry that is still unapplied when the marker is proposed, the cutover fails with RaftDekChanged",
+    () =>
+      Effect.gen(function* () {
+        const node = yield* Stages.open(yield* Stages.phase1, Stages.draining)
+        yield* Effect.gen(function* () {
+          const { caller, settle } = yield* drainingCaller
+          const rotating = yield* Effect.forkChild(rotate)
+          while (node.holds.beforeWrite.waitingCount === 0) yield* Effect.yieldNow
+          yield* settle
+          while (node.state() !== "Appending") yield* Effect.yieldNow
+          node.holds.release()
+          yield* Fiber.join(rotating)
+          yield* assertRefused(caller, 1)
+          yield* assertSecondAttempt
+        }).pipe(Effect.provideContext(node.context))
+      })
   )
 })

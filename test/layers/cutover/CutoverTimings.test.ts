@@ -16,7 +16,7 @@ const timings = Effect.map(Cutover, (cutover) => cutover.timings())
 const until = (condition: () => boolean) =>
   Effect.repeat(Effect.yieldNow, { while: () => !condition() })
 
-describe("the timings of a cutover, on its node", () => {
+describe("the timings that a node records for its cutover", () => {
   it.effect("show the time of each step, and how long the barrier was closed", () =>
     Effect.gen(function* () {
       const disk = yield* Stages.phase1
