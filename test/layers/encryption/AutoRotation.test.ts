@@ -38,35 +38,38 @@ it.effect(
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), settings: { keySealsMax: 20 } })))
 )
 
-it.effect("a data key gets a creation time, and is rotated at its maximum age", () => {
-  const disk = new MemoryDisk()
-  const lines = new LogLines()
-  const settings = { keyAgeMaxMillis: 9 * 60_000 }
-  return Effect.gen(function* () {
-    yield* ready
-    yield* enableStorage
-    const before = yield* activeStorage
-    expect(before.createdMillis, "below the level that knows it").toBeUndefined()
-    yield* TestClock.adjust("3 minutes")
-    const warnings = lines.all.filter(({ level }) => level === "Warn")
-    expect(warnings, "once, not each time that it looks").toHaveLength(1)
-    yield* (yield* ClusterAdmin).raiseLevel
-    const raisedMillis = yield* Clock.currentTimeMillis
-    yield* TestClock.adjust("1 minute")
-    const { createdMillis } = yield* activeStorage
-    expect(createdMillis).toBe(raisedMillis)
-    yield* TestClock.adjust("7 minutes")
-    expect(yield* activeStorage).toMatchObject({ id: before.id, createdMillis })
-    yield* TestClock.adjust("2 minutes")
-    const after = yield* activeStorage
-    expect(after.id).not.toBe(before.id)
-    expect(after.createdMillis).toBeGreaterThan(createdMillis!)
-    const { keys } = yield* status
-    expect(keys.find(({ id }) => id === before.id)).toMatchObject({ createdMillis })
-    yield* TestClock.adjust("7 minutes")
-    expect((yield* status).keys, "both purposes, once").toHaveLength(4)
-  }).pipe(
-    Effect.provide(memoryNode({ disk, settings, loggers: [lines.logger] })),
-    Effect.provideService(LevelLimit, Level.datedKeys)
-  )
-})
+it.effect(
+  "a data key gets a creation time once the format level supports it, and is rotated when it is `keyAgeMaxMillis` old",
+  () => {
+    const disk = new MemoryDisk()
+    const lines = new LogLines()
+    const settings = { keyAgeMaxMillis: 9 * 60_000 }
+    return Effect.gen(function* () {
+      yield* ready
+      yield* enableStorage
+      const before = yield* activeStorage
+      expect(before.createdMillis, "below the level that knows it").toBeUndefined()
+      yield* TestClock.adjust("3 minutes")
+      const warnings = lines.all.filter(({ level }) => level === "Warn")
+      expect(warnings, "once, not each time that it looks").toHaveLength(1)
+      yield* (yield* ClusterAdmin).raiseLevel
+      const raisedMillis = yield* Clock.currentTimeMillis
+      yield* TestClock.adjust("1 minute")
+      const { createdMillis } = yield* activeStorage
+      expect(createdMillis).toBe(raisedMillis)
+      yield* TestClock.adjust("7 minutes")
+      expect(yield* activeStorage).toMatchObject({ id: before.id, createdMillis })
+      yield* TestClock.adjust("2 minutes")
+      const after = yield* activeStorage
+      expect(after.id).not.toBe(before.id)
+      expect(after.createdMillis).toBeGreaterThan(createdMillis!)
+      const { keys } = yield* status
+      expect(keys.find(({ id }) => id === before.id)).toMatchObject({ createdMillis })
+      yield* TestClock.adjust("7 minutes")
+      expect((yield* status).keys, "both purposes, once").toHaveLength(4)
+    }).pipe(
+      Effect.provide(memoryNode({ disk, settings, loggers: [lines.logger] })),
+      Effect.provideService(LevelLimit, Level.datedKeys)
+    )
+  }
+)

@@ -31,37 +31,40 @@ const served = (paths: CertificateFile.Paths) =>
     Context.get(context, ServerCertificate)
   )
 
-describe("an operator's certificate file", () => {
-  it.effect("is reloaded only once its key file matches it", () => {
-    const lines = new LogLines()
-    const expectLogged = (event: string, count: number) =>
-      Effect.gen(function* () {
-        yield* TestClock.adjust(10_000)
-        yield* Sockets.until(() => lines.of(event).length === count)
-      })
-    return Effect.gen(function* () {
-      const { directory, first, paths, second } = yield* setUp
-      const { current } = yield* served(paths)
-      const before = current()
-      expect(before.chain).toBe(first.certificate)
+describe("an operator's TLS certificate file", () => {
+  it.effect(
+    "is reloaded after a change only once the private key file matches the new certificate",
+    () => {
+      const lines = new LogLines()
+      const expectLogged = (event: string, count: number) =>
+        Effect.gen(function* () {
+          yield* TestClock.adjust(10_000)
+          yield* Sockets.until(() => lines.of(event).length === count)
+        })
+      return Effect.gen(function* () {
+        const { directory, first, paths, second } = yield* setUp
+        const { current } = yield* served(paths)
+        const before = current()
+        expect(before.chain).toBe(first.certificate)
 
-      writeFileSync(paths.certificate, second.certificate)
-      yield* expectLogged("CertificateNotRenewed", 1)
-      expect(current()).toBe(before)
-      writeFileSync(paths.key, second.key)
-      yield* expectLogged("CertificateRenewed", 1)
-      expect(current().chain).toBe(second.certificate)
-      expect(current().endsAtMillis - before.endsAtMillis).toBeGreaterThan(9 * dayMillis)
+        writeFileSync(paths.certificate, second.certificate)
+        yield* expectLogged("CertificateNotRenewed", 1)
+        expect(current()).toBe(before)
+        writeFileSync(paths.key, second.key)
+        yield* expectLogged("CertificateRenewed", 1)
+        expect(current().chain).toBe(second.certificate)
+        expect(current().endsAtMillis - before.endsAtMillis).toBeGreaterThan(9 * dayMillis)
 
-      rmSync(paths.key)
-      yield* expectLogged("CertificateNotRenewed", 2)
-      expect(current().chain).toBe(second.certificate)
-      // Restoring the same certificate logs nothing.
-      Certificates.write(directory, second)
-      yield* expectLogged("CertificateRenewed", 1)
-      expect(lines.all).toHaveLength(3)
-    }).pipe(Effect.provide(Logger.layer([lines.logger])))
-  })
+        rmSync(paths.key)
+        yield* expectLogged("CertificateNotRenewed", 2)
+        expect(current().chain).toBe(second.certificate)
+        // Restoring the same certificate logs nothing.
+        Certificates.write(directory, second)
+        yield* expectLogged("CertificateRenewed", 1)
+        expect(lines.all).toHaveLength(3)
+      }).pipe(Effect.provide(Logger.layer([lines.logger])))
+    }
+  )
 
   it.live("loads despite a BOM, CRLF, UTF-16, comments and further certificates", () =>
     Effect.gen(function* () {

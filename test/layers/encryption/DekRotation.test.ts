@@ -74,35 +74,38 @@ describe("rotateDek", () => {
     )
   }
 
-  it.effect("in phase 2 seals with the new key from the next entry on, and reads both", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      const checked = yield* Effect.gen(function* () {
-        yield* phase1
-        yield* cutOver
-        yield* put("before", "1")
-        const { raft: old } = yield* active
-        const raft = yield* rotate({ purpose: "raft" })
-        yield* sealingReady
-        const storage = yield* rotate({ purpose: "storage" })
-        yield* put("after", "2")
-        expect(yield* sealedWith(raft.index - 1)).toEqual([old, raft.keyId, raft.keyId])
-        return { raft, storage }
-      }).pipe(Effect.provide(memoryNode({ disk })))
-      disk.crash({ keptCommits: 0 })
-      yield* Effect.gen(function* () {
-        yield* ready
-        expect([yield* get("before"), yield* get("after")]).toEqual(["1", "2"])
-        const { raft, storage } = checked
-        expect(yield* active).toEqual({ raft: raft.keyId, storage: storage.keyId })
-        yield* sealingReady
-        yield* put("again", "3")
-        expect((yield* sealedWith(storage.index)).at(-1)).toBe(raft.keyId)
-      }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
-    })
-  })
+  it.effect(
+    "after the cutover makes the node encrypt the following entries with the new DEK, and old and new data stay readable after a crash",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        const checked = yield* Effect.gen(function* () {
+          yield* phase1
+          yield* cutOver
+          yield* put("before", "1")
+          const { raft: old } = yield* active
+          const raft = yield* rotate({ purpose: "raft" })
+          yield* sealingReady
+          const storage = yield* rotate({ purpose: "storage" })
+          yield* put("after", "2")
+          expect(yield* sealedWith(raft.index - 1)).toEqual([old, raft.keyId, raft.keyId])
+          return { raft, storage }
+        }).pipe(Effect.provide(memoryNode({ disk })))
+        disk.crash({ keptCommits: 0 })
+        yield* Effect.gen(function* () {
+          yield* ready
+          expect([yield* get("before"), yield* get("after")]).toEqual(["1", "2"])
+          const { raft, storage } = checked
+          expect(yield* active).toEqual({ raft: raft.keyId, storage: storage.keyId })
+          yield* sealingReady
+          yield* put("again", "3")
+          expect((yield* sealedWith(storage.index)).at(-1)).toBe(raft.keyId)
+        }).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
+      })
+    }
+  )
 
-  it.effect("rotates once if it is repeated with the same `replaces`", () =>
+  it.effect("rotates only once if it is called twice with the same old key id in `replaces`", () =>
     Effect.gen(function* () {
       yield* phase1
       for (const purpose of purposes) {
@@ -116,7 +119,7 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("rotates on every call without `replaces`", () =>
+  it.effect("rotates on every call that does not name the old key in `replaces`", () =>
     Effect.gen(function* () {
       yield* phase1
       const first = yield* rotate({ purpose: "storage" })
@@ -153,27 +156,31 @@ describe("rotateDek", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: KekProviderNone.layer })))
   )
 
-  it.effect("fails with DekUnknown if `replaces` names no key of that purpose", () =>
-    Effect.gen(function* () {
-      yield* phase1
-      const { storage } = yield* active
-      const refusal = yield* Effect.flip(rotate({ purpose: "raft", replaces: storage }))
-      expect(refusal).toMatchObject({ _tag: "DekUnknown", purpose: "raft", keyId: storage })
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "fails with DekUnknown if it is asked to rotate the raft DEK, but `replaces` names a storage DEK",
+    () =>
+      Effect.gen(function* () {
+        yield* phase1
+        const { storage } = yield* active
+        const refusal = yield* Effect.flip(rotate({ purpose: "raft", replaces: storage }))
+        expect(refusal).toMatchObject({ _tag: "DekUnknown", purpose: "raft", keyId: storage })
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("refuses the raft key at a closed barrier, but rotates the storage key", () =>
-    Effect.gen(function* () {
-      yield* phase1
-      const barrier = yield* QuiescenceBarrier
-      barrier.close()
-      const before = yield* active
-      const refusal = yield* Effect.flip(rotate({ purpose: "raft" }))
-      expect(refusal).toMatchObject({ _tag: "CutoverInFlight" })
-      const done = yield* rotate({ purpose: "storage" })
-      expect(yield* active).toEqual({ ...before, storage: done.keyId })
-      barrier.open()
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "fails with CutoverInFlight for the raft DEK while the quiescence barrier is closed, but still rotates the storage DEK",
+    () =>
+      Effect.gen(function* () {
+        yield* phase1
+        const barrier = yield* QuiescenceBarrier
+        barrier.close()
+        const before = yield* active
+        const refusal = yield* Effect.flip(rotate({ purpose: "raft" }))
+        expect(refusal).toMatchObject({ _tag: "CutoverInFlight" })
+        const done = yield* rotate({ purpose: "storage" })
+        expect(yield* active).toEqual({ ...before, storage: done.keyId })
+        barrier.open()
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("proposes nothing if the term has changed since the rotation was decided", () =>
@@ -216,8 +223,8 @@ const front = (disk: MemoryDisk) =>
     Layer.provide(Layer.mergeAll(kek(), Logger.layer([])))
   )
 
-describe("rotations under load", () => {
-  it.live("no user and no operator sees an error, and everything is read back", () => {
+describe("DEK rotations during concurrent writes", () => {
+  it.live("fail no write and no rotation, and every value is readable after a restart", () => {
     const disk = new MemoryDisk()
     const keys = (writer: number) => Array.from({ length: 20 }, (_, at) => `w${writer}/${at}`)
     const everything = Array.from({ length: 6 }, (_, writer) => keys(writer))

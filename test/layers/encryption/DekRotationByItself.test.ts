@@ -45,55 +45,59 @@ const untilActiveIsNot = (keyId: number) =>
     Effect.repeat(Effect.yieldNow, { while: () => applier.sidecar.active.raft === keyId })
   )
 
-describe("a leader whose epochs under the raft DEK run out", () => {
+describe("a leader that has almost used up its local epochs for the raft DEK", () => {
   for (const phase of [1, 2] as const) {
-    it.effect(`rotates the DEK once in phase ${phase}, registers, and keeps serving`, () =>
-      Effect.gen(function* () {
-        const { disk, keyId } = yield* diskAt(phase, Limits.epochRotationMark)
-        const lines = new LogLines()
-        yield* Effect.gen(function* () {
-          yield* ready
-          yield* untilActiveIsNot(keyId)
-          yield* sealingReady
-          const { registry } = yield* Applier
-          const active = yield* activeRaft
-          const epochOf = (id: number) =>
-            registry.rows.filter((row) => row.keyId === id).map((row) => row.lastEpoch)
-          expect([epochOf(keyId), epochOf(active)]).toEqual([[0xff01], [1]])
-          for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v")
-          expect(yield* activeRaft, "once").toBe(active)
-          const { keys, localEpoch } = yield* status
-          expect([keys.length, localEpoch]).toEqual([3, 1])
-          expect([yield* get("old"), yield* get("sealed or not")]).toEqual(["0", "1"])
-        }).pipe(Effect.provide(memoryNode({ disk, seed: 3, loggers: [lines.logger] })))
-        expect(lines.of("Registered")).toMatchObject([{ keyId }, { localEpoch: 1 }])
-        expect(lines.of("DekRotated")).toMatchObject([{ purpose: "raft" }])
-        yield* Effect.gen(function* () {
-          yield* ready
-          yield* sealingReady
-          expect([yield* get("sealed or not"), yield* get("k19")]).toEqual(["1", "v"])
-          expect((yield* status).keys).toHaveLength(3)
-        }).pipe(Effect.provide(memoryNode({ disk, seed: 4 })))
-      })
+    it.effect(
+      `rotates the DEK once, registers as a writer for the new DEK, and keeps serving (encryption phase ${phase})`,
+      () =>
+        Effect.gen(function* () {
+          const { disk, keyId } = yield* diskAt(phase, Limits.epochRotationMark)
+          const lines = new LogLines()
+          yield* Effect.gen(function* () {
+            yield* ready
+            yield* untilActiveIsNot(keyId)
+            yield* sealingReady
+            const { registry } = yield* Applier
+            const active = yield* activeRaft
+            const epochOf = (id: number) =>
+              registry.rows.filter((row) => row.keyId === id).map((row) => row.lastEpoch)
+            expect([epochOf(keyId), epochOf(active)]).toEqual([[0xff01], [1]])
+            for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v")
+            expect(yield* activeRaft, "once").toBe(active)
+            const { keys, localEpoch } = yield* status
+            expect([keys.length, localEpoch]).toEqual([3, 1])
+            expect([yield* get("old"), yield* get("sealed or not")]).toEqual(["0", "1"])
+          }).pipe(Effect.provide(memoryNode({ disk, seed: 3, loggers: [lines.logger] })))
+          expect(lines.of("Registered")).toMatchObject([{ keyId }, { localEpoch: 1 }])
+          expect(lines.of("DekRotated")).toMatchObject([{ purpose: "raft" }])
+          yield* Effect.gen(function* () {
+            yield* ready
+            yield* sealingReady
+            expect([yield* get("sealed or not"), yield* get("k19")]).toEqual(["1", "v"])
+            expect((yield* status).keys).toHaveLength(3)
+          }).pipe(Effect.provide(memoryNode({ disk, seed: 4 })))
+        })
     )
   }
 
-  it.effect("does not rotate the DEK while its epoch is exactly at the threshold", () =>
-    Effect.gen(function* () {
-      const { disk, keyId } = yield* diskAt(2, Limits.epochRotationMark - 1)
-      yield* Effect.gen(function* () {
-        yield* ready
-        yield* sealingReady
-        for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v")
-        expect((yield* status).localEpoch).toBe(0xff00)
-        expect(yield* activeRaft).toBe(keyId)
-        const { registry } = yield* Applier
-        expect(WriterRegistry.needsRotation(registry, keyId)).toBe(false)
-      }).pipe(Effect.provide(memoryNode({ disk, seed: 3 })))
-    })
+  it.effect(
+    "does not rotate the DEK yet while its epoch equals the threshold `epochRotationMark`",
+    () =>
+      Effect.gen(function* () {
+        const { disk, keyId } = yield* diskAt(2, Limits.epochRotationMark - 1)
+        yield* Effect.gen(function* () {
+          yield* ready
+          yield* sealingReady
+          for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v")
+          expect((yield* status).localEpoch).toBe(0xff00)
+          expect(yield* activeRaft).toBe(keyId)
+          const { registry } = yield* Applier
+          expect(WriterRegistry.needsRotation(registry, keyId)).toBe(false)
+        }).pipe(Effect.provide(memoryNode({ disk, seed: 3 })))
+      })
   )
 
-  it.effect("delays the rotation until the barrier opens", () =>
+  it.effect("delays the automatic DEK rotation while the quiescence barrier is closed", () =>
     Effect.gen(function* () {
       const { disk, keyId } = yield* diskAt(1, Limits.epochRotationMark)
       const node = yield* Stages.open(disk, Stages.registration)

@@ -114,67 +114,73 @@ describe("a DEK rotation in a running cluster (SPEC §18)", () => {
     ["entries", {}],
     ["a snapshot", { compactionEntries: 20, compactionTailEntries: 5 }]
   ] as const) {
-    it.effect(`reaches an absent member by ${way}, which then reads all keys and can lead`, () =>
-      Effect.gen(function* () {
-        const all = yield* inPhase2({ settings })
-        const { at, cluster, followers, leader, serve, stop } = all
-        const [away, other] = followers
-        const before = lastIndex(cluster, away)
-        yield* stop(away)
-        const write = (name: string, round: string) =>
-          Effect.forEach([..."abcdefghijklmnopqrst"], (key) => at(name, put(round + key, round)))
-        for (const round of ["x", "y", "z"]) {
-          for (const purpose of purposes) yield* inTime(at(other, rotate({ purpose })))
-          yield* inTime(write(leader, round))
-        }
-        yield* inTime(cluster.start(away))
-        yield* serve(away)
-        yield* agree(all)
-        const isBySnapshot = cluster.engine(away).status().firstIndex > before + 1
-        expect(isBySnapshot).toBe(way === "a snapshot")
-        const stale = (key: string) => at(away, get(key, { stale: true }))
-        expect([yield* stale("plain"), yield* stale("sealed")]).toEqual(["0", "1"])
-        for (const round of ["x", "y", "z"]) expect(yield* stale(`${round}t`)).toBe(round)
+    it.effect(
+      `reaches a member that was offline, which can then read all values and lead (catching up by ${way})`,
+      () =>
+        Effect.gen(function* () {
+          const all = yield* inPhase2({ settings })
+          const { at, cluster, followers, leader, serve, stop } = all
+          const [away, other] = followers
+          const before = lastIndex(cluster, away)
+          yield* stop(away)
+          const write = (name: string, round: string) =>
+            Effect.forEach([..."abcdefghijklmnopqrst"], (key) => at(name, put(round + key, round)))
+          for (const round of ["x", "y", "z"]) {
+            for (const purpose of purposes) yield* inTime(at(other, rotate({ purpose })))
+            yield* inTime(write(leader, round))
+          }
+          yield* inTime(cluster.start(away))
+          yield* serve(away)
+          yield* agree(all)
+          const isBySnapshot = cluster.engine(away).status().firstIndex > before + 1
+          expect(isBySnapshot).toBe(way === "a snapshot")
+          const stale = (key: string) => at(away, get(key, { stale: true }))
+          expect([yield* stale("plain"), yield* stale("sealed")]).toEqual(["0", "1"])
+          for (const round of ["x", "y", "z"]) expect(yield* stale(`${round}t`)).toBe(round)
 
-        yield* inTime(cluster.engine(leader).transferLeadership(cluster.memberId(away)))
-        yield* until(() => cluster.readyLeader() === away)
-        const index = lastIndex(cluster, away)
-        yield* inTime(at(other, put("of the next", "2")))
-        const { active } = cluster.applier(away).sidecar
-        const written = (yield* entriesFrom(all, away, index + 1)).filter(
-          ({ kind }) => kind === "normal"
-        )
-        expect(written.map(({ data }) => Buffer.from(data).readUInt32BE(11))).toEqual([active.raft])
-        expect(yield* inTime(at(leader, get("of the next")))).toBe("2")
-      })
+          yield* inTime(cluster.engine(leader).transferLeadership(cluster.memberId(away)))
+          yield* until(() => cluster.readyLeader() === away)
+          const index = lastIndex(cluster, away)
+          yield* inTime(at(other, put("of the next", "2")))
+          const { active } = cluster.applier(away).sidecar
+          const written = (yield* entriesFrom(all, away, index + 1)).filter(
+            ({ kind }) => kind === "normal"
+          )
+          expect(written.map(({ data }) => Buffer.from(data).readUInt32BE(11))).toEqual([
+            active.raft
+          ])
+          expect(yield* inTime(at(leader, get("of the next")))).toBe("2")
+        })
     )
   }
 })
 
 describe("a DEK rotation whose leader is lost (SPEC §18, §20)", () => {
-  it.effect("is discarded if no quorum has it, and the retry rotates the key once", () =>
-    Effect.gen(function* () {
-      const all = yield* inPhase2()
-      const { at, cluster, followers, leader } = all
-      const replaces = sidecarOf(all).active.raft
-      isolate(cluster, leader)
-      const before = lastIndex(cluster, leader)
-      const first = yield* start(at(leader, rotate({ purpose: "raft", replaces })))
-      yield* settled
-      expect(lastIndex(cluster, leader), "it is in one log").toBe(before + 1)
-      yield* until(() => ![leader, undefined].includes(cluster.readyLeader()))
-      const second = yield* inTime(at(followers[0], rotate({ purpose: "raft", replaces })))
-      expect(second.wasAlreadyRotated).toBe(false)
-      heal(cluster)
-      expect(yield* inTime(Fiber.join(first))).toEqual({ ...second, wasAlreadyRotated: true })
-      yield* inTime(at(followers[1], put("after", "2")))
-      yield* agree(all)
-      expect(
-        keysOf(all, "raft")
-          .map(({ id }) => id)
-          .sort()
-      ).toEqual([replaces, second.keyId].sort())
-    })
+  it.effect(
+    "is discarded if its entry has not reached a quorum, and a retry rotates the DEK exactly once",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* inPhase2()
+        const { at, cluster, followers, leader } = all
+        const replaces = sidecarOf(all).active.raft
+        isolate(cluster, leader)
+        const before = lastIndex(cluster, leader)
+        const first = yield* start(at(leader, rotate({ purpose: "raft", replaces })))
+        yield* settled
+        expect(lastIndex(cluster, leader), "it is in one log").toBe(before + 1)
+        yield* until(() => ![leader, undefined].includes(cluster.readyLeader()))
+        const second = yield* inTime(at(followers[0], rotate({ purpose: "raft", replaces })))
+        expect(second.wasAlreadyRotated).toBe(false)
+        heal(cluster)
+        expect(yield* inTime(Fiber.join(first))).toEqual({ ...second, wasAlreadyRotated: true })
+        yield* inTime(at(followers[1], put("after", "2")))
+        yield* agree(all)
+        expect(
+          keysOf(all, "raft")
+            .map(({ id }) => id)
+            .sort()
+        ).toEqual([replaces, second.keyId].sort())
+      })
   )
 
   it.effect(
@@ -210,34 +216,36 @@ describe("a DEK rotation whose leader is lost (SPEC §18, §20)", () => {
       })
   )
 
-  it.effect("names the key if the leader halts, and a retry finds the key rotated", () =>
-    Effect.gen(function* () {
-      const all = yield* inPhase2()
-      const { at, cluster, followers, leader } = all
-      const replaces = sidecarOf(all).active.raft
-      holdCommits(cluster)
-      const before = lastIndex(cluster, leader)
-      const rotating = yield* start(Effect.flip(at(leader, rotate({ purpose: "raft" }))))
-      yield* until(() => cluster.openNames.every((name) => lastIndex(cluster, name) > before))
-      cluster.disk(leader).nextLogFault = new Error("EIO")
-      yield* start(Effect.exit(at(leader, put("not written", "2"))))
-      expect(yield* inTime(Fiber.join(rotating))).toMatchObject({
-        _tag: "RotationOutcomeUnknown",
-        purpose: "raft",
-        replaces
+  it.effect(
+    "fails with RotationOutcomeUnknown, naming the old DEK, if the leader halts, and a retry reports that the DEK is already rotated",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* inPhase2()
+        const { at, cluster, followers, leader } = all
+        const replaces = sidecarOf(all).active.raft
+        holdCommits(cluster)
+        const before = lastIndex(cluster, leader)
+        const rotating = yield* start(Effect.flip(at(leader, rotate({ purpose: "raft" }))))
+        yield* until(() => cluster.openNames.every((name) => lastIndex(cluster, name) > before))
+        cluster.disk(leader).nextLogFault = new Error("EIO")
+        yield* start(Effect.exit(at(leader, put("not written", "2"))))
+        expect(yield* inTime(Fiber.join(rotating))).toMatchObject({
+          _tag: "RotationOutcomeUnknown",
+          purpose: "raft",
+          replaces
+        })
+        heal(cluster)
+        yield* until(() => ![leader, undefined].includes(cluster.readyLeader()))
+        const repeated = yield* inTime(at(followers[0], rotate({ purpose: "raft", replaces })))
+        expect(repeated).toMatchObject({ index: before + 1, wasAlreadyRotated: true })
+        expect(keysOf(all, "raft")).toHaveLength(2)
       })
-      heal(cluster)
-      yield* until(() => ![leader, undefined].includes(cluster.readyLeader()))
-      const repeated = yield* inTime(at(followers[0], rotate({ purpose: "raft", replaces })))
-      expect(repeated).toMatchObject({ index: before + 1, wasAlreadyRotated: true })
-      expect(keysOf(all, "raft")).toHaveLength(2)
-    })
   )
 })
 
 describe("a DEK rotation that races the cutover marker (SPEC §11, §20)", () => {
   it.effect(
-    "makes the marker stale if it comes first in the log, and the next cutover succeeds",
+    "makes the cutover fail with RaftDekChanged if the rotation comes first in the log, and the next cutover succeeds",
     () =>
       Effect.gen(function* () {
         const all = yield* inPhase1()
@@ -335,7 +343,7 @@ describe("a DEK rotation that races the cutover marker (SPEC §11, §20)", () =>
       })
   )
 
-  it.effect("is sealed by a new leader that has inherited the marker", () =>
+  it.effect("is appended as an encrypted entry by a new leader that has inherited the marker", () =>
     Effect.gen(function* () {
       const all = yield* inPhase1()
       const { at, cluster, crash, followers, leader } = all

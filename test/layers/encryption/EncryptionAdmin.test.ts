@@ -38,32 +38,36 @@ const tagsOf = Effect.map(payloadsOf, (payloads) => payloads.map(({ _tag }) => _
 const oneOfEach = ["Bootstrap", "EnableStorageEnvelope"]
 
 describe("enableStorageEnvelope (SPEC §4)", () => {
-  it.effect("bootstraps once and enables once if it is called twice", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const first = yield* enableStorage
-      expect(first.wasAlreadyActive).toBe(false)
-      expect(yield* enableStorage).toEqual({ index: first.index, wasAlreadyActive: true })
-      expect(yield* tagsOf).toEqual(oneOfEach)
-      expect((yield* Applier).sidecar.storageEnvelopeIndex).toBe(first.index)
-      expect((yield* Applier).sidecar.keys.map(({ purpose }) => purpose).sort()).toEqual([
-        "raft",
-        "storage"
-      ])
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "appends only one Bootstrap entry and one EnableStorageEnvelope entry if it is called twice",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const first = yield* enableStorage
+        expect(first.wasAlreadyActive).toBe(false)
+        expect(yield* enableStorage).toEqual({ index: first.index, wasAlreadyActive: true })
+        expect(yield* tagsOf).toEqual(oneOfEach)
+        expect((yield* Applier).sidecar.storageEnvelopeIndex).toBe(first.index)
+        expect((yield* Applier).sidecar.keys.map(({ purpose }) => purpose).sort()).toEqual([
+          "raft",
+          "storage"
+        ])
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("bootstraps once and enables once for eight concurrent callers", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const answers = yield* Effect.all(
-        Array.from({ length: 8 }, () => enableStorage),
-        { concurrency: "unbounded" }
-      )
-      expect(new Set(answers.map(({ index }) => index)).size).toBe(1)
-      expect(answers.filter(({ wasAlreadyActive }) => !wasAlreadyActive)).toHaveLength(1)
-      expect(yield* tagsOf).toEqual(oneOfEach)
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "appends only one Bootstrap entry and one EnableStorageEnvelope entry for eight concurrent callers",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const answers = yield* Effect.all(
+          Array.from({ length: 8 }, () => enableStorage),
+          { concurrency: "unbounded" }
+        )
+        expect(new Set(answers.map(({ index }) => index)).size).toBe(1)
+        expect(answers.filter(({ wasAlreadyActive }) => !wasAlreadyActive)).toHaveLength(1)
+        expect(yield* tagsOf).toEqual(oneOfEach)
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("proposes nothing if it is repeated after a restart", () => {
@@ -81,23 +85,25 @@ describe("enableStorageEnvelope (SPEC §4)", () => {
     })
   })
 
-  it.effect("resumes if only the bootstrap entry was committed, and keeps its keys", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const { clusterId, nodeName, incarnation } = yield* Boot
-      const keystore = yield* Keystore
-      const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: new Set() })
-      const taken = new Set([storage.keyId])
-      const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken })
-      const writers = [{ nodeName, incarnation }]
-      const bootstrap = Command.encode({ _tag: "Bootstrap", storage, raft, writers })
-      yield* administer(bootstrap)
-      expect((yield* enableStorage).wasAlreadyActive).toBe(false)
-      expect(yield* tagsOf).toEqual(oneOfEach)
-      expect(new Set((yield* status).keys.map(({ id }) => id))).toEqual(
-        new Set([storage.keyId, raft.keyId])
-      )
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "completes an earlier attempt that committed only the bootstrap entry, and keeps that entry's DEKs",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const { clusterId, nodeName, incarnation } = yield* Boot
+        const keystore = yield* Keystore
+        const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: new Set() })
+        const taken = new Set([storage.keyId])
+        const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken })
+        const writers = [{ nodeName, incarnation }]
+        const bootstrap = Command.encode({ _tag: "Bootstrap", storage, raft, writers })
+        yield* administer(bootstrap)
+        expect((yield* enableStorage).wasAlreadyActive).toBe(false)
+        expect(yield* tagsOf).toEqual(oneOfEach)
+        expect(new Set((yield* status).keys.map(({ id }) => id))).toEqual(
+          new Set([storage.keyId, raft.keyId])
+        )
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("fails with CapabilityCheckFailed without a KEK, and proposes nothing", () =>
@@ -162,63 +168,65 @@ describe("the encryption status (SPEC §2)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("shows the keys and indexes in phase 1, and the cutover in phase 2", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const { index } = yield* enableStorage
-      yield* sealingReady
-      const { position, sidecar } = yield* Applier
-      const { active } = sidecar
-      const bootstrap = (yield* entriesOf).find(({ kind }) => kind === "normal")!
-      const keyOf = (purpose: "storage" | "raft", appliedIndex: number) => ({
-        id: active[purpose],
-        purpose,
-        isActive: true,
-        createdIndex: bootstrap.index,
-        ageEntries: appliedIndex - bootstrap.index
-      })
-      const keysAt = (appliedIndex: number) =>
-        [keyOf("storage", appliedIndex), keyOf("raft", appliedIndex)].sort((a, b) => a.id - b.id)
-      const sealedValues = {
-        nodeName: "n1",
-        memberId: 1,
-        incarnation: (yield* Boot).incarnation,
-        appliedIndex: position.index,
-        phase: 1,
-        hasKek: true,
-        keys: keysAt(position.index),
-        storageEnvelopeIndex: index,
-        cutoverIndex: 0,
-        isBarrierClosed: false,
-        isWrapFlagSet: false,
-        writerId: 1,
-        localEpoch: 1,
-        registeredEpoch: 1,
-        // This is the node's KEK. All nodes share it until other KEKs are added.
-        kek: {
-          slots: [
-            { name: "kek", kind: "node", publicKey: expect.stringMatching(/^[0-9a-f]{64}$/) }
-          ],
-          ...{ own: "kek", index: 0, isPast: true }
-        },
-        fingerprint: expect.stringMatching(/^[0-9a-f]{64}$/)
-      }
-      expect(yield* status).toEqual(sealedValues)
-      const { cutoverIndex } = yield* cutOver
-      expect(yield* status).toEqual({
-        ...sealedValues,
-        appliedIndex: cutoverIndex,
-        phase: 2,
-        keys: keysAt(cutoverIndex),
-        cutoverIndex,
-        barrierClosedMillis: 0,
-        isWrapFlagSet: true,
-        lastCutover: {
-          term: (yield* RaftEngine).status().term,
-          stepMillis: { gate: 0, registration: 0, drain: 0, append: 0, apply: 0 },
-          ended: { end: "CutOver", barrierClosedMillis: 0 }
+  it.effect(
+    "shows the DEKs once values are encrypted (phase 1), and also the cutover index once the log is encrypted (phase 2)",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const { index } = yield* enableStorage
+        yield* sealingReady
+        const { position, sidecar } = yield* Applier
+        const { active } = sidecar
+        const bootstrap = (yield* entriesOf).find(({ kind }) => kind === "normal")!
+        const keyOf = (purpose: "storage" | "raft", appliedIndex: number) => ({
+          id: active[purpose],
+          purpose,
+          isActive: true,
+          createdIndex: bootstrap.index,
+          ageEntries: appliedIndex - bootstrap.index
+        })
+        const keysAt = (appliedIndex: number) =>
+          [keyOf("storage", appliedIndex), keyOf("raft", appliedIndex)].sort((a, b) => a.id - b.id)
+        const sealedValues = {
+          nodeName: "n1",
+          memberId: 1,
+          incarnation: (yield* Boot).incarnation,
+          appliedIndex: position.index,
+          phase: 1,
+          hasKek: true,
+          keys: keysAt(position.index),
+          storageEnvelopeIndex: index,
+          cutoverIndex: 0,
+          isBarrierClosed: false,
+          isWrapFlagSet: false,
+          writerId: 1,
+          localEpoch: 1,
+          registeredEpoch: 1,
+          // This is the node's KEK. All nodes share it until other KEKs are added.
+          kek: {
+            slots: [
+              { name: "kek", kind: "node", publicKey: expect.stringMatching(/^[0-9a-f]{64}$/) }
+            ],
+            ...{ own: "kek", index: 0, isPast: true }
+          },
+          fingerprint: expect.stringMatching(/^[0-9a-f]{64}$/)
         }
-      })
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+        expect(yield* status).toEqual(sealedValues)
+        const { cutoverIndex } = yield* cutOver
+        expect(yield* status).toEqual({
+          ...sealedValues,
+          appliedIndex: cutoverIndex,
+          phase: 2,
+          keys: keysAt(cutoverIndex),
+          cutoverIndex,
+          barrierClosedMillis: 0,
+          isWrapFlagSet: true,
+          lastCutover: {
+            term: (yield* RaftEngine).status().term,
+            stepMillis: { gate: 0, registration: 0, drain: 0, append: 0, apply: 0 },
+            ended: { end: "CutOver", barrierClosedMillis: 0 }
+          }
+        })
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 })

@@ -109,15 +109,17 @@ describe("enabling the storage envelope", () => {
     })
   )
 
-  it.effect("proposes for the term in which it began, even if the node leads a later term", () =>
-    Effect.gen(function* () {
-      for (const isBootstrapped of [false, true]) {
-        const node = new FakeNode()
-        node.isBootstrapped = isBootstrapped
-        node.intakeAfterGate = { _tag: "Open", term: 6 as Term }
-        yield* enable(node)
-        expect([node.gateCount, node.terms]).toEqual([1, [4]])
-      }
-    })
+  it.effect(
+    "ties its proposal to the term in which the request began, even if the node is re-elected meanwhile",
+    () =>
+      Effect.gen(function* () {
+        for (const isBootstrapped of [false, true]) {
+          const node = new FakeNode()
+          node.isBootstrapped = isBootstrapped
+          node.intakeAfterGate = { _tag: "Open", term: 6 as Term }
+          yield* enable(node)
+          expect([node.gateCount, node.terms]).toEqual([1, [4]])
+        }
+      })
   )
 })

@@ -32,20 +32,22 @@ it.effect(
     })
 )
 
-it.effect("concurrent unwraps all succeed after the source changes to a new KEK", () =>
-  Effect.gen(function* () {
-    let byte = 1
-    const load = Effect.andThen(
-      Effect.yieldNow,
-      Effect.sync(() => kekOf(byte))
-    )
-    const keks = yield* HeldKeks.make({ source: "a place", load })
-    byte = 2
-    const wrapped = WrappedDek.wrap(kekOf(2), new DataKey(identity, new Uint8Array(32).fill(5)))
-    const unwrap = keks.unwrap([{ ...identity, wrapped }])
-    const each = yield* Effect.all([unwrap, unwrap, unwrap], { concurrency: "unbounded" })
-    expect(each.map(({ mismatched }) => mismatched)).toEqual([[], [], []])
-  })
+it.effect(
+  "concurrent calls that unwrap a DEK wrapped by a new KEK all succeed once the KEK source returns that KEK",
+  () =>
+    Effect.gen(function* () {
+      let byte = 1
+      const load = Effect.andThen(
+        Effect.yieldNow,
+        Effect.sync(() => kekOf(byte))
+      )
+      const keks = yield* HeldKeks.make({ source: "a place", load })
+      byte = 2
+      const wrapped = WrappedDek.wrap(kekOf(2), new DataKey(identity, new Uint8Array(32).fill(5)))
+      const unwrap = keks.unwrap([{ ...identity, wrapped }])
+      const each = yield* Effect.all([unwrap, unwrap, unwrap], { concurrency: "unbounded" })
+      expect(each.map(({ mismatched }) => mismatched)).toEqual([[], [], []])
+    })
 )
 
 it.effect(

@@ -104,13 +104,15 @@ describe("KekProviderFile (SPEC §4)", () => {
     })
   )
 
-  it.live("reports a trailing line feed, and shows no byte of the file", () =>
-    Effect.gen(function* () {
-      const content = Buffer.concat([bytesOf(32), Buffer.from("\n")])
-      const error = yield* Effect.flip(load(kekFile(content)))
-      expect(error.message).toContain("(wrongSize): 33 bytes, ending in a line feed; ")
-      expectNoneOf(content, shownOf(error))
-    })
+  it.live(
+    "refuses a 32-byte KEK followed by a line feed, with an error that mentions the line feed but reveals no key bytes",
+    () =>
+      Effect.gen(function* () {
+        const content = Buffer.concat([bytesOf(32), Buffer.from("\n")])
+        const error = yield* Effect.flip(load(kekFile(content)))
+        expect(error.message).toContain("(wrongSize): 33 bytes, ending in a line feed; ")
+        expectNoneOf(content, shownOf(error))
+      })
   )
 
   it.live.each([
@@ -120,15 +122,17 @@ describe("KekProviderFile (SPEC §4)", () => {
     ["0620", 0o620],
     ["0602", 0o602],
     ["0666", 0o666]
-  ] as const)("refuses a file of mode %s as too open", ([, mode]) =>
-    Effect.gen(function* () {
-      const content = bytesOf(32)
-      const error = yield* Effect.flip(load(kekFile(content, mode)))
-      expect(error).toMatchObject({ _tag: "KekUnavailable", reason: "tooOpen" })
-      expect(error.message).toContain("0600")
-      expect(error.message).toContain(`mode 0${mode.toString(8)}`)
-      expectNoneOf(content, shownOf(error))
-    })
+  ] as const)(
+    "refuses a file whose permissions give other users too much access: mode %s",
+    ([, mode]) =>
+      Effect.gen(function* () {
+        const content = bytesOf(32)
+        const error = yield* Effect.flip(load(kekFile(content, mode)))
+        expect(error).toMatchObject({ _tag: "KekUnavailable", reason: "tooOpen" })
+        expect(error.message).toContain("0600")
+        expect(error.message).toContain(`mode 0${mode.toString(8)}`)
+        expectNoneOf(content, shownOf(error))
+      })
   )
 
   it.live("distinguishes a missing file from an unreadable file", () =>

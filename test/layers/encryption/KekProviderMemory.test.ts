@@ -23,30 +23,35 @@ const configured = (environment: Readonly<Record<string, string>>) =>
   Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown(environment))
 
 describe("KekProviderMemory", () => {
-  it.effect("takes bytes, redacted bytes and redacted text, and leaves them as they are", () =>
-    Effect.gen(function* () {
-      const forms = [
-        bytes,
-        Redacted.make(bytes),
-        Redacted.make(bytes.toString("hex")),
-        Redacted.make(bytes.toString("base64"))
-      ]
-      for (const form of forms) {
-        const layer = KekProviderMemory.layer({ bytes: form })
-        expect(yield* load(layer)).toEqual(bytes)
-        expect(yield* load(layer), "a second node").toEqual(bytes)
-      }
-    })
+  it.effect(
+    "accepts the KEK as bytes, Redacted bytes or Redacted text, and does not wipe the caller's copy",
+    () =>
+      Effect.gen(function* () {
+        const forms = [
+          bytes,
+          Redacted.make(bytes),
+          Redacted.make(bytes.toString("hex")),
+          Redacted.make(bytes.toString("base64"))
+        ]
+        for (const form of forms) {
+          const layer = KekProviderMemory.layer({ bytes: form })
+          expect(yield* load(layer)).toEqual(bytes)
+          expect(yield* load(layer), "a second node").toEqual(bytes)
+        }
+      })
   )
 
-  it.effect("reads the text of a key from the configuration", () => {
-    const layer = KekProviderMemory.layerConfig({ bytes: Config.Redacted("KEK") })
-    return Effect.gen(function* () {
-      expect(yield* configured({ KEK: bytes.toString("hex") })(load(layer))).toEqual(bytes)
-      const missing = yield* Effect.flip(configured({})(load(layer)))
-      expect(missing._tag).toBe("ConfigError")
-    })
-  })
+  it.effect(
+    "reads a hex KEK from Effect's Config, and fails with ConfigError if it is missing",
+    () => {
+      const layer = KekProviderMemory.layerConfig({ bytes: Config.Redacted("KEK") })
+      return Effect.gen(function* () {
+        expect(yield* configured({ KEK: bytes.toString("hex") })(load(layer))).toEqual(bytes)
+        const missing = yield* Effect.flip(configured({})(load(layer)))
+        expect(missing._tag).toBe("ConfigError")
+      })
+    }
+  )
 
   it.effect("refuses an invalid key, and keeps it out of the error", () =>
     Effect.gen(function* () {
@@ -68,7 +73,7 @@ describe("KekProviderMemory", () => {
   )
 })
 
-it("a key-encryption key takes redacted bytes, and zeroes them", () => {
+it("the KeyEncryptionKey constructor zeroes the Redacted bytes that it is given, and throws if they are passed again", () => {
   const own = Redacted.make(Buffer.from(bytes))
   expect(new KeyEncryptionKey(own).material.export()).toEqual(bytes)
   expect(Redacted.value(own)).toEqual(Buffer.alloc(32))
@@ -77,7 +82,7 @@ it("a key-encryption key takes redacted bytes, and zeroes them", () => {
   )
 })
 
-it.live("the path of a key file is read from the configuration", () => {
+it.live("`KekProviderFile.layerConfig` reads the path of the KEK file from Effect's Config", () => {
   const layer = KekProviderFile.layerConfig({ path: Config.String("KEK_FILE") })
   return Effect.gen(function* () {
     const failure = yield* Effect.flip(configured({ KEK_FILE: "/nowhere/kek" })(load(layer)))

@@ -64,7 +64,7 @@ describe("the KEK from a PKCS#11 token", () => {
     )
 
   it.effect(
-    "is the same for one token key and differs for another, and no key is overwritten",
+    "is the same at every load and differs between token keys, and generating a token key that already exists is refused",
     (context) =>
       Effect.gen(function* () {
         if (missing !== undefined) return context.skip(missing)

@@ -174,29 +174,31 @@ const tampered = (output: Output) =>
     yield* on(output, disk, 21, halted)
   })
 
-it.effect("neither the log nor the metrics hold a key, a value or key bytes", () =>
-  Effect.gen(function* () {
-    const output = new Output()
-    const [disk, refusing, faulty] = [new MemoryDisk(), new MemoryDisk(), new MemoryDisk()]
-    yield* on(output, disk, 1, life)
-    yield* on(output, disk, 2, Effect.andThen(Effect.andThen(ready, sealingReady), everyday))
-    yield* on(output, refusing, 3, refusals(refusing))
-    yield* on(output, new MemoryDisk(), 4, unknownOpcode)
-    yield* on(output, new MemoryDisk(), 5, malformed)
-    yield* on(output, faulty, 6, faultyDisk(faulty))
-    yield* tampered(output)
+it.effect(
+  "a node's diagnostic output and metrics never contain a user's key or value, or bytes of a KEK or DEK, even after failures",
+  () =>
+    Effect.gen(function* () {
+      const output = new Output()
+      const [disk, refusing, faulty] = [new MemoryDisk(), new MemoryDisk(), new MemoryDisk()]
+      yield* on(output, disk, 1, life)
+      yield* on(output, disk, 2, Effect.andThen(Effect.andThen(ready, sealingReady), everyday))
+      yield* on(output, refusing, 3, refusals(refusing))
+      yield* on(output, new MemoryDisk(), 4, unknownOpcode)
+      yield* on(output, new MemoryDisk(), 5, malformed)
+      yield* on(output, faulty, 6, faultyDisk(faulty))
+      yield* tampered(output)
 
-    // Check that the secrets were collected and the output was verbose.
-    const names = Object.keys(output.secrets)
-    expect(names.slice(0, 3)).toEqual(["key", "value", "kek"])
-    expect(names.filter((name) => name.startsWith("raft DEK"))).toHaveLength(3)
-    expect(names.filter((name) => name.startsWith("storage DEK"))).toHaveLength(3)
-    for (const fragment of [
-      ...["ApplyFailed", "LogWriteFailure", "RaftUnwrapFailed", "CutoverEnded", "SpaceBelowMark"],
-      ...["unknownOpcode", "malformed", "sealog_seals_total"]
-    ]) {
-      expect(output.text).toContain(fragment)
-    }
-    expect(Canary.found(output.text, output.secrets)).toEqual([])
-  })
+      // Check that the secrets were collected and the output was verbose.
+      const names = Object.keys(output.secrets)
+      expect(names.slice(0, 3)).toEqual(["key", "value", "kek"])
+      expect(names.filter((name) => name.startsWith("raft DEK"))).toHaveLength(3)
+      expect(names.filter((name) => name.startsWith("storage DEK"))).toHaveLength(3)
+      for (const fragment of [
+        ...["ApplyFailed", "LogWriteFailure", "RaftUnwrapFailed", "CutoverEnded", "SpaceBelowMark"],
+        ...["unknownOpcode", "malformed", "sealog_seals_total"]
+      ]) {
+        expect(output.text).toContain(fragment)
+      }
+      expect(Canary.found(output.text, output.secrets)).toEqual([])
+    })
 )

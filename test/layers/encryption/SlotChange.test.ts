@@ -63,88 +63,94 @@ const sealed = Effect.gen(function* () {
   yield* put("k", "before")
 })
 
-describe("KEK slots", () => {
-  it.effect("an added KEK starts the node, both before and after the first KEK is removed", () => {
-    const disk = new MemoryDisk()
-    const place = new Place(1)
-    const node = (seed: number) => memoryNode({ disk, seed, kek: place.layer })
-    return Effect.gen(function* () {
-      yield* Effect.gen(function* () {
-        yield* sealed
-        expect(yield* slots).toEqual(["kek"])
-        expect(yield* add("2027", 2)).toMatchObject({ wasAlreadyThere: false })
-        expect(yield* add("2027", 2)).toMatchObject({ wasAlreadyThere: true })
-        expect(yield* add("safe", 9, "recovery")).toMatchObject({ wasAlreadyThere: false })
-        expect(place.asked, "the source is asked once, at start").toBe(1)
-      }).pipe(Effect.provide(node(1)))
-      for (const [byte, name] of [
-        [2, "2027"],
-        [9, "safe"],
-        [1, "kek"]
-      ] as const) {
-        place.byte = byte
+describe("KEK slots, one for each KEK that can unwrap the DEKs", () => {
+  it.effect(
+    "a node can start with an added KEK, both before and after the first KEK is removed",
+    () => {
+      const disk = new MemoryDisk()
+      const place = new Place(1)
+      const node = (seed: number) => memoryNode({ disk, seed, kek: place.layer })
+      return Effect.gen(function* () {
+        yield* Effect.gen(function* () {
+          yield* sealed
+          expect(yield* slots).toEqual(["kek"])
+          expect(yield* add("2027", 2)).toMatchObject({ wasAlreadyThere: false })
+          expect(yield* add("2027", 2)).toMatchObject({ wasAlreadyThere: true })
+          expect(yield* add("safe", 9, "recovery")).toMatchObject({ wasAlreadyThere: false })
+          expect(place.asked, "the source is asked once, at start").toBe(1)
+        }).pipe(Effect.provide(node(1)))
+        for (const [byte, name] of [
+          [2, "2027"],
+          [9, "safe"],
+          [1, "kek"]
+        ] as const) {
+          place.byte = byte
+          yield* Effect.gen(function* () {
+            yield* opened
+            expect(yield* get("k")).toBe("before")
+            expect((yield* status).kek?.own).toBe(name)
+          }).pipe(Effect.provide(node(10 + byte)))
+        }
         yield* Effect.gen(function* () {
           yield* opened
-          expect(yield* get("k")).toBe("before")
-          expect((yield* status).kek?.own).toBe(name)
-        }).pipe(Effect.provide(node(10 + byte)))
-      }
-      yield* Effect.gen(function* () {
-        yield* opened
-        const old = (yield* status).keys.map(({ id }) => id)
-        // The KEK that the node would restart with is in the slot that is being removed.
-        expect(yield* Effect.flip(remove("kek"))).toMatchObject({
-          _tag: "SlotNeeded",
-          nodes: [{ nodeName: "n1", reason: { _tag: "KeyNotHeld" } }]
+          const old = (yield* status).keys.map(({ id }) => id)
+          // The KEK that the node would restart with is in the slot that is being removed.
+          expect(yield* Effect.flip(remove("kek"))).toMatchObject({
+            _tag: "SlotNeeded",
+            nodes: [{ nodeName: "n1", reason: { _tag: "KeyNotHeld" } }]
+          })
+          expect(yield* slots).toEqual(["kek", "2027", "safe"])
+          place.byte = 2
+          expect(yield* remove("kek")).toMatchObject({ removed: ["kek"] })
+          expect(yield* slots).toEqual(["2027", "safe"])
+          expect(yield* exposed, "whoever had the first KEK knows these").toEqual(old)
+          const { keys } = yield* status
+          expect(keys.filter(({ isActive }) => isActive).map(({ id }) => old.includes(id))).toEqual(
+            [...[false, false]]
+          )
+          yield* sealingReady
+          yield* sealingReady
+          yield* put("k", "after")
+          expect(yield* remove("kek"), "again it does nothing").toMatchObject({ removed: [] })
+          expect((yield* status).keys).toHaveLength(keys.length)
+        }).pipe(Effect.provide(node(20)))
+        place.byte = 1
+        expect(yield* Effect.flip(Effect.provide(ready, node(30)))).toMatchObject({
+          _tag: "KekMismatch"
         })
-        expect(yield* slots).toEqual(["kek", "2027", "safe"])
-        place.byte = 2
-        expect(yield* remove("kek")).toMatchObject({ removed: ["kek"] })
-        expect(yield* slots).toEqual(["2027", "safe"])
-        expect(yield* exposed, "whoever had the first KEK knows these").toEqual(old)
-        const { keys } = yield* status
-        expect(keys.filter(({ isActive }) => isActive).map(({ id }) => old.includes(id))).toEqual([
-          ...[false, false]
-        ])
-        yield* sealingReady
-        yield* sealingReady
-        yield* put("k", "after")
-        expect(yield* remove("kek"), "again it does nothing").toMatchObject({ removed: [] })
-        expect((yield* status).keys).toHaveLength(keys.length)
-      }).pipe(Effect.provide(node(20)))
-      place.byte = 1
-      expect(yield* Effect.flip(Effect.provide(ready, node(30)))).toMatchObject({
-        _tag: "KekMismatch"
+        place.byte = 9
+        yield* Effect.gen(function* () {
+          yield* ready
+          expect(yield* get("k")).toBe("after")
+        }).pipe(Effect.provide(node(31)))
       })
-      place.byte = 9
-      yield* Effect.gen(function* () {
-        yield* ready
-        expect(yield* get("k")).toBe("after")
-      }).pipe(Effect.provide(node(31)))
-    })
-  })
+    }
+  )
 
-  it.effect("a duplicate, unusable or surplus slot is refused, as is removing the last", () => {
-    const place = new Place(1)
-    return Effect.gen(function* () {
-      yield* ready
-      expect(yield* Effect.flip(add("a", 2))).toMatchObject({ _tag: "EncryptionNotBootstrapped" })
-      yield* enableStorage
-      const refusal = (call: ReturnType<typeof add>) => Effect.flip(call)
-      expect(yield* refusal(add("kek", 2))).toMatchObject({ reason: "nameTaken" })
-      expect(yield* refusal(add("b", 1))).toMatchObject({ slotName: "kek", reason: "keyTaken" })
-      const none = { name: "c", kind: "node", publicKey: "00".repeat(32) } as const
-      expect(yield* Effect.flip(admin(({ addSlot }) => addSlot(none)))).toMatchObject({
-        reason: "unusable"
-      })
-      yield* add("safe", 9, "recovery")
-      expect(yield* Effect.flip(remove("kek"))).toMatchObject({ reason: "lastSlot" })
-      for (let byte = 10; byte < 16; byte++) yield* add(`s${byte}`, byte)
-      expect(yield* refusal(add("d", 20))).toMatchObject({ reason: "tooMany" })
-      yield* put("k", "1")
-      expect(yield* get("k")).toBe("1")
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: place.layer })))
-  })
+  it.effect(
+    "adding a duplicate, an unusable key or too many slots is refused, and so is removing the last slot for nodes",
+    () => {
+      const place = new Place(1)
+      return Effect.gen(function* () {
+        yield* ready
+        expect(yield* Effect.flip(add("a", 2))).toMatchObject({ _tag: "EncryptionNotBootstrapped" })
+        yield* enableStorage
+        const refusal = (call: ReturnType<typeof add>) => Effect.flip(call)
+        expect(yield* refusal(add("kek", 2))).toMatchObject({ reason: "nameTaken" })
+        expect(yield* refusal(add("b", 1))).toMatchObject({ slotName: "kek", reason: "keyTaken" })
+        const none = { name: "c", kind: "node", publicKey: "00".repeat(32) } as const
+        expect(yield* Effect.flip(admin(({ addSlot }) => addSlot(none)))).toMatchObject({
+          reason: "unusable"
+        })
+        yield* add("safe", 9, "recovery")
+        expect(yield* Effect.flip(remove("kek"))).toMatchObject({ reason: "lastSlot" })
+        for (let byte = 10; byte < 16; byte++) yield* add(`s${byte}`, byte)
+        expect(yield* refusal(add("d", 20))).toMatchObject({ reason: "tooMany" })
+        yield* put("k", "1")
+        expect(yield* get("k")).toBe("1")
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: place.layer })))
+    }
+  )
 
   it.effect("two slots that are added concurrently are both kept", () => {
     const place = new Place(1)
@@ -177,14 +183,14 @@ it("a node with two KEKs reports the slot of the KEK that it read last", () => {
   expect([ownOf([old]), ownOf([next, old])]).toEqual(["kek", "2027"])
 })
 
-describe("the removal of a slot reads the KEK source", () => {
+describe("removing a KEK slot makes the node read its KEK source again", () => {
   const failure = new KekUnavailable({ source: "a place", reason: "unreachable" })
   for (const [title, byte, onRead, reason] of [
     ["returns the KEK that is being removed", 2, Effect.void, "KeyNotHeld"],
     ["fails", 1, Effect.fail(failure), "KekMissing"],
     ["never answers", 1, Effect.never, "KekMissing"]
   ] as const) {
-    it.effect(`and is refused if the source ${title}`, () => {
+    it.effect(`and is refused unless that yields a remaining KEK: the source ${title}`, () => {
       const place = new Place(1)
       return Effect.gen(function* () {
         yield* sealed
@@ -215,33 +221,37 @@ it.effect(
   }
 )
 
-it.effect("the leader completes a removal that was interrupted", () =>
-  Effect.gen(function* () {
-    yield* sealed
-    yield* add("leaked", 2)
-    const { fingerprint } = yield* status
-    const isUnfinished = Effect.map(status, ({ keys }) =>
-      keys.some((key) => key.isActive && key.isExposed)
-    )
-    const removal = yield* Effect.forkChild(remove("leaked"))
-    while ((yield* slots)?.length === 2) yield* Effect.yieldNow
-    yield* Fiber.interrupt(removal)
-    expect(yield* isUnfinished).toBe(true)
-    yield* TestClock.adjust("10 seconds")
-    expect(yield* isUnfinished).toBe(false)
-    expect((yield* status).fingerprint).not.toBe(fingerprint)
-  }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: new Place(1).layer })))
+it.effect(
+  "if the removal of a KEK slot is interrupted, the leader still rotates the active DEKs that the removed KEK could unwrap",
+  () =>
+    Effect.gen(function* () {
+      yield* sealed
+      yield* add("leaked", 2)
+      const { fingerprint } = yield* status
+      const isUnfinished = Effect.map(status, ({ keys }) =>
+        keys.some((key) => key.isActive && key.isExposed)
+      )
+      const removal = yield* Effect.forkChild(remove("leaked"))
+      while ((yield* slots)?.length === 2) yield* Effect.yieldNow
+      yield* Fiber.interrupt(removal)
+      expect(yield* isUnfinished).toBe(true)
+      yield* TestClock.adjust("10 seconds")
+      expect(yield* isUnfinished).toBe(false)
+      expect((yield* status).fingerprint).not.toBe(fingerprint)
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: new Place(1).layer })))
 )
 
-it.effect("a leader that is cut off does not report a slot as removed", () =>
-  Effect.gen(function* () {
-    const { cluster, leader } = yield* elected()
-    yield* inTime(cluster.on(leader, enableStorage))
-    const isRefused = inTime(Effect.isFailure(cluster.on(leader, remove("absent"))))
-    expect(yield* isRefused).toBe(false)
-    cluster.network.fate = () => []
-    expect(yield* isRefused).toBe(true)
-  })
+it.effect(
+  "removing a KEK slot fails at a leader that is cut off from its followers, even if that leader has no such slot",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, leader } = yield* elected()
+      yield* inTime(cluster.on(leader, enableStorage))
+      const isRefused = inTime(Effect.isFailure(cluster.on(leader, remove("absent"))))
+      expect(yield* isRefused).toBe(false)
+      cluster.network.fate = () => []
+      expect(yield* isRefused).toBe(true)
+    })
 )
 
 it.effect(

@@ -16,37 +16,39 @@ import { fresh } from "../../support/ProcessSealog.ts"
 
 const kekOf = (byte: number) => new KeyEncryptionKey(new Uint8Array(32).fill(byte))
 
-it.live("a single node with a sealed key starts after two changes of its KEK", () =>
-  Effect.gen(function* () {
-    const directory = join(dirname((yield* fresh).kekFile), "single")
-    let byte = 1
-    const kek = Layer.succeed(KekProvider, {
-      source: "the test",
-      load: Effect.sync(() => kekOf(byte))
+it.live(
+  "a single node whose node key file is encrypted still starts after two changes of its KEK",
+  () =>
+    Effect.gen(function* () {
+      const directory = join(dirname((yield* fresh).kekFile), "single")
+      let byte = 1
+      const kek = Layer.succeed(KekProvider, {
+        source: "the test",
+        load: Effect.sync(() => kekOf(byte))
+      })
+      const run = <A, E>(call: (admin: EncryptionAdmin["Service"]) => Effect.Effect<A, E>) =>
+        Effect.provide(
+          Effect.flatMap(EncryptionAdmin, call),
+          Layer.provide(Sealog.layerKv({ directory, nodeName: "n1" as NodeName }), kek)
+        )
+      yield* run((admin) => admin.enableStorageEnvelope)
+      const identity = NodeIdentityFile.layer({ directory }).pipe(
+        Layer.provide(KeystoreLive.layer),
+        Layer.provide([kek, CsprngNode.layer])
+      )
+      yield* Effect.flatMap(NodeIdentity, ({ sealing }) =>
+        sealing!.seal("ab".repeat(16) as ClusterId, new Uint8Array())
+      ).pipe(Effect.provide(identity))
+      for (const [oldName, name] of [
+        ["kek", "second"],
+        ["second", "third"]
+      ] as const) {
+        yield* run((admin) =>
+          admin.addSlot({ name, kind: "node", publicKey: kekOf(byte + 1).slotKey })
+        )
+        byte += 1
+        yield* run((admin) => admin.removeSlots([oldName]))
+      }
+      assert.strictEqual((yield* run((admin) => admin.readStatus)).kek?.own, "third")
     })
-    const run = <A, E>(call: (admin: EncryptionAdmin["Service"]) => Effect.Effect<A, E>) =>
-      Effect.provide(
-        Effect.flatMap(EncryptionAdmin, call),
-        Layer.provide(Sealog.layerKv({ directory, nodeName: "n1" as NodeName }), kek)
-      )
-    yield* run((admin) => admin.enableStorageEnvelope)
-    const identity = NodeIdentityFile.layer({ directory }).pipe(
-      Layer.provide(KeystoreLive.layer),
-      Layer.provide([kek, CsprngNode.layer])
-    )
-    yield* Effect.flatMap(NodeIdentity, ({ sealing }) =>
-      sealing!.seal("ab".repeat(16) as ClusterId, new Uint8Array())
-    ).pipe(Effect.provide(identity))
-    for (const [oldName, name] of [
-      ["kek", "second"],
-      ["second", "third"]
-    ] as const) {
-      yield* run((admin) =>
-        admin.addSlot({ name, kind: "node", publicKey: kekOf(byte + 1).slotKey })
-      )
-      byte += 1
-      yield* run((admin) => admin.removeSlots([oldName]))
-    }
-    assert.strictEqual((yield* run((admin) => admin.readStatus)).kek?.own, "third")
-  })
 )
