@@ -8,26 +8,30 @@ import { keysOf } from "../../simulation/damage/StateFaults.ts"
 import { encrypted } from "../../support/FlippedRows.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 
-it.effect("a leader that is cut off does not report the state of the purge", () =>
-  Effect.gen(function* () {
-    const { cluster, leader } = yield* encrypted(Level.purge)
-    const { status } = Context.get(cluster.services(leader), Purger)
-    expect(yield* inTime(status)).toEqual({})
-    cluster.network.fate = () => []
-    expect(yield* inTime(Effect.isFailure(status))).toBe(true)
-  })
+it.effect(
+  "a request for the purge status fails at a leader that is cut off from its followers",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, leader } = yield* encrypted(Level.purge)
+      const { status } = Context.get(cluster.services(leader), Purger)
+      expect(yield* inTime(status)).toEqual({})
+      cluster.network.fate = () => []
+      expect(yield* inTime(Effect.isFailure(status))).toBe(true)
+    })
 )
 
-it.effect("a damaged history stops the purge, and not the leader", () =>
-  Effect.gen(function* () {
-    const { cluster, leader } = yield* encrypted(Level.purge)
-    const { begin, status } = Context.get(cluster.services(leader), Purger)
-    const { history } = cluster.disk(leader).state.sealedTables
-    for (const key of keysOf(history)) history.set(key, Buffer.from(history.get(key)!).reverse())
-    yield* inTime(Effect.andThen(begin(0), Effect.sleep(2_000)))
-    expect(cluster.engine(leader).halted()).toBeUndefined()
-    expect((yield* inTime(status)).obstacle).toContain("sealog check")
-  })
+it.effect(
+  "a purge that meets damaged rows in the watch history reports the obstacle in its status, and the leader does not halt",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, leader } = yield* encrypted(Level.purge)
+      const { begin, status } = Context.get(cluster.services(leader), Purger)
+      const { history } = cluster.disk(leader).state.sealedTables
+      for (const key of keysOf(history)) history.set(key, Buffer.from(history.get(key)!).reverse())
+      yield* inTime(Effect.andThen(begin(0), Effect.sleep(2_000)))
+      expect(cluster.engine(leader).halted()).toBeUndefined()
+      expect((yield* inTime(status)).obstacle).toContain("sealog check")
+    })
 )
 
 it.effect(

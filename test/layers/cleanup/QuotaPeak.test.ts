@@ -94,11 +94,11 @@ const compare = Effect.fnUntraced(
 )
 
 it.live.each(Object.keys(shapes))(
-  "the worst-case estimate of quota use during an encryption is 1 to 1.5 times the real peak: %s",
+  "the worst-case estimate of quota use during the encryption of a store is 1 to 1.5 times the real peak (data: %s)",
   (name) => compare(name, false)
 )
 
 it.live.each(["tiny values", "tokens", "1,000 bytes", "2,660 bytes in order"])(
-  "the worst-case estimate of quota use during an encryption also holds if a scrub ran before the rewrite: %s",
+  "the worst-case estimate of quota use during the encryption of a store also holds if a scrub ran before the values are rewritten (data: %s)",
   (name) => compare(name, true)
 )

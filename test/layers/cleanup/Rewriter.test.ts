@@ -48,7 +48,7 @@ describe("the rewrite that encrypts existing values", () => {
       }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("never sleeps on an idle node", () =>
+  it.effect("runs to its end without pausing between steps if the node is idle", () =>
     Effect.gen(function* () {
       yield* ready
       for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v".repeat(100_000))
@@ -63,7 +63,7 @@ describe("the rewrite that encrypts existing values", () => {
   )
 
   it.effect(
-    "takes steps of up to 1 MiB through large values, and of 256 KiB through small ones",
+    "covers up to 1 MiB of large values per log entry, but only 256 KiB of small values",
     () =>
       Effect.gen(function* () {
         yield* ready
@@ -103,46 +103,51 @@ describe("the rewrite that encrypts existing values", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), loggers: [lines.logger] })))
   })
 
-  it.effect("resumes after a restart, and starts again if the key is rotated", () => {
-    const disk = new MemoryDisk()
-    const values = Array.from({ length: 3_000 }, (_, at) => [`k${at}`, `value ${at}`] as const)
-    return Effect.gen(function* () {
-      yield* Effect.gen(function* () {
-        yield* ready
-        for (const [key, value] of values) yield* put(key, value)
-        yield* enableStorage
-        yield* rewrite
-        while ((yield* progress)?.seenCount === 0) yield* Effect.yieldNow
-        expect((yield* progress)?.endedIndex).toBe(0)
-      }).pipe(Effect.provide(memoryNode({ disk })))
-      disk.crash({ keptCommits: 0 })
-      yield* Effect.gen(function* () {
-        yield* ready
-        const { keyId } = yield* rotate
-        expect(yield* rewriteEnd).toMatchObject({ keyId })
-        expect(clearCount(disk)).toBe(0)
-        for (const [key, value] of values) expect(yield* get(key)).toBe(value)
-      }).pipe(Effect.provide(memoryNode({ disk })))
-    })
-  })
-
-  it.effect.each(["a cutover", "low space"])("pauses for %s, and then goes on", (obstacle) =>
-    Effect.gen(function* () {
+  it.effect(
+    "finishes under the new storage DEK, leaving no plaintext value, after a crash midway and a DEK rotation",
+    () => {
       const disk = new MemoryDisk()
-      const { freeBytes } = disk
-      yield* Effect.gen(function* () {
-        const barrier = yield* QuiescenceBarrier
-        const { freeBytesMin } = yield* NodeConfig
-        yield* Effect.all([ready, put("k", "v"), enableStorage, rewrite])
-        if (obstacle === "a cutover") barrier.close()
-        else disk.freeBytes = freeBytesMin - 1
-        yield* TestClock.adjust("5 seconds")
-        expect(yield* progress).toMatchObject({ endedIndex: 0 })
-        barrier.open()
-        disk.freeBytes = freeBytes
-        yield* rewriteEnd
-        expect(clearCount(disk)).toBe(0)
-      }).pipe(Effect.provide(memoryNode({ disk })))
-    })
+      const values = Array.from({ length: 3_000 }, (_, at) => [`k${at}`, `value ${at}`] as const)
+      return Effect.gen(function* () {
+        yield* Effect.gen(function* () {
+          yield* ready
+          for (const [key, value] of values) yield* put(key, value)
+          yield* enableStorage
+          yield* rewrite
+          while ((yield* progress)?.seenCount === 0) yield* Effect.yieldNow
+          expect((yield* progress)?.endedIndex).toBe(0)
+        }).pipe(Effect.provide(memoryNode({ disk })))
+        disk.crash({ keptCommits: 0 })
+        yield* Effect.gen(function* () {
+          yield* ready
+          const { keyId } = yield* rotate
+          expect(yield* rewriteEnd).toMatchObject({ keyId })
+          expect(clearCount(disk)).toBe(0)
+          for (const [key, value] of values) expect(yield* get(key)).toBe(value)
+        }).pipe(Effect.provide(memoryNode({ disk })))
+      })
+    }
+  )
+
+  it.effect.each(["a cutover", "low space"])(
+    "pauses while it is blocked by %s, and finishes afterwards",
+    (obstacle) =>
+      Effect.gen(function* () {
+        const disk = new MemoryDisk()
+        const { freeBytes } = disk
+        yield* Effect.gen(function* () {
+          const barrier = yield* QuiescenceBarrier
+          const { freeBytesMin } = yield* NodeConfig
+          yield* Effect.all([ready, put("k", "v"), enableStorage, rewrite])
+          if (obstacle === "a cutover") barrier.close()
+          else disk.freeBytes = freeBytesMin - 1
+          yield* TestClock.adjust("5 seconds")
+          expect(yield* progress).toMatchObject({ endedIndex: 0 })
+          barrier.open()
+          disk.freeBytes = freeBytes
+          yield* rewriteEnd
+          expect(clearCount(disk)).toBe(0)
+        }).pipe(Effect.provide(memoryNode({ disk })))
+      })
   )
 })

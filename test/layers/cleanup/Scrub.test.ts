@@ -26,9 +26,9 @@ const sealed = Effect.gen(function* () {
   return cutoverIndex
 })
 
-describe("Scrub", () => {
+describe("a scrub, which rewrites a node's files to remove old plaintext,", () => {
   it.effect(
-    "compacts the log up to the cutover, and reports since when its files are clean",
+    "removes the log entries up to the cutover index, and after a restart reports that the files are already clean",
     () => {
       const disk = new MemoryDisk()
       const node = () => memoryNode({ disk })
@@ -61,20 +61,23 @@ describe("Scrub", () => {
     }
   )
 
-  it.effect("runs one at a time, and can be repeated after an interruption", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* inTime(sealed)
-      const first = yield* start(scrub())
-      expect(yield* Effect.flip(scrub())).toMatchObject({
-        _tag: "ScrubNotDone",
-        reason: "inProgress"
-      })
-      yield* inTime(Fiber.interrupt(first))
-      expect(yield* inTime(get("a"))).toBe("sealed")
-      expect((yield* inTime(scrub())).wasClean).toBe(false)
-    }).pipe(Effect.provide(memoryNode({ disk })))
-  })
+  it.effect(
+    "is refused while another scrub runs, and succeeds after that scrub is interrupted",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* inTime(sealed)
+        const first = yield* start(scrub())
+        expect(yield* Effect.flip(scrub())).toMatchObject({
+          _tag: "ScrubNotDone",
+          reason: "inProgress"
+        })
+        yield* inTime(Fiber.interrupt(first))
+        expect(yield* inTime(get("a"))).toBe("sealed")
+        expect((yield* inTime(scrub())).wasClean).toBe(false)
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    }
+  )
 
   it.effect(
     "with the option `again` removes every log entry that is sealed with a replaced raft key, also if writes raced the rotation",
@@ -133,12 +136,14 @@ describe("Scrub", () => {
     })
   })
 
-  it.effect("does not copy a log that is still large after its compaction", () =>
-    Effect.gen(function* () {
-      yield* inTime(sealed)
-      Object.assign(yield* RaftLogStore, { bytes: () => 49 << 20 })
-      expect(yield* inTime(Effect.flip(scrub()))).toMatchObject({ reason: "outpaced" })
-      expect((yield* Scrub).readiness().isClean).toBe(false)
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "fails with the reason `outpaced` if the log is still too large to copy after its compaction",
+    () =>
+      Effect.gen(function* () {
+        yield* inTime(sealed)
+        Object.assign(yield* RaftLogStore, { bytes: () => 49 << 20 })
+        expect(yield* inTime(Effect.flip(scrub()))).toMatchObject({ reason: "outpaced" })
+        expect((yield* Scrub).readiness().isClean).toBe(false)
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 })

@@ -54,7 +54,7 @@ const prepare = Effect.gen(function* () {
 
 const makes = { LMDB: () => storesIn(join(root, "LMDB")), memory: () => undefined }
 
-describe("the scrub of the state", () => {
+describe("the scrub that copies the state into a new file", () => {
   it.live("says how many rows it has copied", () => {
     let count = 0
     const renewal = StateScrub.renew(groupId, (rowCount) => {
@@ -68,7 +68,7 @@ describe("the scrub of the state", () => {
   })
 
   it.live.each(["sidecar", "members"] as const)(
-    "copies no row if the table %s is damaged, because it decides whether names are encrypted",
+    "fails with StateDamaged before copying any row if a table that decides whether key names are encrypted is damaged: %s",
     (table) =>
       Effect.gen(function* () {
         yield* prepare
@@ -84,7 +84,7 @@ describe("the scrub of the state", () => {
   )
 
   for (const name of Object.keys(makes) as ReadonlyArray<keyof typeof makes>) {
-    it.live(`copies every change that is committed meanwhile: ${name}`, () => {
+    it.live(`includes every change that is committed during the copy (store: ${name})`, () => {
       const disk = new MemoryDisk()
       const open = () => makes[name]() ?? memoryStores(disk)
       return Effect.gen(function* () {
@@ -185,7 +185,7 @@ describe("the scrub of the state", () => {
     }).pipe(Effect.scoped, Effect.provide(memoryStores(disk)))
   })
 
-  it.live("leaves nothing of what was overwritten in the file", () => {
+  it.live("leaves no bytes of an overwritten value in the state file", () => {
     const directory = join(root, "canary")
     const canary = "a value in clear"
     const isInFile = Effect.map(
@@ -208,49 +208,53 @@ describe("the scrub of the state", () => {
     }).pipe(Effect.provide(storesIn(directory)))
   })
 
-  it.live("a crash after any commit of the log leaves the old state or the new, whole", () =>
-    Effect.gen(function* () {
-      const generations: Array<number> = []
-      for (const commits of [0, 1, 2]) {
-        const disk = new FailingDisk()
-        const before = yield* Effect.gen(function* () {
-          yield* prepare
-          disk.commitsLeft = commits
-          const before = yield* content
-          yield* Effect.exit(renewed)
-          return before
-        }).pipe(Effect.provide(memoryStores(disk)))
-        disk.crash({ keptCommits: 0 })
-        disk.commitsLeft = Number.POSITIVE_INFINITY
-        expect(yield* Effect.provide(content, memoryStores(disk))).toEqual(before)
-        generations.push(disk.generation)
-        expect(disk.generations).toEqual([disk.generation])
-      }
-      expect(generations).toEqual([0, 1, 1])
-    })
+  it.live(
+    "leaves either the complete old state or the complete new state if the node crashes after any write to the log store",
+    () =>
+      Effect.gen(function* () {
+        const generations: Array<number> = []
+        for (const commits of [0, 1, 2]) {
+          const disk = new FailingDisk()
+          const before = yield* Effect.gen(function* () {
+            yield* prepare
+            disk.commitsLeft = commits
+            const before = yield* content
+            yield* Effect.exit(renewed)
+            return before
+          }).pipe(Effect.provide(memoryStores(disk)))
+          disk.crash({ keptCommits: 0 })
+          disk.commitsLeft = Number.POSITIVE_INFINITY
+          expect(yield* Effect.provide(content, memoryStores(disk))).toEqual(before)
+          generations.push(disk.generation)
+          expect(disk.generations).toEqual([disk.generation])
+        }
+        expect(generations).toEqual([0, 1, 1])
+      })
   )
 
-  it.effect("is given up when the commits outpace the copy for minutes", () =>
-    Effect.gen(function* () {
-      yield* prepare
-      const store = yield* StateStore
-      let minutes = 0
-      const busyMinute = Effect.suspend(() => {
-        if (++minutes > 100) return Effect.void
-        store.transact((transaction) => {
-          for (let at = 0; at < 300; at++)
-            transaction.put("kv", Buffer.from(`busy-${at}`), Buffer.of(minutes))
+  it.effect(
+    "fails with Outpaced, and keeps the old file, if new writes arrive faster than it copies for minutes",
+    () =>
+      Effect.gen(function* () {
+        yield* prepare
+        const store = yield* StateStore
+        let minutes = 0
+        const busyMinute = Effect.suspend(() => {
+          if (++minutes > 100) return Effect.void
+          store.transact((transaction) => {
+            for (let at = 0; at < 300; at++)
+              transaction.put("kv", Buffer.from(`busy-${at}`), Buffer.of(minutes))
+          })
+          return TestClock.adjust("1 minute")
         })
-        return TestClock.adjust("1 minute")
-      })
-      const stage = Effect.map(store.stage, (staging) => {
-        const write = staging.write.bind(staging)
-        const writeSlowly: typeof write = (rows) => Effect.tap(write(rows), busyMinute)
-        return Object.assign(staging, { write: writeSlowly })
-      })
-      const renewal = Effect.provideService(renewed, StateStore, { ...store, stage })
-      expect(yield* Effect.flip(renewal)).toEqual({ _tag: "Outpaced" })
-      expect(store.generation()).toBe(0)
-    }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
+        const stage = Effect.map(store.stage, (staging) => {
+          const write = staging.write.bind(staging)
+          const writeSlowly: typeof write = (rows) => Effect.tap(write(rows), busyMinute)
+          return Object.assign(staging, { write: writeSlowly })
+        })
+        const renewal = Effect.provideService(renewed, StateStore, { ...store, stage })
+        expect(yield* Effect.flip(renewal)).toEqual({ _tag: "Outpaced" })
+        expect(store.generation()).toBe(0)
+      }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
   )
 })
