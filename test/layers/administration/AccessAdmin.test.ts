@@ -50,46 +50,48 @@ const nodeAt = (directory: string) =>
     })
   ).pipe(Layer.provide(kek()), Layer.provide(Logger.layer([])))
 
-it.live("clients know the cluster by one fingerprint, through rotations and restarts", () =>
-  Effect.gen(function* () {
-    const directory = yield* temporary
-    const fingerprint = yield* Effect.gen(function* () {
-      yield* ready
-      expect((yield* Effect.flip(add(grantOf("app")))).message).toMatch(
-        /`sealog encryption enable`/
-      )
-      yield* enableStorage
-      const useless = yield* Effect.flip(
-        add(grantOf("ops", { role: "admin", prefix: Buffer.of(1) }))
-      )
-      expect(useless).toMatchObject({ _tag: "AccessRefused", reason: "prefixUseless" })
-      const first = yield* add(grantOf("app"))
-      expect(first.wasAlready).toBe(false)
-      expect(yield* add(grantOf("app"))).toEqual({ ...first, wasAlready: true })
-      const rejection = yield* Effect.flip(add(grantOf("app", { pin: "f".repeat(64) as Pin })))
-      expect(rejection).toMatchObject({ _tag: "AccessRefused", reason: "nameTaken" })
+it.live(
+  "the cluster fingerprint that clients get with their grants stays the same after a DEK rotation and after a restart",
+  () =>
+    Effect.gen(function* () {
+      const directory = yield* temporary
+      const fingerprint = yield* Effect.gen(function* () {
+        yield* ready
+        expect((yield* Effect.flip(add(grantOf("app")))).message).toMatch(
+          /`sealog encryption enable`/
+        )
+        yield* enableStorage
+        const useless = yield* Effect.flip(
+          add(grantOf("ops", { role: "admin", prefix: Buffer.of(1) }))
+        )
+        expect(useless).toMatchObject({ _tag: "AccessRefused", reason: "prefixUseless" })
+        const first = yield* add(grantOf("app"))
+        expect(first.wasAlready).toBe(false)
+        expect(yield* add(grantOf("app"))).toEqual({ ...first, wasAlready: true })
+        const rejection = yield* Effect.flip(add(grantOf("app", { pin: "f".repeat(64) as Pin })))
+        expect(rejection).toMatchObject({ _tag: "AccessRefused", reason: "nameTaken" })
 
-      const { keys } = yield* status
-      yield* Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose: "storage" }))
-      expect((yield* status).keys.length).toBe(keys.length + 1)
-      expect((yield* add(grantOf("second"))).fingerprint).toBe(first.fingerprint)
-      return first.fingerprint
-    }).pipe(Effect.provide(nodeAt(directory)))
+        const { keys } = yield* status
+        yield* Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose: "storage" }))
+        expect((yield* status).keys.length).toBe(keys.length + 1)
+        expect((yield* add(grantOf("second"))).fingerprint).toBe(first.fingerprint)
+        return first.fingerprint
+      }).pipe(Effect.provide(nodeAt(directory)))
 
-    yield* Effect.gen(function* () {
-      yield* ready
-      const admin = yield* AccessAdmin
-      expect([...admin.current().keys()]).toEqual(["app", "second"])
-      expect((yield* add(grantOf("third"))).fingerprint).toBe(fingerprint)
-      const remaining = { clientCount: 2, isClosed: false }
-      expect(yield* admin.remove("app")).toEqual({
-        ...{ ...remaining, wasAlready: false },
-        ...{ leaseCount: 0, leasedKeyCount: 0 }
-      })
-      expect(yield* admin.remove("app")).toEqual({ ...remaining, wasAlready: true })
-      expect([...admin.current().keys()]).toEqual(["second", "third"])
-    }).pipe(Effect.provide(nodeAt(directory)))
-  })
+      yield* Effect.gen(function* () {
+        yield* ready
+        const admin = yield* AccessAdmin
+        expect([...admin.current().keys()]).toEqual(["app", "second"])
+        expect((yield* add(grantOf("third"))).fingerprint).toBe(fingerprint)
+        const remaining = { clientCount: 2, isClosed: false }
+        expect(yield* admin.remove("app")).toEqual({
+          ...{ ...remaining, wasAlready: false },
+          ...{ leaseCount: 0, leasedKeyCount: 0 }
+        })
+        expect(yield* admin.remove("app")).toEqual({ ...remaining, wasAlready: true })
+        expect([...admin.current().keys()]).toEqual(["second", "third"])
+      }).pipe(Effect.provide(nodeAt(directory)))
+    })
 )
 
 it.live(
@@ -128,7 +130,7 @@ it.live(
 )
 
 it.live(
-  "at level 10 the cluster records once that a client uses a cluster key, and keeps the record until that key is retired",
+  "at format level 10, one log entry records which cluster key a client uses, and that use blocks an unforced retirement of the key",
   () =>
     Effect.gen(function* () {
       const directory = yield* temporary
@@ -199,7 +201,7 @@ it.live(
 )
 
 it.effect(
-  "an earlier cluster key is not retired if the cluster has no record of which key a client uses",
+  "retiring the DEK of a replaced cluster key is refused if the cluster has not recorded which cluster key a client uses",
   () =>
     Effect.gen(function* () {
       yield* Effect.all([ready, enableStorage, add(grantOf("app"))])

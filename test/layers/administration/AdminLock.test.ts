@@ -17,7 +17,7 @@ const withTurns = <A, E>(test: Effect.Effect<A, E, AdminLock>) =>
     Layer.provide(AdminLockLive.layer, NodeConfigLive.layer({ proposalTimeoutMillis: 1_000 }))
   )
 
-describe("the administration lock", () => {
+describe("the administration lock, which serializes encryption and membership changes,", () => {
   it.effect("has one holder at a time, and then passes to the next waiter", () =>
     withTurns(
       Effect.gen(function* () {
@@ -34,19 +34,21 @@ describe("the administration lock", () => {
     )
   )
 
-  it.effect("times out with an error that names the kind of holder", () =>
-    withTurns(
-      Effect.gen(function* () {
-        for (const [holder, tag] of refusals) {
-          const held = yield* take(holder)
-          assert.strictEqual((yield* refusalOf("encryption"))._tag, tag)
-          held.end()
-        }
-      })
-    )
+  it.effect(
+    "fails a waiter at the time-out, with an error that says which kind of change holds the lock",
+    () =>
+      withTurns(
+        Effect.gen(function* () {
+          for (const [holder, tag] of refusals) {
+            const held = yield* take(holder)
+            assert.strictEqual((yield* refusalOf("encryption"))._tag, tag)
+            held.end()
+          }
+        })
+      )
   )
 
-  it.effect("is refused at once to a second cutover", () =>
+  it.effect("is refused to a second cutover without waiting while the first cutover holds it", () =>
     withTurns(
       Effect.gen(function* () {
         yield* take("cutover")
@@ -56,20 +58,22 @@ describe("the administration lock", () => {
     )
   )
 
-  it.effect("stays held for work in flight, even after its holder has released it", () =>
-    withTurns(
-      Effect.gen(function* () {
-        const turn = yield* take("cutover")
-        const [settleOne, settleTwo] = [turn.keep(), turn.keep()]
-        turn.end()
-        turn.end()
-        settleOne()
-        settleOne()
-        assert.strictEqual((yield* refusalOf("membership"))._tag, "CutoverInFlight")
-        settleTwo()
-        yield* take("membership")
-      })
-    )
+  it.effect(
+    "stays held after its holder calls `end`, until all work that was registered with `keep` has settled",
+    () =>
+      withTurns(
+        Effect.gen(function* () {
+          const turn = yield* take("cutover")
+          const [settleOne, settleTwo] = [turn.keep(), turn.keep()]
+          turn.end()
+          turn.end()
+          settleOne()
+          settleOne()
+          assert.strictEqual((yield* refusalOf("membership"))._tag, "CutoverInFlight")
+          settleTwo()
+          yield* take("membership")
+        })
+      )
   )
 
   it.effect("passes to the next waiter if an earlier waiter is interrupted", () =>

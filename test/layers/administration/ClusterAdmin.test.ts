@@ -16,44 +16,48 @@ import type { LogIndex, MemberId, Term } from "../../../src/domain/Ids.ts"
 import { address, name, newcomer, rolesOf, withLeader } from "../../support/FakeLeader.ts"
 import { start } from "../../support/Fibers.ts"
 
-describe("a leader that changes its cluster", () => {
-  it.effect("adds a learner, waits until it has the log, and gives it its vote", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        const adding = yield* Effect.forkChild(admin.add(newcomer), { startImmediately: true })
-        yield* TestClock.adjust(300)
-        assert.deepStrictEqual(rolesOf(admin), ["n1 voter", "n2 voter", "n3 learner"])
-        leader.matches[3] = 499
-        leader.commit = 700 as LogIndex
-        yield* TestClock.adjust(300)
-        assert.isUndefined(adding.pollUnsafe(), "one entry short of what was committed then")
-        leader.matches[3] = 695
-        yield* TestClock.adjust(100)
-        const added = yield* Fiber.join(adding)
-        assert.deepStrictEqual(added, { id: 3 as MemberId, role: "voter", wasAlready: false })
-        assert.deepStrictEqual(rolesOf(admin), ["n1 voter", "n2 voter", "n3 voter"])
-        assert.strictEqual(leader.changes, 2)
-      })
-    )
+describe("a leader that handles membership requests", () => {
+  it.effect(
+    "adds a new node as a learner, waits until it has caught up, and promotes it to a voter",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          const adding = yield* Effect.forkChild(admin.add(newcomer), { startImmediately: true })
+          yield* TestClock.adjust(300)
+          assert.deepStrictEqual(rolesOf(admin), ["n1 voter", "n2 voter", "n3 learner"])
+          leader.matches[3] = 499
+          leader.commit = 700 as LogIndex
+          yield* TestClock.adjust(300)
+          assert.isUndefined(adding.pollUnsafe(), "one entry short of what was committed then")
+          leader.matches[3] = 695
+          yield* TestClock.adjust(100)
+          const added = yield* Fiber.join(adding)
+          assert.deepStrictEqual(added, { id: 3 as MemberId, role: "voter", wasAlready: false })
+          assert.deepStrictEqual(rolesOf(admin), ["n1 voter", "n2 voter", "n3 voter"])
+          assert.strictEqual(leader.changes, 2)
+        })
+      )
   )
 
-  it.effect("leaves a node a learner, and says so, if it does not catch up in time", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        const adding = yield* Effect.forkChild(Effect.flip(admin.add(newcomer)), {
-          startImmediately: true
-        })
-        yield* TestClock.adjust("6 seconds")
-        const failure = yield* Fiber.join(adding)
-        assert.strictEqual(failure._tag, "LearnerLagging")
-        assert.match(failure.message, /n3 is a learner and is 500 log entries behind/)
-        assert.deepStrictEqual(rolesOf(admin), ["n1 voter", "n2 voter", "n3 learner"])
+  it.effect(
+    "fails `add` with LearnerLagging, and keeps the node as a learner, if the node does not catch up in time",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          const adding = yield* Effect.forkChild(Effect.flip(admin.add(newcomer)), {
+            startImmediately: true
+          })
+          yield* TestClock.adjust("6 seconds")
+          const failure = yield* Fiber.join(adding)
+          assert.strictEqual(failure._tag, "LearnerLagging")
+          assert.match(failure.message, /n3 is a learner and is 500 log entries behind/)
+          assert.deepStrictEqual(rolesOf(admin), ["n1 voter", "n2 voter", "n3 learner"])
 
-        leader.matches[3] = 500
-        const again = yield* admin.add(newcomer)
-        assert.deepStrictEqual(again, { id: 3 as MemberId, role: "voter", wasAlready: false })
-      })
-    )
+          leader.matches[3] = 500
+          const again = yield* admin.add(newcomer)
+          assert.deepStrictEqual(again, { id: 3 as MemberId, role: "voter", wasAlready: false })
+        })
+      )
   )
 
   it.effect("adds a node once for two concurrent requests, and both succeed", () =>
@@ -77,21 +81,23 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("stops waiting for a learner that another caller has promoted", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        yield* admin.add({ ...newcomer, learner: true })
-        leader.matches[3] = 495
-        const adding = yield* start(admin.add(newcomer))
-        yield* TestClock.adjust(300)
-        assert.isUndefined(adding.pollUnsafe(), "five entries short")
-        yield* admin.promote(name(3))
-        yield* TestClock.adjust(100)
-        const added = yield* Fiber.join(adding)
-        assert.deepStrictEqual(added, { id: 3 as MemberId, role: "voter", wasAlready: true })
-        assert.strictEqual(leader.changes, 2)
-      })
-    )
+  it.effect(
+    "completes an `add` that waits for a learner to catch up once another caller promotes that learner",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          yield* admin.add({ ...newcomer, learner: true })
+          leader.matches[3] = 495
+          const adding = yield* start(admin.add(newcomer))
+          yield* TestClock.adjust(300)
+          assert.isUndefined(adding.pollUnsafe(), "five entries short")
+          yield* admin.promote(name(3))
+          yield* TestClock.adjust(100)
+          const added = yield* Fiber.join(adding)
+          assert.deepStrictEqual(added, { id: 3 as MemberId, role: "voter", wasAlready: true })
+          assert.strictEqual(leader.changes, 2)
+        })
+      )
   )
 
   it.effect("adds a permanent learner, and accepts a repeated addition", () =>
@@ -113,7 +119,7 @@ describe("a leader that changes its cluster", () => {
   )
 
   it.effect(
-    "stops waiting for a learner if it loses the leadership, or the learner is removed",
+    "fails an `add` that waits for a learner to catch up if the leadership is lost or the learner is removed",
     () =>
       withLeader((leader, admin) =>
         Effect.gen(function* () {
@@ -136,14 +142,16 @@ describe("a leader that changes its cluster", () => {
       )
   )
 
-  it.effect("makes one change at a time", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        leader.refusal = new MembershipChangeRefused({ reason: "pending" })
-        const failure = yield* Effect.flip(admin.remove(name(2)))
-        assert.strictEqual(failure._tag, "MembershipChangeInProgress")
-      })
-    )
+  it.effect(
+    "fails a removal with MembershipChangeInProgress if Raft refuses it because another change is pending",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          leader.refusal = new MembershipChangeRefused({ reason: "pending" })
+          const failure = yield* Effect.flip(admin.remove(name(2)))
+          assert.strictEqual(failure._tag, "MembershipChangeInProgress")
+        })
+      )
   )
 
   it.effect("delays a removal until another pending membership change has ended", () =>
@@ -207,21 +215,23 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
-  it.effect("holds the administration lock until the change is made, even after a time-out", () =>
-    withLeader((leader, admin, turns) =>
-      Effect.gen(function* () {
-        const made = yield* Deferred.make<void>()
-        leader.until = Deferred.await(made)
-        const adding = yield* start(Effect.flip(admin.add({ ...newcomer, learner: true })))
-        yield* TestClock.adjust("10 seconds")
-        assert.strictEqual((yield* Fiber.join(adding))._tag, "ProposalTimedOut")
-        const asking = yield* start(Effect.flip(turns.take("cutover")))
-        yield* TestClock.adjust("10 seconds")
-        assert.strictEqual((yield* Fiber.join(asking))._tag, "MembershipChangeInProgress")
-        yield* Deferred.succeed(made, undefined)
-        yield* turns.take("cutover")
-      })
-    )
+  it.effect(
+    "holds the administration lock until a proposed membership change is applied, even after its caller has timed out",
+    () =>
+      withLeader((leader, admin, turns) =>
+        Effect.gen(function* () {
+          const made = yield* Deferred.make<void>()
+          leader.until = Deferred.await(made)
+          const adding = yield* start(Effect.flip(admin.add({ ...newcomer, learner: true })))
+          yield* TestClock.adjust("10 seconds")
+          assert.strictEqual((yield* Fiber.join(adding))._tag, "ProposalTimedOut")
+          const asking = yield* start(Effect.flip(turns.take("cutover")))
+          yield* TestClock.adjust("10 seconds")
+          assert.strictEqual((yield* Fiber.join(asking))._tag, "MembershipChangeInProgress")
+          yield* Deferred.succeed(made, undefined)
+          yield* turns.take("cutover")
+        })
+      )
   )
 
   it.effect(
@@ -242,7 +252,7 @@ describe("a leader that changes its cluster", () => {
       )
   )
 
-  it.effect("proposes nothing for a refused change, or after it has lost the leadership", () =>
+  it.effect("proposes nothing for an invalid request, or after it has lost the leadership", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
         const tagOf = <A, E extends { readonly _tag: string }>(refused: Effect.Effect<A, E>) =>
@@ -294,7 +304,7 @@ describe("a leader that changes its cluster", () => {
   )
 })
 
-describe("a leader that is not connected to a voter", () => {
+describe("the leader of two voters, when the other voter is unreachable,", () => {
   it.effect(
     "waits for that voter to reconnect if asked to remove itself, and then transfers the leadership to it",
     () =>
@@ -311,28 +321,32 @@ describe("a leader that is not connected to a voter", () => {
       )
   )
 
-  it.effect("refuses the removal if the remaining voter stays away", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        leader.disconnected.add(2)
-        const removing = yield* start(Effect.flip(admin.remove(name(1))))
-        yield* TestClock.adjust(3_000)
-        assert.strictEqual((yield* Fiber.join(removing))._tag, "QuorumWouldBeLost")
-        assert.strictEqual(leader.changes, 0)
-      })
-    )
+  it.effect(
+    "refuses to remove itself, with QuorumWouldBeLost, if that voter does not reconnect",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          leader.disconnected.add(2)
+          const removing = yield* start(Effect.flip(admin.remove(name(1))))
+          yield* TestClock.adjust(3_000)
+          assert.strictEqual((yield* Fiber.join(removing))._tag, "QuorumWouldBeLost")
+          assert.strictEqual(leader.changes, 0)
+        })
+      )
   )
 
-  it.effect("refuses the removal if the remaining voter is connected, but has just frozen", () =>
-    withLeader((leader, admin) =>
-      Effect.gen(function* () {
-        leader.frozen.add(2)
-        const removing = yield* start(Effect.flip(admin.remove(name(1))))
-        yield* TestClock.adjust(3_000)
-        assert.strictEqual((yield* Fiber.join(removing))._tag, "QuorumWouldBeLost")
-        assert.strictEqual(leader.changes, 0)
-      })
-    )
+  it.effect(
+    "refuses to remove itself, with QuorumWouldBeLost, if that voter is still connected but does not respond",
+    () =>
+      withLeader((leader, admin) =>
+        Effect.gen(function* () {
+          leader.frozen.add(2)
+          const removing = yield* start(Effect.flip(admin.remove(name(1))))
+          yield* TestClock.adjust(3_000)
+          assert.strictEqual((yield* Fiber.join(removing))._tag, "QuorumWouldBeLost")
+          assert.strictEqual(leader.changes, 0)
+        })
+      )
   )
 
   it.effect("removes the disconnected voter without waiting", () =>

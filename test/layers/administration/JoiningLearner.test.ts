@@ -39,7 +39,7 @@ const afterInterruption = <E>(
 const roleLater = (admin: Admin) =>
   Effect.map(TestClock.adjust("10 seconds"), () => rolesOf(admin).at(-1))
 
-describe("a learner whose addition was interrupted", () => {
+describe("a learner whose `add` call was interrupted before its promotion to a voter", () => {
   it.effect("becomes a voter once it has caught up, and loses its `isJoining` mark", () =>
     afterInterruption((leader, admin) =>
       Effect.gen(function* () {
@@ -63,7 +63,7 @@ describe("a learner whose addition was interrupted", () => {
     )
   )
 
-  it.effect("gets no vote while it does not answer, although it has the whole log", () =>
+  it.effect("is not promoted while it does not respond, although it has the whole log", () =>
     afterInterruption((leader, admin) =>
       Effect.gen(function* () {
         leader.frozen.add(3)
@@ -92,16 +92,18 @@ describe("a learner whose addition was interrupted", () => {
       )
   )
 
-  it.effect("stays a learner at level 11, which has no `isJoining` mark", () =>
-    afterInterruption(
-      (leader, admin) =>
-        Effect.gen(function* () {
-          leader.matches[3] = 500
-          assert.strictEqual(yield* roleLater(admin), "n3 learner")
-          assert.isUndefined(leader.members.byId.get(id)!.isJoining)
-        }),
-      11
-    )
+  it.effect(
+    "is not promoted automatically at format level 11, which cannot store the `isJoining` flag",
+    () =>
+      afterInterruption(
+        (leader, admin) =>
+          Effect.gen(function* () {
+            leader.matches[3] = 500
+            assert.strictEqual(yield* roleLater(admin), "n3 learner")
+            assert.isUndefined(leader.members.byId.get(id)!.isJoining)
+          }),
+        11
+      )
   )
 })
 
@@ -119,7 +121,7 @@ it.effect(
 )
 
 it.effect.each([11, 12])(
-  "neither `promote` nor `add` promotes a learner that does not answer, at level %i",
+  "neither `promote` nor `add` promotes a learner that does not respond, at format level %i",
   (level) =>
     afterInterruption(
       (leader, admin) =>

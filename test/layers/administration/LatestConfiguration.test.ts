@@ -22,8 +22,8 @@ const applied = Effect.flatten(LatestConfiguration.makeApplied).pipe(
   Effect.provide(NodeConfigLive.layer({ tickMillis: 100, proposalTimeoutMillis: 1_000 }))
 )
 
-describe("the wait for the latest configuration in a leader's log", () => {
-  it.effect("ends when that configuration is applied", () =>
+describe("a leader's wait for a pending membership change", () => {
+  it.effect("ends when that change is applied", () =>
     withLeader((leader) =>
       Effect.gen(function* () {
         const waiting = yield* start(applied)
@@ -37,13 +37,15 @@ describe("the wait for the latest configuration in a leader's log", () => {
     )
   )
 
-  it.effect("fails after the time-out of a proposal", () =>
-    withLeader(() =>
-      Effect.gen(function* () {
-        const waiting = yield* start(Effect.flip(applied))
-        yield* TestClock.adjust(1_000)
-        assert.strictEqual((yield* Fiber.join(waiting))._tag, "MembershipChangeInProgress")
-      })
-    )
+  it.effect(
+    "fails with MembershipChangeInProgress if that change is not applied within `proposalTimeoutMillis`",
+    () =>
+      withLeader(() =>
+        Effect.gen(function* () {
+          const waiting = yield* start(Effect.flip(applied))
+          yield* TestClock.adjust(1_000)
+          assert.strictEqual((yield* Fiber.join(waiting))._tag, "MembershipChangeInProgress")
+        })
+      )
   )
 })

@@ -66,42 +66,48 @@ class Leader {
   }
 }
 
-it.effect("an upgrade raises one level at a time, and retries if the members change", () =>
-  Effect.gen(function* () {
-    const leader = new Leader()
-    leader.outcomes.push("Stale", "Applied")
-    expect(yield* leader.raised).toEqual({ level: 3, wasAlreadyActive: false })
-    expect(leader.proposed).toEqual([2, 2, 3].map((level) => ({ level, pins, term })))
-    expect(yield* leader.raised).toEqual({ level: 3, wasAlreadyActive: true })
-    expect(leader.proposed).toHaveLength(3)
-  })
-)
-
-it.effect("an upgrade fails, and reports no lower level, if the members keep changing", () =>
-  Effect.gen(function* () {
-    const leader = new Leader()
-    leader.meanwhile = () => void leader.outcomes.push("Stale")
-    expect((yield* Effect.flip(leader.raised))._tag).toBe("MembershipChangeInProgress")
-    expect(leader.proposed).toHaveLength(8)
-  })
-)
-
-it.effect("an upgrade that stops halfway names the level that it has reached", () =>
-  Effect.gen(function* () {
-    const refused = new Leader()
-    refused.meanwhile = () => {
-      refused.isAble = refused.members.level === 1
-    }
-    expect((yield* Effect.flip(refused.raised)).message).toMatch(/^the cluster is at level 2,/)
-    const deposed = new Leader()
-    deposed.meanwhile = () => {
-      deposed.intake = { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }
-    }
-    expect(yield* Effect.flip(deposed.raised)).toMatchObject({
-      _tag: "LeaderLost",
-      cause: expect.stringContaining("rose to 2")
+it.effect(
+  "an upgrade raises the format level one step at a time, and retries a step if the membership changes meanwhile",
+  () =>
+    Effect.gen(function* () {
+      const leader = new Leader()
+      leader.outcomes.push("Stale", "Applied")
+      expect(yield* leader.raised).toEqual({ level: 3, wasAlreadyActive: false })
+      expect(leader.proposed).toEqual([2, 2, 3].map((level) => ({ level, pins, term })))
+      expect(yield* leader.raised).toEqual({ level: 3, wasAlreadyActive: true })
+      expect(leader.proposed).toHaveLength(3)
     })
-  })
+)
+
+it.effect(
+  "an upgrade of the format level fails with MembershipChangeInProgress if the membership changes during every attempt",
+  () =>
+    Effect.gen(function* () {
+      const leader = new Leader()
+      leader.meanwhile = () => void leader.outcomes.push("Stale")
+      expect((yield* Effect.flip(leader.raised))._tag).toBe("MembershipChangeInProgress")
+      expect(leader.proposed).toHaveLength(8)
+    })
+)
+
+it.effect(
+  "an upgrade that fails halfway says in its error which format level the cluster has reached",
+  () =>
+    Effect.gen(function* () {
+      const refused = new Leader()
+      refused.meanwhile = () => {
+        refused.isAble = refused.members.level === 1
+      }
+      expect((yield* Effect.flip(refused.raised)).message).toMatch(/^the cluster is at level 2,/)
+      const deposed = new Leader()
+      deposed.meanwhile = () => {
+        deposed.intake = { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }
+      }
+      expect(yield* Effect.flip(deposed.raised)).toMatchObject({
+        _tag: "LeaderLost",
+        cause: expect.stringContaining("rose to 2")
+      })
+    })
 )
 
 it.effect(
@@ -119,16 +125,18 @@ it.effect(
     })
 )
 
-it.effect("no level is proposed if a member cannot read it, or the leader is not ready", () =>
-  Effect.gen(function* () {
-    const leader = new Leader()
-    leader.isAble = false
-    const failure = yield* Effect.flip(leader.raised)
-    expect(failure.message).toMatch(
-      /n2: it supports version 0 of the cluster's data format.*upgrade it/
-    )
-    leader.intake = { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }
-    expect((yield* Effect.flip(leader.raised))._tag).toBe("LeaderNotReady")
-    expect(leader.proposed).toEqual([])
-  })
+it.effect(
+  "an upgrade proposes nothing if a member does not support the new format level, or the leader is not ready",
+  () =>
+    Effect.gen(function* () {
+      const leader = new Leader()
+      leader.isAble = false
+      const failure = yield* Effect.flip(leader.raised)
+      expect(failure.message).toMatch(
+        /n2: it supports version 0 of the cluster's data format.*upgrade it/
+      )
+      leader.intake = { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }
+      expect((yield* Effect.flip(leader.raised))._tag).toBe("LeaderNotReady")
+      expect(leader.proposed).toEqual([])
+    })
 )

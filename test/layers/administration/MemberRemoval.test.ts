@@ -21,7 +21,7 @@ it.effect.each([
   [2, "follower"],
   [3, "leader"]
 ] as const)(
-  "writes resume if a removed leader's last messages are lost (%i voters, asked at the %s)",
+  "after the leader is removed, writes resume even if its last messages are lost (%i voters, removal requested at the %s)",
   ([count, role]) =>
     Effect.gen(function* () {
       const { at, cluster, crash, followers, leader } = yield* count === 2 ? twoVoters : elected()
@@ -38,14 +38,16 @@ it.effect.each([
     })
 )
 
-it.effect("the last voter recovers from a power loss right after a removal", () =>
-  Effect.gen(function* () {
-    const { at, cluster, crash, follower, leader, serve } = yield* twoVoters
-    yield* inTime(Effect.andThen(at(leader, remove(follower)), crash(leader)))
-    yield* crash(follower)
-    yield* inTime(Effect.andThen(cluster.start(leader), serve(leader)))
-    expect(yield* inTime(at(leader, put("k", "v")))).toEqual({ revision: 1 })
-  })
+it.effect(
+  "a leader that loses power right after removing the only other voter restarts and accepts writes alone",
+  () =>
+    Effect.gen(function* () {
+      const { at, cluster, crash, follower, leader, serve } = yield* twoVoters
+      yield* inTime(Effect.andThen(at(leader, remove(follower)), crash(leader)))
+      yield* crash(follower)
+      yield* inTime(Effect.andThen(cluster.start(leader), serve(leader)))
+      expect(yield* inTime(at(leader, put("k", "v")))).toEqual({ revision: 1 })
+    })
 )
 
 it.effect(

@@ -57,9 +57,9 @@ const waitsWith = (pin: string, gate: Pick<CapabilityGate["Service"], "pinOf"> =
   ])
 
 for (const [title, pin, statusOf] of [
-  ["has a key that is never recorded", oldPin, statusWith({})],
-  ["has not generated its new key", newPin, statusWith({ isPast: false })],
-  ["has not applied the new keys of the others", newPin, statusWith({ appliedIndex: 8 })],
+  ["has a new node key that is never recorded", oldPin, statusWith({})],
+  ["has not generated its new node key", newPin, statusWith({ isPast: false })],
+  ["has not applied the other members' new node keys", newPin, statusWith({ appliedIndex: 8 })],
   ["would lose the new pins in a crash", newPin, statusWith({ isKeyChangePending: true })],
   ["sends no status", newPin, () => Effect.undefined]
 ] as const) {
@@ -93,15 +93,19 @@ it.effect(
     })
 )
 
-it.effect("a KEK change names an unreachable member instead of waiting for it", () =>
-  Effect.gen(function* () {
-    const reason = { _tag: "Unreachable", detail: "noConnection" } as const
-    const node = { nodeName: "n1" as NodeName, reason }
-    const { after, requireEnded } = yield* waitsWith(newPin, {
-      pinOf: ({ nodeName }) =>
-        nodeName === "n1" ? Effect.fail(new PeerNotEncryptionCapable(node)) : Effect.succeed(newPin)
+it.effect(
+  "a KEK change reports an unreachable member at once, instead of waiting for that member's new node key",
+  () =>
+    Effect.gen(function* () {
+      const reason = { _tag: "Unreachable", detail: "noConnection" } as const
+      const node = { nodeName: "n1" as NodeName, reason }
+      const { after, requireEnded } = yield* waitsWith(newPin, {
+        pinOf: ({ nodeName }) =>
+          nodeName === "n1"
+            ? Effect.fail(new PeerNotEncryptionCapable(node))
+            : Effect.succeed(newPin)
+      })
+      assert.deepStrictEqual((yield* Effect.flip(requireEnded)).nodes, [node])
+      assert.deepStrictEqual((yield* after(Effect.succeed({}))).waitsFor, [node.nodeName])
     })
-    assert.deepStrictEqual((yield* Effect.flip(requireEnded)).nodes, [node])
-    assert.deepStrictEqual((yield* after(Effect.succeed({}))).waitsFor, [node.nodeName])
-  })
 )
