@@ -96,8 +96,8 @@ const admittedAs = (memberId: number): AdmissionAnswer.AdmissionAnswer => ({
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-describe("AdmissionBootstrap", () => {
-  live("founds the cluster once all listed nodes have started, in any order", () =>
+describe("founding a cluster from a bootstrap list", () => {
+  live("completes once all listed nodes have started, in any order", () =>
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(3))
       const three = yield* start(3, bootstrapping(3, list))
@@ -124,20 +124,24 @@ describe("AdmissionBootstrap", () => {
     })
   )
 
-  live("succeeds if the founder is killed before the founding, and again after it", () =>
-    Effect.gen(function* () {
-      const list = listOf(yield* keptPorts(2))
-      const two = yield* start(2, bootstrapping(2, list))
-      // The founder is killed while it waits, and again after it founds the cluster but before it notifies a
-      // peer.
-      const founder = start(1, bootstrapping(1, list))
-      yield* Effect.scoped(Effect.flatMap(founder, ({ stop }) => stop))
-      const { founding } = yield* Effect.scoped(Effect.flatMap(founder, ({ admitted }) => admitted))
-      expect(founding?.map(({ nodeName }) => nodeName)).toEqual(["n1", "n2"])
-      // The founding is durable by now, and the members answer.
-      yield* listening(list[0]!.address.port, () => admittedAs(2))
-      expect(yield* two.admitted).toEqual({ clusterId, memberId: 2, founding: undefined })
-    })
+  live(
+    "admits a waiting node even if the founder is killed before it creates the cluster, and again just after",
+    () =>
+      Effect.gen(function* () {
+        const list = listOf(yield* keptPorts(2))
+        const two = yield* start(2, bootstrapping(2, list))
+        // The founder is killed while it waits, and again after it founds the cluster but before it notifies a
+        // peer.
+        const founder = start(1, bootstrapping(1, list))
+        yield* Effect.scoped(Effect.flatMap(founder, ({ stop }) => stop))
+        const { founding } = yield* Effect.scoped(
+          Effect.flatMap(founder, ({ admitted }) => admitted)
+        )
+        expect(founding?.map(({ nodeName }) => nodeName)).toEqual(["n1", "n2"])
+        // The founding is durable by now, and the members answer.
+        yield* listening(list[0]!.address.port, () => admittedAs(2))
+        expect(yield* two.admitted).toEqual({ clusterId, memberId: 2, founding: undefined })
+      })
   )
 
   live("refuses a wiped node whose name is still a member, and says how to rejoin", () =>
@@ -162,7 +166,7 @@ describe("AdmissionBootstrap", () => {
   )
 
   live(
-    "refuses a node with a different bootstrap list, logs that once, and founds the cluster when the lists match",
+    "refuses a node with a different list, logs that once, and completes when the lists match",
     () =>
       Effect.gen(function* () {
         const ports = yield* keptPorts(3)
@@ -183,20 +187,22 @@ describe("AdmissionBootstrap", () => {
       })
   )
 
-  live("logs a refusal at both of two founders with different lists", () =>
-    Effect.gen(function* () {
-      const ports = yield* keptPorts(2)
-      const one = yield* start(1, bootstrapping(1, listOf(ports)))
-      const two = yield* start(2, bootstrapping(2, listOf(ports.toReversed(), ["n2", "n1"])))
-      const isTold = (lines: ReadonlyArray<string>) =>
-        lines.some((line) => /IntroductionRefused: its --bootstrap list is different/.test(line))
-      yield* until(() => isTold(one.told) && isTold(two.told))
-      yield* one.stop
-      yield* two.stop
-    })
+  live(
+    "logs a refusal on both nodes if their lists differ and each considers itself the founder",
+    () =>
+      Effect.gen(function* () {
+        const ports = yield* keptPorts(2)
+        const one = yield* start(1, bootstrapping(1, listOf(ports)))
+        const two = yield* start(2, bootstrapping(2, listOf(ports.toReversed(), ["n2", "n1"])))
+        const isTold = (lines: ReadonlyArray<string>) =>
+          lines.some((line) => /IntroductionRefused: its --bootstrap list is different/.test(line))
+        yield* until(() => isTold(one.told) && isTold(two.told))
+        yield* one.stop
+        yield* two.stop
+      })
   )
 
-  live("refuses a bad list before anything is opened", () =>
+  live("fails with BootstrapListRefused if the list has the same address twice", () =>
     Effect.gen(function* () {
       const list = BootstrapList.parse("n1=127.0.0.1:1,n2=127.0.0.1:1")!
       const refusal = yield* Effect.flip(start(1, bootstrapping(1, list)))
@@ -205,7 +211,7 @@ describe("AdmissionBootstrap", () => {
   )
 })
 
-describe("AdmissionJoin", () => {
+describe("a node that joins a cluster", () => {
   const joining = (target: number, own: number) =>
     AdmissionJoin.layer({
       target: { host: "127.0.0.1", port: target },
@@ -242,35 +248,37 @@ describe("AdmissionJoin", () => {
       })
   )
 
-  live("answers a challenge for the cluster's keys while it waits", () =>
-    Effect.gen(function* () {
-      const [target, own] = (yield* keptPorts(2)) as [number, number]
-      const four = yield* start(4, joining(target, own))
-      yield* until(() => four.told.length > 0)
-      const keystore = yield* Effect.provide(
-        Keystore,
-        Layer.provide(KeystoreLive.layer, [CsprngNode.layer, kek()])
-      )
-      const drawn = yield* keystore.draw({ purpose: "raft", clusterId, taken: new Set() })
-      const { keyId: id, wrapped } = drawn
-      const subject = { nonce: Buffer.alloc(32, 9), clusterId }
-      const keys = [{ id, wrapped, clusterId, purpose: "raft" as const }]
-      const challenge = { requestId: 3n, ...subject, keys }
-      const node = { nodeName: NodeName.make("n4"), incarnation: incarnationOf(4) }
-      const ask = Effect.flatMap(MemberChallenge, (challenges) => {
-        const address = { host: "127.0.0.1", port: own }
-        return challenges.ask({ ...node, address, memberId: undefined }, challenge)
-      }).pipe(Effect.provide(MemberChallengeSocket.layer))
-      const answer = yield* ask
-      expect(answer).toMatchObject({ ...node, member: undefined, encryption: "ready", epoch: 0 })
-      const proven = yield* keystore.proven({ ...subject, ...node }, keys, answer.proofs)
-      expect([...proven]).toEqual([id])
+  live(
+    "proves on request that it can decrypt the cluster's DEKs while it waits to be admitted",
+    () =>
+      Effect.gen(function* () {
+        const [target, own] = (yield* keptPorts(2)) as [number, number]
+        const four = yield* start(4, joining(target, own))
+        yield* until(() => four.told.length > 0)
+        const keystore = yield* Effect.provide(
+          Keystore,
+          Layer.provide(KeystoreLive.layer, [CsprngNode.layer, kek()])
+        )
+        const drawn = yield* keystore.draw({ purpose: "raft", clusterId, taken: new Set() })
+        const { keyId: id, wrapped } = drawn
+        const subject = { nonce: Buffer.alloc(32, 9), clusterId }
+        const keys = [{ id, wrapped, clusterId, purpose: "raft" as const }]
+        const challenge = { requestId: 3n, ...subject, keys }
+        const node = { nodeName: NodeName.make("n4"), incarnation: incarnationOf(4) }
+        const ask = Effect.flatMap(MemberChallenge, (challenges) => {
+          const address = { host: "127.0.0.1", port: own }
+          return challenges.ask({ ...node, address, memberId: undefined }, challenge)
+        }).pipe(Effect.provide(MemberChallengeSocket.layer))
+        const answer = yield* ask
+        expect(answer).toMatchObject({ ...node, member: undefined, encryption: "ready", epoch: 0 })
+        const proven = yield* keystore.proven({ ...subject, ...node }, keys, answer.proofs)
+        expect([...proven]).toEqual([id])
 
-      yield* listening(target, () => admittedAs(4))
-      yield* four.admitted
-      const gone = yield* Effect.flip(ask)
-      expect(gone, "the transport opens the port next").toBe("noConnection")
-    })
+        yield* listening(target, () => admittedAs(4))
+        yield* four.admitted
+        const gone = yield* Effect.flip(ask)
+        expect(gone, "the transport opens the port next").toBe("noConnection")
+      })
   )
 
   live(
@@ -291,7 +299,7 @@ describe("AdmissionJoin", () => {
       })
   )
 
-  live("gives up when it is refused", () =>
+  live("fails with AdmissionRefused if the member that it asks refuses it", () =>
     Effect.gen(function* () {
       const [target, own] = (yield* keptPorts(2)) as [number, number]
       yield* listening(target, () => ({ _tag: "Refused", reason: "nameTaken" }))

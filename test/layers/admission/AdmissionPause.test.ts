@@ -42,7 +42,7 @@ const answerAfterPause = Effect.fnUntraced(function* (address: Endpoint, { body,
 })
 
 it.live(
-  "a joining node answers a challenge for its keys that arrived while its process was paused",
+  "a joining node does not time out, and answers a capability challenge, if the challenge arrived while its process was paused",
   () =>
     Effect.gen(function* () {
       const address = loopback((yield* keptPorts(1))[0]!)
@@ -54,22 +54,24 @@ it.live(
     }).pipe(Effect.provide(parts))
 )
 
-it.live("a founder answers an introduction that arrived while its process was paused", () =>
-  Effect.gen(function* () {
-    const ports = yield* keptPorts(3)
-    const list = BootstrapList.parse(
-      ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join()
-    )!
-    const founder = openingOf(1)
-    const layer = AdmissionBootstrap.layer({ list, own: founder.nodeName, hasKek: false })
-    const admit = Effect.flatMap(Admission, (admission) => admission.admit(founder))
-    yield* Effect.forkScoped(Effect.provide(admit, layer))
-    const { incarnation, nodeName } = openingOf(2)
-    const body = Introduction.encode({
-      ...{ nodeName, incarnation, address: loopback(ports[1]!), hasKek: false },
-      ...{ listDigest: BootstrapList.digestOf(list), softwareVersion: version }
-    })
-    const answer = yield* answerAfterPause(loopback(ports[0]!), { type: "introduction", body })
-    expect(answer).toBe("admission")
-  }).pipe(Effect.provide(parts))
+it.live(
+  "a founder does not time out, and answers another node's introduction, if the introduction arrived while its process was paused",
+  () =>
+    Effect.gen(function* () {
+      const ports = yield* keptPorts(3)
+      const list = BootstrapList.parse(
+        ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join()
+      )!
+      const founder = openingOf(1)
+      const layer = AdmissionBootstrap.layer({ list, own: founder.nodeName, hasKek: false })
+      const admit = Effect.flatMap(Admission, (admission) => admission.admit(founder))
+      yield* Effect.forkScoped(Effect.provide(admit, layer))
+      const { incarnation, nodeName } = openingOf(2)
+      const body = Introduction.encode({
+        ...{ nodeName, incarnation, address: loopback(ports[1]!), hasKek: false },
+        ...{ listDigest: BootstrapList.digestOf(list), softwareVersion: version }
+      })
+      const answer = yield* answerAfterPause(loopback(ports[0]!), { type: "introduction", body })
+      expect(answer).toBe("admission")
+    }).pipe(Effect.provide(parts))
 )

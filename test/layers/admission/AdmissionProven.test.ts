@@ -70,7 +70,7 @@ const listOf = (ports: ReadonlyArray<number>) =>
   BootstrapList.parse(ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join(","))!
 
 describe("nodes that share a founding secret", () => {
-  live("found a cluster that pins the key of each node", () =>
+  live("create a cluster that records the pin of each node's public key", () =>
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(3))
       const [one] = yield* Effect.forEach([1, 2, 3], (id) => start(id, list))
@@ -156,43 +156,49 @@ const introduced = (port: number, secret: IntroductionDial.Secret) =>
     Effect.provideService(NodeIdentity, identityOf(4))
   )
 
-describe("a node that was invited", () => {
+describe("a node that joins with an invitation", () => {
   const { pin } = identityOf(1)
 
-  live("is identified by its key, and introduces itself only to the inviting node", () =>
-    Effect.gen(function* () {
-      const { heard, port } = yield* inviting()
-      expect(yield* introduced(port, { key: secretOf(1), pin })).toMatchObject({ _tag: "Waiting" })
-      expect(heard).toMatchObject([[identityOf(4).pin, expect.any(String)]])
-      const other = { key: secretOf(1), pin: identityOf(2).pin }
-      const refusal = yield* Effect.flip(introduced(port, other))
-      expect(refusal.message).toMatch(/node at that address does not match the invitation/)
-      expect(heard).toHaveLength(1)
-    })
+  live(
+    "is identified by the pin of its TLS key, and sends its introduction only to the node that the invitation names",
+    () =>
+      Effect.gen(function* () {
+        const { heard, port } = yield* inviting()
+        expect(yield* introduced(port, { key: secretOf(1), pin })).toMatchObject({
+          _tag: "Waiting"
+        })
+        expect(heard).toMatchObject([[identityOf(4).pin, expect.any(String)]])
+        const other = { key: secretOf(1), pin: identityOf(2).pin }
+        const refusal = yield* Effect.flip(introduced(port, other))
+        expect(refusal.message).toMatch(/node at that address does not match the invitation/)
+        expect(heard).toHaveLength(1)
+      })
   )
 
-  live("cannot be introduced through a man in the middle", () =>
-    Effect.gen(function* () {
-      const { heard, port } = yield* inviting()
-      // The man in the middle terminates both TLS connections with its own key.
-      const keys = PeerTls.keysOf(identityOf(9))
-      const between = yield* rogue((near) => {
-        const towards = new tls.TLSSocket(near, { ...keys, isServer: true, requestCert: true })
-        const onwards = tls.connect({ host: "127.0.0.1", port, ...keys })
-        for (const [from, to] of [
-          [towards, onwards],
-          [onwards, towards]
-        ] as const) {
-          from.on("data", (bytes: Buffer) => to.write(bytes))
-          from.on("error", () => {})
-          from.on("close", () => to.destroy())
-        }
+  live(
+    "fails to connect, and its introduction is not accepted, if a man in the middle relays the TLS connection",
+    () =>
+      Effect.gen(function* () {
+        const { heard, port } = yield* inviting()
+        // The man in the middle terminates both TLS connections with its own key.
+        const keys = PeerTls.keysOf(identityOf(9))
+        const between = yield* rogue((near) => {
+          const towards = new tls.TLSSocket(near, { ...keys, isServer: true, requestCert: true })
+          const onwards = tls.connect({ host: "127.0.0.1", port, ...keys })
+          for (const [from, to] of [
+            [towards, onwards],
+            [onwards, towards]
+          ] as const) {
+            from.on("data", (bytes: Buffer) => to.write(bytes))
+            from.on("error", () => {})
+            from.on("close", () => to.destroy())
+          }
+        })
+        // The joining node knows the secret but no pin, as in a founding.
+        const failure = yield* Effect.flip(introduced(between.port, { key: secretOf(1) }))
+        expect(failure._tag).toBe("PeerConnectionFailure")
+        expect(heard, "its proof is of no use there").toEqual([])
+        expect(yield* introduced(port, { key: secretOf(1) })).toMatchObject({ _tag: "Waiting" })
       })
-      // The joining node knows the secret but no pin, as in a founding.
-      const failure = yield* Effect.flip(introduced(between.port, { key: secretOf(1) }))
-      expect(failure._tag).toBe("PeerConnectionFailure")
-      expect(heard, "its proof is of no use there").toEqual([])
-      expect(yield* introduced(port, { key: secretOf(1) })).toMatchObject({ _tag: "Waiting" })
-    })
   )
 })

@@ -70,7 +70,7 @@ const withEpoch = (disk: MemoryDisk, keyId: KeyId, epoch: number) => {
   disk.local = LocalRecord.encode({ ...localOf(disk), epochs })
 }
 
-describe("the identity of a data directory (SPEC §3)", () => {
+describe("the node identity that is stored in a data directory (SPEC §3)", () => {
   it.effect("is created once, and stays the same at later starts", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
@@ -92,7 +92,7 @@ describe("the identity of a data directory (SPEC §3)", () => {
     })
   )
 
-  it.effect("is recorded only after the pins of its peers are stored", () =>
+  it.effect("records the node's admission only after the pins of its peers are stored", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const pins = new Map([[1 as MemberId, identityOfNode(1).pin]])
@@ -136,7 +136,7 @@ describe("the identity of a data directory (SPEC §3)", () => {
     })
   )
 
-  it.effect("is refused, and never recreated, if its record is damaged", () =>
+  it.effect("fails the start with RecordCorrupted, and is not recreated, if it is damaged", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* during(disk, {}, () => Effect.void)
@@ -175,7 +175,7 @@ describe("the boot count (SPEC §3)", () => {
     })
   )
 
-  it.effect("is durable before the layer is built", () =>
+  it.effect("is incremented on disk before the Boot service becomes available", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* during(disk, {}, () => Effect.void)
@@ -235,25 +235,29 @@ describe("the local epochs of a node (SPEC §6)", () => {
     })
   )
 
-  it.effect("are the same for concurrent callers, and written once", () =>
-    Effect.gen(function* () {
-      const disk = new MemoryDisk()
-      yield* during(disk, {}, ({ epochFor }) =>
-        Effect.gen(function* () {
-          disk.logWriteMillis = 10
-          const before = disk.journal.length
-          const requests = Array.from({ length: 8 }, () => epochFor(key(5)))
-          const fibre = yield* Effect.forkChild(Effect.all(requests, { concurrency: "unbounded" }))
-          yield* TestClock.adjust(1000)
-          expect(yield* Fiber.join(fibre)).toEqual(Array.from({ length: 8 }, () => 1))
-          expect(disk.journal.length - before).toBe(1)
-        })
-      )
-    })
+  it.effect(
+    "are incremented and written only once if several callers request the epoch of one DEK concurrently",
+    () =>
+      Effect.gen(function* () {
+        const disk = new MemoryDisk()
+        yield* during(disk, {}, ({ epochFor }) =>
+          Effect.gen(function* () {
+            disk.logWriteMillis = 10
+            const before = disk.journal.length
+            const requests = Array.from({ length: 8 }, () => epochFor(key(5)))
+            const fibre = yield* Effect.forkChild(
+              Effect.all(requests, { concurrency: "unbounded" })
+            )
+            yield* TestClock.adjust(1000)
+            expect(yield* Fiber.join(fibre)).toEqual(Array.from({ length: 8 }, () => 1))
+            expect(disk.journal.length - before).toBe(1)
+          })
+        )
+      })
   )
 
   it.effect(
-    "are not returned before their write is durable, nor lost with an interrupted caller",
+    "are returned only once they are on disk, and are still stored if the caller is interrupted during the write",
     () =>
       Effect.gen(function* () {
         const disk = new MemoryDisk()
@@ -274,7 +278,7 @@ describe("the local epochs of a node (SPEC §6)", () => {
       })
   )
 
-  it.effect("that cannot be written are not handed out", () =>
+  it.effect("are not returned if writing them to disk fails: the caller gets LogWriteFailure", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* during(disk, {}, ({ currentEpoch, epochFor }) =>
@@ -313,7 +317,7 @@ describe("the local epochs of a node (SPEC §6)", () => {
   )
 })
 
-describe("the starts of peer nodes (SPEC §3)", () => {
+describe("the boot counts that peers report to a node (SPEC §3)", () => {
   const incarnation = (number: number) => number.toString(16).padStart(32, "0") as Incarnation
   const greetingFrom = (number: number, memberId: number) => ({
     incarnation: incarnation(number),

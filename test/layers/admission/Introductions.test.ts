@@ -30,31 +30,35 @@ const live = IntroductionsLive.layer.pipe(Layer.provide(Layer.succeed(Boot, open
 
 const waiting = { _tag: "Waiting", leader: undefined }
 
-describe("IntroductionsLive", () => {
-  it.effect("answers `Waiting` and records no node until it knows the members", () =>
-    Effect.gen(function* () {
-      const { answer, newest } = yield* Introductions
-      expect(answer(introductionOf(2))).toEqual(waiting)
-      expect(newest(NodeName.make("n2"))).toBeUndefined()
-    }).pipe(Effect.provide(live))
+describe("a member that receives join requests (introductions)", () => {
+  it.effect(
+    "answers `Waiting`, and does not remember the requesting node, until it has the member list",
+    () =>
+      Effect.gen(function* () {
+        const { answer, newest } = yield* Introductions
+        expect(answer(introductionOf(2))).toEqual(waiting)
+        expect(newest(NodeName.make("n2"))).toBeUndefined()
+      }).pipe(Effect.provide(live))
   )
 
-  it.effect("answers from the current members, and remembers a waiting node for 30 seconds", () =>
-    Effect.gen(function* () {
-      const { answer, attach, newest } = yield* Introductions
-      const members = [memberOf(1)]
-      attach({ members: () => members, leader: () => 1 as MemberId })
-      const fourth = introductionOf(4)
-      expect(answer(fourth)).toEqual({ _tag: "Waiting", leader: { host: "h", port: 1 } })
-      yield* TestClock.adjust("30 seconds")
-      expect(newest(fourth.nodeName)).toBe(fourth)
-      yield* TestClock.adjust("1 millis")
-      expect(newest(fourth.nodeName)).toBeUndefined()
-      members.push(memberOf(4))
-      const { clusterId } = openingOf(1)
-      expect(answer(fourth)).toEqual({ _tag: "Admitted", clusterId, memberId: 4 })
-      expect(newest(fourth.nodeName)).toBeUndefined()
-    }).pipe(Effect.provide(live))
+  it.effect(
+    "answers `Admitted` to a node in the member list, and `Waiting` to any other node, which it remembers for 30 seconds",
+    () =>
+      Effect.gen(function* () {
+        const { answer, attach, newest } = yield* Introductions
+        const members = [memberOf(1)]
+        attach({ members: () => members, leader: () => 1 as MemberId })
+        const fourth = introductionOf(4)
+        expect(answer(fourth)).toEqual({ _tag: "Waiting", leader: { host: "h", port: 1 } })
+        yield* TestClock.adjust("30 seconds")
+        expect(newest(fourth.nodeName)).toBe(fourth)
+        yield* TestClock.adjust("1 millis")
+        expect(newest(fourth.nodeName)).toBeUndefined()
+        members.push(memberOf(4))
+        const { clusterId } = openingOf(1)
+        expect(answer(fourth)).toEqual({ _tag: "Admitted", clusterId, memberId: 4 })
+        expect(newest(fourth.nodeName)).toBeUndefined()
+      }).pipe(Effect.provide(live))
   )
 
   it.effect("forgets a node that was admitted or removed, so its name can be reused", () =>

@@ -64,22 +64,26 @@ const resolveAddress = ({ applied = [], log = [] }: Known, options: PeerAddressL
   )
 }
 
-describe("the peer address", () => {
+describe("the peer address that a starting node chooses for itself", () => {
   const [one, two] = [memberAt(1, "127.0.0.1:1"), memberAt(2, "127.0.0.1:2")]
 
-  it.effect("comes from the node's member row, whatever the bootstrap list says", () =>
-    Effect.gen(function* () {
-      expect(yield* resolveAddress({ applied: [one, two] }, { listed: at("127.0.0.1:9") })).toBe(
-        "127.0.0.1:2"
-      )
-      expect(yield* resolveAddress({ applied: [one, two] }, { given: at("127.0.0.1:2") })).toBe(
-        "127.0.0.1:2"
-      )
-      expect(yield* resolveAddress({ applied: [one, memberAt(2, undefined)] }, {})).toBeUndefined()
-    })
+  it.effect(
+    "comes from the stored membership, even if the bootstrap list has another address",
+    () =>
+      Effect.gen(function* () {
+        expect(yield* resolveAddress({ applied: [one, two] }, { listed: at("127.0.0.1:9") })).toBe(
+          "127.0.0.1:2"
+        )
+        expect(yield* resolveAddress({ applied: [one, two] }, { given: at("127.0.0.1:2") })).toBe(
+          "127.0.0.1:2"
+        )
+        expect(
+          yield* resolveAddress({ applied: [one, memberAt(2, undefined)] }, {})
+        ).toBeUndefined()
+      })
   )
 
-  it.effect("comes from the entry that adds the node, even before it is applied", () =>
+  it.effect("comes from the log entry that adds the node, even before that entry is applied", () =>
     Effect.gen(function* () {
       expect(yield* resolveAddress({ log: [one, two, memberAt(3, "127.0.0.1:3")] }, {})).toBe(
         "127.0.0.1:2"
@@ -88,20 +92,22 @@ describe("the peer address", () => {
     })
   )
 
-  it.effect("comes from the command line while the node has no entry", () =>
-    Effect.gen(function* () {
-      expect(yield* resolveAddress({}, { listed: at("127.0.0.1:2") })).toBe("127.0.0.1:2")
-      expect(
-        yield* resolveAddress(
-          { log: [one] },
-          { given: at("127.0.0.1:3"), listed: at("127.0.0.1:3") }
-        )
-      ).toBe("127.0.0.1:3")
-      expect((yield* Effect.flip(resolveAddress({}, {})))._tag).toBe("PeerAddressUnknown")
-    })
+  it.effect(
+    "comes from the command line if neither the state nor the log lists the node as a member",
+    () =>
+      Effect.gen(function* () {
+        expect(yield* resolveAddress({}, { listed: at("127.0.0.1:2") })).toBe("127.0.0.1:2")
+        expect(
+          yield* resolveAddress(
+            { log: [one] },
+            { given: at("127.0.0.1:3"), listed: at("127.0.0.1:3") }
+          )
+        ).toBe("127.0.0.1:3")
+        expect((yield* Effect.flip(resolveAddress({}, {})))._tag).toBe("PeerAddressUnknown")
+      })
   )
 
-  it.effect("is refused if it differs from the address that the peers dial", () =>
+  it.effect("cannot be changed on the command line if the member has peers but no pin", () =>
     Effect.gen(function* () {
       const moved = resolveAddress({ applied: [one, two] }, { given: at("127.0.0.1:3") })
       expect(yield* Effect.flip(moved)).toMatchObject({
