@@ -6,40 +6,44 @@ import { StateWriteFailure } from "../../../src/domain/state/Errors.ts"
 import { BetweenRounds } from "../../../src/layers/engine/BetweenRounds.ts"
 import { settled, start } from "../../support/Fibers.ts"
 
-describe("work between the rounds of the engine", () => {
-  it.effect("runs in order in the engine's loop, and returns each caller's result", () =>
-    Effect.gen(function* () {
-      const moments = new BetweenRounds()
-      const done: Array<number> = []
-      const work = (number: number) =>
-        Effect.sync(() => {
-          done.push(number)
-          return number
-        })
-      const asked = yield* Effect.forEach([1, 2], (number) => start(moments.ask(work(number))))
-      yield* settled
-      expect([moments.isAsked, done]).toEqual([true, []])
-      yield* moments.run
-      expect(done).toEqual([1, 2])
-      expect(yield* Effect.forEach(asked, (fibre) => Fiber.join(fibre))).toEqual([1, 2])
-      expect(moments.isAsked).toBe(false)
-    })
+describe("work that is queued to run between two rounds of the engine's loop", () => {
+  it.effect(
+    "runs in the order of submission when the loop gets to it, and each caller gets its own result",
+    () =>
+      Effect.gen(function* () {
+        const moments = new BetweenRounds()
+        const done: Array<number> = []
+        const work = (number: number) =>
+          Effect.sync(() => {
+            done.push(number)
+            return number
+          })
+        const asked = yield* Effect.forEach([1, 2], (number) => start(moments.ask(work(number))))
+        yield* settled
+        expect([moments.isAsked, done]).toEqual([true, []])
+        yield* moments.run
+        expect(done).toEqual([1, 2])
+        expect(yield* Effect.forEach(asked, (fibre) => Fiber.join(fibre))).toEqual([1, 2])
+        expect(moments.isAsked).toBe(false)
+      })
   )
 
-  it.effect("ends the loop if it fails, and waiting and later callers get the reason", () =>
-    Effect.gen(function* () {
-      const moments = new BetweenRounds()
-      const failure = new StateWriteFailure({ operation: "stage", cause: "no space" })
-      const asked = [
-        yield* start(Effect.flip(moments.ask(Effect.fail(failure)))),
-        yield* start(Effect.flip(moments.ask(Effect.void)))
-      ]
-      yield* settled
-      expect(yield* Effect.flip(moments.run)).toBe(failure)
-      moments.stop("its disk is full")
-      const later = yield* Effect.flip(moments.ask(Effect.void))
-      const told = yield* Effect.forEach(asked, (fibre) => Fiber.join(fibre))
-      for (const { reason } of [...told, later]) expect(reason).toBe("its disk is full")
-    })
+  it.effect(
+    "fails the loop if it fails, and waiting and later callers get the reason why the engine stopped",
+    () =>
+      Effect.gen(function* () {
+        const moments = new BetweenRounds()
+        const failure = new StateWriteFailure({ operation: "stage", cause: "no space" })
+        const asked = [
+          yield* start(Effect.flip(moments.ask(Effect.fail(failure)))),
+          yield* start(Effect.flip(moments.ask(Effect.void)))
+        ]
+        yield* settled
+        expect(yield* Effect.flip(moments.run)).toBe(failure)
+        moments.stop("its disk is full")
+        const later = yield* Effect.flip(moments.ask(Effect.void))
+        const told = yield* Effect.forEach(asked, (fibre) => Fiber.join(fibre))
+        for (const { reason } of [...told, later]) expect(reason).toBe("its disk is full")
+      })
   )
 })

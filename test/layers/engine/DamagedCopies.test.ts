@@ -47,152 +47,161 @@ const rewrite = Effect.fnUntraced(function* ({ at, cluster, leader }: Cluster) {
   return storage
 })
 
-describe.each([11, 12])("copies of a damaged state at level %i", (level) => {
-  it.effect("a snapshot, a backup and a scrub stop at a damaged row, and mark the member", () =>
-    Effect.gen(function* () {
-      const {
-        cluster,
-        followers: [name],
-        marks
-      } = yield* encrypted(level)
-      yield* cluster.on(name, flip("kv", "b"))
-      const copies: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
-        cluster.on(name, send),
-        cluster.on(name, Effect.catchDefect(backUp, Effect.fail)),
-        cluster.on(
-          name,
-          Scrub.use(({ run }) => run({ again: true }))
-        )
-      ]
-      for (const copy of copies) {
-        marks.clear()
-        expect(String(yield* inTime(Effect.flip(copy)))).toMatch(/table kv .*sealog check/)
-        expect([...marks]).toEqual([name])
-      }
-      expect(cluster.engine(name).halted()).toBeUndefined()
-    })
-  )
+describe.each([11, 12])(
+  "damage detection while the state is copied, at format level %i",
+  (level) => {
+    it.effect(
+      "a snapshot, a backup and a scrub each fail at a damaged key-value row, and mark the member as damaged",
+      () =>
+        Effect.gen(function* () {
+          const {
+            cluster,
+            followers: [name],
+            marks
+          } = yield* encrypted(level)
+          yield* cluster.on(name, flip("kv", "b"))
+          const copies: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
+            cluster.on(name, send),
+            cluster.on(name, Effect.catchDefect(backUp, Effect.fail)),
+            cluster.on(
+              name,
+              Scrub.use(({ run }) => run({ again: true }))
+            )
+          ]
+          for (const copy of copies) {
+            marks.clear()
+            expect(String(yield* inTime(Effect.flip(copy)))).toMatch(/table kv .*sealog check/)
+            expect([...marks]).toEqual([name])
+          }
+          expect(cluster.engine(name).halted()).toBeUndefined()
+        })
+    )
 
-  it.effect.each(["writers", "sidecar"] as const)(
-    "a snapshot and a scrub stop at a damaged record of %s",
-    (table) =>
-      Effect.gen(function* () {
-        const {
-          cluster,
-          followers: [name],
-          marks
-        } = yield* encrypted(level)
-        const store = yield* cluster.on(name, StateStore)
-        store.transact((transaction) => transaction.put(table, Buffer.of(0x41), Buffer.alloc(20)))
-        yield* store.flush
-        const copies: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
-          cluster.on(name, send),
-          cluster.on(
-            name,
-            Scrub.use(({ run }) => run({ again: true }))
+    it.effect.each(["writers", "sidecar"] as const)(
+      "a snapshot and a scrub each fail at a damaged record in the table %s, and mark the member as damaged",
+      (table) =>
+        Effect.gen(function* () {
+          const {
+            cluster,
+            followers: [name],
+            marks
+          } = yield* encrypted(level)
+          const store = yield* cluster.on(name, StateStore)
+          store.transact((transaction) => transaction.put(table, Buffer.of(0x41), Buffer.alloc(20)))
+          yield* store.flush
+          const copies: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
+            cluster.on(name, send),
+            cluster.on(
+              name,
+              Scrub.use(({ run }) => run({ again: true }))
+            )
+          ]
+          for (const copy of copies) {
+            marks.clear()
+            expect(String(yield* inTime(Effect.flip(copy)))).toContain("damaged")
+            expect([...marks]).toEqual([name])
+          }
+        })
+    )
+
+    it.effect(
+      "a member marked as damaged refuses to send a snapshot, but can save a backup if its rows are intact",
+      () =>
+        Effect.gen(function* () {
+          const { cluster, leader, marks } = yield* encrypted(level)
+          marks.add(leader)
+          expect((yield* Effect.flip(cluster.on(leader, send)))._tag).toBe("StateDamaged")
+          yield* cluster.on(leader, backUp)
+        })
+    )
+
+    it.effect.each(["kv", "history"] as const)(
+      "the receiver refuses a snapshot with a damaged row in the table %s, even if the sender did not notice it",
+      (table) =>
+        Effect.gen(function* () {
+          const { cluster, followers, leader, marks } = yield* encrypted(level)
+          yield* cluster.on(leader, flip(table, "b"))
+          const {
+            of,
+            sidecar: { clusterId }
+          } = yield* cluster.on(leader, Effect.scoped(open))
+          const chunks = new SnapshotChunks((yield* cluster.on(leader, StateStore)).reader, of)
+          const bytes = Stream.make(chunks.next()!, chunks.next()!)
+          const receive = Keystore.use((keystore) =>
+            Effect.scoped(SnapshotInstall.receive({ groupId, clusterId, keystore }, bytes))
           )
-        ]
-        for (const copy of copies) {
-          marks.clear()
-          expect(String(yield* inTime(Effect.flip(copy)))).toContain("damaged")
-          expect([...marks]).toEqual([name])
-        }
-      })
-  )
-
-  it.effect("a member marked as damaged sends no snapshot, but backs up its sound rows", () =>
-    Effect.gen(function* () {
-      const { cluster, leader, marks } = yield* encrypted(level)
-      marks.add(leader)
-      expect((yield* Effect.flip(cluster.on(leader, send)))._tag).toBe("StateDamaged")
-      yield* cluster.on(leader, backUp)
-    })
-  )
-
-  it.effect.each(["kv", "history"] as const)(
-    "a receiver refuses a damaged row of %s from a sender that checks nothing",
-    (table) =>
-      Effect.gen(function* () {
-        const { cluster, followers, leader, marks } = yield* encrypted(level)
-        yield* cluster.on(leader, flip(table, "b"))
-        const {
-          of,
-          sidecar: { clusterId }
-        } = yield* cluster.on(leader, Effect.scoped(open))
-        const chunks = new SnapshotChunks((yield* cluster.on(leader, StateStore)).reader, of)
-        const bytes = Stream.make(chunks.next()!, chunks.next()!)
-        const receive = Keystore.use((keystore) =>
-          Effect.scoped(SnapshotInstall.receive({ groupId, clusterId, keystore }, bytes))
-        )
-        expect(yield* Effect.flip(cluster.on(followers[0], receive))).toMatchObject({
-          hasDamagedRow: true
+          expect(yield* Effect.flip(cluster.on(followers[0], receive))).toMatchObject({
+            hasDamagedRow: true
+          })
+          expect([...marks]).toEqual([])
         })
-        expect([...marks]).toEqual([])
-      })
-  )
+    )
 
-  it.effect("a key that is retired during a snapshot or a read does not count as damage", () =>
-    Effect.gen(function* () {
-      const fronted = yield* encrypted(level)
-      const { at, cluster, leader, marks } = fronted
-      yield* cluster.on(
-        leader,
-        StateStore.use(({ flush }) => flush)
-      )
-      const { bytes } = yield* cluster.on(leader, Scope.provide(open, yield* Effect.scope))
-      const page = cluster
-        .applier(leader)
-        .readRows({ from: new Uint8Array(), until: undefined, limit: 9, bytesMax: 999 })
-      const keyId = yield* rewrite(fronted)
-      yield* inTime(
-        at(
-          leader,
-          KeyRetirement.use(({ retire }) => retire(keyId))
-        )
-      )
-      expect((yield* cluster.on(leader, Keystore)).get(keyId)).toBeUndefined()
-      yield* Stream.runDrain(bytes)
-      expect(page.rows.map(page.open)).toHaveLength(3)
-      expect([...marks]).toEqual([])
-    })
-  )
-
-  it.effect.each([-1, 0])(
-    "a rewrite skips a row that is damaged at byte %i, and is not reported as done",
-    (offset) =>
-      Effect.gen(function* () {
-        const fronted = yield* encrypted(level)
-        const {
-          at,
-          cluster,
-          followers: [name],
-          leader,
-          marks
-        } = fronted
-        yield* cluster.on(name, flip("kv", "b", offset))
-        const keyId = yield* rewrite(fronted)
-        const { resealing } = cluster.applier(leader)
-        expect(cluster.applier(name).resealing).toEqual(resealing)
-        const retire = at(
-          leader,
-          KeyRetirement.use(({ retire }) => retire(keyId))
-        )
-        expect(yield* inTime(Effect.flip(retire))).toMatchObject({
-          places: [{ nodeName: name, count: 1 }]
-        })
-        expect([...marks]).toEqual([name])
-        const client = {
-          encryptionStatus: at(leader, status),
-          encryptionSurvey: at(
+    it.effect(
+      "retiring a DEK while a snapshot or a read still uses it does not mark the member as damaged",
+      () =>
+        Effect.gen(function* () {
+          const fronted = yield* encrypted(level)
+          const { at, cluster, leader, marks } = fronted
+          yield* cluster.on(
             leader,
-            EncryptionSurvey.use(({ read }) => read)
+            StateStore.use(({ flush }) => flush)
           )
-        }
-        const wait = RewriteWait.run(client as never, resealing!.begunIndex, () => Effect.void)
-        expect(yield* inTime(Effect.flip(wait))).toMatchObject({
-          _tag: "RewriteIncomplete",
-          nodeNames: [name]
+          const { bytes } = yield* cluster.on(leader, Scope.provide(open, yield* Effect.scope))
+          const page = cluster
+            .applier(leader)
+            .readRows({ from: new Uint8Array(), until: undefined, limit: 9, bytesMax: 999 })
+          const keyId = yield* rewrite(fronted)
+          yield* inTime(
+            at(
+              leader,
+              KeyRetirement.use(({ retire }) => retire(keyId))
+            )
+          )
+          expect((yield* cluster.on(leader, Keystore)).get(keyId)).toBeUndefined()
+          yield* Stream.runDrain(bytes)
+          expect(page.rows.map(page.open)).toHaveLength(3)
+          expect([...marks]).toEqual([])
         })
-      })
-  )
-})
+    )
+
+    it.effect.each([-1, 0])(
+      "re-encrypting all values skips a row that is damaged at byte %i, and is reported as RewriteIncomplete",
+      (offset) =>
+        Effect.gen(function* () {
+          const fronted = yield* encrypted(level)
+          const {
+            at,
+            cluster,
+            followers: [name],
+            leader,
+            marks
+          } = fronted
+          yield* cluster.on(name, flip("kv", "b", offset))
+          const keyId = yield* rewrite(fronted)
+          const { resealing } = cluster.applier(leader)
+          expect(cluster.applier(name).resealing).toEqual(resealing)
+          const retire = at(
+            leader,
+            KeyRetirement.use(({ retire }) => retire(keyId))
+          )
+          expect(yield* inTime(Effect.flip(retire))).toMatchObject({
+            places: [{ nodeName: name, count: 1 }]
+          })
+          expect([...marks]).toEqual([name])
+          const client = {
+            encryptionStatus: at(leader, status),
+            encryptionSurvey: at(
+              leader,
+              EncryptionSurvey.use(({ read }) => read)
+            )
+          }
+          const wait = RewriteWait.run(client as never, resealing!.begunIndex, () => Effect.void)
+          expect(yield* inTime(Effect.flip(wait))).toMatchObject({
+            _tag: "RewriteIncomplete",
+            nodeNames: [name]
+          })
+        })
+    )
+  }
+)

@@ -25,7 +25,7 @@ import {
 
 const notFound = KvResult.encode({ _tag: "NotFound" })
 
-describe("halting (SPEC §11, §17)", () => {
+describe("a node (SPEC §11, §17)", () => {
   /** A node that has cut over and sealed one value, then lost its applied state above the marker. */
   const sealedDisk = Effect.gen(function* () {
     const disk = new MemoryDisk()
@@ -41,37 +41,39 @@ describe("halting (SPEC §11, §17)", () => {
     return { disk, index }
   })
 
-  it.effect("a sealed entry that was changed stops the node at that entry", () =>
-    Effect.gen(function* () {
-      const { disk, index } = yield* sealedDisk
-      const groupId = 0 as never
-      const record = EntryRecord.decode(groupId, index, disk.entries.get(index)!)
-      if (record._tag === "Failure") return expect.unreachable()
-      const data = Buffer.from(record.success.data)
-      data[data.length - 1]! ^= 1
-      const intact = disk.entries.get(index)!
-      disk.entries.set(index, EntryRecord.encode(groupId, { ...record.success, data }))
-      yield* Effect.gen(function* () {
-        const engine = yield* RaftEngine
-        const failure = yield* Effect.flip(engine.stopped)
-        expect(failure).toMatchObject({ _tag: "RaftUnwrapFailed", index, reason: "tagMismatch" })
-        const applier = yield* Applier
-        expect(applier.position.index).toBe(index - 1)
-        expect(applier.read(Command.encode({ _tag: "Get", key: text("a") }))).toEqual(notFound)
-        for (const stale of [false, true]) {
-          const refusal = yield* Effect.flip(get("a", { stale }))
-          expect(refusal, `stale: ${stale}`).toMatchObject({ _tag: "NodeStopped" })
-        }
-      }).pipe(Effect.provide(memoryNode({ disk })))
-      disk.entries.set(index, intact)
-      yield* Effect.gen(function* () {
-        yield* ready
-        expect(yield* get("a")).toBe("1")
-      }).pipe(Effect.provide(memoryNode({ disk })))
-    })
+  it.effect(
+    "halts with RaftUnwrapFailed at an encrypted log entry that was tampered with, and does not apply it",
+    () =>
+      Effect.gen(function* () {
+        const { disk, index } = yield* sealedDisk
+        const groupId = 0 as never
+        const record = EntryRecord.decode(groupId, index, disk.entries.get(index)!)
+        if (record._tag === "Failure") return expect.unreachable()
+        const data = Buffer.from(record.success.data)
+        data[data.length - 1]! ^= 1
+        const intact = disk.entries.get(index)!
+        disk.entries.set(index, EntryRecord.encode(groupId, { ...record.success, data }))
+        yield* Effect.gen(function* () {
+          const engine = yield* RaftEngine
+          const failure = yield* Effect.flip(engine.stopped)
+          expect(failure).toMatchObject({ _tag: "RaftUnwrapFailed", index, reason: "tagMismatch" })
+          const applier = yield* Applier
+          expect(applier.position.index).toBe(index - 1)
+          expect(applier.read(Command.encode({ _tag: "Get", key: text("a") }))).toEqual(notFound)
+          for (const stale of [false, true]) {
+            const refusal = yield* Effect.flip(get("a", { stale }))
+            expect(refusal, `stale: ${stale}`).toMatchObject({ _tag: "NodeStopped" })
+          }
+        }).pipe(Effect.provide(memoryNode({ disk })))
+        disk.entries.set(index, intact)
+        yield* Effect.gen(function* () {
+          yield* ready
+          expect(yield* get("a")).toBe("1")
+        }).pipe(Effect.provide(memoryNode({ disk })))
+      })
   )
 
-  it.effect("an unknown opcode stops the node at that entry", () =>
+  it.effect("halts with ApplyFailed at a log entry with an unknown opcode", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       yield* Effect.gen(function* () {
@@ -84,7 +86,7 @@ describe("halting (SPEC §11, §17)", () => {
     })
   )
 
-  it.effect("refuses to start with the wrong KEK, or without one", () =>
+  it.effect("refuses to start on encrypted data with the wrong KEK, or without a KEK", () =>
     Effect.gen(function* () {
       const { disk } = yield* sealedDisk
       const start = (provider: ReturnType<typeof memoryKek>) =>
@@ -98,7 +100,7 @@ describe("halting (SPEC §11, §17)", () => {
     })
   )
 
-  it.effect("refuses a directory of another node name", () =>
+  it.effect("refuses to start on a data directory that was created under another node name", () =>
     Effect.gen(function* () {
       const { disk } = yield* sealedDisk
       const other = Effect.void.pipe(Effect.provide(memoryNode({ disk, nodeName: "n2" })))

@@ -87,23 +87,26 @@ const durableIndex = Effect.map(
 )
 const flush = Effect.flatMap(StateStore, (store) => store.flush)
 
-describe("LogCompactionLive", () => {
-  it.effect("leaves a short log alone, and flushes the state before it cuts a long log", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* append(1, 51)
-      expect(yield* progress).toBe(1)
-      expect(yield* durableIndex, "nobody needs it yet").toBe(0)
-      yield* append(51, 61)
-      expect(yield* progress).toBe(51)
-      expect(yield* durableIndex).toBe(60)
-      yield* append(61, 111)
-      expect(yield* progress).toBe(101)
-      expect(yield* progress).toBe(101)
-      expect(disk.entries.size).toBe(10)
-      expect(yield* durableIndex).toBe(110)
-    }).pipe(Effect.provide(node(disk)))
-  })
+describe("log compaction", () => {
+  it.effect(
+    "removes nothing from a short log, and flushes the state before it removes entries from a long log",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* append(1, 51)
+        expect(yield* progress).toBe(1)
+        expect(yield* durableIndex, "nobody needs it yet").toBe(0)
+        yield* append(51, 61)
+        expect(yield* progress).toBe(51)
+        expect(yield* durableIndex).toBe(60)
+        yield* append(61, 111)
+        expect(yield* progress).toBe(101)
+        expect(yield* progress).toBe(101)
+        expect(disk.entries.size).toBe(10)
+        expect(yield* durableIndex).toBe(110)
+      }).pipe(Effect.provide(node(disk)))
+    }
+  )
 
   it.effect("removes no entry if the state cannot be written", () => {
     const disk = new MemoryDisk()
@@ -156,18 +159,21 @@ describe("LogCompactionLive", () => {
       }).pipe(Effect.provide(node(new MemoryDisk(), at(0), Layer.empty, damage)))
   )
 
-  it.effect("compacts a log that exceeds the limit on bytes", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* append(1, 11, 20_000)
-      yield* flush
-      // Two of 20 kB are less than half of what the log may take.
-      expect(yield* progress).toBe(9)
-      const { bytes } = yield* RaftLogStore
-      expect(bytes()).toBeGreaterThan(40_000)
-      expect(bytes()).toBeLessThan(41_000)
-    }).pipe(Effect.provide(node(disk)))
-  })
+  it.effect(
+    "removes entries once the log exceeds `compactionBytes`, even if it has few entries",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* append(1, 11, 20_000)
+        yield* flush
+        // Two of 20 kB are less than half of what the log may take.
+        expect(yield* progress).toBe(9)
+        const { bytes } = yield* RaftLogStore
+        expect(bytes()).toBeGreaterThan(40_000)
+        expect(bytes()).toBeLessThan(41_000)
+      }).pipe(Effect.provide(node(disk)))
+    }
+  )
 
   it.effect(
     "leaves the log's size in bytes a whole number, because the status reports it as an integer",
@@ -181,7 +187,7 @@ describe("LogCompactionLive", () => {
       }).pipe(Effect.provide(node(new MemoryDisk())))
   )
 
-  it.effect("reports a compaction that cannot be written through `failed`", () => {
+  it.effect("reports LogWriteFailure through its `failed` effect if its disk write fails", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* append(1, 101)
@@ -196,29 +202,31 @@ describe("LogCompactionLive", () => {
     }).pipe(Effect.provide(node(disk)))
   })
 
-  it.effect("a crash after any of its commits leaves a log that the state can go on from", () =>
-    Effect.gen(function* () {
-      const beginnings: Array<number> = []
-      for (let commits = 0; commits <= 4; commits++) {
-        const disk = new FailingDisk()
-        yield* Effect.gen(function* () {
-          yield* append(1, 1001)
-          yield* flush
-          disk.commitsLeft = commits
-          yield* progress
-        }).pipe(Effect.provide(node(disk)))
-        disk.crash({ keptCommits: 0 })
-        disk.commitsLeft = Number.POSITIVE_INFINITY
-        yield* Effect.gen(function* () {
-          const { reader } = yield* RaftLogStore
-          beginnings.push(reader.firstIndex())
-          expect(reader.entries(reader.firstIndex(), at(1001), 1 << 30)).toHaveLength(
-            1001 - reader.firstIndex()
-          )
-          expect(yield* progress).toBe(991)
-        }).pipe(Effect.provide(node(disk)))
-      }
-      expect(beginnings).toEqual([1, 257, 513, 769, 991])
-    })
+  it.effect(
+    "leaves a log without gaps if the node crashes after any of its disk writes, and finishes after the restart",
+    () =>
+      Effect.gen(function* () {
+        const beginnings: Array<number> = []
+        for (let commits = 0; commits <= 4; commits++) {
+          const disk = new FailingDisk()
+          yield* Effect.gen(function* () {
+            yield* append(1, 1001)
+            yield* flush
+            disk.commitsLeft = commits
+            yield* progress
+          }).pipe(Effect.provide(node(disk)))
+          disk.crash({ keptCommits: 0 })
+          disk.commitsLeft = Number.POSITIVE_INFINITY
+          yield* Effect.gen(function* () {
+            const { reader } = yield* RaftLogStore
+            beginnings.push(reader.firstIndex())
+            expect(reader.entries(reader.firstIndex(), at(1001), 1 << 30)).toHaveLength(
+              1001 - reader.firstIndex()
+            )
+            expect(yield* progress).toBe(991)
+          }).pipe(Effect.provide(node(disk)))
+        }
+        expect(beginnings).toEqual([1, 257, 513, 769, 991])
+      })
   )
 })

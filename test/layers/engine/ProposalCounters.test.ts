@@ -89,12 +89,12 @@ const cases: ReadonlyArray<Case> = [
     counts: { applied: 1, batches: 1 }
   },
   {
-    name: "withdrawn",
+    name: "withdrawn: interrupted while queued",
     when: ({ b }) => Fiber.interrupt(b),
     counts: { withdrawn: 1 }
   },
   {
-    name: "superseded",
+    name: "superseded: its entry was replaced",
     when: ({ a, held }) => {
       held.proposal.onEvent({ _tag: "Superseded", index: 1 as LogIndex })
       return Effect.flip(Fiber.join(a))
@@ -102,7 +102,7 @@ const cases: ReadonlyArray<Case> = [
     counts: { superseded: 1 }
   },
   {
-    name: "stopped",
+    name: "stopped: the node stopped meanwhile",
     when: ({ a, held }) => {
       held.proposal.onEvent({ _tag: "Stopped", reason: "test" })
       return Effect.flip(Fiber.join(a))
@@ -163,7 +163,7 @@ const cases: ReadonlyArray<Case> = [
     counts: { refused: 1, withdrawn: 1, refusals: { SpaceLow: 1 } }
   },
   {
-    name: "refused at append, by the guard",
+    name: "refused at append: CutoverInFlight",
     when: rejected(new CutoverInFlight({})),
     counts: { refused: 1, refusals: { CutoverInFlight: 1 } }
   },
@@ -180,8 +180,8 @@ const cases: ReadonlyArray<Case> = [
   }
 ]
 
-describe("a user request is counted as", () => {
-  it.effect.each(cases)("$name", ({ counts, when }) => {
+describe("the proposal counters", () => {
+  it.effect.each(cases)("count a user request under its outcome: $name", ({ counts, when }) => {
     const world = { engine: new HeldEngine(), disk: { freeBytes: 2 ** 40 } }
     return Effect.gen(function* () {
       yield* when(yield* begun(world))

@@ -166,34 +166,42 @@ describe("a node that cannot register as a writer (SPEC §6)", () => {
     return { disk, keyId }
   })
 
-  it.effect("stays a follower and stops campaigning if its local record is an old copy", () =>
-    Effect.gen(function* () {
-      const { disk, keyId } = yield* usedDisk
-      const copy = Buffer.from(disk.local!)
-      yield* Effect.andThen(ready, sealingReady).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
-      disk.local = copy
-      yield* Effect.gen(function* () {
-        yield* neverLeads
-        expect(yield* status).toMatchObject({ localEpoch: 2 })
-        const { openingId } = yield* Boot
-        expect((yield* registrations).at(-1)).toMatchObject({ epoch: 2, openingId })
-        const row = (yield* Applier).registry.rows.find((known) => known.keyId === keyId)
-        expect(row).toMatchObject({ lastEpoch: 2 })
-        expect(row?.openingId, "a refusal changes no row").not.toBe(openingId)
-      }).pipe(Effect.provide(memoryNode({ disk, seed: 3 })))
-    })
+  it.effect(
+    "stays a follower and stops campaigning if it reuses a local epoch because its local record was restored from an old copy",
+    () =>
+      Effect.gen(function* () {
+        const { disk, keyId } = yield* usedDisk
+        const copy = Buffer.from(disk.local!)
+        yield* Effect.andThen(ready, sealingReady).pipe(
+          Effect.provide(memoryNode({ disk, seed: 2 }))
+        )
+        disk.local = copy
+        yield* Effect.gen(function* () {
+          yield* neverLeads
+          expect(yield* status).toMatchObject({ localEpoch: 2 })
+          const { openingId } = yield* Boot
+          expect((yield* registrations).at(-1)).toMatchObject({ epoch: 2, openingId })
+          const row = (yield* Applier).registry.rows.find((known) => known.keyId === keyId)
+          expect(row).toMatchObject({ lastEpoch: 2 })
+          expect(row?.openingId, "a refusal changes no row").not.toBe(openingId)
+        }).pipe(Effect.provide(memoryNode({ disk, seed: 3 })))
+      })
   )
 
-  it.effect("stays a follower if its epoch is below the registered epoch", () =>
-    Effect.gen(function* () {
-      const { disk } = yield* usedDisk
-      const copy = Buffer.from(disk.local!)
-      for (const seed of [2, 3]) {
-        yield* Effect.andThen(ready, sealingReady).pipe(Effect.provide(memoryNode({ disk, seed })))
-      }
-      disk.local = copy
-      yield* neverLeads.pipe(Effect.provide(memoryNode({ disk, seed: 4 })))
-    })
+  it.effect(
+    "stays a follower if its local epoch is below the epoch that the cluster has registered for it",
+    () =>
+      Effect.gen(function* () {
+        const { disk } = yield* usedDisk
+        const copy = Buffer.from(disk.local!)
+        for (const seed of [2, 3]) {
+          yield* Effect.andThen(ready, sealingReady).pipe(
+            Effect.provide(memoryNode({ disk, seed }))
+          )
+        }
+        disk.local = copy
+        yield* neverLeads.pipe(Effect.provide(memoryNode({ disk, seed: 4 })))
+      })
   )
 
   it.effect("never leads and appends nothing if its epochs are used up", () =>
@@ -210,25 +218,29 @@ describe("a node that cannot register as a writer (SPEC §6)", () => {
     })
   )
 
-  it.effect("can lead after a restart, once its epoch is high enough again", () =>
-    Effect.gen(function* () {
-      const { disk } = yield* usedDisk
-      const copy = Buffer.from(disk.local!)
-      yield* Effect.andThen(ready, sealingReady).pipe(Effect.provide(memoryNode({ disk, seed: 2 })))
-      disk.local = copy
-      yield* steppedDown.pipe(Effect.provide(memoryNode({ disk, seed: 3 })))
-      yield* Effect.gen(function* () {
-        yield* ready
-        yield* sealingReady
-        yield* put("b", "2")
-        expect(yield* status).toMatchObject({ localEpoch: 3 })
-      }).pipe(Effect.provide(memoryNode({ disk, seed: 4 })))
-    })
+  it.effect(
+    "can lead again after a restart raises its local epoch above the registered epoch",
+    () =>
+      Effect.gen(function* () {
+        const { disk } = yield* usedDisk
+        const copy = Buffer.from(disk.local!)
+        yield* Effect.andThen(ready, sealingReady).pipe(
+          Effect.provide(memoryNode({ disk, seed: 2 }))
+        )
+        disk.local = copy
+        yield* steppedDown.pipe(Effect.provide(memoryNode({ disk, seed: 3 })))
+        yield* Effect.gen(function* () {
+          yield* ready
+          yield* sealingReady
+          yield* put("b", "2")
+          expect(yield* status).toMatchObject({ localEpoch: 3 })
+        }).pipe(Effect.provide(memoryNode({ disk, seed: 4 })))
+      })
   )
 })
 
 describe("while a write to the log is pending (SPEC §9)", () => {
-  it.effect("no put, proposal or later read is answered", () => {
+  it.effect("puts, proposals and linearizable reads wait until that write has finished", () => {
     const disk = new MemoryDisk()
     const gate = new Gate()
     return Effect.gen(function* () {
@@ -327,28 +339,31 @@ describe("the hard state that is written with entries (SPEC §8)", () => {
   )
 })
 
-describe("the inbox (SPEC §9)", () => {
-  it.effect("refuses calls beyond its limit with TooManyProposals, and answers the rest", () => {
-    const gate = new Gate()
-    const settings = { inboxCountMax: 3 }
-    return Effect.gen(function* () {
-      yield* ready
-      gate.close()
-      const first = yield* start(propose)
-      yield* gate.reached
-      const fitting = yield* Effect.all([start(readIndex), start(propose), start(sealingReady)])
-      const tooMany = { _tag: "TooManyProposals", pendingCount: 3 }
-      expect(yield* Effect.flip(readIndex)).toMatchObject(tooMany)
-      expect(yield* Effect.flip(propose)).toMatchObject(tooMany)
-      expect(yield* Effect.flip(sealingReady)).toMatchObject(tooMany)
-      gate.open()
-      yield* Fiber.join(first)
-      yield* Fiber.join(fitting[0])
-      yield* Fiber.join(fitting[1])
-      yield* readIndex
-      expect(fitting[2].pollUnsafe(), "there is no key to register for").toBeUndefined()
-    }).pipe(Effect.provide(gatedNode({ disk: new MemoryDisk(), gate, settings })))
-  })
+describe("the engine's queue of incoming calls (SPEC §9)", () => {
+  it.effect(
+    "refuses calls beyond `inboxCountMax` with TooManyProposals, and still serves the calls that are queued",
+    () => {
+      const gate = new Gate()
+      const settings = { inboxCountMax: 3 }
+      return Effect.gen(function* () {
+        yield* ready
+        gate.close()
+        const first = yield* start(propose)
+        yield* gate.reached
+        const fitting = yield* Effect.all([start(readIndex), start(propose), start(sealingReady)])
+        const tooMany = { _tag: "TooManyProposals", pendingCount: 3 }
+        expect(yield* Effect.flip(readIndex)).toMatchObject(tooMany)
+        expect(yield* Effect.flip(propose)).toMatchObject(tooMany)
+        expect(yield* Effect.flip(sealingReady)).toMatchObject(tooMany)
+        gate.open()
+        yield* Fiber.join(first)
+        yield* Fiber.join(fitting[0])
+        yield* Fiber.join(fitting[1])
+        yield* readIndex
+        expect(fitting[2].pollUnsafe(), "there is no key to register for").toBeUndefined()
+      }).pipe(Effect.provide(gatedNode({ disk: new MemoryDisk(), gate, settings })))
+    }
+  )
 })
 
 describe("an engine that has stopped (SPEC §11)", () => {
@@ -383,23 +398,28 @@ describe("an engine that has stopped (SPEC §11)", () => {
     }).pipe(Effect.provide(gatedNode({ disk, gate })))
   })
 
-  it.effect("reports a shutdown if it was closed, and its disk can be opened again", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      const scope = yield* Scope.make()
-      const node = yield* Layer.buildWithScope(memoryNode({ disk }), scope)
-      yield* Effect.andThen(ready, put("a", "1")).pipe(Effect.provide(node))
-      yield* Scope.close(scope, Exit.void)
-      const engine = Context.get(node, RaftEngine)
-      const reason = "it is shutting down"
-      expect(yield* Effect.flip(engine.readIndex)).toMatchObject(stopped(reason))
-      expect(yield* Effect.flip(engine.sealingReady)).toMatchObject(stopped(reason))
-      expect(yield* Effect.flip(propose.pipe(Effect.provide(node)))).toMatchObject(stopped(reason))
-      expect(engine.intake()).toMatchObject({ _tag: "Shut", reason: stopped(reason) })
-      yield* Effect.gen(function* () {
-        yield* ready
-        expect(yield* get("a")).toBe("1")
-      }).pipe(Effect.provide(memoryNode({ disk })))
-    })
-  })
+  it.effect(
+    'fails calls with the reason "it is shutting down" if its scope was closed, and a new node can start on its disk',
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        const scope = yield* Scope.make()
+        const node = yield* Layer.buildWithScope(memoryNode({ disk }), scope)
+        yield* Effect.andThen(ready, put("a", "1")).pipe(Effect.provide(node))
+        yield* Scope.close(scope, Exit.void)
+        const engine = Context.get(node, RaftEngine)
+        const reason = "it is shutting down"
+        expect(yield* Effect.flip(engine.readIndex)).toMatchObject(stopped(reason))
+        expect(yield* Effect.flip(engine.sealingReady)).toMatchObject(stopped(reason))
+        expect(yield* Effect.flip(propose.pipe(Effect.provide(node)))).toMatchObject(
+          stopped(reason)
+        )
+        expect(engine.intake()).toMatchObject({ _tag: "Shut", reason: stopped(reason) })
+        yield* Effect.gen(function* () {
+          yield* ready
+          expect(yield* get("a")).toBe("1")
+        }).pipe(Effect.provide(memoryNode({ disk })))
+      })
+    }
+  )
 })

@@ -63,7 +63,7 @@ const isolate = (cluster: TestCluster, name: string) => {
 }
 
 describe("three nodes (SPEC §9, §15)", () => {
-  it.effect("elect a leader, and every follower applies what it is given", () =>
+  it.effect("elect a leader, and both followers apply a write that the leader accepts", () =>
     Effect.gen(function* () {
       const { cluster, leader, one, other } = yield* elected
       yield* inTime(cluster.on(leader, put("a", "1")))
@@ -98,15 +98,17 @@ describe("three nodes (SPEC §9, §15)", () => {
   )
 })
 
-describe("a read at a follower (SPEC §9)", () => {
-  it.effect("sees what was acknowledged elsewhere before it was asked", () =>
-    Effect.gen(function* () {
-      const { cluster, leader, one } = yield* elected
-      for (let at = 0; at < 5; at++) {
-        yield* inTime(cluster.on(leader, put("a", `${at}`)))
-        expect(yield* inTime(cluster.on(one, get("a")))).toBe(`${at}`)
-      }
-    })
+describe("a linearizable read in a cluster (SPEC §9)", () => {
+  it.effect(
+    "at a follower sees every write that the leader acknowledged before the read began",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, leader, one } = yield* elected
+        for (let at = 0; at < 5; at++) {
+          yield* inTime(cluster.on(leader, put("a", `${at}`)))
+          expect(yield* inTime(cluster.on(one, get("a")))).toBe(`${at}`)
+        }
+      })
   )
 
   it.effect("fails with NotLeader at a node that is cut off, even a former leader", () =>
@@ -124,44 +126,48 @@ describe("a read at a follower (SPEC §9)", () => {
     })
   )
 
-  it.effect("never returns an old value from a leader that was replaced unnoticed", () =>
-    Effect.gen(function* () {
-      const { cluster, leader, one } = yield* elected
-      yield* inTime(cluster.on(leader, put("a", "old")))
-      isolate(cluster, leader)
-      const stale = yield* start(Effect.exit(cluster.on(leader, get("a"))))
-      yield* until(() => ![leader, undefined].includes(cluster.readyLeader()))
-      yield* inTime(cluster.on(cluster.readyLeader()!, put("a", "new")))
-      yield* until(() => stale.pollUnsafe() !== undefined)
-      expect(yield* Fiber.join(stale)).toMatchObject({ _tag: "Failure" })
-      expect(yield* cluster.on(leader, get("a", { stale: true }))).toBe("old")
-      cluster.network.fate = () => [0]
-      expect(yield* inTime(Effect.retry(cluster.on(one, get("a")), { times: 5 }))).toBe("new")
-    })
+  it.effect(
+    "fails, instead of returning an old value, at an isolated leader that does not know that it was replaced",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, leader, one } = yield* elected
+        yield* inTime(cluster.on(leader, put("a", "old")))
+        isolate(cluster, leader)
+        const stale = yield* start(Effect.exit(cluster.on(leader, get("a"))))
+        yield* until(() => ![leader, undefined].includes(cluster.readyLeader()))
+        yield* inTime(cluster.on(cluster.readyLeader()!, put("a", "new")))
+        yield* until(() => stale.pollUnsafe() !== undefined)
+        expect(yield* Fiber.join(stale)).toMatchObject({ _tag: "Failure" })
+        expect(yield* cluster.on(leader, get("a", { stale: true }))).toBe("old")
+        cluster.network.fate = () => [0]
+        expect(yield* inTime(Effect.retry(cluster.on(one, get("a")), { times: 5 }))).toBe("new")
+      })
   )
 })
 
-describe("a change of the members (SPEC §15)", () => {
-  it.effect("adds and promotes a learner, and removes a member, which learns of it", () =>
-    Effect.gen(function* () {
-      const { cluster, one } = yield* elected
-      const joining = yield* start(cluster.start("n4"))
-      yield* until(() => cluster.introductionOf("n4") !== undefined)
-      const added = yield* inTime(change(cluster, "n4", "addLearner"))
-      expect(added.configuration).toMatchObject({ voters: [1, 2, 3], learners: [4] })
-      yield* until(() => joining.pollUnsafe() !== undefined)
-      expect(cluster.engine("n4").isRemoved()).toBe(false)
-      const promoted = yield* inTime(change(cluster, "n4", "addVoter"))
-      expect(promoted.configuration).toMatchObject({ voters: [1, 2, 3, 4], learners: [] })
-      yield* inTime(change(cluster, one, "remove"))
-      yield* until(() => cluster.engine(one).isRemoved())
-      const { term } = cluster.engine(one).status()
-      for (let at = 0; at < 20; at++) yield* TestClock.adjust("1 second")
-      expect(cluster.engine(one).status()).toMatchObject({ role: "Follower", term })
-      expect(founders.map((name) => cluster.engine(name).isRemoved())).toEqual(
-        founders.map((name) => name === one)
-      )
-    })
+describe("a membership change (SPEC §15)", () => {
+  it.effect(
+    "can add a learner, promote it and remove a member, and the removed member notices its removal and does not campaign",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, one } = yield* elected
+        const joining = yield* start(cluster.start("n4"))
+        yield* until(() => cluster.introductionOf("n4") !== undefined)
+        const added = yield* inTime(change(cluster, "n4", "addLearner"))
+        expect(added.configuration).toMatchObject({ voters: [1, 2, 3], learners: [4] })
+        yield* until(() => joining.pollUnsafe() !== undefined)
+        expect(cluster.engine("n4").isRemoved()).toBe(false)
+        const promoted = yield* inTime(change(cluster, "n4", "addVoter"))
+        expect(promoted.configuration).toMatchObject({ voters: [1, 2, 3, 4], learners: [] })
+        yield* inTime(change(cluster, one, "remove"))
+        yield* until(() => cluster.engine(one).isRemoved())
+        const { term } = cluster.engine(one).status()
+        for (let at = 0; at < 20; at++) yield* TestClock.adjust("1 second")
+        expect(cluster.engine(one).status()).toMatchObject({ role: "Follower", term })
+        expect(founders.map((name) => cluster.engine(name).isRemoved())).toEqual(
+          founders.map((name) => name === one)
+        )
+      })
   )
 
   it.effect("is refused during another change, at a follower, and if it is invalid", () =>
@@ -210,34 +216,36 @@ describe("a change of the members (SPEC §15)", () => {
 })
 
 describe("a transfer of the leadership (SPEC §15)", () => {
-  it.effect("makes the target the leader, or fails with a typed reason", () =>
-    Effect.gen(function* () {
-      const { cluster, leader, one, other } = yield* elected
-      const to = cluster.memberId(one)
-      const transfer = (name: string, member: MemberId) =>
-        cluster.engine(name).transferLeadership(member)
-      expect(yield* inTime(Effect.flip(transfer(leader, 9 as MemberId)))).toMatchObject({
-        _tag: "TransferFailed",
-        reason: "notAVoter"
+  it.effect(
+    "makes the target the leader, but fails if the target is unreachable or not a voter, or if a follower is asked",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, leader, one, other } = yield* elected
+        const to = cluster.memberId(one)
+        const transfer = (name: string, member: MemberId) =>
+          cluster.engine(name).transferLeadership(member)
+        expect(yield* inTime(Effect.flip(transfer(leader, 9 as MemberId)))).toMatchObject({
+          _tag: "TransferFailed",
+          reason: "notAVoter"
+        })
+        expect(yield* inTime(Effect.flip(transfer(other, to)))).toMatchObject({ _tag: "NotLeader" })
+        isolate(cluster, one)
+        const stuck = yield* start(Effect.flip(transfer(leader, to)))
+        yield* settled
+        const meanwhile = yield* inTime(Effect.flip(cluster.on(leader, put("a", "1"))))
+        expect(meanwhile).toMatchObject({ _tag: "NotLeader", leader: undefined })
+        yield* until(() => stuck.pollUnsafe() !== undefined)
+        expect(yield* Fiber.join(stuck)).toMatchObject({ reason: "timedOut" })
+        cluster.network.fate = () => [0]
+        yield* inTime(cluster.on(leader, put("a", "2")))
+        yield* inTime(transfer(leader, to))
+        yield* until(() => cluster.readyLeader() === one)
       })
-      expect(yield* inTime(Effect.flip(transfer(other, to)))).toMatchObject({ _tag: "NotLeader" })
-      isolate(cluster, one)
-      const stuck = yield* start(Effect.flip(transfer(leader, to)))
-      yield* settled
-      const meanwhile = yield* inTime(Effect.flip(cluster.on(leader, put("a", "1"))))
-      expect(meanwhile).toMatchObject({ _tag: "NotLeader", leader: undefined })
-      yield* until(() => stuck.pollUnsafe() !== undefined)
-      expect(yield* Fiber.join(stuck)).toMatchObject({ reason: "timedOut" })
-      cluster.network.fate = () => [0]
-      yield* inTime(cluster.on(leader, put("a", "2")))
-      yield* inTime(transfer(leader, to))
-      yield* until(() => cluster.readyLeader() === one)
-    })
   )
 })
 
-describe("an implausible message from a peer (SPEC §9)", () => {
-  it.effect("is counted, and does not stop the node", () =>
+describe("a Raft message from a peer with impossible terms or indexes (SPEC §9)", () => {
+  it.effect("is counted as `implausible`, and does not stop the node", () =>
     Effect.gen(function* () {
       const { cluster, leader, one } = yield* elected
       const from = cluster.memberId(leader)

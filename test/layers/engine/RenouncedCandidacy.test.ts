@@ -34,7 +34,7 @@ function useUpEpochs(cluster: TestCluster, name: string, keyId: KeyId): void {
   disk.local = LocalRecord.encode({ ...local, epochs: new Map([[keyId, 0xffff as LocalEpoch]]) })
 }
 
-describe("a member without an epoch left for the active raft DEK", () => {
+describe("a member that has used up its local epochs for the active raft DEK", () => {
   it.effect("refuses the leadership until the DEK is rotated, and can then lead", () =>
     Effect.gen(function* () {
       const { at, cluster, followers, leader, serve, stop } = yield* inPhase2
@@ -60,40 +60,42 @@ describe("a member without an epoch left for the active raft DEK", () => {
   )
 })
 
-describe("a member whose record of epochs is an old copy", () => {
-  it.effect("stops campaigning even if a later leader commits its registration", () =>
-    Effect.gen(function* () {
-      const { cluster, followers, leader } = yield* inPhase2
-      const [copied, other] = followers
-      const old = Buffer.from(cluster.disk(copied).local!)
-      yield* inTime(transfer(cluster, leader, copied))
-      yield* until(() => cluster.readyLeader() === copied)
-      yield* inTime(cluster.engine(copied).sealingReady)
-      yield* inTime(transfer(cluster, copied, leader))
-      yield* until(() => cluster.readyLeader() === leader)
-      yield* cluster.stop(copied)
-      cluster.disk(copied).local = old
-      yield* inTime(cluster.start(copied))
+describe("a member whose local epochs were restored from an old copy", () => {
+  it.effect(
+    "stops campaigning once its registration is rejected as a rollback, even if a later leader commits that registration entry",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, followers, leader } = yield* inPhase2
+        const [copied, other] = followers
+        const old = Buffer.from(cluster.disk(copied).local!)
+        yield* inTime(transfer(cluster, leader, copied))
+        yield* until(() => cluster.readyLeader() === copied)
+        yield* inTime(cluster.engine(copied).sealingReady)
+        yield* inTime(transfer(cluster, copied, leader))
+        yield* until(() => cluster.readyLeader() === leader)
+        yield* cluster.stop(copied)
+        cluster.disk(copied).local = old
+        yield* inTime(cluster.start(copied))
 
-      // It leads, its registration reaches the others, and nothing of what they answer reaches it.
-      const id = cluster.memberId(copied)
-      const { term: before } = cluster.engine(leader).status()
-      let isRegistering = false
-      cluster.network.fate = (message) => {
-        if (message._tag === "Append" && message.from === id) {
-          isRegistering ||= message.entries.some(({ kind }) => kind === "registration")
+        // It leads, its registration reaches the others, and nothing of what they answer reaches it.
+        const id = cluster.memberId(copied)
+        const { term: before } = cluster.engine(leader).status()
+        let isRegistering = false
+        cluster.network.fate = (message) => {
+          if (message._tag === "Append" && message.from === id) {
+            isRegistering ||= message.entries.some(({ kind }) => kind === "registration")
+          }
+          return isRegistering && message.to === id ? [] : [0]
         }
-        return isRegistering && message.to === id ? [] : [0]
-      }
-      yield* inTime(Effect.exit(transfer(cluster, leader, copied)))
-      yield* until(() => isRegistering)
-      yield* until(() => [leader, other].includes(cluster.readyLeader() ?? ""))
-      expect(cluster.engine(other).status().term).toBeGreaterThan(before + 1)
-      expect(reasonOf(cluster, copied), "it has not heard of it").toBeUndefined()
-      cluster.network.fate = () => [0]
-      yield* until(() => reasonOf(cluster, copied) !== undefined)
-      expect(reasonOf(cluster, copied)).toBe("LocalEpochRollback")
-      expect(cluster.engine(copied).status().role).toBe("Follower")
-    })
+        yield* inTime(Effect.exit(transfer(cluster, leader, copied)))
+        yield* until(() => isRegistering)
+        yield* until(() => [leader, other].includes(cluster.readyLeader() ?? ""))
+        expect(cluster.engine(other).status().term).toBeGreaterThan(before + 1)
+        expect(reasonOf(cluster, copied), "it has not heard of it").toBeUndefined()
+        cluster.network.fate = () => [0]
+        yield* until(() => reasonOf(cluster, copied) !== undefined)
+        expect(reasonOf(cluster, copied)).toBe("LocalEpochRollback")
+        expect(cluster.engine(copied).status().role).toBe("Follower")
+      })
   )
 })

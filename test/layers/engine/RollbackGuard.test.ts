@@ -8,7 +8,7 @@ import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 import { put } from "../../support/NodeCalls.ts"
 
 it.effect(
-  "a rolled-back member neither votes nor is ready, across restarts, until an operator overrides it",
+  "a member that has lost log entries that it acknowledged neither votes nor is ready, across restarts, until it starts with --forget-rollback",
   () =>
     Effect.gen(function* () {
       const {

@@ -86,22 +86,22 @@ const toldInOneTurn = (soundCount: number) => {
   )
 }
 
-describe("an exception while the engine processes the inputs of a round", () => {
+describe("if the Raft core throws while the engine processes several queued calls", () => {
   const everybody = ["change", "early read", "first", "late read", "sealing", "second", "transfer"]
   const stopped = everybody.map((who) => `${who}: NodeStopped`)
 
   for (const [soundCount, which] of ["first", "second"].entries()) {
-    it.effect(`at the ${which} proposal: every caller gets NodeStopped once`, () =>
+    it.effect(`every caller gets NodeStopped exactly once (thrown at the ${which} proposal)`, () =>
       Effect.map(toldInOneTurn(soundCount), (told) => expect(told).toEqual(stopped))
     )
   }
 })
 
-describe("RoundInputs", () => {
+describe("RoundInputs.giveUp", () => {
   const unreachable = (peer: number): Input => ({ _tag: "Unreachable", peer: peer as MemberId })
   const inputs = [1, 2, 3].map(unreachable)
 
-  it("returns the inputs that were not accepted, from the input that threw onwards", () => {
+  it("returns the engine inputs that are still unprocessed, starting with the input whose processing threw", () => {
     const inHand = new RoundInputs()
     const accepted: Array<Input> = []
     const accept = (input: Input) => void accepted.push(input)

@@ -21,34 +21,36 @@ const stores = (disk: MemoryDisk) =>
 
 describe("a crash while a snapshot is installed", () => {
   for (const { what, ...log } of Crashes.logs) {
-    it.effect(`leaves the old state or the new state, in a log ${what}`, () =>
-      Effect.gen(function* () {
-        const sent = yield* Crashes.take({ count: 300, valueBytes: 3_000 }).pipe(
-          Effect.provide(stores(new MemoryDisk()))
-        )
-        const generations: Array<number> = []
-        for (let commits = 0; ; commits++) {
-          const disk = new FailingDisk()
-          const before = yield* Effect.andThen(Crashes.prepare(log), Crashes.found).pipe(
-            Effect.provide(stores(disk))
+    it.effect(
+      `leaves either the complete old state or the complete new state (with a log ${what})`,
+      () =>
+        Effect.gen(function* () {
+          const sent = yield* Crashes.take({ count: 300, valueBytes: 3_000 }).pipe(
+            Effect.provide(stores(new MemoryDisk()))
           )
-          const ended = yield* Effect.gen(function* () {
-            disk.commitsLeft = commits
-            return yield* Effect.exit(Crashes.install(sent.pieces))
-          }).pipe(Effect.provide(stores(disk)))
-          disk.crash({ keptCommits: 0 })
-          disk.commitsLeft = Number.POSITIVE_INFINITY
-          const after = yield* Crashes.found.pipe(Effect.provide(stores(disk)))
-          generations.push(after.generation)
-          Crashes.assertOldOrNew(after, { before, log, sent })
-          expect(disk.generations).toEqual([after.generation])
-          expect([...disk.entries.keys()].every((index) => index >= after.first)).toBe(true)
-          if (ended._tag === "Success") break
-        }
-        // Once it is the new one it is never the old one again, and both were seen.
-        expect(generations).toEqual(generations.toSorted((a, b) => a - b))
-        expect(new Set(generations)).toEqual(new Set([0, 1]))
-      })
+          const generations: Array<number> = []
+          for (let commits = 0; ; commits++) {
+            const disk = new FailingDisk()
+            const before = yield* Effect.andThen(Crashes.prepare(log), Crashes.found).pipe(
+              Effect.provide(stores(disk))
+            )
+            const ended = yield* Effect.gen(function* () {
+              disk.commitsLeft = commits
+              return yield* Effect.exit(Crashes.install(sent.pieces))
+            }).pipe(Effect.provide(stores(disk)))
+            disk.crash({ keptCommits: 0 })
+            disk.commitsLeft = Number.POSITIVE_INFINITY
+            const after = yield* Crashes.found.pipe(Effect.provide(stores(disk)))
+            generations.push(after.generation)
+            Crashes.assertOldOrNew(after, { before, log, sent })
+            expect(disk.generations).toEqual([after.generation])
+            expect([...disk.entries.keys()].every((index) => index >= after.first)).toBe(true)
+            if (ended._tag === "Success") break
+          }
+          // Once it is the new one it is never the old one again, and both were seen.
+          expect(generations).toEqual(generations.toSorted((a, b) => a - b))
+          expect(new Set(generations)).toEqual(new Set([0, 1]))
+        })
     )
   }
 })

@@ -11,21 +11,23 @@ import { SnapshotSaver } from "../../../src/services/engine/SnapshotSaver.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { put, ready } from "../../support/NodeCalls.ts"
 
-it.effect("saving a snapshot can be retried until a leader is ready", () =>
-  Effect.gen(function* () {
-    const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
-    yield* Effect.provideContext(Effect.andThen(ready, put("k", "v")), node)
-    const engine = Context.get(node, RaftEngine)
-    let refusalsLeft = 3
-    const readIndex = Effect.suspend(() =>
-      refusalsLeft-- > 0 ? Effect.fail(new LeaderNotReady({ awaits: "noop" })) : engine.readIndex
-    )
-    const electing = Context.add(node, RaftEngine, { ...engine, readIndex })
-    const saver = yield* Effect.provideContext(Layer.build(SnapshotSaverLive.layer), electing)
-    const { save } = Context.get(saver, SnapshotSaver)
-    yield* Effect.scoped(Effect.retry(save, { times: 3 }))
-    assert.strictEqual(refusalsLeft, -1)
-    // The turn of one that was made ends with its scope.
-    yield* Effect.scoped(save)
-  }).pipe(Effect.scoped)
+it.effect(
+  "saving a snapshot that fails with LeaderNotReady can be retried in the same scope, and succeeds once the leader is ready",
+  () =>
+    Effect.gen(function* () {
+      const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
+      yield* Effect.provideContext(Effect.andThen(ready, put("k", "v")), node)
+      const engine = Context.get(node, RaftEngine)
+      let refusalsLeft = 3
+      const readIndex = Effect.suspend(() =>
+        refusalsLeft-- > 0 ? Effect.fail(new LeaderNotReady({ awaits: "noop" })) : engine.readIndex
+      )
+      const electing = Context.add(node, RaftEngine, { ...engine, readIndex })
+      const saver = yield* Effect.provideContext(Layer.build(SnapshotSaverLive.layer), electing)
+      const { save } = Context.get(saver, SnapshotSaver)
+      yield* Effect.scoped(Effect.retry(save, { times: 3 }))
+      assert.strictEqual(refusalsLeft, -1)
+      // The turn of one that was made ends with its scope.
+      yield* Effect.scoped(save)
+    }).pipe(Effect.scoped)
 )

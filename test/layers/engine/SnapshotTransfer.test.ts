@@ -78,8 +78,8 @@ for (const [name, make] of [
   ["LMDB", lmdb],
   ["memory", memory]
 ] as const) {
-  describe(`a snapshot is transferred: ${name}`, () => {
-    it.live("every row arrives, and survives a reopening", () =>
+  describe(`a snapshot transfer between two ${name} stores`, () => {
+    it.live("the receiver gets every row, and still has them after its store is reopened", () =>
       Effect.gen(function* () {
         const [from, to] = [make(), make()]
         const content = yield* run(
@@ -172,7 +172,7 @@ for (const [name, make] of [
       })
     )
 
-    it.live("a state without applied entries has no snapshot", () =>
+    it.live("the sender offers no snapshot if it has not applied any entry", () =>
       run(
         make().open(),
         Effect.gen(function* () {

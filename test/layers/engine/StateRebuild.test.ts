@@ -88,19 +88,21 @@ const setUp = Effect.gen(function* () {
 })
 
 describe("the mark that records a member as damaged", () => {
-  it.effect("survives a crash and the copies of a scrub, until it is cleared", () =>
-    Effect.gen(function* () {
-      const { cluster, logOf, markOf, one, reopen } = yield* setUp
-      markOf(one).set("differs")
-      yield* inTime(cluster.on(one, StateScrub.renew(groupId)))
-      yield* logOf(one).writeAnew
-      yield* cluster.crash([one], () => 0)
-      yield* reopen(one)
-      expect(markOf(one).current()).toBe("differs")
-      markOf(one).clear("differs")
-      yield* reopen(one)
-      expect(markOf(one).current()).toBeUndefined()
-    })
+  it.effect(
+    "survives a crash, and a scrub that rewrites the state and log files, until it is cleared",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, logOf, markOf, one, reopen } = yield* setUp
+        markOf(one).set("differs")
+        yield* inTime(cluster.on(one, StateScrub.renew(groupId)))
+        yield* logOf(one).writeAnew
+        yield* cluster.crash([one], () => 0)
+        yield* reopen(one)
+        expect(markOf(one).current()).toBe("differs")
+        markOf(one).clear("differs")
+        yield* reopen(one)
+        expect(markOf(one).current()).toBeUndefined()
+      })
   )
 
   it("applies to errors that mean a damaged state, and not to others such as a damaged log or a full disk", () => {
@@ -130,44 +132,49 @@ describe("the mark that records a member as damaged", () => {
 })
 
 describe("a rebuild of a damaged member's state from another member (the donor)", () => {
-  it.effect("shows in the status for a day, across restarts", () =>
-    Effect.gen(function* () {
-      const { cluster, lose, one, reopen } = yield* setUp
-      const rebuiltAt = () => Context.get(cluster.services(one), NodeStatus).read().rebuiltAtMillis
-      expect(rebuiltAt()).toBeUndefined()
-      yield* Effect.andThen(lose(one), reopen(one))
-      const atMillis = rebuiltAt()
-      expect(atMillis).toBeDefined()
-      for (const expected of [atMillis, undefined]) {
-        for (const name of cluster.openNames) yield* cluster.stop(name)
-        yield* TestClock.adjust("23 hours")
-        yield* inTime(cluster.start(one))
-        expect(rebuiltAt()).toBe(expected)
-      }
-    })
+  it.effect(
+    "is reported in the node's status as `rebuiltAtMillis` for one day, also across restarts",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, lose, one, reopen } = yield* setUp
+        const rebuiltAt = () =>
+          Context.get(cluster.services(one), NodeStatus).read().rebuiltAtMillis
+        expect(rebuiltAt()).toBeUndefined()
+        yield* Effect.andThen(lose(one), reopen(one))
+        const atMillis = rebuiltAt()
+        expect(atMillis).toBeDefined()
+        for (const expected of [atMillis, undefined]) {
+          for (const name of cluster.openNames) yield* cluster.stop(name)
+          yield* TestClock.adjust("23 hours")
+          yield* inTime(cluster.start(one))
+          expect(rebuiltAt()).toBe(expected)
+        }
+      })
   )
 
-  it.effect("starts after a halt on damage, at most once a day unless it is forced", () =>
-    Effect.gen(function* () {
-      const { breakTree, caughtUp, cluster, lose, markOf, one, read, rebuild, reopen, write } =
-        yield* setUp
-      breakTree(one)
-      yield* write("b")
-      yield* inTime(Effect.flip(cluster.engine(one).stopped))
-      expect(markOf(one).current()).toBe("apply")
-      yield* write("c")
-      yield* cluster.crash([one], () => 0)
-      yield* Effect.andThen(reopen(one), caughtUp)
-      expect(yield* read(one, "b")).toBe("1")
-      expect(markOf(one).current()).toBeUndefined()
-      expect(cluster.disk(one)).toMatchObject({ generations: [1], asideState: undefined })
-      expect(yield* markOf(one).canRebuild).toBe(false)
-      yield* lose(one)
-      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "tooSoon" } })
-      rebuild.isForced = true
-      yield* reopen(one)
-      expect(yield* read(one, "b")).toBe("1")
-    })
+  it.effect(
+    "runs at the next start after the member halts on damage, but at most once a day unless it is forced",
+    () =>
+      Effect.gen(function* () {
+        const { breakTree, caughtUp, cluster, lose, markOf, one, read, rebuild, reopen, write } =
+          yield* setUp
+        breakTree(one)
+        yield* write("b")
+        yield* inTime(Effect.flip(cluster.engine(one).stopped))
+        expect(markOf(one).current()).toBe("apply")
+        yield* write("c")
+        yield* cluster.crash([one], () => 0)
+        yield* Effect.andThen(reopen(one), caughtUp)
+        expect(yield* read(one, "b")).toBe("1")
+        expect(markOf(one).current()).toBeUndefined()
+        expect(cluster.disk(one)).toMatchObject({ generations: [1], asideState: undefined })
+        expect(yield* markOf(one).canRebuild).toBe(false)
+        yield* lose(one)
+        expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "tooSoon" } })
+        rebuild.isForced = true
+        yield* reopen(one)
+        expect(yield* read(one, "b")).toBe("1")
+      })
   )
 
   it.effect(
@@ -198,7 +205,7 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
       })
   )
 
-  it.effect("adopts a donor's higher term, without a vote", () =>
+  it.effect("adopts the donor's term if it is higher, and records no vote for that term", () =>
     Effect.gen(function* () {
       const { cluster, cutOff, leader, logOf, lose, one, reopen } = yield* setUp
       cutOff(leader)
@@ -213,7 +220,7 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
   )
 
   it.effect.each(["transfer", "persist", "install", "remove", "write a note"])(
-    "survives a crash at the step: %s",
+    "completes at the next start, and keeps the term and vote, after a crash at the step: %s",
     (step) =>
       Effect.gen(function* () {
         const { cluster, cutOff, leader, logOf, markOf, read, reopen } = yield* setUp
@@ -247,7 +254,7 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
   )
 
   it.effect(
-    "never restarts on a state that differed from the majority's, and keeps that state's file until a scrub",
+    "must succeed before a member whose state differed from the majority's can start, and keeps the old state file until a scrub",
     () =>
       Effect.gen(function* () {
         const { cluster, markOf, one, reopen } = yield* setUp
@@ -265,7 +272,7 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
       })
   )
 
-  it.effect("takes no state from a member that is known to be damaged", () =>
+  it.effect("fails with `noDonor` if all other members are marked as damaged", () =>
     Effect.gen(function* () {
       const { leader, lose, markOf, one, other, reopen } = yield* setUp
       for (const name of [leader, other]) markOf(name).set("outvoted")
@@ -274,7 +281,7 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
     })
   )
 
-  it.effect("raises the format of the log to the donor's level", () =>
+  it.effect("raises the format version of the member's log to the donor's format level", () =>
     Effect.gen(function* () {
       const { cluster, cutOff, leader, logOf, lose, one, reopen } = yield* setUp
       cutOff(one)
@@ -286,18 +293,20 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
     })
   )
 
-  it.effect("discards no state if every member is marked as damaged", () =>
-    Effect.gen(function* () {
-      const { cluster, markOf, read, reopen } = yield* setUp
-      for (const name of founders) markOf(name).set("apply")
-      for (const name of founders) {
-        yield* reopen(name)
-        expect(cluster.disk(name).generations).toEqual([0])
-        expect(markOf(name).current()).toBe("scan")
-        expect(yield* markOf(name).canRebuild).toBe(false)
-        expect(yield* read(name, "a")).toBe("1")
-      }
-    })
+  it.effect(
+    "does not happen, and each member keeps its own state, if every member is marked as damaged",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, markOf, read, reopen } = yield* setUp
+        for (const name of founders) markOf(name).set("apply")
+        for (const name of founders) {
+          yield* reopen(name)
+          expect(cluster.disk(name).generations).toEqual([0])
+          expect(markOf(name).current()).toBe("scan")
+          expect(yield* markOf(name).canRebuild).toBe(false)
+          expect(yield* read(name, "a")).toBe("1")
+        }
+      })
   )
 
   it.effect(
@@ -312,68 +321,76 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
       })
   )
 
-  it.effect("does not start after a halt with RaftUnwrapFailed", () =>
-    Effect.gen(function* () {
-      const { applied, caughtUp, cluster, leader, markOf, one, reopen, write } = yield* setUp
-      yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).enableStorageEnvelope)
-      yield* inTime(Context.get(cluster.services(leader), Cutover).enableRaftEnvelope)
-      const disk = cluster.disk(one)
-      yield* Effect.andThen(write("b"), caughtUp)
-      disk.flush()
-      yield* Effect.andThen(write("c"), caughtUp)
-      const index = applied(one)
-      yield* cluster.crash([one], () => 0)
-      const entry = Result.getOrThrow(EntryRecord.decode(groupId, index, disk.entries.get(index)!))
-      entry.data[entry.data.length - 1]! ^= 1
-      disk.entries.set(index, EntryRecord.encode(groupId, entry))
-      for (let starts = 0; starts < 2; starts++) {
-        yield* reopen(one)
-        expect(yield* inTime(Effect.flip(cluster.engine(one).stopped))).toMatchObject({
-          _tag: "RaftUnwrapFailed",
-          index
-        })
-        expect(markOf(one).current()).toBeUndefined()
-      }
-    })
-  )
-
-  it.effect("refuses a state that does not fit the log", () =>
-    Effect.gen(function* () {
-      const { cluster, one } = yield* setUp
-      const { membership } = cluster.engine(one).status()
-      const refusalOf = (index: number, term: number, memberId = 1) =>
-        Rebuild.refusalOf(
-          { index: index as LogIndex, term: term as Term, membership },
-          {
-            memberId: memberId as MemberId,
-            hardState: { term: 2 as Term, vote: undefined, commit: 14 as LogIndex },
-            log: {
-              firstIndex: () => 11 as LogIndex,
-              lastIndex: () => 20 as LogIndex,
-              term: () => 2 as Term
-            },
-            peers: { index: 16 as LogIndex, rewrappedIndex: 12 as LogIndex, members: [] }
-          }
+  it.effect(
+    "is not triggered by a halt on a log entry that cannot be decrypted (RaftUnwrapFailed)",
+    () =>
+      Effect.gen(function* () {
+        const { applied, caughtUp, cluster, leader, markOf, one, reopen, write } = yield* setUp
+        yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).enableStorageEnvelope)
+        yield* inTime(Context.get(cluster.services(leader), Cutover).enableRaftEnvelope)
+        const disk = cluster.disk(one)
+        yield* Effect.andThen(write("b"), caughtUp)
+        disk.flush()
+        yield* Effect.andThen(write("c"), caughtUp)
+        const index = applied(one)
+        yield* cluster.crash([one], () => 0)
+        const entry = Result.getOrThrow(
+          EntryRecord.decode(groupId, index, disk.entries.get(index)!)
         )
-      expect(refusalOf(9, 2)).toMatch(/older/)
-      expect(refusalOf(10, 2)).toMatch(/KEKs/)
-      expect(refusalOf(12, 2, 4)).toMatch(/does not list/)
-      expect(refusalOf(16, 3)).toMatch(/contradicts/)
-      expect([refusalOf(12, 2), refusalOf(17, 3)]).toEqual([undefined, undefined])
-    })
+        entry.data[entry.data.length - 1]! ^= 1
+        disk.entries.set(index, EntryRecord.encode(groupId, entry))
+        for (let starts = 0; starts < 2; starts++) {
+          yield* reopen(one)
+          expect(yield* inTime(Effect.flip(cluster.engine(one).stopped))).toMatchObject({
+            _tag: "RaftUnwrapFailed",
+            index
+          })
+          expect(markOf(one).current()).toBeUndefined()
+        }
+      })
   )
 
-  it.effect("does not start after a failure to load that is not damage", () =>
-    Effect.gen(function* () {
-      const { cluster, markOf, one } = yield* setUp
-      const failure = new Error("too many open files")
-      const load = cluster.on(one, StateRebuild.around(Effect.fail(failure)))
-      expect(yield* inTime(Effect.flip(load))).toBe(failure)
-      expect([markOf(one).current(), cluster.disk(one).generations]).toEqual([undefined, [0]])
-    })
+  it.effect(
+    "refuses a donor's state that is too old, does not list the member, or contradicts the member's log",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, one } = yield* setUp
+        const { membership } = cluster.engine(one).status()
+        const refusalOf = (index: number, term: number, memberId = 1) =>
+          Rebuild.refusalOf(
+            { index: index as LogIndex, term: term as Term, membership },
+            {
+              memberId: memberId as MemberId,
+              hardState: { term: 2 as Term, vote: undefined, commit: 14 as LogIndex },
+              log: {
+                firstIndex: () => 11 as LogIndex,
+                lastIndex: () => 20 as LogIndex,
+                term: () => 2 as Term
+              },
+              peers: { index: 16 as LogIndex, rewrappedIndex: 12 as LogIndex, members: [] }
+            }
+          )
+        expect(refusalOf(9, 2)).toMatch(/older/)
+        expect(refusalOf(10, 2)).toMatch(/KEKs/)
+        expect(refusalOf(12, 2, 4)).toMatch(/does not list/)
+        expect(refusalOf(16, 3)).toMatch(/contradicts/)
+        expect([refusalOf(12, 2), refusalOf(17, 3)]).toEqual([undefined, undefined])
+      })
   )
 
-  it.effect("refuses a state that is older than its donor has announced", () =>
+  it.effect(
+    "is not triggered if loading the state fails for a reason other than damage, such as too many open files",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, markOf, one } = yield* setUp
+        const failure = new Error("too many open files")
+        const load = cluster.on(one, StateRebuild.around(Effect.fail(failure)))
+        expect(yield* inTime(Effect.flip(load))).toBe(failure)
+        expect([markOf(one).current(), cluster.disk(one).generations]).toEqual([undefined, [0]])
+      })
+  )
+
+  it.effect("refuses a state whose applied index is lower than the donor has announced", () =>
     Effect.gen(function* () {
       const { applied, cluster, cutOff, leader, lose, one, other, reopen, write } = yield* setUp
       cutOff(other)
@@ -397,7 +414,7 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
     })
   )
 
-  it.effect("installs no state with a data key that it cannot unwrap", () =>
+  it.effect("refuses a donor's state with a data key that the member cannot unwrap", () =>
     Effect.gen(function* () {
       const { caughtUp, cluster, leader, lose, one, reopen } = yield* setUp
       yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).enableStorageEnvelope)
@@ -415,7 +432,7 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
     })
   )
 
-  it.effect("takes no state from a member that has halted", () =>
+  it.effect("does not use a halted member as the donor", () =>
     Effect.gen(function* () {
       const { cluster, leader, lose, one, other, reopen } = yield* setUp
       const failure = new StateWriteFailure({ operation: "commit", cause: { code: 28 } })
