@@ -14,8 +14,8 @@ import { servedNode } from "../../support/ServedNode.ts"
 const untyped = (given: unknown) => given as Uint8Array
 
 const describeStore = (name: string, layer: Layer.Layer<KvStore, unknown, Scope.Scope>) =>
-  describe(`the store of ${name}, called without types`, () => {
-    it.live("accepts strings, and encodes them as UTF-8", () =>
+  describe(`the KvStore of ${name}, called from untyped JavaScript,`, () => {
+    it.live("accepts strings as keys and values, and encodes them as UTF-8", () =>
       Effect.gen(function* () {
         const store = yield* KvStore
         const [key, value] = [untyped("color/größe"), untyped("blau")]
@@ -35,32 +35,38 @@ const describeStore = (name: string, layer: Layer.Layer<KvStore, unknown, Scope.
       }).pipe(Effect.provide(layer))
     )
 
-    it.live("refuses anything but bytes or a string, and keeps working", () =>
-      Effect.gen(function* () {
-        const store = yield* KvStore
-        const key = bytes("k")
-        const others = [
-          42,
-          undefined,
-          null,
-          {},
-          ["a"],
-          new Uint8Array(3).buffer,
-          new Float64Array(1)
-        ]
-        for (const given of others.map(untyped)) {
-          const refusal = String(yield* Effect.exit(store.put(key, given)))
-          expect(refusal).toMatch(/a value must be a Uint8Array or a string, not \w+; nothing was/)
-          expect(String(yield* Effect.exit(store.get(given)))).toMatch(/a key must be a Uint8Array/)
-        }
-        expect(yield* store.get(key)).toBeUndefined()
-        yield* store.put(key, key)
-      }).pipe(Effect.provide(layer))
+    it.live(
+      "refuses a key or value that is neither a Uint8Array nor a string, and keeps working",
+      () =>
+        Effect.gen(function* () {
+          const store = yield* KvStore
+          const key = bytes("k")
+          const others = [
+            42,
+            undefined,
+            null,
+            {},
+            ["a"],
+            new Uint8Array(3).buffer,
+            new Float64Array(1)
+          ]
+          for (const given of others.map(untyped)) {
+            const refusal = String(yield* Effect.exit(store.put(key, given)))
+            expect(refusal).toMatch(
+              /a value must be a Uint8Array or a string, not \w+; nothing was/
+            )
+            expect(String(yield* Effect.exit(store.get(given)))).toMatch(
+              /a key must be a Uint8Array/
+            )
+          }
+          expect(yield* store.get(key)).toBeUndefined()
+          yield* store.put(key, key)
+        }).pipe(Effect.provide(layer))
     )
   })
 
 describeStore(
-  "a node in the program",
+  "an embedded node",
   Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName: NodeName.make("n1") }).pipe(
     Layer.provide(kek()),
     Layer.provide(Layer.succeed(References.MinimumLogLevel, "None"))

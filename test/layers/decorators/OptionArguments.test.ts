@@ -120,72 +120,79 @@ const layers: Record<string, Layer.Layer<SealogClient.Services, unknown, Scope.S
 }
 
 for (const [name, layer] of Object.entries(layers)) {
-  it.live(`${name} refuses options that it would ignore, and accepts harmless fields`, () =>
-    Effect.gen(function* () {
-      const store = yield* KvStore
-      const watch = yield* Watch
-      yield* Kv.put("a", "first", untyped(harmless))
-      yield* expectRefused([...wrong.put, { session: lease }], (input) => Kv.put("a", "x", input))
-      yield* expectRefused(wrong.delete, (input) => Kv.delete("a", input))
-      yield* expectRefused(wrong.get, (input) => Kv.get("a", input))
-      yield* expectRefused([{ ttl: 60_000 }], (input) =>
-        store.put(Buffer.of(1), Buffer.of(), input)
-      )
-      yield* expectRefused([{ onSuccess: [KvOperation.put("a", "x", { ttl: 60_000 })] }], store.txn)
-      yield* expectRefused(wrong.txn, Kv.txn)
-      yield* expectRefused(wrong.txn, store.txn)
-      yield* expectRefused(
-        [
-          "a/",
-          { prefix: "a/" },
-          { span },
-          { span: "a/", limit: 1 },
-          { span: { from: "a", to: "b" }, limit: 1 },
-          { span, limit: 1, descending: true },
-          { span, limit: 1, reversed: true },
-          { span, limit: 1, reverse: "true" },
-          { span, limit: 1, reverse: true, skipsDamaged: true },
-          { span, limit: 1, continuation: "YQ==" }
-        ],
-        store.range
-      )
-      yield* expectRefused(["a/", { span, revision: 1 }, { span, from: "a" }], (input) =>
-        Stream.runHead(watch.changes(input))
-      )
-      yield* expectRefused([2 ** 24, { size: 2 ** 24 }], watch.keep)
-      const compares = [missing]
-      const outcome = yield* Kv.txn(
-        untyped({ ...harmless, compare: compares, compares, onSuccess })
-      )
-      expect(outcome).toMatchObject({ succeeded: false, revision: 1 })
-      expect(yield* Kv.getText("a", untyped(0))).toBe("first")
-      const view = yield* KvValues.make({ prefix: "n/", value: Schema.Int })
-      yield* expectRefused(wrong.put, (input) => view.upsert("a", () => 1, input))
-    }).pipe(Effect.provide(layer))
+  it.live(
+    `key-value calls on ${name} refuse misspelled or unsupported options with a TypeError, but accept unrelated extra fields`,
+    () =>
+      Effect.gen(function* () {
+        const store = yield* KvStore
+        const watch = yield* Watch
+        yield* Kv.put("a", "first", untyped(harmless))
+        yield* expectRefused([...wrong.put, { session: lease }], (input) => Kv.put("a", "x", input))
+        yield* expectRefused(wrong.delete, (input) => Kv.delete("a", input))
+        yield* expectRefused(wrong.get, (input) => Kv.get("a", input))
+        yield* expectRefused([{ ttl: 60_000 }], (input) =>
+          store.put(Buffer.of(1), Buffer.of(), input)
+        )
+        yield* expectRefused(
+          [{ onSuccess: [KvOperation.put("a", "x", { ttl: 60_000 })] }],
+          store.txn
+        )
+        yield* expectRefused(wrong.txn, Kv.txn)
+        yield* expectRefused(wrong.txn, store.txn)
+        yield* expectRefused(
+          [
+            "a/",
+            { prefix: "a/" },
+            { span },
+            { span: "a/", limit: 1 },
+            { span: { from: "a", to: "b" }, limit: 1 },
+            { span, limit: 1, descending: true },
+            { span, limit: 1, reversed: true },
+            { span, limit: 1, reverse: "true" },
+            { span, limit: 1, reverse: true, skipsDamaged: true },
+            { span, limit: 1, continuation: "YQ==" }
+          ],
+          store.range
+        )
+        yield* expectRefused(["a/", { span, revision: 1 }, { span, from: "a" }], (input) =>
+          Stream.runHead(watch.changes(input))
+        )
+        yield* expectRefused([2 ** 24, { size: 2 ** 24 }], watch.keep)
+        const compares = [missing]
+        const outcome = yield* Kv.txn(
+          untyped({ ...harmless, compare: compares, compares, onSuccess })
+        )
+        expect(outcome).toMatchObject({ succeeded: false, revision: 1 })
+        expect(yield* Kv.getText("a", untyped(0))).toBe("first")
+        const view = yield* KvValues.make({ prefix: "n/", value: Schema.Int })
+        yield* expectRefused(wrong.put, (input) => view.upsert("a", () => 1, input))
+      }).pipe(Effect.provide(layer))
   )
 
-  it.live(`${name} refuses wrong arguments of administration and locks, and keeps running`, () =>
-    Effect.gen(function* () {
-      const admin = yield* EncryptionAdmin
-      const { campaign, leader } = yield* Elections
-      const { withLock } = yield* Locks
-      yield* admin.enableStorageEnvelope
-      yield* expectRefused(
-        ["raft", {}, { purpose: "Raft" }, { purpose: "raft", replace: 1 }],
-        admin.rotateDek
-      )
-      yield* expectRefused([{ purpose: "raft" }], admin.activeDek)
-      yield* expectRefused(["old", [{ name: "old" }]], admin.removeSlots)
-      yield* expectRefused([{ isLearner: true }, { role: "learner" }], (yield* ClusterAdmin).add)
-      yield* expectRefused([undefined, {}, "\ud800"], (input) => withLock(input, Effect.succeed))
-      yield* expectRefused([undefined], leader)
-      yield* expectRefused([{ port: 1 }], (input) => campaign("e", input, Effect.succeed))
-      yield* withLock(untyped(7), () => Kv.put("b", "x"))
-    }).pipe(Effect.provide([SealogLocks.layer(), SealogLocks.elections()]), Effect.provide(layer))
+  it.live(
+    `administration, lock and election calls on ${name} refuse invalid arguments with a TypeError, and later calls still work`,
+    () =>
+      Effect.gen(function* () {
+        const admin = yield* EncryptionAdmin
+        const { campaign, leader } = yield* Elections
+        const { withLock } = yield* Locks
+        yield* admin.enableStorageEnvelope
+        yield* expectRefused(
+          ["raft", {}, { purpose: "Raft" }, { purpose: "raft", replace: 1 }],
+          admin.rotateDek
+        )
+        yield* expectRefused([{ purpose: "raft" }], admin.activeDek)
+        yield* expectRefused(["old", [{ name: "old" }]], admin.removeSlots)
+        yield* expectRefused([{ isLearner: true }, { role: "learner" }], (yield* ClusterAdmin).add)
+        yield* expectRefused([undefined, {}, "\ud800"], (input) => withLock(input, Effect.succeed))
+        yield* expectRefused([undefined], leader)
+        yield* expectRefused([{ port: 1 }], (input) => campaign("e", input, Effect.succeed))
+        yield* withLock(untyped(7), () => Kv.put("b", "x"))
+      }).pipe(Effect.provide([SealogLocks.layer(), SealogLocks.elections()]), Effect.provide(layer))
   )
 }
 
-describe("the promise client, called without types", () => {
+describe("the promise client, called from untyped JavaScript,", () => {
   const connected = Effect.gen(function* () {
     const { address, node } = yield* servedNode
     const client = yield* Effect.promise(() => connect({ endpoints: [address] }))
@@ -193,48 +200,53 @@ describe("the promise client, called without types", () => {
     return { client, node }
   })
 
-  it.live("refuses options that it would ignore, and accepts harmless fields", () =>
-    Effect.gen(function* () {
-      const { client } = yield* connected
-      const selections = [
-        "a/",
-        Buffer.from("a/"),
-        { prefx: "a/" },
-        { from: "a", to: "b" },
-        { span }
-      ]
-      const calls: ReadonlyArray<[ReadonlyArray<unknown>, (input: never) => Promise<unknown>]> = [
-        [wrong.put, (input) => client.put("a", "x", input)],
-        [wrong.delete, (input) => client.delete("a", input)],
-        [wrong.get, (input) => client.get("a", input)],
-        [[{ withExpiry: true }], (input) => Reflect.apply(client.range, client, [{}, input])],
-        [wrong.txn, client.txn],
-        [["\ud800", 7], client.get],
-        [[...selections, 10, { key: "a" }, { offset: 1 }, { revision: 1 }], client.range],
-        [[...selections, { startRevision: 1 }, { from: 1 }], client.subscribe],
-        [selections, async (input) => client.watch(input)],
-        [[{ ttl: 60 }, { timeout: 5 }], (input) => client.withLock("l", async () => {}, input)]
-      ]
-      yield* Effect.promise(async () => {
-        await client.put("a", "first", untyped({ ...harmless, session: { user: "ada" } }))
-        await client.put("b", "second", untyped({ lease: null }))
-        for (const [inputs, call] of calls) {
-          for (const input of inputs) {
-            await expect(call(untyped(input)), JSON.stringify(input)).rejects.toThrow(
-              /nothing was changed$/
-            )
+  it.live(
+    "refuses misspelled or unsupported options instead of ignoring them, but accepts unrelated extra fields",
+    () =>
+      Effect.gen(function* () {
+        const { client } = yield* connected
+        const selections = [
+          "a/",
+          Buffer.from("a/"),
+          { prefx: "a/" },
+          { from: "a", to: "b" },
+          { span }
+        ]
+        const calls: ReadonlyArray<[ReadonlyArray<unknown>, (input: never) => Promise<unknown>]> = [
+          [wrong.put, (input) => client.put("a", "x", input)],
+          [wrong.delete, (input) => client.delete("a", input)],
+          [wrong.get, (input) => client.get("a", input)],
+          [[{ withExpiry: true }], (input) => Reflect.apply(client.range, client, [{}, input])],
+          [wrong.txn, client.txn],
+          [["\ud800", 7], client.get],
+          [[...selections, 10, { key: "a" }, { offset: 1 }, { revision: 1 }], client.range],
+          [[...selections, { startRevision: 1 }, { from: 1 }], client.subscribe],
+          [selections, async (input) => client.watch(input)],
+          [[{ ttl: 60 }, { timeout: 5 }], (input) => client.withLock("l", async () => {}, input)]
+        ]
+        yield* Effect.promise(async () => {
+          await client.put("a", "first", untyped({ ...harmless, session: { user: "ada" } }))
+          await client.put("b", "second", untyped({ lease: null }))
+          for (const [inputs, call] of calls) {
+            for (const input of inputs) {
+              await expect(call(untyped(input)), JSON.stringify(input)).rejects.toThrow(
+                /nothing was changed$/
+              )
+            }
           }
-        }
-        const page = await client.range(untyped({ ...harmless, limit: 1, order: "asc" }))
-        expect(await client.range(page)).toMatchObject({ entries: [{ revision: 2 }], revision: 2 })
-        for (const stored of [await client.get("a"), undefined]) {
-          expect(() => KvCompare.unchanged(untyped(stored))).toThrow(/use KvCompare.revision/)
-        }
+          const page = await client.range(untyped({ ...harmless, limit: 1, order: "asc" }))
+          expect(await client.range(page)).toMatchObject({
+            entries: [{ revision: 2 }],
+            revision: 2
+          })
+          for (const stored of [await client.get("a"), undefined]) {
+            expect(() => KvCompare.unchanged(untyped(stored))).toThrow(/use KvCompare.revision/)
+          }
+        })
       })
-    })
   )
 
-  it.live("obeys the lease of a put, and the signal of a watch", () =>
+  it.live("honours the `lease` option of a put, and the abort `signal` option of a watch", () =>
     Effect.gen(function* () {
       const { client, node } = yield* connected
       yield* SealogLeases.keep("10 minutes").pipe(
@@ -254,7 +266,7 @@ describe("the promise client, called without types", () => {
   )
 })
 
-it("constructors refuse options that they would ignore", () => {
+it("constructors of operations, key spans and layers throw on a misnamed option or an argument of the wrong type", () => {
   expect(() => KvOperation.put("a", "x", untyped(lease))).toThrow(/takes an object/)
   expect(() => SealogLocks.layer(untyped({ ttlMillis: 60_000 }))).toThrow(/use `ttl`/)
   expect(() => KvSpan.key(untyped(7))).toThrow(/a key must be/)

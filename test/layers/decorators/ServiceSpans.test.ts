@@ -95,31 +95,35 @@ describe("the tracing spans of the public services", () => {
     [Exit.fail(new LockLost({ name: "secret" })), Exit.fail("LockLost")],
     [Exit.die(new LockLost({ name: "secret" })), Exit.fail("LockLost")],
     [Exit.die(new Error("secret")), Exit.fail("Defect")]
-  ] as const)("hold the tag of an error, while the caller gets the error (%#)", ([exit, end]) =>
-    Effect.gen(function* () {
-      const { spans, tracer } = recording()
-      const { call } = ServiceSpans.withSpans("Some", { call: exit }, { call: () => ({}) })
-      const result = yield* Effect.exit(Effect.withTracer(call, tracer))
-      expect(inspect(result, { depth: 9 })).toContain("secret")
-      expect(spans.map(({ status }) => status._tag === "Ended" && status.exit)).toEqual([end])
-    })
+  ] as const)(
+    "record only the tag of an error, while the caller gets the whole error (case %#)",
+    ([exit, end]) =>
+      Effect.gen(function* () {
+        const { spans, tracer } = recording()
+        const { call } = ServiceSpans.withSpans("Some", { call: exit }, { call: () => ({}) })
+        const result = yield* Effect.exit(Effect.withTracer(call, tracer))
+        expect(inspect(result, { depth: 9 })).toContain("secret")
+        expect(spans.map(({ status }) => status._tag === "Ended" && status.exit)).toEqual([end])
+      })
   )
 
-  it.live("hold neither the answers nor the errors of a node's RPC server", () =>
-    Effect.gen(function* () {
-      const { spans, tracer } = recording()
-      const { endpoint } = yield* Effect.withTracer(servedNode, tracer)
-      const client = yield* PlainClient.connect(endpoint)
-      yield* client.call("KvPut", { key, value })
-      yield* client.call("KvGet", { key, stale: false })
-      yield* Effect.flip(client.call("KvGet", { key: text(""), stale: false }))
-      const ends = () =>
-        spans.flatMap(({ name, status }) =>
-          name.endsWith("KvGet") && status._tag === "Ended" ? [status.exit] : []
-        )
-      yield* Sockets.until(() => ends().length === 2)
-      expect(ends()).toEqual([Exit.void, Exit.fail("KeyEmpty")])
-    })
+  it.live(
+    "record no response data, and only the tag of an error, for calls to a node's RPC server",
+    () =>
+      Effect.gen(function* () {
+        const { spans, tracer } = recording()
+        const { endpoint } = yield* Effect.withTracer(servedNode, tracer)
+        const client = yield* PlainClient.connect(endpoint)
+        yield* client.call("KvPut", { key, value })
+        yield* client.call("KvGet", { key, stale: false })
+        yield* Effect.flip(client.call("KvGet", { key: text(""), stale: false }))
+        const ends = () =>
+          spans.flatMap(({ name, status }) =>
+            name.endsWith("KvGet") && status._tag === "Ended" ? [status.exit] : []
+          )
+        yield* Sockets.until(() => ends().length === 2)
+        expect(ends()).toEqual([Exit.void, Exit.fail("KeyEmpty")])
+      })
   )
 
   it.effect("are not created without a tracer, or if tracing is off", () =>

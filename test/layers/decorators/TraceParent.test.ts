@@ -9,7 +9,7 @@ const spanOf = (spanId: string, sampled = true) =>
   Tracer.externalSpan({ traceId: "1", spanId, sampled })
 const currentId = Effect.sync(() => TraceParent.current()?.spanId)
 
-it("a request carries no trace parent under the default tracer", () => {
+it("a request carries no parent tracing span if the program has not installed a tracer", () => {
   expect(Effect.runSync(Effect.withSpan(currentId, "call"))).toBeUndefined()
 })
 
