@@ -82,7 +82,7 @@ const filled = Effect.fnUntraced(function* (
 const aWhile = inTime(Effect.sleep(6_000))
 
 describe("the integrity check of a cluster", () => {
-  it.effect("compares every row of healthy members", () =>
+  it.effect("compares every row and reports no damage if all members are healthy", () =>
     Effect.gen(function* () {
       const { check, followers } = yield* filled(true)
       expect(yield* check(followers[0])).toMatchObject({
@@ -93,29 +93,31 @@ describe("the integrity check of a cluster", () => {
     })
   )
 
-  it.effect("raises no alarm under writes, with a lagging member and a cutover", () =>
-    Effect.gen(function* () {
-      const { at, check, cluster, followers, leader, markOf } = yield* filled(false)
-      yield* inTime(
-        cluster.on(
-          leader,
-          Watch.use(({ keep }) => keep({}))
+  it.effect(
+    "reports no false damage during constant writes, with a lagging member and a cutover",
+    () =>
+      Effect.gen(function* () {
+        const { at, check, cluster, followers, leader, markOf } = yield* filled(false)
+        yield* inTime(
+          cluster.on(
+            leader,
+            Watch.use(({ keep }) => keep({}))
+          )
         )
-      )
-      const slow = cluster.memberId(followers[0])
-      cluster.network.fate = ({ to }) => [to === slow ? 70 : 3]
-      let count = 0
-      const write = Effect.suspend(() => put(`k${(count++ % 5) * 200}`, `${count}`))
-      yield* start(at(leader, Effect.forever(write)))
-      yield* start(
-        at(leader, Effect.all([Effect.sleep(400), enableStorage, Effect.sleep(400), cutOver]))
-      )
-      for (const name of founders) {
-        const { isClean, writtenCount } = yield* check(name)
-        expect({ isClean, wasBusy: writtenCount > 0 }).toEqual({ isClean: true, wasBusy: true })
-      }
-      expect(founders.map(markOf)).toEqual([undefined, undefined, undefined])
-    })
+        const slow = cluster.memberId(followers[0])
+        cluster.network.fate = ({ to }) => [to === slow ? 70 : 3]
+        let count = 0
+        const write = Effect.suspend(() => put(`k${(count++ % 5) * 200}`, `${count}`))
+        yield* start(at(leader, Effect.forever(write)))
+        yield* start(
+          at(leader, Effect.all([Effect.sleep(400), enableStorage, Effect.sleep(400), cutOver]))
+        )
+        for (const name of founders) {
+          const { isClean, writtenCount } = yield* check(name)
+          expect({ isClean, wasBusy: writtenCount > 0 }).toEqual({ isClean: true, wasBusy: true })
+        }
+        expect(founders.map(markOf)).toEqual([undefined, undefined, undefined])
+      })
   )
 
   for (const [what, change] of [
@@ -142,32 +144,34 @@ describe("the integrity check of a cluster", () => {
     )
   }
 
-  it.effect("ignores a silent member, and stops no member if no copy has a majority", () =>
-    Effect.gen(function* () {
-      const {
-        alter,
-        at,
-        check,
-        followers: [away, other],
-        halted,
-        leader,
-        markOf,
-        stop
-      } = yield* filled(false)
-      yield* inTime(stop(away))
-      expect(yield* check()).toMatchObject({
-        isClean: false,
-        byName: { [away]: "notChecked", [other]: "clean" }
+  it.effect(
+    "reports an offline member as not checked, and stops neither of the other two if their rows differ",
+    () =>
+      Effect.gen(function* () {
+        const {
+          alter,
+          at,
+          check,
+          followers: [away, other],
+          halted,
+          leader,
+          markOf,
+          stop
+        } = yield* filled(false)
+        yield* inTime(stop(away))
+        expect(yield* check()).toMatchObject({
+          isClean: false,
+          byName: { [away]: "notChecked", [other]: "clean" }
+        })
+        alter(other, "k7", flipLast)
+        const differs = "differs, differs kv/k7"
+        expect((yield* check()).byName).toMatchObject({ [leader]: differs, [other]: differs })
+        yield* aWhile
+        expect([halted(), markOf(leader), markOf(other)]).toEqual([[], "differs", "differs"])
+        yield* inTime(at(leader, put("k7", "again")))
+        yield* check()
+        expect([markOf(leader), markOf(other)]).toEqual([undefined, undefined])
       })
-      alter(other, "k7", flipLast)
-      const differs = "differs, differs kv/k7"
-      expect((yield* check()).byName).toMatchObject({ [leader]: differs, [other]: differs })
-      yield* aWhile
-      expect([halted(), markOf(leader), markOf(other)]).toEqual([[], "differs", "differs"])
-      yield* inTime(at(leader, put("k7", "again")))
-      yield* check()
-      expect([markOf(leader), markOf(other)]).toEqual([undefined, undefined])
-    })
   )
 
   it.effect("stops no member if each differs from the majority in a different row", () =>
@@ -197,7 +201,7 @@ describe("the integrity check of a cluster", () => {
       })
   )
 
-  it.effect("stops only one of two damaged members", () =>
+  it.effect("stops only one member for a rebuild if two of the three are damaged", () =>
     Effect.gen(function* () {
       const { alter, check, halted } = yield* filled(true)
       for (const name of ["n2", "n3"]) alter(name, "k1", flipLast)
@@ -218,12 +222,14 @@ describe("the integrity check of a cluster", () => {
     })
   )
 
-  it.effect("finds a record that lies under a wrong key", () =>
-    Effect.gen(function* () {
-      const { alter, check } = yield* filled(false)
-      alter("n2", "A", () => text("a record"), "sidecar")
-      expect((yield* check()).byName.n2).toBe("damaged, damaged metadata/")
-    })
+  it.effect(
+    "reports damaged metadata if a member's sidecar table has a row under an unexpected key",
+    () =>
+      Effect.gen(function* () {
+        const { alter, check } = yield* filled(false)
+        alter("n2", "A", () => text("a record"), "sidecar")
+        expect((yield* check()).byName.n2).toBe("damaged, damaged metadata/")
+      })
   )
 
   it.effect(
@@ -248,7 +254,7 @@ describe("the integrity check of a cluster", () => {
   )
 })
 
-describe("a comparison of members by summaries, each of which covers a block of rows", () => {
+describe("a comparison of the members' states by summaries, each of which covers a block of rows,", () => {
   const sortedKeys = Array.from({ length: keyCount }, (_, n) => `k${n}`).sort()
 
   /** Sends no verdict. The member `older` ignores the request for a summary, as 1.4.0 does. */
@@ -334,13 +340,15 @@ describe("a comparison of members by summaries, each of which covers a block of 
       })
   )
 
-  it.effect("marks a member whose ciphertext was damaged after its scan", () =>
-    Effect.gen(function* () {
-      const fronted = yield* filled(true)
-      fronted.alter("n2", "k99", flipLast)
-      yield* compare(fronted)
-      expect(founders.filter(fronted.markOf)).toEqual(["n2"])
-    })
+  it.effect(
+    "marks a member as damaged if one of its encrypted values is corrupted, even if no local scan has found that",
+    () =>
+      Effect.gen(function* () {
+        const fronted = yield* filled(true)
+        fronted.alter("n2", "k99", flipLast)
+        yield* compare(fronted)
+        expect(founders.filter(fronted.markOf)).toEqual(["n2"])
+      })
   )
 })
 
@@ -349,7 +357,7 @@ for (const [isSealed, reason] of [
   [false, "outvoted"]
 ] as const) {
   it.effect(
-    `a background check finds damage (${reason}), and the member stops and rebuilds its state at the next start`,
+    `a background check finds a damaged row, and the member stops and rebuilds its state at the next start (damage reason: ${reason})`,
     () =>
       Effect.gen(function* () {
         const settings = { scanDelayMillis: 1_000, checkIntervalMillis: 3_000 }
@@ -376,7 +384,7 @@ it.effect.each([
   "the donor is damaged too",
   "it may not rebuild"
 ] as const)(
-  "a damaged member stops to rebuild its state only if nothing stands in the way (obstacle: %s)",
+  "a damaged member stops to rebuild its state only if a rebuild is safe and allowed (obstacle: %s)",
   (obstacle) =>
     Effect.gen(function* () {
       const voters = [1, 2, 3]

@@ -30,7 +30,7 @@ it.effect("an audit that finds an unreadable value marks the member as damaged",
 )
 
 it.effect(
-  "an integrity scan whose reader fails reads the same rows again with the next reader, and reports no false damage",
+  "an integrity scan whose state reader throws reads the same rows again with a new reader, and reports no false damage",
   () =>
     Effect.gen(function* () {
       const { cluster, leader } = yield* encrypted(12)
@@ -52,7 +52,7 @@ it.effect(
     })
 )
 
-it("the random id of a new row is drawn again if it falls on a damaged LMDB page, and fails if every draw does", () => {
+it("generating a random row id retries if the id falls on a damaged LMDB page, and throws if every attempt does", () => {
   const rowIdAfter = (failureCount: number): number => {
     let drawCount = 0
     const range = () => {

@@ -141,7 +141,7 @@ it.live.each<Variant>([
   { isEncrypted: false, level: 11, memberCount: 3 },
   { isEncrypted: true, level: 11, memberCount: 3 }
 ])(
-  "a flipped bit in any protected row is harmless or reported, encrypted: $isEncrypted, level $level",
+  "a flipped bit in any integrity-protected row is reported as damage, or does not change the result of replaying the log (encrypted: $isEncrypted, level $level)",
   (variant) =>
     Effect.gen(function* () {
       const { entries, file, rows, sound } = yield* setUp(variant)
@@ -191,7 +191,7 @@ it.live(
 )
 
 it.live.each([false, true])(
-  "a recovery keeps all keys despite a damaged session row, encrypted: %s",
+  "replaying the log in a recovery loses no key although a session row is damaged (encrypted: %s)",
   (isEncrypted) =>
     Effect.gen(function* () {
       const { entries, file, rows, sound } = yield* setUp({

@@ -51,63 +51,66 @@ describe.each([
     ["k/0000", "k/0301", "k/0599"].map((key) => ({
       level,
       key,
-      what: "half a page",
+      what: "half an LMDB page",
       damage: zeroHalfPage
     }))
   ),
   { level: 12, key: "k/0301", what: "a key", damage: flip(5) },
   { level: 12, key: "k/0301", what: "a value", damage: flip(100) }
-])("damage to $what at $key, at level $level", ({ damage, key, level }) => {
-  it.live(
-    "is reported by the integrity check of a single node, and only the keys near it are lost",
-    () =>
-      Effect.gen(function* () {
-        const root = yield* temporaryDirectory
-        const [directory, into] = [join(root, "node"), join(root, "recovered")]
-        const on = (directory: string) =>
-          Effect.provide(
-            Member.layerKv({ directory, nodeName: NodeName.make("n1"), beginSealed: false })
-          )
-        yield* Effect.gen(function* () {
-          expect((yield* (yield* ClusterAdmin).raiseLevel).level).toBe(level)
-          yield* Effect.forEach(keys, (key) => put(key, "v".repeat(200)), {
-            concurrency: "unbounded"
-          })
-          // With a whole log, `recover` would not need the damaged file.
-          yield* runProcedure(NodeProcedures.compact())
-          expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
-        }).pipe(on(directory))
-        const file = join(directory, "state/1/data.mdb")
-        const bytes = readFileSync(file)
-        for (const { index } of bytes
-          .toString("latin1")
-          .matchAll(new RegExp(`${key}.{0,40}vvvv`, "gs"))) {
-          damage(bytes, index)
-        }
-        writeFileSync(file, bytes)
+])(
+  "damage to $what in the state file, at the key $key and format level $level,",
+  ({ damage, key, level }) => {
+    it.live(
+      "is reported by the integrity check of a single node, and only the keys near it are lost",
+      () =>
+        Effect.gen(function* () {
+          const root = yield* temporaryDirectory
+          const [directory, into] = [join(root, "node"), join(root, "recovered")]
+          const on = (directory: string) =>
+            Effect.provide(
+              Member.layerKv({ directory, nodeName: NodeName.make("n1"), beginSealed: false })
+            )
+          yield* Effect.gen(function* () {
+            expect((yield* (yield* ClusterAdmin).raiseLevel).level).toBe(level)
+            yield* Effect.forEach(keys, (key) => put(key, "v".repeat(200)), {
+              concurrency: "unbounded"
+            })
+            // With a whole log, `recover` would not need the damaged file.
+            yield* runProcedure(NodeProcedures.compact())
+            expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
+          }).pipe(on(directory))
+          const file = join(directory, "state/1/data.mdb")
+          const bytes = readFileSync(file)
+          for (const { index } of bytes
+            .toString("latin1")
+            .matchAll(new RegExp(`${key}.{0,40}vvvv`, "gs"))) {
+            damage(bytes, index)
+          }
+          writeFileSync(file, bytes)
 
-        const expectRest = (found: ReadonlyArray<string>) => {
-          expect(found.length).toBeGreaterThan(keys.length - lmdbPageBytes / 200)
-          expect(found).toEqual(keys.filter((key) => found.includes(key)))
-        }
-        yield* Effect.gen(function* () {
-          const { members } = yield* runProcedure(NodeProcedures.checkCluster())
-          expect(members[0]).toMatchObject({
-            result: "damaged",
-            findings: expect.arrayContaining([expect.objectContaining({ table: "kv" })])
-          })
-          expect((yield* Effect.flip(keysIn(false)))._tag).toBe("ValueCorrupted")
-          const { found, lostCount } = yield* keysIn(true)
-          expect(lostCount).toBeGreaterThan(0)
-          expectRest(found)
-        }).pipe(on(directory))
-        yield* Effect.scoped(
-          Recovery.recover({ directory, into, keepsAccess: false, skipsDamaged: true })
+          const expectRest = (found: ReadonlyArray<string>) => {
+            expect(found.length).toBeGreaterThan(keys.length - lmdbPageBytes / 200)
+            expect(found).toEqual(keys.filter((key) => found.includes(key)))
+          }
+          yield* Effect.gen(function* () {
+            const { members } = yield* runProcedure(NodeProcedures.checkCluster())
+            expect(members[0]).toMatchObject({
+              result: "damaged",
+              findings: expect.arrayContaining([expect.objectContaining({ table: "kv" })])
+            })
+            expect((yield* Effect.flip(keysIn(false)))._tag).toBe("ValueCorrupted")
+            const { found, lostCount } = yield* keysIn(true)
+            expect(lostCount).toBeGreaterThan(0)
+            expectRest(found)
+          }).pipe(on(directory))
+          yield* Effect.scoped(
+            Recovery.recover({ directory, into, keepsAccess: false, skipsDamaged: true })
+          )
+          expectRest((yield* keysIn(false).pipe(on(into))).found)
+        }).pipe(
+          Effect.provideService(LevelLimit, level),
+          Effect.provide(Layer.merge(kek(), Logger.layer([])))
         )
-        expectRest((yield* keysIn(false).pipe(on(into))).found)
-      }).pipe(
-        Effect.provideService(LevelLimit, level),
-        Effect.provide(Layer.merge(kek(), Logger.layer([])))
-      )
-  )
-})
+    )
+  }
+)
