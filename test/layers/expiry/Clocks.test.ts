@@ -48,7 +48,7 @@ it.effect.each([
 )
 
 it.effect(
-  "if no majority of the members' clocks agree, an expired key is not deleted, but no call can see it",
+  "if no majority of the members' clocks agree, an expired key is not deleted, and calls that touch it fail with LeaderNotReady",
   () =>
     Effect.gen(function* () {
       const { cluster, faultOf, followers, holders, leader, offsets, on } = yield* setUp()
@@ -176,18 +176,22 @@ it.effect(
     })
 )
 
-it.effect("a put with a ttl blames the missing voters in an outage, and not the clocks", () =>
-  Effect.gen(function* () {
-    const { cluster, crash, followers, leader } = yield* setUp()
-    for (const follower of followers) yield* crash(follower)
-    const { stampMillis } = Context.get(cluster.services(leader), KeyExpiry)
-    const beforePoll = stampMillis()
-    yield* pass(1_500)
-    const message = expect.stringMatching(
-      /^(?!.*clocks).*no majority .* has reported.*sealog status/
-    )
-    expect([beforePoll, stampMillis()]).toMatchObject(Array(2).fill({ expiry: "clocks", message }))
-  })
+it.effect(
+  "if most voters are down, the error for a put with a TTL says that no majority has reported, not that the clocks disagree",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, crash, followers, leader } = yield* setUp()
+      for (const follower of followers) yield* crash(follower)
+      const { stampMillis } = Context.get(cluster.services(leader), KeyExpiry)
+      const beforePoll = stampMillis()
+      yield* pass(1_500)
+      const message = expect.stringMatching(
+        /^(?!.*clocks).*no majority .* has reported.*sealog status/
+      )
+      expect([beforePoll, stampMillis()]).toMatchObject(
+        Array(2).fill({ expiry: "clocks", message })
+      )
+    })
 )
 
 it.effect(
@@ -258,32 +262,38 @@ it.effect("a single node logs a jump of its clock, once", () =>
 )
 
 it.effect.each([
-  ["before its deadline", day, 1],
-  ["while expiry is off", 1_000, 0]
-] as const)("a member's request to expire a key deletes nothing %s", ([, ttl, expiryKeysMax]) =>
-  Effect.gen(function* () {
-    const { cluster, holders, leader, on } = yield* setUp({ expiryKeysMax })
-    yield* on(leader, Kv.put("token", "v", { ttl }))
-    yield* pass(1_500)
-    yield* inTime(Context.get(cluster.services(leader), KeyExpiry).expireForMember([text("token")]))
-    expect(holders("token")).toHaveLength(3)
-  })
-)
-
-it.effect("a read and a purge name the clocks that keep an overdue key from being deleted", () =>
-  Effect.gen(function* () {
-    const { cluster, followers, leader, offsets, on } = yield* setUp()
-    yield* on(leader, Kv.put("token", "v", { ttl: "1 hour" }))
-    Object.assign(offsets, { [leader]: day, [followers[0]]: 2 * day })
-    const { backlogUntil, clear } = Context.get(cluster.services(leader), KeyExpiry)
-    const refusal = { expiry: "sweep", clocks: expect.stringContaining(leader) }
-    expect(yield* inTime(Effect.flip(clear([text("token")])))).toMatchObject(refusal)
-    expect(yield* inTime(Effect.flip(backlogUntil(undefined)))).toMatchObject(refusal)
-  })
+  ["the key has not expired yet", day, 1],
+  ["expiry is turned off", 1_000, 0]
+] as const)(
+  "the leader does not delete a key that a member asks it to expire in this case: %s",
+  ([, ttl, expiryKeysMax]) =>
+    Effect.gen(function* () {
+      const { cluster, holders, leader, on } = yield* setUp({ expiryKeysMax })
+      yield* on(leader, Kv.put("token", "v", { ttl }))
+      yield* pass(1_500)
+      yield* inTime(
+        Context.get(cluster.services(leader), KeyExpiry).expireForMember([text("token")])
+      )
+      expect(holders("token")).toHaveLength(3)
+    })
 )
 
 it.effect(
-  "a follower refuses a write that depends on the time with NotLeader before proposing it, because it might lead soon",
+  "if an expired key cannot be deleted because the members' clocks disagree, a read and a purge fail with an error that lists the clocks",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, followers, leader, offsets, on } = yield* setUp()
+      yield* on(leader, Kv.put("token", "v", { ttl: "1 hour" }))
+      Object.assign(offsets, { [leader]: day, [followers[0]]: 2 * day })
+      const { backlogUntil, clear } = Context.get(cluster.services(leader), KeyExpiry)
+      const refusal = { expiry: "sweep", clocks: expect.stringContaining(leader) }
+      expect(yield* inTime(Effect.flip(clear([text("token")])))).toMatchObject(refusal)
+      expect(yield* inTime(Effect.flip(backlogUntil(undefined)))).toMatchObject(refusal)
+    })
+)
+
+it.effect(
+  "a follower refuses a write that involves key expiry with NotLeader before it tries to propose the write",
   () =>
     Effect.gen(function* () {
       const { cluster, followers } = yield* setUp()

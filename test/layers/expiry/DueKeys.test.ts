@@ -98,20 +98,22 @@ it.effect.each(["leader", "follower"])(
     })
 )
 
-it.effect("the overdue keys that many gets and a range meet are deleted in a few entries", () =>
-  Effect.gen(function* () {
-    const { cluster, followers, leader, offsets, on } = yield* setUp()
-    const keys = keysOf("get/", 200)
-    yield* on(leader, putAll([...keys, ...keysOf("range/", 2_100)], day))
-    yield* pass(1_000)
-    for (const name of founders) offsets[name] = 3 * day
-    const before = cluster.applier(leader).position.index
-    const gets = Effect.forEach(keys, (key) => Kv.get(key), { concurrency: "unbounded" })
-    const page = KvStore.use(({ range }) => range({ span: KvSpan.prefix("range/"), limit: 1 }))
-    const [values, { entries }] = yield* on(followers[0], Effect.all([gets, page]))
-    expect([values.filter(Boolean), entries]).toEqual([[], []])
-    expect(cluster.applier(leader).position.index - before).toBeLessThan(10)
-  })
+it.effect(
+  "thousands of expired keys that concurrent gets and a range read encounter are deleted in fewer than ten log entries",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, followers, leader, offsets, on } = yield* setUp()
+      const keys = keysOf("get/", 200)
+      yield* on(leader, putAll([...keys, ...keysOf("range/", 2_100)], day))
+      yield* pass(1_000)
+      for (const name of founders) offsets[name] = 3 * day
+      const before = cluster.applier(leader).position.index
+      const gets = Effect.forEach(keys, (key) => Kv.get(key), { concurrency: "unbounded" })
+      const page = KvStore.use(({ range }) => range({ span: KvSpan.prefix("range/"), limit: 1 }))
+      const [values, { entries }] = yield* on(followers[0], Effect.all([gets, page]))
+      expect([values.filter(Boolean), entries]).toEqual([[], []])
+      expect(cluster.applier(leader).position.index - before).toBeLessThan(10)
+    })
 )
 
 it.effect(
@@ -135,18 +137,20 @@ it.effect(
     })
 )
 
-it.effect("a range that waits for its overdue keys to be deleted delays no other range", () =>
-  Effect.gen(function* () {
-    const { leader, on } = yield* afterWeekend(keysOf("range/", 1_100))
-    const pageOf = (prefix: string) =>
-      Effect.as(
-        KvStore.use(({ range }) => range({ span: KvSpan.prefix(prefix), limit: 9 })),
-        prefix
-      )
-    expect(
-      yield* on(leader, Effect.raceFirst(pageOf("range/"), Effect.delay(pageOf("live"), 200)))
-    ).toBe("live")
-  })
+it.effect(
+  "a range read that waits for its expired keys to be deleted does not delay a range read of other keys",
+  () =>
+    Effect.gen(function* () {
+      const { leader, on } = yield* afterWeekend(keysOf("range/", 1_100))
+      const pageOf = (prefix: string) =>
+        Effect.as(
+          KvStore.use(({ range }) => range({ span: KvSpan.prefix(prefix), limit: 9 })),
+          prefix
+        )
+      expect(
+        yield* on(leader, Effect.raceFirst(pageOf("range/"), Effect.delay(pageOf("live"), 200)))
+      ).toBe("live")
+    })
 )
 
 it.effect.each(["leader", "follower"])(
@@ -175,27 +179,29 @@ it.effect.each(["leader", "follower"])(
     })
 )
 
-it.effect("a purge waits only for the keys that were due when it began", () =>
-  Effect.gen(function* () {
-    const { cluster, holders, leader, on } = yield* afterWeekend(["token"], 8, 40)
-    const later = keysOf("later/", 800)
-    const begin = (dueMillis: number) =>
-      inTime(
-        cluster.on(
-          leader,
-          Purger.use((purger) => purger.begin(0, dueMillis))
+it.effect(
+  "a purge waits only for the deletion of the keys that had already expired when it began",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, holders, leader, on } = yield* afterWeekend(["token"], 8, 40)
+      const later = keysOf("later/", 800)
+      const begin = (dueMillis: number) =>
+        inTime(
+          cluster.on(
+            leader,
+            Purger.use((purger) => purger.begin(0, dueMillis))
+          )
         )
-      )
-    let status = yield* begin(Number.MAX_SAFE_INTEGER)
-    expect(status).toEqual({ backlog: expect.anything() })
-    yield* on(leader, putAll(later, 1_000))
-    while (status.backlog !== undefined) status = yield* begin(status.backlog.dueMillis)
-    expect([status.purge?.stage, holders("token"), holders(later.at(-1)!).length]).toEqual([
-      "results",
-      [],
-      3
-    ])
-  })
+      let status = yield* begin(Number.MAX_SAFE_INTEGER)
+      expect(status).toEqual({ backlog: expect.anything() })
+      yield* on(leader, putAll(later, 1_000))
+      while (status.backlog !== undefined) status = yield* begin(status.backlog.dueMillis)
+      expect([status.purge?.stage, holders("token"), holders(later.at(-1)!).length]).toEqual([
+        "results",
+        [],
+        3
+      ])
+    })
 )
 
 it.effect(
@@ -218,14 +224,17 @@ it.effect(
 it.each([
   [{ isUnderWay: true }, 0, 30],
   [{ clocks: "n1: no answer" }, 30_000, 5]
-])("a client repeats a write that is refused with %j", (fields, deadlineMillis, attemptCount) => {
-  const refusal = new LeaderNotReady({ awaits: "noop", expiry: "sweep", ...fields })
-  const call = new WriteCall({ _tag: "Delete", key: text("a") }, undefined, 0, () => {})
-  const options = { deadlineMillis, isPatient: deadlineMillis > 0, pauseMillis: 100 }
-  do call.attemptCount += 1
-  while (call.after(refusal, { ...options, now: 100 * call.attemptCount }) === "again")
-  expect(call.attemptCount).toBe(attemptCount)
-})
+])(
+  "if a write is refused because an expired key is not deleted yet, the client retries a limited number of times, depending on the refusal: %j",
+  (fields, deadlineMillis, attemptCount) => {
+    const refusal = new LeaderNotReady({ awaits: "noop", expiry: "sweep", ...fields })
+    const call = new WriteCall({ _tag: "Delete", key: text("a") }, undefined, 0, () => {})
+    const options = { deadlineMillis, isPatient: deadlineMillis > 0, pauseMillis: 100 }
+    do call.attemptCount += 1
+    while (call.after(refusal, { ...options, now: 100 * call.attemptCount }) === "again")
+    expect(call.attemptCount).toBe(attemptCount)
+  }
+)
 
 it.effect.each([4, 40])(
   "the deletion of expired keys keeps up with a client that constantly writes %i expiring keys per log entry",
