@@ -67,7 +67,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
 }
 
 describe("under the access policy, a caller", () => {
-  it("may change which members a node trusts only if it is that node's operator", () => {
+  it("may call MemberAccept, which changes the members that a node trusts, only if the caller is that node's operator", () => {
     const refusal = (
       access: Parameters<typeof AccessPolicy.refusalOf>[0],
       caller: AccessPolicy.Caller
@@ -97,7 +97,7 @@ describe("under the access policy, a caller", () => {
     }
   })
 
-  it("without a known key is refused once any grant exists", () => {
+  it("is refused if its public key has no grant, or if it is anonymous and any grant exists", () => {
     const refusal = (caller: AccessPolicy.Caller, access = accessOf("admin")) =>
       AccessPolicy.refusalOf(access, caller, "KvGet", payloads.KvGet)?.reason
     expect(refusal({ _tag: "Anybody" }, new Map())).toBeUndefined()
@@ -156,7 +156,7 @@ describe("under the access policy, a caller", () => {
     expect(Math.min(counts.allowed, counts.refused)).toBeGreaterThan(300)
   })
 
-  it("counts as reading only if its request contains no write", () => {
+  it("is classed by isRead as reading if it sends a get or a read-only transaction, but not a write or a status request", () => {
     const txn = { compares: [], onSuccess: [], onFailure: [] }
     const get = { _tag: "Get", key: key("k") }
     const put = { _tag: "Put", key: key("k"), value: key("v") }
@@ -181,7 +181,7 @@ describe("under the access policy, a caller", () => {
     }
   })
 
-  it("may use only its own leases: in a single request, a transaction or a frame", () => {
+  it("with the role `write` may attach keys to, renew and revoke only its own leases, while an admin may revoke any lease", () => {
     const drawn = "5e".repeat(16) as LeaseId
     const other: AccessPolicy.Caller = { _tag: "Client", pin: "cd".repeat(32) as Pin }
     const [own, foreign] = [OwnedLease.of(client, drawn), OwnedLease.of(other, drawn)]
