@@ -48,7 +48,7 @@ const roundTrip = <A, B>(
   return Schema.decodeUnknownSync(SchemaBinary.toCodec(to))(bytes)
 }
 
-describe("the status of a node on the wire", () => {
+describe("a node's status response", () => {
   it("is decoded by this release when the first release sent it", () => {
     expect(roundTrip(first, NodeStatus, status)).toEqual(status)
   })

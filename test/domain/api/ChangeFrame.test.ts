@@ -23,7 +23,7 @@ const golden = hex(
     "01 0001 6b 0000000000000005 00000001 76  02 0001 6b"
 )
 
-it("a frame of changes encodes to the golden bytes, and decodes from them", () => {
+it("a ChangeFrame, which carries changes to a watcher, encodes to the expected fixed bytes, and decodes from them", () => {
   expect(ChangeFrame.encode(sets)).toEqual(golden)
   expect(ChangeFrame.decode(golden)).toEqual(Result.succeed(sets))
 })

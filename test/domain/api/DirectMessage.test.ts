@@ -23,7 +23,7 @@ const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
 ]
 
 describe("a direct message, which carries puts and gets beside RPC on the same connection,", () => {
-  it("encodes to the golden bytes", () => {
+  it("encodes to the expected fixed bytes", () => {
     expect(hex(DirectMessage.encode(messages[1]!))).toBe("000c02ffffffff0101000100016b")
     expect(hex(DirectMessage.encode(messages[2]!))).toBe("00050300000000")
     expect(hex(DirectMessage.encode(messages[5]!))).toBe("00070600000004c3a9")
@@ -50,7 +50,7 @@ describe("a direct message, which carries puts and gets beside RPC on the same c
     }
   )
 
-  it("does not keep a large chunk in memory", () => {
+  it("is copied out of the large network chunk in which it arrived, so that the chunk can be freed", () => {
     const chunk = Buffer.concat([
       DirectMessage.encode(messages[1]!),
       DirectMessage.encode(messages[0]!)
@@ -80,7 +80,7 @@ describe("a direct message, which carries puts and gets beside RPC on the same c
     "030000000100",
     "020000000104010000",
     "0500000001010000"
-  ])("is refused if its bytes are '%s'", (text) =>
+  ])("fails to decode from malformed bytes: '%s'", (text) =>
     expect(Result.isFailure(DirectMessage.decode(Buffer.from(text, "hex")))).toBe(true)
   )
 

@@ -22,9 +22,9 @@ const familiesOf = (failure: unknown) => [
   ...(Failure.isRefused(failure) ? ["refused"] : [])
 ]
 
-describe("families of failures", () => {
+describe("classifying errors as `open` (outcome unknown), `repeatable` or `refused`", () => {
   it.each(rows)(
-    "%s belongs only to the family that the failure table gives it",
+    "puts the error %s in exactly the one class that its row in the table of errors implies",
     (_tag, { passes, write }) => {
       const expected = write !== "none" ? "open" : passes !== undefined ? "repeatable" : "refused"
       expect(familiesOf({ _tag })).toEqual([expected])
@@ -32,14 +32,14 @@ describe("families of failures", () => {
     }
   )
 
-  it("the families `open` and `repeatable` contain exactly the expected error tags", () => {
+  it("puts exactly the expected error tags in `open` and in `repeatable`", () => {
     const named = (family: string) =>
       rows.map(([tag]) => tag).filter((_tag) => familiesOf({ _tag }).includes(family))
     expect(named("open").sort()).toEqual([...open].sort())
     expect(named("repeatable").sort()).toEqual([...repeatable].sort())
   })
 
-  it("contain no error that is missing from the failure table", () => {
+  it("puts an unknown error in none of these classes", () => {
     for (const other of [{ _tag: "AccountUnknown" }, { _tag: "toString" }, new Error("no"), null]) {
       expect(familiesOf(other)).toEqual([])
       expect(Failure.mayRepeatIdempotent(other)).toBe(false)
@@ -50,8 +50,8 @@ describe("families of failures", () => {
 type Write = Effect.Error<ReturnType<Public.KvStore["Service"]["put"]>>
 declare const put: Effect.Effect<number, Write>
 
-describe("the compiler", () => {
-  it("narrows the error type when a family of failures is caught", () => {
+describe("the types of the Failure module", () => {
+  it("leave only refusals in a put's error type after Failure.isOpen and Failure.mayRepeat have caught their errors", () => {
     const caught = () =>
       put.pipe(
         Effect.catchIf(Failure.isOpen, (failure) => {
@@ -72,7 +72,7 @@ describe("the compiler", () => {
     expectTypeOf<ProposalTimedOut>().not.toExtend<Left>()
   })
 
-  it("puts every error tag in exactly one family", () => {
+  it("put every error tag in exactly one of OpenTag, RepeatableTag and RefusedTag", () => {
     type All = Failure.OpenTag | Failure.RepeatableTag | Failure.RefusedTag
     expectTypeOf<All>().toEqualTypeOf<Tag>()
     expectTypeOf<Failure.OpenTag & Failure.RepeatableTag>().toBeNever()
@@ -89,7 +89,7 @@ type FailureOf<Shape> = {
       : never
 }[keyof Shape]
 
-it("the failure table lists every error that a write of a public service can return", () => {
+it("the table that classifies errors for retries lists every error that a write of a public service can return", () => {
   type ServiceFailure =
     | FailureOf<Omit<Public.Replica["Service"], "stopped" | "read">>
     | FailureOf<Public.KvStore["Service"]>
@@ -98,7 +98,7 @@ it("the failure table lists every error that a write of a public service can ret
   expectTypeOf<Exclude<ServiceFailure["_tag"], Tag>>().toBeNever()
 })
 
-it("Failure.mayRepeat retries a refused write, but not a write that may have been applied", async () => {
+it("a retry loop with Failure.mayRepeat repeats a write after NotLeader, but not after a timeout, when the write may have been applied", async () => {
   let attempts = 0
   const write = Effect.suspend(() => {
     attempts += 1

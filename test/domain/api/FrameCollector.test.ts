@@ -15,8 +15,8 @@ const frameOf = (length: number, random: { below: (max: number) => number }): Bu
   return Buffer.from([...header, ...Array.from({ length }, () => random.below(256))])
 }
 
-describe("the frames of a connection", () => {
-  it("arrive whole and in order, however they are cut", () => {
+describe("FrameCollector, which reassembles length-prefixed frames from a connection,", () => {
+  it("returns whole frames in order, however the stream is split into chunks", () => {
     const random = seededNumbers(5)
     const counts = { partial: 0, joined: 0 }
     for (let round = 0; round < 500; round++) {
@@ -52,7 +52,7 @@ describe("the frames of a connection", () => {
     expect(Math.min(counts.partial, counts.joined)).toBeGreaterThan(500)
   })
 
-  it("report their length as soon as the length prefix has arrived", () => {
+  it("reports the length of an incomplete frame as soon as its length prefix has arrived", () => {
     const collector = new FrameCollector()
     const frame = frameOf(8_000_000, { below: () => 1 })
     for (const [at, expected] of [
@@ -67,7 +67,7 @@ describe("the frames of a connection", () => {
     }
   })
 
-  it("count as infinitely long if the length prefix is absurdly large", () => {
+  it("reports an infinite frame length if the length prefix is far too large", () => {
     const collector = new FrameCollector()
     collector.add(Buffer.alloc(16, 0xff))
     expect(collector.frameBytes).toBe(Number.POSITIVE_INFINITY)

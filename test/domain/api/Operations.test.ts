@@ -37,7 +37,7 @@ function table(): string {
   return [head, "|---|---|---|---|---|", ...rows].join("\n")
 }
 
-it("the table of operations in the specification matches the code", () => {
+it("the specification's table of API operations gives each operation the same role, routing and quotas as the code", () => {
   const spec = Manual.page("spec/09-requests-and-connections")
   const from = spec.indexOf(head)
   expect(spec.slice(from, spec.indexOf("\n\n", from))).toBe(table())
