@@ -17,14 +17,14 @@ const record = {
 // checksum is Python's zlib.crc32(b"applied\0" + 0001 + the 29 bytes before it).
 const golden = hex("02 0000000000000007 0000000000000003 0000000000000102 89abcdef ad3af9c4")
 
-describe("AppliedRecord", () => {
-  it("is the golden bytes", () => {
+describe("AppliedRecord, which stores the applied index,", () => {
+  it("encodes a sample to the expected fixed bytes, and decodes them again", () => {
     expect(AppliedRecord.encode(groupId, record)).toEqual(golden)
     expect(Result.getOrThrow(AppliedRecord.decode(groupId, golden))).toEqual(record)
   })
 
   it.prop(
-    "round-trips",
+    "returns the original fields after encoding and decoding, for random field values",
     { groupId: GroupId, index: LogIndex, term: Term, revision: Revision, checksum: Checksum },
     ({ checksum: sidecarChecksum, groupId, index, revision, term }) => {
       const written = { index, term, revision, sidecarChecksum }
@@ -34,7 +34,7 @@ describe("AppliedRecord", () => {
     { arbitrary: { runs: 200, seed: 17 } }
   )
 
-  it("fails for every flipped bit and in another group, naming the record", () => {
+  it("fails to decode if any bit is flipped or the group id differs, with an error that names the record", () => {
     const corrupted = {
       _tag: "RecordCorrupted",
       record: "applied",

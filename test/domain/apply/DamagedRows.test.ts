@@ -89,7 +89,7 @@ function damaged(format: number, at: number, options?: Parameters<typeof member>
   return node
 }
 
-describe.each([2, 3, 4])("damaged rows in format %i", (format) => {
+describe.each([2, 3, 4])("with a damaged row in a state file of format version %i", (format) => {
   it("the node halts if a transaction compares a revision that has a flipped bit", () => {
     const compares = [
       { _tag: "Revision", key, operator: "equal", revision: 1 as Revision }
@@ -108,7 +108,7 @@ describe.each([2, 3, 4])("damaged rows in format %i", (format) => {
     ["range", (store) => store.range({ from: key, until: undefined, limit: 9, bytesMax: 99 })],
     ["remove", (store) => store.remove(key)]
   ])(
-    "the node halts if %s meets damage, even if the state machine catches the error",
+    "the node halts if the state machine's call of %s reads the row, even if the state machine catches the error",
     (_, call) => {
       for (const replaces of [false, true]) {
         const apply = (request: Uint8Array, store: ValueStore) => {
@@ -127,8 +127,8 @@ describe.each([2, 3, 4])("damaged rows in format %i", (format) => {
   )
 })
 
-describe.each([1, 2, 3, 4])("damaged rows in format %i", (format) => {
-  it("a key with a damaged body can be overwritten or deleted", () => {
+describe.each([1, 2, 3, 4])("with a damaged row in a state file of format version %i", (format) => {
+  it("a key can still be overwritten or deleted if its value is damaged but the row's header is intact", () => {
     for (const command of [
       { _tag: "Put", key, value: key },
       { _tag: "Delete", key }
@@ -138,14 +138,14 @@ describe.each([1, 2, 3, 4])("damaged rows in format %i", (format) => {
     }
   })
 
-  it("deleting a key with a damaged header halts the node, unless it is the only member", () => {
+  it("deleting a key whose row header is damaged halts the node, unless the node is the only member", () => {
     expect(damaged(format, places.header).run({ _tag: "Delete", key })).toMatchObject(halted)
     const { run, store } = damaged(format, places.header, { memberCount: 1 })
     expect(run({ _tag: "Delete", key })).toBeUndefined()
     expect(store.reader.range("kv", {})).toEqual([])
   })
 
-  it("the node halts if a lease ends and one of its keys has a damaged header", () => {
+  it("the node halts if a lease ends and one of its keys has a damaged row header", () => {
     const { apply, disk, run } = member(format)
     const leaseId = "ab".repeat(16) as LeaseId
     apply({ _tag: "GrantLease", leaseId, ttlMillis: 60_000 })
@@ -162,13 +162,13 @@ describe.each([1, 2, 3, 4])("damaged rows in format %i", (format) => {
     return { failure: put("b", 40_000) ?? put("c"), history: applier.history }
   }
 
-  it("trimming the history succeeds despite a damaged body", () => {
+  it("trimming the watch history succeeds if a trimmed row has a damaged value but an intact header", () => {
     expect(trimmed(places.body)).toEqual(trimmed(undefined))
     expect(trimmed(undefined).history?.since).toBe(2)
   })
 
   it.each([0, places.header, places.revision])(
-    "trimming the history halts the node if byte %i of a row is damaged, unless it is the only member",
+    "trimming the watch history halts the node if byte %i of a row's header is damaged, unless the node is the only member",
     (at) => {
       expect(trimmed(at).failure).toMatchObject(halted)
       expect(trimmed(at, 1)).toMatchObject({ failure: undefined, history: { since: 3 } })

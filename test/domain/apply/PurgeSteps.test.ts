@@ -61,7 +61,7 @@ function replica(level = Level.purge) {
   return { applier, apply, begin, contents, encrypt, put, store }
 }
 
-it("a purge drops the stored results of the listed writes, refuses their retries, and seals the remaining results", () => {
+it("a purge drops a session's stored results up to a given write, refuses retries of those writes, and encrypts the remaining results", () => {
   const { applier, apply, begin, encrypt, put, store } = replica()
   put(1, 3)
   const begunIndex = begin()
@@ -77,7 +77,7 @@ it("a purge drops the stored results of the listed writes, refuses their retries
   expect([put(4), applier.revision]).toEqual([later, 3])
 })
 
-it("a purge drops the history in bounded steps, including the newest revision", () => {
+it("a purge deletes all earlier watch history, including the newest revision, with a limited number of rows per log entry", () => {
   const { applier, apply, begin, contents, put } = replica()
   put(...Array.from({ length: 1_500 }, (_, at) => at + 1))
   const begunIndex = begin()
@@ -90,7 +90,7 @@ it("a purge drops the history in bounded steps, including the newest revision", 
   expect([contents().history, applier.feed.since]).toEqual([[], 1_501])
 })
 
-it("a purge keeps history written after it began, waits for re-encryption to end, and clears the re-encryption's cursor", () => {
+it("a purge keeps watch history written after it began, waits for a running re-encryption, and erases the key name in that re-encryption's cursor", () => {
   const { applier, apply, begin, contents, encrypt, put } = replica()
   put(1)
   encrypt()
@@ -106,7 +106,7 @@ it("a purge keeps history written after it began, waits for re-encryption to end
   expect([applier.resealing?.next.from.length, contents().history.length]).toEqual([0, 1])
 })
 
-it("a purge command is ignored if the cluster's level is too low, it belongs to an earlier purge, or it comes too early", () => {
+it("a purge command is ignored if the cluster's level is too low, it belongs to an earlier purge, or it skips a stage", () => {
   const low = replica(Level.purge - 1)
   low.begin()
   expect(low.applier.purge).toBeUndefined()

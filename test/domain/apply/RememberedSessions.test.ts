@@ -51,7 +51,7 @@ const bootstrap: Payload.Payload = {
   writers: []
 }
 
-it("a session's write is applied even if the first attempt to apply it was rolled back", () => {
+it("the session cache does not mistake a write for a duplicate if the first attempt to apply the write was rolled back", () => {
   const { apply, applier, store } = replica({ keys: holding() })
   const { missingKeys, outcomes } = apply(put(1), bootstrap)
   expect([outcomes.length, missingKeys.length > 0]).toEqual([1, true])
@@ -71,7 +71,7 @@ it("a cached session is dropped if a restored snapshot does not contain it", () 
   expect(apply(put(2)).outcomes).toMatchObject([{ results: [{ _tag: "SessionUnknown" }] }])
 })
 
-it("a session's byte count stays correct after its results are rewritten", () => {
+it("a session's recorded size equals the size of its stored write results after they are re-encrypted", () => {
   const { apply, store } = replica({ level: Level.packedResults - 1 })
   for (let sequence = 1; sequence <= 5; sequence++) apply(put(sequence))
   apply(bootstrap, { _tag: "EnableStorageEnvelope", storageKeyId: storage.id })

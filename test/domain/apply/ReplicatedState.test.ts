@@ -53,7 +53,7 @@ describe("ReplicatedState", () => {
     expect(Result.getOrThrow(ReplicatedState.load(store.reader, groupId))).toBeUndefined()
   })
 
-  it("loads what was saved: sidecar, registry and applied index", () => {
+  it("loads the same sidecar, writer registry and applied index that were saved", () => {
     const { state, store } = saved()
     expect(state.registry.writers).toHaveLength(1)
     expect(state.registry.rows).toHaveLength(1)
@@ -61,12 +61,12 @@ describe("ReplicatedState", () => {
     expect(Result.getOrThrow(ReplicatedState.load(store.reader, groupId))).toEqual(state)
   })
 
-  it("loads the state of a new cluster", () => {
+  it("loads the initial state of a new cluster unchanged after it was saved", () => {
     const { state, store } = saved(ReplicatedState.initial({ groupId, clusterId }))
     expect(Result.getOrThrow(ReplicatedState.load(store.reader, groupId))).toEqual(state)
   })
 
-  it("says which record is missing", () => {
+  it("fails to load if the applied-index record or the sidecar record is missing, and names that record", () => {
     for (const record of ["applied", "sidecar"] as const) {
       const { store } = saved()
       store.transact((transaction) => transaction.remove(record, singleton))
@@ -79,7 +79,7 @@ describe("ReplicatedState", () => {
     }
   })
 
-  it("refuses an intact sidecar from an older or newer commit", () => {
+  it("fails to load if the sidecar is intact but comes from an older or newer commit than the applied index", () => {
     const { state, store } = saved()
     const older = store.reader.get("sidecar", singleton)!
     const enabled = state.copy()
@@ -105,7 +105,7 @@ describe("ReplicatedState", () => {
     expect(Result.getOrThrow(loaded())).toEqual(state)
   })
 
-  it("reports corruption if a registry row refers to a missing writer", () => {
+  it("fails to load with RecordCorrupted if a row of the writer registry refers to a missing writer", () => {
     const { store } = saved()
     store.transact((transaction) => transaction.remove("writers", Buffer.of(1, 0, 1)))
     expect(failureOf(ReplicatedState.load(store.reader, groupId))).toMatchObject({
@@ -137,7 +137,7 @@ describe("ReplicatedState", () => {
     ).toEqual(["applied", "sidecar"])
   })
 
-  it("saves only the changed row of the writer registry", () => {
+  it("saves only the changed row of the writer registry and the applied index after a writer registers again", () => {
     const { disk, state, store } = saved()
     const next = state.copy()
     next.registry = registered(next.registry, 2)

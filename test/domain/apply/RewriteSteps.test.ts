@@ -101,7 +101,7 @@ const step = ({ apply }: Replica, keyId: KeyId, rowsMax = 7) =>
   apply({ _tag: "Reseal", keyId, rowsMax, bytesMax: 1 << 20 })
 
 describe("a rewrite, which re-encrypts the state under the active data key,", () => {
-  it("leaves no plaintext, and changes no value", () => {
+  it("leaves no stored value or write result in plaintext, and does not change what reads return", () => {
     const node = replica()
     node.apply({ _tag: "OpenSession", sessionId })
     for (let at = 0; at < 50; at++) node.put(`k${at}`, `v${at}`, at + 1)
@@ -131,7 +131,7 @@ describe("a rewrite, which re-encrypts the state under the active data key,", ()
     expect(node.get("k3")).toEqual(before[3])
   })
 
-  it("treats its remaining steps as stale after a rotation, and can begin again with the new data key", () => {
+  it("rejects its remaining steps as Stale if the data key is rotated midway, and can begin again with the new data key", () => {
     const node = replica()
     for (let at = 0; at < 20; at++) node.put(`k${at}`, "v")
     encrypt(node)
@@ -147,7 +147,7 @@ describe("a rewrite, which re-encrypts the state under the active data key,", ()
     expect(node.keysInUse()).toEqual(new Set([newKey.id]))
   })
 
-  it("keeps values readable and watchable after the old key is dropped", () => {
+  it("keeps values readable and watchable after the old data key is removed", () => {
     const node = replica()
     encrypt(node)
     node.apply({ _tag: "KeepHistory", bytesMax: 1 << 20 })
@@ -167,7 +167,7 @@ describe("a rewrite, which re-encrypts the state under the active data key,", ()
     expect(page.rows.map((row) => page.open(row).value)).toHaveLength(20)
   })
 
-  it("keeps the index at which the last plaintext was sealed, across later rotations", () => {
+  it("does not change the recorded index at which the last plaintext was encrypted, if it runs again after a rotation", () => {
     const node = replica()
     node.put("a", "b")
     encrypt(node)
@@ -235,8 +235,8 @@ describe("a rewrite, which re-encrypts the state under the active data key,", ()
   })
 })
 
-describe("the number of seals under the active keys", () => {
-  it("counts each sealed value and result once, and restarts at zero after a rotation", () => {
+describe("the counter of encryptions under the active storage DEK", () => {
+  it("counts each encrypted value and stored write result once, and restarts at zero after a rotation", () => {
     const node = replica()
     expect(node.applier.seals).toBeUndefined()
     node.apply({ _tag: "OpenSession", sessionId })

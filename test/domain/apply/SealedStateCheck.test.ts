@@ -53,12 +53,12 @@ const enabled = () => {
 }
 
 describe("the check that an unencrypted cluster has no sealed state (SPEC §17)", () => {
-  it.each([0, 1, 15, 16, 17, 100])("accepts %i plaintext values", (count) => {
+  it.each([0, 1, 15, 16, 17, 100])("passes for a store of %i plaintext values", (count) => {
     expect(SealedStateCheck.problemOf(initial(), readerOf({ count }))).toBeUndefined()
     expect(SealedStateCheck.problemOf(bootstrapped(), readerOf({ count }))).toBeUndefined()
   })
 
-  it.each([0, 15, 16, 40, 99])("reports a sealed value at position %i of 100", (at) => {
+  it.each([0, 15, 16, 40, 99])("fails if the value at position %i of 100 is sealed", (at) => {
     const reader = readerOf({ count: 100, sealed: [at] })
     const expected = { _tag: "SealedStateNotEnabled", found: "value", appliedIndex: 0 }
     expect(SealedStateCheck.problemOf(initial(), reader)).toMatchObject(expected)
@@ -66,14 +66,14 @@ describe("the check that an unencrypted cluster has no sealed state (SPEC §17)"
     expect(SealedStateCheck.problemOf(enabled(), reader)).toBeUndefined()
   })
 
-  it("reads only a bounded number of values", () => {
+  it("examines only the first valuesMax values, and ignores a sealed value after them", () => {
     const last = SealedStateCheck.valuesMax - 1
     const findingAt = (at: number) =>
       SealedStateCheck.problemOf(initial(), readerOf({ count: last + 100, sealed: [at] }))?.found
     expect([findingAt(last), findingAt(last + 1)]).toEqual(["value", undefined])
   })
 
-  it("reports a registered writer if there are no data keys", () => {
+  it("fails if a writer is registered although the cluster has no data keys", () => {
     const state = initial()
     state.registry = bootstrapped().registry
     expect(SealedStateCheck.problemOf(state, readerOf({ count: 1 }))).toMatchObject({

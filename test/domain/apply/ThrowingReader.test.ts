@@ -13,7 +13,7 @@ const throwing = (error: Error) => {
 }
 
 it.for(Object.entries({ appliedOf, cutoverOf, loadHead, load }))(
-  "%s returns damage as a failure, and rethrows any other error",
+  "the state loader %s returns a failure if the store's reader throws RecordCorrupted, and rethrows any other error",
   ([, read]) => {
     const damage = new RecordCorrupted({ record: "sidecar", groupId, reason: "checksumMismatch" })
     expect(read(throwing(damage), groupId)).toEqual(Result.fail(damage))
