@@ -14,12 +14,12 @@ describe("the audit of the state file for leftover plaintext", () => {
     writtenAnew: at(50)
   }
 
-  it("finds it clean if it was created after the last plaintext value was sealed", () => {
+  it("reports the file as clean if it was created after the last plaintext value was encrypted", () => {
     expect(FileHistory.whyStateMayKeep(clean)).toBeUndefined()
     expect(FileHistory.whyStateMayKeep({ ...clean, writtenAnew: at(51) })).toBeUndefined()
   })
 
-  it("finds it clean without a scrub if the cluster began sealed, unless a value is plaintext", () => {
+  it("reports the file as clean if the cluster was encrypted from the start, unless a value is plaintext", () => {
     const neverAnew = { ...clean, isSealedFromStart: true, writtenAnew: undefined }
     expect(FileHistory.whyStateMayKeep(neverAnew)).toBeUndefined()
     expect(FileHistory.whyStateMayKeep({ ...neverAnew, clearCount: 1 })).toBe("holdsClear")
@@ -31,9 +31,12 @@ describe("the audit of the state file for leftover plaintext", () => {
     ["notWrittenAnew", { writtenAnew: undefined }],
     ["lastClearUnknown", { cleanSince: undefined }],
     ["writtenAnewTooEarly", { writtenAnew: at(49) }]
-  ] as const)("cannot prove it clean, for the reason %s", (reason, wrong) => {
-    expect(FileHistory.whyStateMayKeep({ ...clean, ...wrong })).toBe(reason)
-  })
+  ] as const)(
+    "reports that the file may hold plaintext if one condition for a clean file fails: reason %s",
+    (reason, wrong) => {
+      expect(FileHistory.whyStateMayKeep({ ...clean, ...wrong })).toBe(reason)
+    }
+  )
 })
 
 describe("the audit of the log file for leftover plaintext", () => {
@@ -44,11 +47,11 @@ describe("the audit of the log file for leftover plaintext", () => {
     writtenAnew: at(13)
   }
 
-  it("finds it clean if it has only ever held entries above the marker", () => {
+  it("reports the file as clean if it has only ever held entries above the cutover marker", () => {
     expect(FileHistory.whyLogMayKeep(clean)).toBeUndefined()
   })
 
-  it("finds it clean without a scrub if the cluster began sealed, unless an entry is plaintext", () => {
+  it("reports the file as clean if the cluster was encrypted from the start, unless an entry is plaintext", () => {
     const neverAnew = { ...clean, isSealedFromStart: true, writtenAnew: undefined }
     expect(FileHistory.whyLogMayKeep(neverAnew)).toBeUndefined()
     expect(FileHistory.whyLogMayKeep({ ...neverAnew, clearCount: 1 })).toBe("holdsClear")
@@ -59,7 +62,10 @@ describe("the audit of the log file for leftover plaintext", () => {
     ["holdsClear", { clearCount: 1 }],
     ["notWrittenAnew", { writtenAnew: undefined }],
     ["writtenAnewTooEarly", { writtenAnew: at(12) }]
-  ] as const)("cannot prove it clean, for the reason %s", (reason, wrong) => {
-    expect(FileHistory.whyLogMayKeep({ ...clean, ...wrong })).toBe(reason)
-  })
+  ] as const)(
+    "reports that the file may hold plaintext if one condition for a clean file fails: reason %s",
+    (reason, wrong) => {
+      expect(FileHistory.whyLogMayKeep({ ...clean, ...wrong })).toBe(reason)
+    }
+  )
 })

@@ -71,8 +71,8 @@ const runAudit = (audit: LogAudit) => {
   return audit.entries.count
 }
 
-describe("an audit of the log", () => {
-  it("counts normal entries as plaintext up to the marker, and by data key above it", () => {
+describe("an encryption audit of the Raft log", () => {
+  it("counts normal entries as plaintext up to the cutover marker, and as encrypted, per DEK, above the marker", () => {
     const log = new Log([
       entry(1, clear, "membership"),
       entry(2, clear, "noop"),
@@ -94,7 +94,7 @@ describe("an audit of the log", () => {
     })
   })
 
-  it("counts an entry above the marker as unreadable if it is plaintext or has an unknown key", () => {
+  it("counts an entry above the cutover marker as unreadable if it is plaintext or names an unknown DEK", () => {
     const text = entry(3, Buffer.from("a plain write, where none may be"))
     const log = new Log([entry(1, clear), entry(2, sealed(9)), text, entry(4, sealed(8))])
     expect(runAudit(new LogAudit(log, stateOf({ cutover: 1, applied: 4 })))).toEqual({
@@ -104,7 +104,7 @@ describe("an audit of the log", () => {
     })
   })
 
-  it("finds a marker that is not applied yet, and counts no earlier entry as sealed", () => {
+  it("recognises a cutover marker that is not applied yet, and counts only later entries as encrypted", () => {
     const marker = Command.encode({ _tag: "EnableRaftEnvelope", raftKeyId })
     const log = new Log([
       entry(1, sealed(9)),
@@ -120,7 +120,7 @@ describe("an audit of the log", () => {
     })
   })
 
-  it("reads every page, and counts damaged entries as unreadable", () => {
+  it("counts every entry of a log that is too large for one read, and counts damaged entries as unreadable", () => {
     const large = Buffer.alloc(100_000, "clear")
     const log = new Log(Array.from({ length: 50 }, (_, at) => entry(at + 1, large)))
     log.damaged = new Set([1, 17, 18, 50])

@@ -23,7 +23,7 @@ it.each([
     [{ what: "otherState", path: "state/1" }]
   ]
 ] as const)(
-  "a member's encryption audit with the findings %o reports %o as possible plaintext",
+  "a member's encryption audit lists each place that may still hold plaintext: the audit data %o gives the list %o",
   (findings, remaining) => {
     expect(MemberAudit.leftOf({ ...clean, ...findings } as MemberAudit.MemberAudit)).toEqual(
       remaining

@@ -13,7 +13,7 @@ import { SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
 const groupId = 0 as GroupId
 const sealed = (keyId: number) => Buffer.concat([Buffer.of(1, 0, 0, 0, 0, keyId), Buffer.alloc(40)])
 
-it("a state audit counts values and results as plaintext, sealed or unreadable", () => {
+it("an encryption audit of the state counts each value and each stored write result as plaintext, encrypted or unreadable", () => {
   const tables = {
     ...{ kv: new SortedTable(), sessions: new SortedTable(), history: new SortedTable() }
   }
