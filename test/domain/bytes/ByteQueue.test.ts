@@ -40,7 +40,7 @@ describe("a queue of bytes", () => {
     expect(queue.pieceCount).toBeLessThan(220)
   })
 
-  it("returns a whole chunk without copying it", () => {
+  it("does not copy the bytes if the caller takes exactly one whole chunk", () => {
     const queue = new ByteQueue()
     const piece = Buffer.alloc(5000, 1)
     queue.push(piece)

@@ -16,7 +16,7 @@ describe("ByteReader", () => {
     expect(Result.isSuccess(bytes.end(null))).toBe(true)
   })
 
-  it("reads 2^53 − 1 and refuses 2^53", () => {
+  it("reads the 64-bit number 2^53 − 1, and refuses 2^53 as out of range", () => {
     expect(reader("001fffffffffffff").u64()).toBe(Number.MAX_SAFE_INTEGER)
     const above = reader("00 0020000000000000")
     above.u8()
@@ -42,7 +42,7 @@ describe("ByteReader", () => {
     })
   })
 
-  it("refuses trailing bytes", () => {
+  it("fails with trailingBytes if unread bytes remain at the end of decoding", () => {
     const bytes = reader("0102")
     bytes.u8()
     expect(failureOf(bytes.end(null))).toMatchObject({ reason: "trailingBytes", offset: 1 })
@@ -55,7 +55,7 @@ describe("ByteReader", () => {
     expect(reader("02 00000000").count("u8", 2)).toBe(2)
   })
 
-  it("refuses a number outside its bounds and a block longer than its bytes", () => {
+  it("refuses a number outside the allowed range, and a length prefix that exceeds the remaining bytes", () => {
     const number = reader("05")
     number.within("u8", 1, 4)
     expect(failureOf(number.end(null))).toMatchObject({ reason: "outOfRange", offset: 0 })
@@ -64,28 +64,28 @@ describe("ByteReader", () => {
     expect(failureOf(block.end(null))).toMatchObject({ reason: "truncated", offset: 2 })
   })
 
-  it("refuses an unknown choice with the given reason and its offset", () => {
+  it("refuses a tag byte outside the allowed range, and reports the caller's reason and the byte's offset", () => {
     const bytes = reader("0103")
     expect(bytes.choice(1, 2, "unknownTag")).toBe(1)
     expect(bytes.choice(1, 2, "unknownTag")).toBe(0)
     expect(failureOf(bytes.end(null))).toMatchObject({ reason: "unknownTag", offset: 1 })
   })
 
-  it("refuses a negative length", () => {
+  it("refuses to read a negative number of bytes", () => {
     const bytes = reader("010203")
     bytes.u16()
     bytes.bytes(-2)
     expect(failureOf(bytes.end(null))).toMatchObject({ reason: "truncated", offset: 2 })
   })
 
-  it("returns views of its input, even if the input is part of a larger buffer", () => {
+  it("returns views of its input instead of copies, even if the input is part of a larger buffer", () => {
     const input = new Uint8Array([9, 1, 2, 3, 9]).subarray(1, 4)
     const view = new ByteReader("sample", input).bytes(2)
     input[0] = 7
     expect([...view]).toEqual([7, 2])
   })
 
-  it("refuses any version but the one it is asked for", () => {
+  it("refuses a version byte that is missing or differs from the expected version", () => {
     const bytes = reader("02")
     bytes.version(1)
     expect(failureOf(bytes.end(null))).toMatchObject({ reason: "unknownVersion", offset: 0 })

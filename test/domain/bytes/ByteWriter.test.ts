@@ -20,11 +20,11 @@ describe("ByteWriter", () => {
     )
   })
 
-  it("never hands out a buffer with a byte that was not written", () => {
+  it("throws in done() if a byte of the allocated buffer was not written", () => {
     expect(() => ByteWriter.allocate(2).u8(1).done()).toThrow("exactly the size")
   })
 
-  it("never writes past the end of its range", () => {
+  it("throws instead of writing past the end of its part of a buffer", () => {
     const bytes = Buffer.alloc(4)
     expect(() => ByteWriter.within(bytes, 1, 2).u8(1).u16(2)).toThrow("no more than the size")
     expect(() => ByteWriter.within(bytes, 1, 2).bytes(new Uint8Array(3))).toThrow("no more")

@@ -50,7 +50,7 @@ export function describeTotalDecoder<A, E extends { readonly _tag: string }>(
     else if (encode !== undefined) expect(bytesOf(encode(result.success))).toEqual(before)
   }
 
-  describe(`decoding a ${name}`, () => {
+  describe(`the decoder of the binary format '${name}'`, () => {
     it("accepts valid input", () => {
       for (const bytes of valid) {
         expect(Result.isSuccess(decode(bytes))).toBe(true)
@@ -76,7 +76,7 @@ export function describeTotalDecoder<A, E extends { readonly _tag: string }>(
       }
     })
 
-    it("survives every single changed byte of a short input", () => {
+    it("returns a value or a declared error, and never throws, if one byte of a valid input is changed", () => {
       for (const bytes of valid) {
         for (let at = 0; at < Math.min(bytes.length, 200); at++) {
           for (const value of [0x00, 0x01, 0x02, 0x7f, 0x80, 0xff]) {
@@ -88,12 +88,17 @@ export function describeTotalDecoder<A, E extends { readonly _tag: string }>(
       }
     })
 
-    it.prop("survives random bytes", { bytes: Schema.Uint8Array }, ({ bytes }) => check(bytes), {
-      arbitrary: { runs: 300, seed: 1, size: 60 }
-    })
+    it.prop(
+      "returns a value or a declared error, and never throws, for random bytes",
+      { bytes: Schema.Uint8Array },
+      ({ bytes }) => check(bytes),
+      {
+        arbitrary: { runs: 300, seed: 1, size: 60 }
+      }
+    )
 
     it.prop(
-      "survives random bytes after a valid beginning",
+      "returns a value or a declared error, and never throws, for random bytes after a valid beginning",
       { which: int01(), cut: int01(), tail: Schema.Uint8Array },
       ({ cut, tail, which }) => {
         const bytes = valid[Math.floor(which * valid.length)]!
@@ -103,7 +108,7 @@ export function describeTotalDecoder<A, E extends { readonly _tag: string }>(
     )
 
     it.prop(
-      "survives edits of valid bytes",
+      "returns a value or a declared error, and never throws, if up to four random bytes of a valid input are changed",
       { which: int01(), edits },
       ({ edits, which }) => {
         const bytes = Uint8Array.from(valid[Math.floor(which * valid.length)]!)

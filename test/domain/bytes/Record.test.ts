@@ -10,13 +10,13 @@ const identity: Record.Identity = { label: "label", groupId: 0x0102 as GroupId }
 // Checksum: Python's zlib.crc32(b"label\0" + 0102 + b"body").
 const golden = hex("626f6479 c8055f27")
 
-describe("Record", () => {
-  it("is the golden bytes", () => {
+describe("a checksummed Record", () => {
+  it("encodes a sample body to the expected fixed bytes", () => {
     expect(Record.encode(identity, Buffer.from("body"))).toEqual(golden)
   })
 
   it.prop(
-    "round-trips, and is refused under another label or group",
+    "decodes to the encoded body, but fails to decode under another label or group id",
     { groupId: GroupId, body: Schema.Uint8Array },
     ({ body, groupId }) => {
       const record = Record.encode({ label: "sidecar", groupId }, body)
@@ -36,7 +36,7 @@ describe("Record", () => {
     { arbitrary: { runs: 200, seed: 12 } }
   )
 
-  it("fails for every flipped bit", () => {
+  it("fails to decode if any single bit is flipped", () => {
     for (const { changed } of flippedBits(golden)) {
       expect(failureOf(Record.decode(identity, changed))).toMatchObject({
         reason: "checksumMismatch"
@@ -44,14 +44,14 @@ describe("Record", () => {
     }
   })
 
-  it("does not confuse the end of a label with the bytes of the group", () => {
+  it("fails to decode under a label that is its own label followed by the bytes of its group id", () => {
     const groupId = 0x6162 as GroupId
     const record = Record.encode({ label: "a", groupId }, Buffer.from("x"))
     expect(Result.isFailure(Record.decode({ label: "aab", groupId }, record))).toBe(true)
     expect(() => Record.encode({ label: "a\0b", groupId }, Buffer.from("x"))).toThrow("NUL")
   })
 
-  it("reports a record as malformed if its checksum is valid but its body cannot be decoded", () => {
+  it("is reported as malformed if its checksum is valid but its body cannot be decoded", () => {
     const read = Record.decodeAs(identity, golden, (body) => new ByteReader("sample", body).end(1))
     expect(failureOf(read)).toMatchObject({ record: "label", reason: "malformed" })
     expect(failureOf(Record.decode(identity, hex("000000")))).toMatchObject({ reason: "truncated" })
