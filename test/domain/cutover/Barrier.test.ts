@@ -8,7 +8,7 @@ const t2 = 2 as Term
 const user = (term: Term) => ({ source: "user", term }) as const
 
 describe("the quiescence barrier (SPEC §9, §12)", () => {
-  it("refuses user proposals while closed, and admits encryptionAdmin proposals uncounted", () => {
+  it("refuses user proposals while closed, but admits encryptionAdmin proposals without counting them as in flight", () => {
     const closed = Barrier.close(Barrier.initial)
     expect(Barrier.letIn(closed, user(t1))).toBeUndefined()
     expect(Barrier.letIn(closed, { source: "encryptionAdmin", term: t1 })).toBe(closed)
@@ -23,7 +23,7 @@ describe("the quiescence barrier (SPEC §9, §12)", () => {
     expect(Barrier.isDrained(Barrier.settle(one, { count: 1, term: t1 }))).toBe(false)
   })
 
-  it("does not count proposals of an earlier term, even when they settle late", () => {
+  it("does not count proposals of an earlier term as in flight, and ignores their late completion", () => {
     const one = Barrier.letIn(Barrier.initial, user(t1))!
     const next = Barrier.letIn(Barrier.enterTerm(one, t2), user(t2))!
     expect(next.inflightCount).toBe(1)
@@ -31,12 +31,12 @@ describe("the quiescence barrier (SPEC §9, §12)", () => {
     expect(Barrier.letIn(next, user(t1))!.inflightCount).toBe(1)
   })
 
-  it("throws if more proposals settle than were admitted", () => {
+  it("throws if more proposals complete than it has admitted", () => {
     const one = Barrier.letIn(Barrier.initial, user(t1))!
     expect(() => Barrier.settle(one, { count: 2, term: t1 })).toThrow("in flight")
   })
 
-  it("agrees with a model on the proposals in flight, in every state within five steps", () => {
+  it("counts the same in-flight proposals as a reference model, after every sequence of up to five operations", () => {
     interface World {
       readonly barrier: Barrier.Barrier
       readonly term: Term

@@ -115,7 +115,7 @@ describe("the cutover machine (SPEC §12)", () => {
     })
   })
 
-  it("fails the check with a planted bug that opens the barrier if the caller leaves after the marker", () => {
+  it("is caught by the invariant check if a planted bug opens the barrier when the caller cancels after the marker is proposed", () => {
     const planted: typeof Machine.transition = (state, event) =>
       Machine.mayBeInLog(state) && event._tag === "CallerLeft"
         ? {
@@ -131,7 +131,7 @@ describe("the cutover machine (SPEC §12)", () => {
     expect([...broken]).toEqual(["opened early"])
   })
 
-  it("ends the cutover and opens the barrier if the drain times out or the caller leaves before the marker", () => {
+  it("ends the cutover and opens the barrier if the drain times out, or if the caller cancels during the drain", () => {
     const draining: Machine.CutoverState = { _tag: "Draining", term }
     const open = { _tag: "OpenBarrier" }
     const timedOut = { _tag: "DrainTimedOut" } as const

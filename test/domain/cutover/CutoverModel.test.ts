@@ -149,7 +149,7 @@ const released: Transition = Machine.transition(
 
 /** Each bug breaks a rule of SPEC §12 on purpose, and names the violation that the search must report. */
 const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: string]>> = {
-  "opens the barrier when the caller leaves": [
+  "opens the barrier whenever the caller cancels": [
     { transition: planted((_, { _tag }) => (_tag === "CallerLeft" ? released : undefined)) },
     "opened early"
   ],
@@ -161,7 +161,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
     { transition: planted((_, { _tag }) => (_tag === "MarkerAppended" ? released : undefined)) },
     "opened early"
   ],
-  "waits for a marker of a term that it has left": [
+  "keeps waiting for the marker of an earlier term": [
     {
       transition: planted((state, { _tag }) =>
         _tag === "TermLeft" ? { state, actions: [] } : undefined
@@ -181,7 +181,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
     },
     "shut for ever"
   ],
-  "waits for proposals of a term that it has left": [
+  "keeps waiting for proposals of an earlier term": [
     {
       enterTerm: (barrier, term) => ({
         ...Barrier.enterTerm(barrier, term),
@@ -216,7 +216,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
     },
     "answered MarkerRefused for a marker that is unresolved"
   ],
-  "answers a caller that is gone": [
+  "responds to a caller that has cancelled": [
     {
       transition: planted((state, { _tag }) =>
         _tag === "CallerLeft" && Machine.mayBeInLog(state) ? { state, actions: [] } : undefined
@@ -243,13 +243,13 @@ describe("the model check of the cutover (SPEC §12)", () => {
     expect([...events.keys()].sort()).toEqual(everyEvent)
   }, 120_000)
 
-  it("keeps plaintext below the marker and sealed entries above it without the append guard", () => {
+  it("finds only plaintext entries below the marker and sealed entries above it, even without AppendGuard's check of each append", () => {
     const { states, wrong } = search({ ...rules, isGuarded: false, usersMax: 1 })
     expect([...wrong]).toEqual([])
     expect(states).toBe(46_135)
   }, 120_000)
 
-  it("finds no broken invariant when the node restarts with its state behind its log", () => {
+  it("finds no broken invariant when the node restarts with log entries that it has not applied yet", () => {
     const { events, states, wrong } = search({ ...rules, usersMax: 1, startsMax: 1 })
     expect([...wrong]).toEqual([])
     expect(states).toBe(59_365)
@@ -257,7 +257,7 @@ describe("the model check of the cutover (SPEC §12)", () => {
   }, 120_000)
 
   for (const [name, [broken, wrong]] of Object.entries(bugs)) {
-    it(`catches a planted bug: the node ${name}`, () => {
+    it(`detects the planted bug in which the node ${name}`, () => {
       const result = search({ ...rules, usersMax: 1, ...broken }, wrong)
       expect([...result.wrong.keys()]).toContain(wrong)
     }, 120_000)

@@ -42,7 +42,7 @@ describe("the timings of a cutover", () => {
     expect(ended).toEqual({ end: "CutOver", barrierClosedMillis: 4 + 5 + 12 })
   })
 
-  it("are complete if the engine reports the append and the apply together", () => {
+  it("list the apply step with 0 ms if the engine reports the marker's append and apply together", () => {
     const { stepMillis } = run([
       [4, { _tag: "Drained" }],
       [9, cutOver]
@@ -57,7 +57,7 @@ describe("the timings of a cutover", () => {
     expect(timings.ended).toBeUndefined()
   })
 
-  it("end with the step in which the cutover failed", () => {
+  it("end with the step that was running if the cutover fails by a drain timeout or a change of term", () => {
     const drain = run([[5_000, { _tag: "DrainTimedOut" }]])
     expect(drain.stepMillis).toEqual({ ...preceding, drain: 5_000 })
     expect(drain.ended).toEqual({ end: "DrainTimedOut", barrierClosedMillis: 5_000 })

@@ -47,13 +47,13 @@ const spoilers: ReadonlyArray<readonly [string, (facts: Preflight.Facts) => Pref
   ["SpaceLow", (of) => ({ ...of, spaceLow: new SpaceLow({ freeBytes: 1, freeBytesMin: 2 }) })]
 ]
 
-describe("the preflight of the cutover (SPEC §12)", () => {
-  it("passes on a leader that already seals its values, and returns the current term and raft DEK", () => {
+describe("the check of preconditions before a cutover (SPEC §12)", () => {
+  it("passes on a leader with storage encryption enabled, and returns the current term and raft DEK", () => {
     expect(Preflight.decide(facts)).toEqual(ready)
     expect(Preflight.decideAgain(ready, facts)).toEqual(ready)
   })
 
-  it("refuses with the first reason if two apply, in both the first and the repeated check", () => {
+  it("reports the precondition that the specification lists first if two fail, also when the check is repeated", () => {
     for (const [first, [expected, spoil]] of spoilers.entries()) {
       for (const [, spoilToo] of spoilers.slice(first)) {
         const spoiled = spoil(spoilToo(facts))
@@ -63,7 +63,7 @@ describe("the preflight of the cutover (SPEC §12)", () => {
     }
   })
 
-  it("refuses if the term or the raft DEK has changed since the capability check", () => {
+  it("fails when it is repeated if the term or the raft DEK has changed since the first check", () => {
     const later = { ...facts, intake: { _tag: "Open", term: 4 as Term } as const }
     expect(outcomeOf(Preflight.decideAgain(ready, later))).toBe("NotLeader")
     const active = { ...phase1.active, raft: 8 as KeyId }
