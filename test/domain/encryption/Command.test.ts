@@ -53,8 +53,8 @@ const golden: ReadonlyArray<readonly [Command.Command, Buffer]> = [
 const delivery = Schema.Struct({ keyId: int(1, 0xffffffff), wrapped: Schema.NonEmptyString })
 const writer = Schema.Struct({ nodeName: NodeName, incarnation: Incarnation })
 
-describe("encryption command", () => {
-  it("is the golden bytes", () => {
+describe("the codec of encryption commands", () => {
+  it("encodes each kind of command to the expected fixed bytes, and decodes them again", () => {
     for (const [command, bytes] of golden) {
       expect(Command.encode(command)).toEqual(bytes)
       expect(Result.getOrThrow(Command.decode(bytes))).toEqual(command)
@@ -62,7 +62,7 @@ describe("encryption command", () => {
   })
 
   it.prop(
-    "round-trips a bootstrap",
+    "decodes any encoded Bootstrap command to the original command",
     { storage: delivery, raft: delivery, writers: Schema.Array(writer) },
     ({ raft, storage, writers }) => {
       const deliver = ({ keyId, wrapped }: typeof storage) => ({
@@ -80,7 +80,7 @@ describe("encryption command", () => {
     { arbitrary: { runs: 200, seed: 31 } }
   )
 
-  it("recognises a marker, and only a marker, by its first two bytes", () => {
+  it("recognises a cutover marker, and no other command, by its first two bytes", () => {
     for (const [command, bytes] of golden) {
       expect(Command.isEnableRaftEnvelope(bytes)).toBe(command._tag === "EnableRaftEnvelope")
     }
@@ -90,7 +90,7 @@ describe("encryption command", () => {
     expect(Command.isEnableRaftEnvelope(hex("01 05"))).toBe(false)
   })
 
-  it("refuses key id 0, an unknown purpose, and a wrapped key out of bounds", () => {
+  it("refuses key id 0, an unknown DEK purpose, and a wrapped DEK that is empty or too long", () => {
     const refused = (digits: string) => failureOf(Command.decode(hex(digits)))
     for (const digits of ["05 05 00000000", "05 04 00000000", "05 03 00000000"]) {
       expect(refused(digits)).toMatchObject({ reason: "outOfRange", offset: 2 })
@@ -112,7 +112,7 @@ describe("encryption command", () => {
     expect(refused("05 01 02 00000000 00000001 0001 aa")).toMatchObject({ reason: "outOfRange" })
   })
 
-  it("refuses invalid node names", () => {
+  it("refuses to decode a Bootstrap command with an invalid node name", () => {
     const withName = (digits: string) =>
       Command.decode(hex(`04 00000001 0001 aa 00000002 0001 bb 0001 ${digits} ${"00".repeat(16)}`))
     expect(Result.isSuccess(withName("01 61"))).toBe(true)
@@ -121,7 +121,7 @@ describe("encryption command", () => {
     }
   })
 
-  it("names the opcode or sub-tag it does not know", () => {
+  it("fails to decode an unknown opcode or sub-tag, with an error that names it", () => {
     expect(failureOf(Command.decode(hex("02 00")))).toMatchObject({
       _tag: "UnknownOpcode",
       opcode: 2
@@ -131,7 +131,7 @@ describe("encryption command", () => {
     expect(newer.message).toContain("upgrade this node")
   })
 
-  it("decodes wrapped keys without copying them", () => {
+  it("decodes a wrapped DEK as a view of the input, without copying it", () => {
     const bytes = Buffer.from(golden[2]![1])
     const command = Result.getOrThrow(Command.decode(bytes))
     if (command._tag !== "Rotate") throw new Error("a rotation was encoded")

@@ -18,8 +18,8 @@ const spellings = (bytes: Uint8Array) => [
   [...bytes.subarray(0, 4)].map((byte) => byte.toString(16)).join(" ")
 ]
 
-describe("DataKey and KeyEncryptionKey", () => {
-  it("print as <redacted>, however they are printed", () => {
+describe("creating an encryption key object", () => {
+  it("gives a DEK or KEK that prints as <redacted>, and never shows its bytes, however it is printed", () => {
     for (const key of [
       new DataKey(identity, keyBytes(0x40)),
       new KeyEncryptionKey(keyBytes(0x40))
@@ -42,7 +42,7 @@ describe("DataKey and KeyEncryptionKey", () => {
     }
   })
 
-  it("overwrite their input buffer with zeros when they are created", () => {
+  it("overwrites the input buffer with zeros, for both a DEK and a KEK", () => {
     const dek = keyBytes(0x40)
     const kek = keyBytes(0x60)
     const key = new DataKey(identity, dek)
@@ -52,13 +52,13 @@ describe("DataKey and KeyEncryptionKey", () => {
     expect(new Uint8Array(key.material.export())).toEqual(keyBytes(0x40))
   })
 
-  it("a data key refuses bytes in a shared buffer, and key id 0", () => {
+  it("throws for a DEK whose bytes are part of a larger buffer, or whose key id is 0", () => {
     const pool = new Uint8Array(64)
     expect(() => new DataKey(identity, pool.subarray(0, 32))).toThrow("buffer of their own")
     expect(() => new DataKey({ ...identity, id: Samples.key(0) }, keyBytes(1))).toThrow("no key")
   })
 
-  it("a KEK accepts bytes in a shared buffer, and zeroes only those bytes", () => {
+  it("accepts a KEK whose bytes are part of a larger buffer, and zeroes only those bytes", () => {
     const pool = Buffer.alloc(48, 5)
     pool.set(keyBytes(0x60), 8)
     const kek = new KeyEncryptionKey(pool.subarray(8, 40))
@@ -70,7 +70,7 @@ describe("DataKey and KeyEncryptionKey", () => {
     expect(natural.material.equals(kek.material)).toBe(true)
   })
 
-  it("a KEK refuses a wrong length, or bytes that another KEK has consumed, with a typed error", () => {
+  it("throws KekUnavailable for a KEK of the wrong length, or from a buffer that an earlier KEK has already zeroed", () => {
     const refusalOf = (bytes: Uint8Array) => {
       try {
         new KeyEncryptionKey(bytes)
@@ -93,7 +93,7 @@ describe("DataKey and KeyEncryptionKey", () => {
     expect([refusalOf(zeros), refusalOf(zeros)], "a key of tests").toEqual([undefined, undefined])
   })
 
-  it("a data key exposes its id, purpose and cluster", () => {
+  it("gives a DEK that exposes the id, purpose and cluster id that were passed in", () => {
     const key = new DataKey(identity, keyBytes(0x40))
     expect([key.id, key.purpose, key.clusterId]).toEqual([7, "raft", clusterId])
     expect(key.clusterIdBytes.toString("hex")).toBe(clusterId)

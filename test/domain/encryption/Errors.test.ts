@@ -94,13 +94,13 @@ const samples = [
   new UnknownOpcode({ opcode: 5, subTag: 9 })
 ]
 
-describe("errors of the formats", () => {
+describe("the error classes of encryption, key-value requests, sessions, snapshots and decoding", () => {
   it("each have a sample in this test file", () => {
     const sampled = new Set<unknown>(samples.map((each) => each.constructor))
     expect(classes.filter((each) => !sampled.has(each)).map((each) => each.name)).toEqual([])
   })
 
-  it("survive the JSON encoding of RPC", () => {
+  it("keep their fields and message when they are encoded as JSON for RPC and decoded", () => {
     for (const error of samples) {
       const schema = error.constructor as unknown as Schema.Codec<unknown, unknown>
       const json = JSON.parse(JSON.stringify(Schema.encodeUnknownSync(schema)(error)))

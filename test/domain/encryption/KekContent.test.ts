@@ -30,8 +30,8 @@ const texts: ReadonlyArray<readonly [string, Buffer]> = [
   ["UTF-16 without a byte order mark", utf16(`${hex}\r\n`).subarray(2)]
 ]
 
-describe("the content of a KEK source (SPEC §4)", () => {
-  it.each(texts)("may be %s", (_, content) => {
+describe("the content of a KEK file or other KEK source (SPEC §4)", () => {
+  it.each(texts)("decodes to the 32-byte key if it is written as %s", (_, content) => {
     const read = Result.getOrThrow(KekContent.decode(content))
     expect(read.equals(key)).toBe(true)
     expect(read.buffer.byteLength, "a buffer of its own").toBe(32)
@@ -83,7 +83,7 @@ describe("the content of a KEK source (SPEC §4)", () => {
     [ascii(`+${base64.slice(1, 42)}_`), "notBase64", "43 bytes: text that is neither"],
     [Buffer.alloc(KekContent.bytesMax + 1, 65), "wrongSize", "more than 1024 bytes"]
   ] as const)(
-    "is refused with an exact description if it is in no known format (%#)",
+    "is refused with a description of its size and form if it is not a 32-byte key in a known encoding (case %#)",
     (content, reason, detail) => {
       const problem = KekContent.decode(content)
       if (Result.isSuccess(problem)) return expect.unreachable()

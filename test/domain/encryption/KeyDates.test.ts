@@ -10,7 +10,7 @@ const command = (createdMillis: number, ...ids: ReadonlyArray<number>) => ({
   keyIds: ids as ReadonlyArray<KeyId>
 })
 
-it("KeyDates records a date for each undated key, and drops the dates of retired keys", () => {
+it("KeyDates sets a DEK's creation date only once, and drops the dates of DEKs that the cluster has removed", () => {
   const first = KeyDates.dated(undefined, command(100, 1, 2), keys(1, 2, 3))
   expect([...first]).toEqual([
     [1, 100],

@@ -31,16 +31,16 @@ const expectHmac = (key: typeof raftKey, aadBytes: number, plaintextBytes: numbe
 
 const upTo = (maximum: number) => Schema.Int.check(Schema.isBetween({ minimum: 0, maximum }))
 
-describe("Nonce", () => {
+describe("a derived nonce", () => {
   // Made with Python's `cryptography` (HKDF) and `hmac`, from SPEC §6: key 40…5f.
-  it("is the golden bytes", () => {
+  it("equals the independently computed bytes for a sample DEK, AAD and plaintext", () => {
     const nonce = new Nonce.NonceKey(raftKey.material).nonceOf(aad, plaintext)
     expect(nonce).toEqual(hex("55bba6ec5e9d132d0046773e"))
     expect(raftKey.nonceOf(aad, plaintext)).toEqual(nonce)
   })
 
   it.prop(
-    "differs unless both the AAD and the plaintext are equal",
+    "is the same for two inputs only if both their AAD and their plaintext are equal",
     {
       a: Schema.Struct({ aad: part, plaintext: part }),
       b: Schema.Struct({ aad: part, plaintext: part })
@@ -54,25 +54,25 @@ describe("Nonce", () => {
     { arbitrary: { runs: 1_000, seed: 21 } }
   )
 
-  it("differs for each key, including derived keys", () => {
+  it("differs for the same input under each encryption key, including derived keys", () => {
     const keys = [raftKey, storageKey, kek, storageKey.derived("a"), storageKey.derived("b")]
     const nonces = keys.map((key) => key.nonceOf(aad, plaintext).toString("hex"))
     expect(new Set(nonces).size).toBe(keys.length)
   })
 
-  it("is not computed with the encryption key itself", () => {
+  it("does not use the encryption key itself as its HMAC key", () => {
     expect(raftKey.nonceOf(aad, plaintext)).not.toEqual(hmacOf(raftKey.material, aad, plaintext))
   })
 
   it.prop(
-    "equals the result of createHmac, and zeroes its working memory",
+    "equals the truncated HMAC of node:crypto for random inputs, and leaves the scratch buffer zeroed",
     { use: upTo(20), aadBytes: upTo(300), plaintextBytes: upTo(2 * Nonce.shortBytesMax) },
     ({ aadBytes, plaintextBytes, use }) =>
       expectHmac(storageKey.derived(`use ${use}`), aadBytes, plaintextBytes),
     { arbitrary: { runs: 1_000, seed: 22 } }
   )
 
-  it("equals the result of createHmac at the edges of a block and of a short message", () => {
+  it("equals the truncated HMAC of node:crypto for input lengths around the SHA-256 block size and around shortBytesMax", () => {
     for (let bytes = 0; bytes <= 130; bytes++) {
       expectHmac(raftKey, 0, bytes)
       expectHmac(storageKey, bytes, 0)
@@ -80,7 +80,7 @@ describe("Nonce", () => {
     }
   })
 
-  it("has a key that prints none of its bytes", () => {
+  it("comes from a NonceKey that shows none of its bytes when it is printed", () => {
     expect(inspect(new Nonce.NonceKey(raftKey.material), { showHidden: true })).toBe("NonceKey {}")
   })
 })

@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
 import * as Pkcs11Uri from "../../../src/domain/encryption/Pkcs11Uri.ts"
 
-it("parses an RFC 7512 URI of a hardware key", () => {
+it("parsing a PKCS#11 URI (RFC 7512) returns the module, token, key object and PIN file that it names", () => {
   const module = "/usr/lib/softhsm/libsofthsm2.so"
   expect(
     Pkcs11Uri.parse(
@@ -13,7 +13,7 @@ it("parses an RFC 7512 URI of a hardware key", () => {
   })
 })
 
-it("refuses a PKCS#11 URI that is malformed, or lacks the module or the key", () => {
+it("parsing a PKCS#11 URI fails if the URI is malformed, or names no module or no key object", () => {
   for (const text of [
     ...["", "pkcs11:", "pkcs11:object=kek", "pkcs11:token=t?module-path=/m"],
     ...["pkcs11:object=%zz?module-path=/m", "file:/etc/kek", "pkcs11:object=?module-path=/m"]

@@ -43,7 +43,7 @@ const aadOf = (at: { groupId: number; term: number; index: number }) => {
 }
 
 describe("RaftEnvelope", () => {
-  it("is the golden bytes, 34 more than the body", () => {
+  it("encrypts a sample to the expected fixed bytes, which are 34 bytes longer than the plaintext", () => {
     expect(RaftEnvelope.seal(sealOptions, body)).toEqual(golden)
     expect(golden.length).toBe(body.length + RaftEnvelope.overheadBytes)
     const first = { groupId: GroupId.make(0), term: Samples.term(1), index: Samples.index(1) }
@@ -56,7 +56,7 @@ describe("RaftEnvelope", () => {
   })
 
   it.prop(
-    "opens with another implementation, and opens what another implementation sealed",
+    "can be decrypted by an independent AES-GCM implementation, and decrypts what that implementation encrypted",
     { groupId: GroupId, term: Term, index: LogIndex, body: Schema.Uint8Array },
     ({ body, ...at }) => {
       const sealed = RaftEnvelope.seal({ ...sealOptions, ...at }, body)
@@ -69,7 +69,7 @@ describe("RaftEnvelope", () => {
     { arbitrary: { runs: 100, seed: 23, size: 200 } }
   )
 
-  it("refuses every flipped bit, with the reason that matches the damaged field", () => {
+  it("fails to decrypt if any bit is flipped, with the reason that matches the damaged field", () => {
     for (const { at, changed } of flippedBits(golden)) {
       const reason =
         at === 0 ? "badVersion" : at === 1 ? "badFlag" : at < 6 ? "unknownKeyId" : "tagMismatch"
@@ -77,7 +77,7 @@ describe("RaftEnvelope", () => {
     }
   })
 
-  it("refuses every truncation and a trailing byte", () => {
+  it("fails to decrypt if it is truncated at any byte or has an extra byte", () => {
     const long = RaftEnvelope.seal(sealOptions, Buffer.alloc(40))
     for (let length = 0; length < long.length; length++) {
       const reason = length < 34 ? "truncated" : "tagMismatch"
@@ -87,7 +87,7 @@ describe("RaftEnvelope", () => {
     expect(failureOf(open(longer))).toMatchObject({ reason: "tagMismatch" })
   })
 
-  it("does not open at another group, term or index, or for another cluster", () => {
+  it("fails to decrypt at another group, term or index, or in another cluster", () => {
     for (const at of [
       { groupId: GroupId.make(4) },
       { term: Samples.term(7) },
@@ -104,7 +104,7 @@ describe("RaftEnvelope", () => {
     expect(failureOf(opened)).toMatchObject({ reason: "tagMismatch" })
   })
 
-  it("does not open under another key, nor under a key of the other purpose", () => {
+  it("fails to decrypt with a different raft DEK, with a storage DEK, or without a DEK", () => {
     const other = new DataKey(Samples.raftIdentity, Samples.keyBytes(0x41))
     const wrong = open(golden, { keys: Samples.holding(other) })
     expect(failureOf(wrong)).toMatchObject({ reason: "tagMismatch" })
@@ -129,7 +129,7 @@ describe("RaftEnvelope", () => {
     expect(failureOf(open(empty))).toMatchObject({ reason: "truncated" })
   })
 
-  it("does not open what was sealed as a value under the same key bytes", () => {
+  it("fails to decrypt a storage envelope, even if the storage DEK has the same bytes as the raft DEK", () => {
     const key = new DataKey(Samples.storageIdentity, raftKeyBytes())
     const options = {
       key,
@@ -150,7 +150,7 @@ describe("RaftEnvelope", () => {
     expect(() => RaftEnvelope.sealInto(Buffer.alloc(10), 0, sealOptions, body)).toThrow("inside")
   })
 
-  it("reports the entry's position and the key id when it fails to open", () => {
+  it("reports the entry's group, term and index and the key id when decryption fails", () => {
     const { groupId, index, term } = place
     const failure = failureOf(open(golden.subarray(0, 20)))
     expect(failure).toMatchObject({ groupId, index, term, keyId, reason: "truncated" })
@@ -159,7 +159,7 @@ describe("RaftEnvelope", () => {
   })
 
   it.prop(
-    "never throws, whatever the bytes",
+    "returns RaftUnwrapFailed instead of throwing when it decrypts random bytes",
     { bytes: Schema.Uint8Array },
     ({ bytes }) => {
       expect(failureOf(open(bytes))._tag).toBe("RaftUnwrapFailed")

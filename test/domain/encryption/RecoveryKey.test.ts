@@ -17,7 +17,7 @@ describe("a recovery key", () => {
     }
   })
 
-  it("with a wrong digit or two swapped digits is refused, and the error names the group", () => {
+  it("with a wrong digit or two swapped digits is refused as mistyped, and the error names the six-digit group with the wrong digit", () => {
     for (let at = 0; at < text.length; at++) {
       if (text[at] === "-") continue
       const group = Math.floor(at / 7) + 1

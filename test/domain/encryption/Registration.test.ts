@@ -15,14 +15,14 @@ const registration: Registration.Registration = {
 const golden = hex(`01 a1b2c3d4 02 6e31 202122232425262728292a2b2c2d2e2f 0102
   505152535455565758595a5b5c5d5e5f`)
 
-describe("Registration", () => {
-  it("is the golden bytes", () => {
+describe("the codec of a writer's registration entry", () => {
+  it("encodes a sample to the expected fixed bytes, and decodes them again", () => {
     expect(Registration.encode(registration)).toEqual(golden)
     expect(Result.getOrThrow(Registration.decode(golden))).toEqual(registration)
   })
 
   it.prop(
-    "round-trips",
+    "returns the original fields after encoding and decoding, for random field values",
     {
       keyId: int(1, 0xffffffff),
       nodeName: NodeName,
@@ -38,7 +38,7 @@ describe("Registration", () => {
     { arbitrary: { runs: 200, seed: 32 } }
   )
 
-  it("refuses an unknown version, key id 0 and an invalid node name", () => {
+  it("refuses to decode an unknown version, key id 0 or an invalid node name", () => {
     const refused = (edit: (bytes: Buffer) => void) => {
       const bytes = Buffer.from(golden)
       edit(bytes)
@@ -49,7 +49,7 @@ describe("Registration", () => {
     expect(refused((bytes) => bytes.fill(" ", 6, 7))).toMatchObject({ reason: "outOfRange" })
   })
 
-  it("never truncates an epoch", () => {
+  it("throws instead of truncating a local epoch that does not fit in 16 bits", () => {
     const epoch = 0x10000 as LocalEpoch
     expect(() => Registration.encode({ ...registration, epoch })).toThrow("never truncated")
   })

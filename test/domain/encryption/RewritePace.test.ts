@@ -2,7 +2,7 @@
 import { expect, it } from "vitest"
 import { RewritePace } from "../../../src/domain/encryption/RewritePace.ts"
 
-it("the rate of a rewrite is the mean of the last minute, and resets when the count falls", () => {
+it("the reported speed of a re-encryption is the mean of the last minute, and resets if the progress count goes down", () => {
   const pace = new RewritePace()
   expect(pace.rate()).toBeUndefined()
   pace.look({ atMillis: 0, count: 1_000 })

@@ -35,14 +35,14 @@ const decide = (
 const refusalOf = (decision: Rotation.Decision) =>
   decision._tag === "Refused" ? decision.refusal : undefined
 
-describe("Rotation", () => {
-  it("is allowed for the active key", () => {
+describe("a request to rotate a DEK", () => {
+  it("is allowed if it names the active DEK", () => {
     expect(decide(bootstrapped, raft3)).toEqual({ _tag: "Rotate" })
     expect(decide(rotated, storage7)).toEqual({ _tag: "Rotate" })
     expect(decide(rotated, { purpose: "raft", replaces: key(5) })).toEqual({ _tag: "Rotate" })
   })
 
-  it("returns AlreadyRotated, with the active key and its index, for a key that was replaced", () => {
+  it("returns AlreadyRotated, with the active DEK and the index that created it, if the named DEK was already replaced", () => {
     expect(decide(rotated, raft3)).toEqual({ _tag: "AlreadyRotated", keyId: 5, index: 4 })
     expect(decide(rotated, raft3, true)._tag).toBe("AlreadyRotated")
     expect(Rotation.rotatedOf(bootstrapped, raft3)).toBeUndefined()
@@ -57,7 +57,7 @@ describe("Rotation", () => {
     }
   })
 
-  it("is refused with the key id if the key is unknown or has the other purpose", () => {
+  it("is refused with DekUnknown if the named DEK is unknown, or is a storage DEK named as a raft DEK", () => {
     for (const replaces of [key(7), key(8)]) {
       const refusal = refusalOf(decide(rotated, { purpose: "raft", replaces }))
       expect(refusal).toMatchObject({ _tag: "DekUnknown", purpose: "raft", keyId: replaces })
@@ -65,12 +65,12 @@ describe("Rotation", () => {
     }
   })
 
-  it("is refused during a cutover for the raft key, but not for the storage key", () => {
+  it("is refused during a cutover for the raft DEK, but not for the storage DEK", () => {
     expect(refusalOf(decide(bootstrapped, raft3, true))).toMatchObject({ _tag: "CutoverInFlight" })
     expect(decide(bootstrapped, storage7, true)).toEqual({ _tag: "Rotate" })
   })
 
-  it("is refused if the sidecar already holds the maximum number of keys", () => {
+  it("is refused if the sidecar already holds the maximum number of DEKs", () => {
     const [first] = rotated.keys
     const keys = Array.from({ length: Limits.dataKeysMax - 3 }, (_, at) => ({
       ...first!,

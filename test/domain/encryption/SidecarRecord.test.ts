@@ -49,14 +49,14 @@ const inconsistent = (changes: Partial<SidecarState.SidecarState>) => {
 }
 
 describe("SidecarRecord", () => {
-  it("is the golden bytes", () => {
+  it("encodes a sample to the expected fixed bytes, and decodes them again", () => {
     expect(SidecarRecord.encode(state)).toEqual(golden)
     expect(SidecarRecord.encodeRecord(groupId, state)).toEqual(goldenRecord)
     expect(Result.getOrThrow(SidecarRecord.decode(golden))).toEqual(state)
     expect(Result.getOrThrow(SidecarRecord.decodeRecord(groupId, goldenRecord))).toEqual(state)
   })
 
-  it("stores the index of the last rewrap, if there was a rewrap", () => {
+  it("stores the log index at which the DEKs were last rewrapped for a KEK change, if that has happened", () => {
     const rewrapped = { ...state, rewrappedIndex: index(0x40) }
     const bytes = Buffer.concat([hex("02 0000000000000040"), golden.subarray(1)])
     expect(SidecarRecord.encode(rewrapped)).toEqual(bytes)
@@ -65,7 +65,7 @@ describe("SidecarRecord", () => {
     expect(failureOf(SidecarRecord.decode(none))).toMatchObject({ reason: "outOfRange" })
   })
 
-  it("fails for every flipped bit, and in another group", () => {
+  it("fails to decode if any bit is flipped or the group id differs", () => {
     for (const { changed } of flippedBits(goldenRecord)) {
       expect(failureOf(SidecarRecord.decodeRecord(groupId, changed))).toMatchObject({
         _tag: "RecordCorrupted",
@@ -77,19 +77,19 @@ describe("SidecarRecord", () => {
     expect(failureOf(elsewhere)).toMatchObject({ reason: "checksumMismatch" })
   })
 
-  it("refuses keys that are not in ascending order", () => {
+  it("fails to decode if its DEKs are not in ascending order of key id", () => {
     const swapped = Buffer.from(golden)
     swapped.writeUInt32BE(9, 51)
     expect(failureOf(SidecarRecord.decode(swapped))).toMatchObject({ reason: "notCanonical" })
   })
 
-  it("never writes keys that it could not read back", () => {
+  it("throws when it encodes DEKs that are repeated or not in ascending order of key id", () => {
     for (const keys of [state.keys.toReversed(), [...state.keys, state.keys[1]!]]) {
       expect(() => SidecarRecord.encode({ ...state, keys })).toThrow("ascending")
     }
   })
 
-  it("refuses an active id without a key, or of the wrong purpose", () => {
+  it("refuses to encode a sidecar whose active key id names no DEK, or a DEK of the wrong purpose (storage or raft)", () => {
     const none = key(0)
     const missing = { reason: "activeKeyMissing", keyId: 8 }
     expect(inconsistent({ active: { storage: key(8), raft: key(9) } })).toMatchObject(missing)
@@ -104,7 +104,7 @@ describe("SidecarRecord", () => {
     })
   })
 
-  it("refuses storage or log encryption without a data key, and a cutover that precedes storage encryption", () => {
+  it("refuses to encode a sidecar that has encryption enabled without a DEK, or whose cutover precedes storage encryption", () => {
     const active = { storage: key(0), raft: key(0) }
     const never = index(0)
     expect(inconsistent({ active, raftEnvelopeCutoverIndex: never })).toMatchObject({
@@ -120,14 +120,14 @@ describe("SidecarRecord", () => {
     }
   })
 
-  it("fails with SidecarInconsistent when it decodes an active id without a key", () => {
+  it("fails to decode with SidecarInconsistent if an active key id names no stored DEK", () => {
     const bytes = Buffer.from(golden)
     bytes.writeUInt32BE(8, 17)
     const failure = failureOf(SidecarRecord.decode(bytes))
     expect(failure).toMatchObject({ _tag: "SidecarInconsistent", keyId: 8 })
   })
 
-  it("copies decoded keys out of the input buffer", () => {
+  it("copies the wrapped DEKs when it decodes, so that overwriting the input buffer does not change them", () => {
     const bytes = Buffer.from(golden)
     const { keys } = Result.getOrThrow(SidecarRecord.decode(bytes))
     bytes.fill(0)

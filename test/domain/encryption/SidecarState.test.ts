@@ -46,7 +46,7 @@ function refuses(
 }
 
 describe("SidecarState", () => {
-  it("begins in phase 0, without keys, with nothing sealed", () => {
+  it("begins in phase 0, in which neither log entries nor values are encrypted", () => {
     const state = SidecarState.initial(Samples.clusterId)
     expect(SidecarState.phase(state)).toBe(0)
     expect(SidecarState.isEntrySealed(state, index(1))).toBe(false)
@@ -73,13 +73,13 @@ describe("SidecarState", () => {
     refuses(state, other, { _tag: "AlreadyBootstrapped" })
   })
 
-  it("refuses a bootstrap with one id for both keys", () => {
+  it("refuses a bootstrap that gives the storage DEK and the raft DEK the same key id", () => {
     const state = SidecarState.initial(Samples.clusterId)
     const same = { ...bootstrap, raft: deliver(7) }
     refuses(state, same, { _tag: "KeyIdTaken", keyId: key(7) })
   })
 
-  it("refuses everything but a bootstrap before there are keys", () => {
+  it("refuses to rotate or remove a DEK, or to enable encryption, before the bootstrap has created the DEKs", () => {
     const state = SidecarState.initial(Samples.clusterId)
     for (const command of [rotateRaft, enableStorage, marker]) {
       refuses(state, command, { _tag: "NotBootstrapped" })
@@ -87,7 +87,7 @@ describe("SidecarState", () => {
     refuses(state, { _tag: "Retire", keyId: key(1) }, { _tag: "KeyUnknown", keyId: key(1) })
   })
 
-  it("rotates: the new key is active, the old one stays, a known id is refused", () => {
+  it("activates the new DEK and keeps the old DEK on a rotation, and refuses a new DEK whose id is taken", () => {
     const state = stateAfter(bootstrap, rotateRaft)
     expect(state.active).toEqual({ storage: 7, raft: 5 })
     expect(state.keys.map(({ id }) => id)).toEqual([3, 5, 7])
@@ -97,7 +97,7 @@ describe("SidecarState", () => {
     }
   })
 
-  it("treats a second rotation of the same key as stale", () => {
+  it("refuses a rotation as Stale if the DEK that it replaces is no longer active", () => {
     const state = stateAfter(bootstrap, rotateRaft)
     refuses(state, rotateRaft, { _tag: "Stale" })
     refuses(state, { ...rotateRaft, ...deliver(6) }, { _tag: "Stale" })
@@ -106,7 +106,7 @@ describe("SidecarState", () => {
     expect(SidecarState.apply(state, next, at(3)).state.active).toEqual({ storage: 7, raft: 6 })
   })
 
-  it("refuses a rotation beyond the keys a sidecar may hold", () => {
+  it("refuses a rotation if it already holds the maximum number of DEKs", () => {
     let state = stateAfter(bootstrap)
     const next = (id: number) => ({ ...rotateRaft, replaces: state.active.raft, ...deliver(id) })
     for (let id = 100; state.keys.length < Limits.dataKeysMax; id++) {
@@ -144,13 +144,13 @@ describe("SidecarState", () => {
     refuses(stateAfter(bootstrap), marker, { _tag: "StorageEnvelopeNotEnabled" })
   })
 
-  it("treats a marker as stale if it does not name the active raft DEK", () => {
+  it("refuses a cutover marker as Stale if the marker does not name the active raft DEK", () => {
     refuses(stateAfter(bootstrap, enableStorage, rotateRaft), marker, { _tag: "Stale" })
     const storageKey = { ...marker, raftKeyId: key(7) }
     refuses(stateAfter(bootstrap, enableStorage), storageKey, { _tag: "Stale" })
   })
 
-  it("rewraps exactly the known keys, and changes nothing else", () => {
+  it("replaces the wrapped bytes of all DEKs on a Rewrap command, and refuses a command that does not list exactly the stored DEKs", () => {
     const state = stateAfter(bootstrap, rotateRaft)
     const keys = [7, 3, 5].map((id) => ({ keyId: key(id), wrapped: hex("dd") }))
     const { outcome, state: rewrapped } = SidecarState.rewrap(state, { keys }, { index: index(40) })
@@ -164,7 +164,7 @@ describe("SidecarState", () => {
     }
   })
 
-  it("refuses keys that were wrapped before the last KEK change", () => {
+  it("refuses a Rotate or Rewrap command whose DEKs were wrapped before the last KEK change", () => {
     const before = stateAfter(bootstrap, rotateRaft)
     const keys = before.keys.map(({ id }) => ({ keyId: id, wrapped: hex("dd") }))
     const { state } = SidecarState.rewrap(before, { keys }, { index: index(40) })
@@ -176,7 +176,7 @@ describe("SidecarState", () => {
     expect(inTime.outcome).toEqual({ _tag: "Applied" })
   })
 
-  it("retires a key that is not active", () => {
+  it("removes an inactive DEK on a Retire command, and refuses to remove an active DEK", () => {
     const state = stateAfter(bootstrap, rotateRaft)
     const { state: retired } = SidecarState.retire(state, { keyId: key(3) })
     expect(retired.keys.map(({ id }) => id)).toEqual([5, 7])
@@ -186,7 +186,7 @@ describe("SidecarState", () => {
     }
   })
 
-  it("copies a wrapped key out of its log entry", () => {
+  it("copies a wrapped DEK, so that overwriting the buffer of its log entry does not change it", () => {
     const wrapped = hex("aabb")
     const state = stateAfter({ ...bootstrap, raft: { keyId: key(3), wrapped } })
     wrapped.fill(0)
@@ -194,7 +194,7 @@ describe("SidecarState", () => {
   })
 
   it.prop(
-    "stays consistent under any sequence of commands; phases and the cutover index only advance",
+    "stays consistent under any sequence of commands: the phase never goes back, and the cutover index never changes once set",
     { steps: Schema.Array(Schema.Struct({ what: int(0, 8), id: int(1, 6) })) },
     ({ steps }) => {
       let state = SidecarState.initial(Samples.clusterId)

@@ -28,8 +28,8 @@ const golden = hex(`
 const open = (from: KeyEncryptionKey, wrapped: Uint8Array) =>
   SlottedDek.unwrap({ kek: from, identity }, wrapped)
 
-describe("SlottedDek", () => {
-  it("is the golden bytes, which each of its KEKs opens", () => {
+describe("SlottedDek, a DEK that is wrapped for several KEKs with one slot each,", () => {
+  it("encodes a sample to the expected fixed bytes, which each of its KEKs can unwrap", () => {
     expect(SlottedDek.seal({ slots, isExposed: false }, raftKey)).toEqual(golden)
     for (const from of [kek, other]) {
       const opened = Result.getOrThrow(open(from, golden))
@@ -38,7 +38,7 @@ describe("SlottedDek", () => {
     }
   })
 
-  it("refuses a KEK without a slot and another identity, and never returns a wrong key after a bit flip", () => {
+  it("fails to unwrap with an unlisted KEK or another key id, purpose or cluster, and never yields a wrong DEK after a bit flip", () => {
     expect(failureOf(open(stranger, golden))).toMatchObject({ reason: "unknownKeyId" })
     const identities = [
       { ...identity, purpose: "storage" as const },
@@ -58,21 +58,21 @@ describe("SlottedDek", () => {
     }
   })
 
-  it("reports its slots, and whether it was exposed to a removed KEK", () => {
+  it("reports its slots, and whether it was once wrapped for a KEK that has since been removed", () => {
     expect(SlottedDek.read(golden)).toMatchObject({ slots, isExposed: false })
     const exposed = SlottedDek.seal({ slots: slots.slice(1), isExposed: true }, raftKey)
     expect(SlottedDek.read(exposed)).toMatchObject({ slots: slots.slice(1), isExposed: true })
     expect(failureOf(open(kek, exposed))).toMatchObject({ reason: "unknownKeyId" })
   })
 
-  it("opens a key in the older format without slots", () => {
+  it("also unwraps a DEK in the older format for a single KEK", () => {
     const wrapped = WrappedDek.wrap(kek, raftKey)
     expect(SlottedDek.read(wrapped)).toBeUndefined()
     expect(Result.isSuccess(open(kek, wrapped))).toBe(true)
     expect(Result.isFailure(open(other, wrapped))).toBe(true)
   })
 
-  it("stays within the size limit of a wrapped key when all slots are used", () => {
+  it("stays within the size limit of a wrapped DEK when all slots are used", () => {
     const all = Array.from({ length: KeySlot.countMax }, (_, at) => ({
       name: `${at}`.repeat(24),
       kind: "node" as const,
@@ -83,7 +83,7 @@ describe("SlottedDek", () => {
     expect(SlottedDek.read(wrapped)?.slots).toEqual(all)
   })
 
-  it("accepts a valid public key for a slot, and refuses unusable bytes", () => {
+  it("accepts a KEK's X25519 public key for a slot, and refuses the low-order points 0 and 1", () => {
     expect(KeySlot.isUsable(kek.slotKey)).toBe(true)
     for (const none of ["00".repeat(32), `01${"00".repeat(31)}`]) {
       expect(KeySlot.isUsable(none)).toBe(false)

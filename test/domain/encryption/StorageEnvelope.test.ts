@@ -38,7 +38,7 @@ const aadOf = (at: { groupId: number; revision: number; storeKey: Uint8Array }) 
 }
 
 describe("StorageEnvelope", () => {
-  it("is the golden bytes, 34 more than the value", () => {
+  it("encrypts a sample to the expected fixed bytes, which are 34 bytes longer than the plaintext", () => {
     expect(StorageEnvelope.seal(sealOptions, value)).toEqual(golden)
     expect(golden.length).toBe(value.length + StorageEnvelope.overheadBytes)
     expect(Result.getOrThrow(open(golden))).toEqual(value)
@@ -49,7 +49,7 @@ describe("StorageEnvelope", () => {
   })
 
   it.prop(
-    "opens with another implementation, and opens what another implementation sealed",
+    "can be decrypted by an independent AES-GCM implementation, and decrypts what that implementation encrypted",
     { groupId: GroupId, revision: Revision, storeKey: Schema.Uint8Array, value: Schema.Uint8Array },
     ({ value, ...at }) => {
       const sealed = StorageEnvelope.seal({ ...sealOptions, ...at }, value)
@@ -69,7 +69,7 @@ describe("StorageEnvelope", () => {
     expect(() => StorageEnvelope.sealInto(around, 6, sealOptions, value)).toThrow("inside")
   })
 
-  it("refuses every flipped bit with the reason for the damaged field, including the compression flag", () => {
+  it("fails to decrypt if any bit is flipped, with the reason that matches the damaged field", () => {
     for (const { at, changed } of flippedBits(golden)) {
       const reason =
         at === 0 ? "badVersion" : at === 1 ? "badFlag" : at < 6 ? "unknownKeyId" : "tagMismatch"
@@ -78,7 +78,7 @@ describe("StorageEnvelope", () => {
     }
   })
 
-  it("refuses every truncation and a trailing byte", () => {
+  it("fails to decrypt if it is truncated at any byte or has an extra byte", () => {
     const long = StorageEnvelope.seal(sealOptions, Buffer.alloc(40))
     for (let length = 0; length < long.length; length++) {
       const reason = length < 34 ? "truncated" : "tagMismatch"
@@ -106,7 +106,7 @@ describe("StorageEnvelope", () => {
     expect(failureOf(opened)).toMatchObject({ reason: "tagMismatch" })
   })
 
-  it("does not open under an unknown DEK, nor under one of the other purpose", () => {
+  it("fails to decrypt if its DEK is unknown, or if its key id belongs to a raft DEK", () => {
     for (const keys of [Samples.holding(), Samples.holding(Samples.raftKey)]) {
       expect(failureOf(open(golden, { keys }))).toMatchObject({ keyId, reason: "unknownKeyId" })
     }
@@ -125,7 +125,7 @@ describe("StorageEnvelope", () => {
     expect(failureOf(open(short))).toMatchObject({ reason: "tagMismatch" })
   })
 
-  it("makes the same bytes on every replica", () => {
+  it("encrypts the same input to the same bytes, so that all replicas store the same ciphertext", () => {
     const again = StorageEnvelope.seal(
       { ...sealOptions, storeKey: Uint8Array.from(place.storeKey) },
       value
@@ -134,7 +134,7 @@ describe("StorageEnvelope", () => {
   })
 
   it.prop(
-    "never throws, whatever the bytes",
+    "returns EnvelopeRefused instead of throwing when it decrypts random bytes",
     { bytes: Schema.Uint8Array },
     ({ bytes }) => {
       expect(failureOf(open(bytes))._tag).toBe("EnvelopeRefused")

@@ -87,7 +87,7 @@ const sealers: Record<string, (plaintext: Buffer) => Uint8Array> = {
     SealedNodeKey.seal(key, wrapped, NodeKey.ofSeed(Buffer.from(seed))).previous
 }
 
-it("every kind of envelope has a test vector", () => {
+it("the specification has a test vector for every kind of envelope that it lists", () => {
   const kinds = Array.from(
     Manual.page("spec/05-envelopes").matchAll(/^\| (.+?) \| `[A-Z]` \|/gm),
     ([, kind]) => kind
@@ -95,12 +95,15 @@ it("every kind of envelope has a test vector", () => {
   expect(vectors.map(({ name }) => name)).toEqual(["wrapped DEK", ...kinds])
 })
 
-it.each(vectors)("the code reproduces the test vector: $name", ({ name, plaintext, sealed }) => {
-  expect(Buffer.from(sealers[name]!(plaintext)).toString("hex")).toBe(sealed.toString("hex"))
-})
+it.each(vectors)(
+  "the code encrypts the specification's test vector to the specified bytes, for the envelope kind $name",
+  ({ name, plaintext, sealed }) => {
+    expect(Buffer.from(sealers[name]!(plaintext)).toString("hex")).toBe(sealed.toString("hex"))
+  }
+)
 
 it.each(vectors)(
-  "node:crypto derives the same nonce and decrypts the test vector: $name",
+  "node:crypto alone derives the nonce of the specification's test vector and decrypts it, for the envelope kind $name",
   ({ aad, key, name, plaintext, sealed }) => {
     const body = sealed.subarray(name === "wrapped DEK" ? 1 : 6)
     const length = Buffer.alloc(4)

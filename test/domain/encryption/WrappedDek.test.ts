@@ -31,7 +31,7 @@ const unwrap = (wrapped: Uint8Array, identity: DataKeyIdentity = raftIdentity) =
   WrappedDek.unwrap({ kek, identity }, wrapped)
 
 describe("WrappedDek", () => {
-  it("is the golden bytes, 61 of them", () => {
+  it("wraps a sample DEK into the expected 61 bytes", () => {
     expect(WrappedDek.wrap(kek, raftKey)).toEqual(golden)
     const identity = { id: Samples.key(1), purpose: "storage", clusterId } as const
     const storage = new DataKey(identity, Samples.storageKeyBytes())
@@ -39,19 +39,19 @@ describe("WrappedDek", () => {
     expect(golden.length).toBe(WrappedDek.bytes)
   })
 
-  it("unwraps a key whose nonce was random", () => {
+  it("unwraps a DEK that was wrapped with an arbitrary nonce instead of a derived nonce", () => {
     const key = Result.getOrThrow(unwrap(goldenDrawn))
     expect(new Uint8Array(key.material.export())).toEqual(Samples.raftKeyBytes())
   })
 
-  it("unwraps to the same key, with its identity", () => {
+  it("unwraps to the original DEK, with its key id, purpose and cluster id", () => {
     const key = Result.getOrThrow(unwrap(golden))
     expect(new Uint8Array(key.material.export())).toEqual(Samples.raftKeyBytes())
     expect([key.id, key.purpose, key.clusterId]).toEqual([keyId, "raft", clusterId])
     expect(key.material.equals(raftKey.material)).toBe(true)
   })
 
-  it("opens with another implementation, and opens what another implementation wrapped", () => {
+  it("can be decrypted by an independent AES-GCM implementation, and decrypts what that implementation encrypted", () => {
     const aad = hex(`4b ${clusterId} a1b2c3d4 02`)
     const nonce = golden.subarray(1, 13)
     const other = gcm(Samples.kekBytes(), nonce, aad)
@@ -61,7 +61,7 @@ describe("WrappedDek", () => {
     expect(new Uint8Array(key.material.export())).toEqual(Samples.keyBytes(3))
   })
 
-  it("refuses every flipped bit", () => {
+  it("fails to unwrap if any single bit is flipped", () => {
     for (const { at, changed } of flippedBits(golden)) {
       const reason = at === 0 ? "badVersion" : "tagMismatch"
       const failure = failureOf(unwrap(changed))
@@ -74,7 +74,7 @@ describe("WrappedDek", () => {
     }
   })
 
-  it("refuses every truncation and a trailing byte", () => {
+  it("fails to unwrap if it is truncated at any byte or has an extra byte", () => {
     for (let length = 0; length < golden.length; length++) {
       const failure = failureOf(unwrap(golden.subarray(0, length)))
       expect(failure).toMatchObject({ reason: "truncated" })
@@ -83,7 +83,7 @@ describe("WrappedDek", () => {
     expect(failureOf(longer)).toMatchObject({ reason: "tagMismatch" })
   })
 
-  it("does not unwrap as another key, for another purpose or cluster, or under another KEK", () => {
+  it("fails to unwrap with another key id, purpose, cluster id or KEK", () => {
     for (const identity of [
       { ...raftIdentity, id: Samples.key(keyId + 1) },
       { ...raftIdentity, purpose: "storage" as const },
@@ -97,7 +97,7 @@ describe("WrappedDek", () => {
   })
 
   it.prop(
-    "never throws, whatever the bytes",
+    "returns EnvelopeRefused instead of throwing when it unwraps random bytes",
     { bytes: Schema.Uint8Array },
     ({ bytes }) => {
       expect(failureOf(unwrap(bytes))._tag).toBe("EnvelopeRefused")

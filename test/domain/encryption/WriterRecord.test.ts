@@ -35,14 +35,14 @@ const rowRecord = {
 const decodeTable = (records: Iterable<WriterRecord.TableRecord>) =>
   WriterRecord.decodeTable(groupId, records)
 
-describe("WriterRecord", () => {
-  it("is the golden bytes", () => {
+describe("WriterRecord, which stores the writer registry,", () => {
+  it("encodes a sample to the expected fixed bytes, and decodes them again", () => {
     const records = WriterRecord.changed(groupId, WriterRegistry.empty, registry)
     expect(records).toEqual([writerRecord, rowRecord])
     expect(Result.getOrThrow(decodeTable(records))).toEqual(registry)
   })
 
-  it("writes what a registration has changed and nothing else", () => {
+  it("encodes only the records that a registration has changed", () => {
     const registration = {
       ...Samples.writer,
       keyId: Samples.key(9),
@@ -64,7 +64,7 @@ describe("WriterRecord", () => {
     expect(Result.getOrThrow(decodeTable(table))).toEqual(joined.registry)
   })
 
-  it("fails for every flipped bit of a value or a key, and for a record under another key", () => {
+  it("fails to decode if any bit of a record or of its row key is flipped", () => {
     for (const record of [writerRecord, rowRecord]) {
       for (const { changed: value } of flippedBits(record.value)) {
         const failure = failureOf(decodeTable([{ ...record, value }]))
@@ -77,7 +77,7 @@ describe("WriterRecord", () => {
     }
   })
 
-  it("reports a missing writer record", () => {
+  it("fails to decode if a row refers to a missing writer, or if the writer ids have a gap", () => {
     expect(failureOf(decodeTable([rowRecord]))).toMatchObject({
       record: "writers",
       reason: "missing"
@@ -90,7 +90,7 @@ describe("WriterRecord", () => {
     expect(Result.getOrThrow(decodeTable([]))).toEqual(WriterRegistry.empty)
   })
 
-  it("refuses a row whose first local epoch is zero or above its last local epoch", () => {
+  it("fails to decode a row whose first local epoch is zero or above its last local epoch", () => {
     for (const first of [5, 0]) {
       const rows = [{ ...registry.rows[0]!, firstEpoch: first as LocalEpoch }]
       const records = WriterRecord.changed(groupId, WriterRegistry.empty, { ...registry, rows })

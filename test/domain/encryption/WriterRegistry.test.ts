@@ -33,7 +33,7 @@ function refuses(registry: WriterRegistry.WriterRegistry, each: Registration) {
 }
 
 describe("WriterRegistry", () => {
-  it("allocates ids from 1 up, one to each name and incarnation, and finds them again", () => {
+  it("allocates writer ids from 1 up, one for each node name and incarnation, and returns the same id when asked again", () => {
     const renamed = { ...registration, nodeName: NodeName.make("n2") }
     const registry = registryAfter(registration, other, renamed)
     expect(WriterRegistry.writerIdOf(registry, registration)).toBe(1)
@@ -44,7 +44,7 @@ describe("WriterRegistry", () => {
     expect(again.registry).toBe(registry)
   })
 
-  it("inserts a row for the first epoch under a DEK", () => {
+  it("inserts a row with the local epoch when a writer first registers under a DEK", () => {
     const { outcome, registry } = WriterRegistry.register(WriterRegistry.empty, registration)
     expect(outcome).toEqual({ _tag: "Inserted", writerId: 1 })
     expect(WriterRegistry.rowOf(registry, { keyId: key(9), writerId: id(1) })).toEqual({
@@ -62,7 +62,7 @@ describe("WriterRegistry", () => {
     expect(underOther).toEqual({ _tag: "Inserted", writerId: 1 })
   })
 
-  it("records a greater local epoch as the writer's last epoch, and keeps its first epoch", () => {
+  it("updates a writer's last epoch and keeps its first epoch when the writer registers a greater local epoch", () => {
     const next = { ...registration, epoch: epoch(9), openingId: Samples.otherOpeningId }
     const { outcome, registry } = WriterRegistry.register(registryAfter(registration), next)
     expect(outcome).toEqual({ _tag: "Advanced", writerId: 1 })
@@ -93,7 +93,7 @@ describe("WriterRegistry", () => {
     expect(refuses(registry, { ...cloned, epoch: epoch(1) })).toEqual(rollback)
   })
 
-  it("allocates a writer id but no row for epoch 0, which is a registration on behalf of another node", () => {
+  it("allocates a writer id but records no epoch for a registration with epoch 0, which is made on behalf of another node", () => {
     const onBehalf = { ...registration, epoch: epoch(0) }
     const { outcome, registry } = WriterRegistry.register(WriterRegistry.empty, onBehalf)
     expect(outcome).toEqual({ _tag: "Allocated", writerId: 1 })
@@ -104,7 +104,7 @@ describe("WriterRegistry", () => {
     })
   })
 
-  it("refuses the writer after the 65535th", () => {
+  it("refuses a new writer with WriterIdsExhausted once 65535 writer ids are allocated", () => {
     const writers = Array.from({ length: Limits.writerIdMax }, (_, at) => ({
       writerId: id(at + 1),
       nodeName: NodeName.make(`n${at}`),
@@ -116,7 +116,7 @@ describe("WriterRegistry", () => {
     expect(last.outcome).toEqual({ _tag: "Allocated", writerId: 65535 })
   })
 
-  it("asks for a rotation when an epoch under that DEK nears its maximum", () => {
+  it("reports that a DEK needs a rotation when a local epoch under that DEK nears its maximum", () => {
     const at = (value: number) => registryAfter({ ...registration, epoch: epoch(value) })
     expect(WriterRegistry.needsRotation(at(0xff00), key(9))).toBe(false)
     expect(WriterRegistry.needsRotation(at(0xff01), key(9))).toBe(true)
