@@ -9,7 +9,7 @@ it.each([
   { due: [10], deleted: 10, isGrowing: false, isStalled: true },
   { due: [35, 0, 0], deleted: 10, isGrowing: true, isStalled: true }
 ])(
-  "the expiry backlog reports whether it grows or stalls over an hour: %j",
+  "the backlog of expired keys counts as stalled unless deletions outpace newly due keys, and as growing if they fall behind: %j",
   ({ deleted, due, isGrowing, isStalled }) => {
     const backlog = new Backlog(0)
     for (let second = 0; second < 3_600; second++) {

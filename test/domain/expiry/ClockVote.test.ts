@@ -17,14 +17,14 @@ it.each([
   [[0, 0, 90_000, 90_000], 4, undefined],
   [[0, 10, 20], 3, [10, 10]]
 ])(
-  "the clock readings %j of %i voters give the time range %j",
+  "the cluster's time is a range that a majority of clocks supports, or undefined: the readings %j among %i voters give %j",
   (readings, voterCount, expected) => {
     const vote = ClockVote.of(readings, voterCount)
     expect(vote && [vote.earliest, vote.latest]).toEqual(expected)
   }
 )
 
-it("a minority of wrong clocks never changes the agreed time", () => {
+it("a minority of voters with wrong clocks never changes the time that the cluster uses to expire keys", () => {
   const { below } = seededNumbers(1)
   for (let round = 0; round < 5_000; round++) {
     const voterCount = 1 + below(7)

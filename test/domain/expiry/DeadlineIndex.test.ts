@@ -23,7 +23,7 @@ const expiringPut = (name: string, expiresAt: number): Command.Command => ({
   onFailure: []
 })
 
-it("the formats of expiring keys encode to the golden bytes", () => {
+it("an expiring key's put command, stored value, deadline index row and Expire command encode to the expected fixed bytes", () => {
   const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex")
   const deadline = { key: text("k"), expiresAt: 0x0102 }
   const [time, one] = ["0000000000000102", "0000000000000001"]
@@ -49,7 +49,7 @@ it("the formats of expiring keys encode to the golden bytes", () => {
   expect([damageAt(-2), damageAt(-1)]).toEqual(["head", "body"])
 })
 
-it("a KvFrame keeps a put's deadline, and fails to decode without its last byte", () => {
+it("an encoded batch of writes (KvFrame) keeps a put's expiry deadline, and fails to decode without its last byte", () => {
   const command = expiringPut("k", 1) as KvFrame.Write["command"]
   const frame = KvFrame.encodeWrites([
     { command, content: Command.encode(command), session: undefined }
@@ -60,7 +60,7 @@ it("a KvFrame keeps a put's deadline, and fails to decode without its last byte"
   expect(KvFrame.decodeWrites(frame.subarray(0, -1))._tag).toBe("Failure")
 })
 
-it("the deadline index agrees with a model through puts, deletes, leases and outdated sweeps", () => {
+it("the index of expiry deadlines matches a reference model through random puts, deletes, leases and outdated Expire commands", () => {
   const { below } = seededNumbers(7)
   const { contents, store } = stateOnDisk()
   const state = ReplicatedState.initial({ groupId, clusterId })
