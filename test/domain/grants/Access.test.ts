@@ -22,8 +22,8 @@ const give = (access: Access.Access, grant: Access.Grant) =>
 const take = (access: Access.Access, name: string) =>
   Access.apply(access, { _tag: "RevokeAccess", name })
 
-describe("the table of grants", () => {
-  it("keeps names and keys unique, and agrees with a model over 2,000 random commands", () => {
+describe("the table of access grants", () => {
+  it("keeps client names and pins unique, and matches a reference model over 2,000 random grants and revocations", () => {
     const numbers = seededNumbers(21)
     let access = Access.none
     let model: ReadonlyArray<Access.Grant> = []
@@ -49,7 +49,7 @@ describe("the table of grants", () => {
     }
   })
 
-  it("refuses a grant above the maximum number", () => {
+  it("refuses a new grant once it holds the maximum number of grants", () => {
     let access = Access.none
     for (let number = 0; number < Limits.grantsMax; number++) {
       access = give(access, grantOf(number)).access
@@ -58,7 +58,7 @@ describe("the table of grants", () => {
     expect(access.size).toBe(Limits.grantsMax)
   })
 
-  it("has commands that encode to the golden bytes", () => {
+  it("has commands, such as GrantAccess and RevokeAccess, that encode to the expected fixed bytes", () => {
     const pin = "ab".repeat(32) as Pin
     const grant = grantOf(1, { name: "app", prefix: Buffer.from("o/"), pin })
     const grantBytes = AccessCommand.encode({ _tag: "GrantAccess", grant })

@@ -24,7 +24,7 @@ const stateOf = (
 ) => UsedClusterKeys.fileStateOf(seen, { current, today })
 
 describe("the record of the cluster keys that a client uses", () => {
-  it("starts with the key in the access file, and is written only when it changes", () => {
+  it("starts with the cluster key in the client's access file, and does not change when the client uses the current key again", () => {
     const initial = UsedClusterKeys.given(first)
     expect(stateOf(initial, first, 1)).toBe("current")
     const used = withUses(initial, first, [first, 100])
@@ -36,7 +36,7 @@ describe("the record of the cluster keys that a client uses", () => {
     expect(withUses(old, second, [first, 301], [first, 301])).toBe(old)
   })
 
-  it("says that the old key is needed until the client has used the new one", () => {
+  it("shows that the client still needs a replaced cluster key until the client has used the new key", () => {
     const moment = { current: second, today: 9_000 }
     for (const seen of [UsedClusterKeys.given(first), withUses(undefined, first, [first, 100])!]) {
       expect(UsedClusterKeys.needs(seen, first, moment)).toBe(true)
@@ -48,7 +48,7 @@ describe("the record of the cluster keys that a client uses", () => {
     expect(stateOf(undefined, second, 9_000)).toBe("unknown")
   })
 
-  it("says that both keys are needed while a client uses two access files, and is updated only once a day", () => {
+  it("shows both the old and the new key while the client alternates between them, and changes only once a day", () => {
     let seen = withUses(UsedClusterKeys.given(first), second, [second, 100], [first, 100])
     expect(stateOf(seen, second, 100)).toBe("both")
     let writeCount = 0
@@ -63,7 +63,7 @@ describe("the record of the cluster keys that a client uses", () => {
     expect(stateOf(seen, second, 116)).toBe("current")
   })
 
-  it("says that a metrics scraper needs no cluster key if it trusts the operator's certificate", () => {
+  it("shows that a metrics scraper needs no cluster key if it trusts the operator's TLS certificate instead", () => {
     const { certificate } = UsedClusterKeys
     const scraper = withUses(UsedClusterKeys.given(first), first, [certificate, 100])
     expect(scraper).toEqual([{ keyId: certificate, day: 100 }])
