@@ -17,7 +17,7 @@ const pagesOf = (rows: ReadonlyArray<Record<string, string>>, written: Array<str
     ])
   )
 
-describe("the comparison of members' rows", () => {
+describe("the integrity check that compares rows between members", () => {
   // One letter for each member's row: `-` is no row, and `!` a row that fails its own checks.
   it.each([
     ["aaa", three, ""],
@@ -34,7 +34,7 @@ describe("the comparison of members' rows", () => {
     ["ab", electorate(1, 1), "1 differs, 2 differs"],
     ["aabbb", three, "3 outvoted, 4 outvoted, 5 outvoted"]
   ])(
-    "reports the members that differ, given the rows %s (case %#)",
+    "marks a differing member as `outvoted` if a trusted majority agrees, and otherwise all as `differs`: one letter per member, %s (case %#)",
     (letters, voters, expected) => {
       const rows = [...letters].map((letter) =>
         letter === "-" ? {} : { k: letter.replace("!", "") }
@@ -46,7 +46,7 @@ describe("the comparison of members' rows", () => {
     }
   )
 
-  it("skips rows that were written meanwhile, and rows after the end of the shortest page", () => {
+  it("skips rows that were written during the check, and rows beyond the last key that every member has reached", () => {
     const pages = pagesOf(
       [
         { a: "1", b: "1" },
@@ -70,7 +70,7 @@ it.each([
   [false, [1], undefined],
   [false, [2, 3], undefined]
 ])(
-  "if member 1 of three has differing rows (%s) and the members %j agree, its integrity verdict is %s",
+  "the integrity verdict on member 1 of three depends on which members agree: its rows differ: %s, agreeing members: %j, verdict: %s",
   (hasDifference, agreeing, verdict) => {
     const cluster = { agreeing: ids(...agreeing), memberCount: 3 }
     expect(Comparison.verdictOf({ id: 1 as MemberId, hasDifference }, cluster, three)).toBe(verdict)
