@@ -87,8 +87,8 @@ const operationOf = ({ _tag, key, value }: typeof anyOperation.Type): Txn.Operat
 const branchOf = (operations: ReadonlyArray<typeof anyOperation.Type>) =>
   [...new Map(operations.map((each) => [each.key, each])).values()].slice(0, 128).map(operationOf)
 
-describe("KV command", () => {
-  it("is the golden bytes, and within its limits", () => {
+describe("a key-value command", () => {
+  it("of each kind passes validation, encodes to the expected fixed bytes, and decodes from them", () => {
     for (const [command, encoded] of golden) {
       expect(Command.encode(command)).toEqual(encoded)
       expect(Result.getOrThrow(Command.decode(encoded))).toEqual(command)
@@ -97,7 +97,7 @@ describe("KV command", () => {
   })
 
   it.prop(
-    "round-trips transactions",
+    "with a random transaction is unchanged after encoding and decoding",
     {
       compares: Schema.Array(
         Schema.Struct({
@@ -144,7 +144,7 @@ describe("KV command", () => {
     ])
   })
 
-  it("enforces the same limits on keys, values and counts when validating and when decoding", () => {
+  it("is refused by both validation and decoding if a key, a value or a count is outside its limits", () => {
     const long = Buffer.alloc(Limits.keyBytesMax + 1)
     const large = Buffer.alloc(Limits.valueBytesMax + 1)
     const get = (each: Buffer) => ({ _tag: "Get" as const, key: each })
@@ -186,7 +186,7 @@ describe("KV command", () => {
     expect(Command.refusalOf(half)?._tag).toBe("RangeLimitOutOfRange")
   })
 
-  it("accepts what is exactly at its limits", () => {
+  it("is accepted if its key size, value size or number of operations is exactly at the limit", () => {
     const longest = Buffer.alloc(Limits.keyBytesMax, 1)
     const largest = Buffer.alloc(Limits.valueBytesMax)
     const many = Array.from({ length: 128 }, (_, at) => ({
@@ -203,7 +203,7 @@ describe("KV command", () => {
     }
   })
 
-  it("refuses a request above 4 MiB, when validating and when decoding", () => {
+  it("is refused by both validation and decoding if it is larger than 4 MiB", () => {
     const value = Buffer.alloc(Limits.valueBytesMax)
     const puts = ["a", "b", "c", "d"].map((each) => ({
       _tag: "Put" as const,
@@ -217,7 +217,7 @@ describe("KV command", () => {
     })
   })
 
-  it("refuses tags and operators it does not know", () => {
+  it("fails to decode if it has an unknown tag or comparison operator", () => {
     const refused = (digits: string) => failureOf(Command.decode(hex(digits)))
     for (const tag of ["00 6b", "07 6b", "ff"]) {
       expect(refused(tag)).toMatchObject({ reason: "unknownTag" })

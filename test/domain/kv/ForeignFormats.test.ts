@@ -54,7 +54,7 @@ it.each([
     /in 1 of.* lines 2, 3;/
   ]
 ] as const)(
-  "an import reads %s, sample %#, in any encoding and any chunk size",
+  "an import reads the same keys and values from the %s format as whole UTF-8 and as byte-by-byte UTF-16 (case %#)",
   (format, text, entries, warning) => {
     const whole = read(format, [Buffer.from(text)])
     expect([whole.error, whole.entries]).toEqual([undefined, entries])
@@ -74,7 +74,7 @@ it.each([
   ["consul", consul],
   ["vault", versioned(secret)]
 ] as const)(
-  "an import refuses %s if it is cut anywhere, doubled, or read as another format",
+  "an import refuses a dump from %s if the dump is truncated at any byte, given twice, or read as another format",
   (format, text) => {
     for (let length = 0; length < text.length; length++) {
       expect(read(format, [Buffer.from(text.slice(0, length))]).error).toBeDefined()
@@ -105,14 +105,17 @@ it.each([
   ["jsonl", flagged, /--format consul/],
   ["jsonl", blank, /--format etcd/],
   ["jsonl", "A=zqzq", /--format env/]
-] as const)("an import refuses %s, sample %#, without quoting it", (format, text, reason) => {
-  const { entries, error } = read(format, [Buffer.from(text)])
-  expect(entries).toEqual({})
-  expect(error).toMatch(reason)
-  expect(error).not.toContain("zqzq")
-})
+] as const)(
+  "an import refuses invalid input in the %s format, with an error that gives the reason but quotes no content (case %#)",
+  (format, text, reason) => {
+    const { entries, error } = read(format, [Buffer.from(text)])
+    expect(entries).toEqual({})
+    expect(error).toMatch(reason)
+    expect(error).not.toContain("zqzq")
+  }
+)
 
-it("an env import keeps unknown escapes, and warns exactly if Node.js would read another value", () => {
+it("an import of a .env file accepts unknown escapes, and warns about exactly those values that Node.js would parse differently", () => {
   const parts = ["", "x", " ", "#", "=", "\\d", "\\n", "\\r", "\\\\", "\\$", '\\"']
   const values = parts.flatMap((first) => parts.map((second) => `${first}${second}z`))
   for (const quote of ["", '"', "'", "`"]) {

@@ -16,7 +16,7 @@ const hexOf = (entries: ReadonlyArray<ExportedEntry>) =>
     [key, value].map((bytes) => Buffer.from(bytes).toString("hex")).join(" ")
   )
 
-describe("JSON lines of keys and values", () => {
+describe("imported JSON lines of keys and values", () => {
   it("are parsed as text or base64, with fields in any order, and with or without a final line break", () => {
     const lines = [
       '{"key":"b","value":"Zürich"}',
@@ -34,7 +34,7 @@ describe("JSON lines of keys and values", () => {
     expect(Result.getOrThrow(read(""))).toEqual([])
   })
 
-  it("may be the entries that `kv range --json` prints", () => {
+  it("may be the output of `kv range --json`, but are refused if a text field and its base64 field disagree", () => {
     const printed =
       '{"key":"a","keyBase64":"YQ==","value":"1","valueBase64":"MQ==","revision":3,"createRevision":1}'
     expect(hexOf(Result.getOrThrow(read(printed)))).toEqual(["61 31"])
@@ -51,7 +51,7 @@ describe("JSON lines of keys and values", () => {
     "false",
     "[]",
     '{"2": null, "1": [{"value": "},\\"\\\\"}], "u": "\\u00fc"}'
-  ])("store a value that is not text as its JSON text: %s", (value) => {
+  ])("keep a value that is not a JSON string as its exact JSON text: %s", (value) => {
     for (const line of [
       `{"key":"value\\":","value":${value}}`,
       ` { "valu\\u0065" : ${value} , "revision": {"value": 1}, "key": "a" } `,
@@ -61,7 +61,7 @@ describe("JSON lines of keys and values", () => {
     }
   })
 
-  it("are refused with the line and the field at fault, without quoting the input", () => {
+  it("are refused if a line is invalid, with an error that names the line and the field but quotes no input", () => {
     const secret = "s3cret"
     const cases: ReadonlyArray<readonly [line: string, where: string]> = [
       [secret, "(syntax): not JSON (remove comments"],
@@ -92,7 +92,7 @@ describe("JSON lines of keys and values", () => {
     expect(failureOf(read(latin1))).toMatchObject({ line: 1, reason: "notUtf8" })
   })
 
-  it("can hold the largest value, however JSON escapes it", () => {
+  it("may hold a value of the maximum size, even if JSON escapes every byte", () => {
     const value = "\u0000".repeat(Limits.valueBytesMax)
     const valueBase64 = Buffer.from(value).toString("base64")
     const [entry] = Result.getOrThrow(read(JSON.stringify({ key: "a", value, valueBase64 })))

@@ -88,12 +88,12 @@ const txn = (...onSuccess: ReadonlyArray<Operation>) =>
 const stores = [
   { name: "a plaintext store", plainUntil: never },
   { name: "a sealed store", plainUntil: 0 },
-  { name: "a store that began to seal at some time", plainUntil: 30 }
+  { name: "a store that encrypts its values after revision 30", plainUntil: 30 }
 ]
 
 for (const { name, plainUntil } of stores) {
-  describe(`KvMachine over ${name}`, () => {
-    it("agrees with a model on the result and revision of every request", () => {
+  describe(`with the key-value state machine on ${name}`, () => {
+    it("every random request returns the same result and revision as a reference model", () => {
       const seen = new Set<string>()
       for (let seed = 1; seed <= 20; seed++) {
         const numbers = seededNumbers(seed)
@@ -173,7 +173,7 @@ for (const { name, plainUntil } of stores) {
       expect(exact.entries).toHaveLength(4)
     })
 
-    it("a transaction that would read too much changes nothing", () => {
+    it("a transaction whose reads exceed the byte limit returns TxnReadTooLarge, and writes nothing", () => {
       const real = machine({ plainUntil })
       const value = Buffer.alloc(Limits.valueBytesMax)
       for (const key of ["a", "b", "c", "d"]) real.apply(put(key, value))
@@ -201,7 +201,7 @@ for (const { name, plainUntil } of stores) {
 }
 
 describe("a transaction", () => {
-  it("takes one revision, or none if it changes nothing", () => {
+  it("advances the revision by one for all its writes, or not at all if it changes nothing", () => {
     const real = machine({ plainUntil: 0 })
     expect(real.apply(txn(put("a", "1"), put("b", "2"), remove("c")))).toMatchObject({
       revision: 1,
@@ -234,7 +234,7 @@ describe("a transaction", () => {
   })
 })
 
-describe("a query", () => {
+describe("a read-only query to the key-value state machine", () => {
   it("throws if it contains a write", () => {
     const { read } = machine({ plainUntil: never })
     const onFailure = { ...txn(), onFailure: [put("a", "1")] }

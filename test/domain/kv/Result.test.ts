@@ -58,8 +58,8 @@ const golden: ReadonlyArray<readonly [KvResult.KvResult, Buffer]> = [
   ]
 ]
 
-describe("KV result", () => {
-  it("is the golden bytes", () => {
+describe("the result of a key-value command", () => {
+  it("encodes to the expected fixed bytes, and decodes from them, for each kind of result", () => {
     for (const [result, bytes] of golden) {
       expect(KvResult.encode(result)).toEqual(bytes)
       expect(Result.getOrThrow(KvResult.decode(bytes))).toEqual(result)
@@ -67,7 +67,7 @@ describe("KV result", () => {
   })
 
   it.prop(
-    "round-trips entries",
+    "is unchanged after encoding and decoding if it holds random entries of a range read",
     {
       isComplete: Schema.Boolean,
       entries: Schema.Array(
@@ -95,7 +95,7 @@ describe("KV result", () => {
     { arbitrary: { runs: 200, seed: 52, size: 30 } }
   )
 
-  it("refuses tags it does not know, revisions out of range, and results inside results", () => {
+  it("fails to decode if it has an unknown tag, a revision out of range, or a transaction result inside another", () => {
     const refused = (digits: string) => failureOf(KvResult.decode(hex(digits)))
     for (const digits of ["00", "0a", "ff"]) {
       expect(refused(digits)).toMatchObject({ reason: "unknownTag" })

@@ -19,8 +19,8 @@ const goldenPlain = hex("00 0000000000000304 0000000000000102 76")
 const lease = "0123456789abcdef0123456789abcdef" as LeaseId
 const goldenLeased = hex(`05 0000000000000304 0000000000000102 ${lease} 76`)
 
-describe("value header", () => {
-  it("is the golden bytes", () => {
+describe("the header of a stored value", () => {
+  it("encodes to the expected fixed bytes for an encrypted, a plaintext and a leased value", () => {
     expect(Value.encode(sealed)).toEqual(golden)
     expect(Value.encode({ ...sealed, isSealed: false })).toEqual(goldenPlain)
     expect(Result.getOrThrow(Value.decode(golden))).toEqual(sealed)
@@ -30,14 +30,14 @@ describe("value header", () => {
     expect(goldenLeased.length).toBe(Value.headerBytesOf({ lease }) + 1)
   })
 
-  it("can be allocated with room for the value, which the caller then writes in place", () => {
+  it("gives the same bytes as `encode` if it is allocated with space for the value, which is then written in place", () => {
     const stored = Value.allocate(sealed, 1)
     stored.write("v", Value.headerBytes)
     expect(stored).toEqual(golden)
   })
 
   it.prop(
-    "round-trips",
+    "is unchanged after encoding and decoding, for any revisions and value",
     {
       isSealed: Schema.Boolean,
       a: int(1, Limits.revisionMax),
@@ -57,7 +57,7 @@ describe("value header", () => {
     { arbitrary: { runs: 200, seed: 53 } }
   )
 
-  it("refuses every flag but those for sealed, leased and expiring", () => {
+  it("fails to decode if it has any flag other than sealed, leased or expiring", () => {
     for (let flags = 2; flags < 256; flags++) {
       if ([4, 5, 8, 9].includes(flags)) continue
       const bytes = Buffer.from(golden)
@@ -66,7 +66,7 @@ describe("value header", () => {
     }
   })
 
-  it("refuses a revision of 0 or beyond 2^48 − 1, and one created after it was written", () => {
+  it("fails to decode if a revision is 0 or above 2^48 − 1, or if createRevision is above revision", () => {
     const refused = (at: string, created: string) =>
       failureOf(Value.decode(hex(`00 ${at} ${created}`)))
     for (const [at, created] of [
