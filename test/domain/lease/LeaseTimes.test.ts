@@ -28,7 +28,7 @@ it("a lease expires after its time to live, counted from the last renewal", () =
   expect(times.isOver(leaseId)).toBe(true)
 })
 
-it("a lease's countdown ignores a long pause of the leader, and a clock that goes back", () => {
+it("a lease's countdown advances by at most stepMillisMax during a long pause of the leader, and ignores a clock that goes back", () => {
   const times = running()
   times.look(51_000)
   // The leader was paused for an hour, so it has not received the holder's renewals yet.
@@ -39,7 +39,7 @@ it("a lease's countdown ignores a long pause of the leader, and a clock that goe
   expect(times.over()).toEqual([])
 })
 
-it("a lease gets its full time again when a node regains the leadership", () => {
+it("a lease gets its full time to live again when a node regains the leadership", () => {
   const times = running()
   times.look(51_000)
   times.look(52_000)
@@ -49,7 +49,7 @@ it("a lease gets its full time again when a node regains the leadership", () => 
   expect(times.remainingMillis(leaseId)).toBe(3_000)
 })
 
-it("a lease expires sooner once its stored time is shortened, and leases are counted by owner", () => {
+it("a lease expires sooner once its stored time to live is shortened, and the leader counts the leases of each client separately", () => {
   const times = running()
   times.look(51_000)
   times.know([{ ...lease, ttlMillis: 500 }], Number.POSITIVE_INFINITY)
