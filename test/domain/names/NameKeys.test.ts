@@ -63,41 +63,41 @@ const strangers = Object.entries({
   salt: NameKeys.make(groupId, { ...head, salt: Buffer.alloc(16, 0x5b) }, dataKeyOf(7)),
   group: NameKeys.make(4 as GroupId, head, dataKeyOf(7)),
   "key id": NameKeys.make(groupId, head, dataKeyOf(8)),
-  "key with the same id": NameKeys.make(groupId, head, likeKey(clusterId, 8)),
+  "DEK with the same id": NameKeys.make(groupId, head, likeKey(clusterId, 8)),
   cluster: NameKeys.make(groupId, head, likeKey("cd".repeat(16), 7))
 })
 
-describe("the envelopes of a sealed file", () => {
+describe("in a state file with encrypted key names", () => {
   const node = keys.sealNode(258, leaf)
   const record = keys.sealRecord("members", grantKey, grant)
 
-  it("a leaf of the name tree encrypts to the golden bytes, with its name count and key id readable in the header", () => {
+  it("a leaf of the name tree encrypts to independently computed bytes, with its name count and key id readable in the header", () => {
     expect(node.toString("hex")).toBe(`0001${envelopeOf(7, "T", "0000000001020001", leaf)}`)
     expect(NameKeys.headerOf(node)).toEqual({ names: 1, keyId: 7 })
     expect(keys.openNode(258, node)).toEqual(leaf)
   })
 
-  it("a branch node of the name tree encrypts to the golden bytes, with a name count of 0 in its header", () => {
+  it("a branch node of the name tree encrypts to independently computed bytes, with a name count of 0 in its header", () => {
     const row = keys.sealNode(0, branch)
     expect(row.toString("hex")).toBe(`0000${envelopeOf(7, "T", "0000000000000000", branch)}`)
     expect(keys.openNode(0, row)).toEqual(branch)
   })
 
-  it("a private record has the golden bytes", () => {
+  it("a record that may contain a key name, such as a grant, encrypts to independently computed bytes", () => {
     expect(record.toString("hex")).toBe(`80${envelopeOf(7, "P", "0102617070", grant)}`)
     const progress = keys.sealRecord("sidecar", hex("01"), grant)
     expect(progress.toString("hex")).toBe(`80${envelopeOf(7, "P", "0201", grant)}`)
     expect(keys.openRecord("members", grantKey, record)).toEqual(grant)
   })
 
-  it("every flipped bit and every other length is refused", () => {
+  it("a name tree node or a record fails to decrypt if any bit is flipped, or if it is truncated or extended", () => {
     for (const row of damaged(node)) expect(() => keys.openNode(258, row)).toThrow(RecordCorrupted)
     for (const row of damaged(record)) {
       expect(() => keys.openRecord("members", grantKey, row)).toThrow(RecordCorrupted)
     }
   })
 
-  it("a row fails to decrypt if it is moved to another node id, table or row key, or its name count is changed", () => {
+  it("a row fails to decrypt if it is moved to another tree node id, table or row key, or its name count is changed", () => {
     const recounted = Buffer.concat([hex("0002"), node.subarray(2)])
     const asRecord = Buffer.concat([hex("80"), node.subarray(2)])
     const attempts = [
@@ -112,7 +112,7 @@ describe("the envelopes of a sealed file", () => {
   })
 
   it.each(strangers)(
-    "neither a name tree node nor a record decrypts with another %s",
+    "neither a name tree node nor a record decrypts with a name key that was made for another %s",
     (_, other) => {
       expect(() => other.openNode(258, node)).toThrow(RecordCorrupted)
       expect(() => other.openRecord("members", grantKey, record)).toThrow(RecordCorrupted)
@@ -120,7 +120,7 @@ describe("the envelopes of a sealed file", () => {
     }
   )
 
-  it("a plaintext private record is never mistaken for a sealed record", () => {
+  it("the plaintext record of a grant or of re-encryption progress is never mistaken for an encrypted record", () => {
     const index = 1 as LogIndex
     const progress = RewriteRecord.encode(groupId, {
       ...{ keyId: 0x80808080 as KeyId, begunIndex: index, endedIndex: index, clearUntil: index },
@@ -134,19 +134,19 @@ describe("the envelopes of a sealed file", () => {
   })
 })
 
-describe("the earlier name keys that a sealed file carries", () => {
+describe("the earlier name keys that a sealed file keeps after DEK rotations", () => {
   const second = keys.rotated(dataKeyOf(8))
   const third = second.rotated(dataKeyOf(9))
   const newest = NameKeys.make(groupId, head, dataKeyOf(9))
 
-  it("have the golden bytes", () => {
+  it("are stored encrypted under the active name key, and match independently computed bytes", () => {
     const carried = [7, 8].map((id) => `0000000${id}${clusterId}${fileKeyOf(id).toString("hex")}`)
     const bodyOf = (source: NameKeys.NameKeys) => source.record().subarray(0, -4).toString("hex")
     expect(bodyOf(third)).toBe(headHex + envelopeOf(9, "K", headHex, hex(carried.join(""))))
     expect(bodyOf(keys)).toBe(headHex + envelopeOf(7, "K", headHex, hex("")))
   })
 
-  it("decrypt the name tree nodes of every earlier key, given only the active data key", () => {
+  it("still decrypt their name tree nodes when the file is reopened with only the active DEK", () => {
     const reopened = newest.withCarriedOf(recordOf(third))
     for (const source of [keys, second, third]) {
       expect(reopened.openNode(1, source.sealNode(1, leaf))).toEqual(leaf)
@@ -154,7 +154,7 @@ describe("the earlier name keys that a sealed file carries", () => {
     expect(NameKeys.headerOf(reopened.sealNode(1, leaf)).keyId).toBe(9)
   })
 
-  it("still decrypt their name tree nodes if an earlier cluster created the key", () => {
+  it("still decrypt their name tree nodes if their DEK was created under another cluster id", () => {
     const earlier = NameKeys.make(groupId, head, likeKey("cd".repeat(16), 7))
     const reopened = newest.withCarriedOf(recordOf(earlier.rotated(dataKeyOf(9))))
     expect(reopened.openNode(1, earlier.sealNode(1, leaf))).toEqual(leaf)
@@ -165,7 +165,7 @@ describe("the earlier name keys that a sealed file carries", () => {
     expect(() => reopened.openNode(1, keys.sealNode(1, leaf))).toThrow(RecordCorrupted)
   })
 
-  it("are refused if the envelope or the head of the record has changed", () => {
+  it("fail to load if their ciphertext, or a plaintext field of the record that stores them, was changed", () => {
     const record = recordOf(third)
     const changed = [
       ...Array.from(damaged(record.envelope), (envelope) => ({ ...record, envelope })),
@@ -175,7 +175,7 @@ describe("the earlier name keys that a sealed file carries", () => {
     for (const each of changed) expect(() => newest.withCarriedOf(each)).toThrow(RecordCorrupted)
   })
 
-  it("are not printed", () => {
+  it("print as <redacted>", () => {
     const { active, carried } = third
     expect(inspect([active, ...carried])).toBe("[ <redacted>, <redacted>, <redacted> ]")
   })

@@ -142,38 +142,44 @@ describe("NameTree", () => {
     { nodeBytesMax: 300, longShare: 5, height: 4 },
     { nodeBytesMax: 4_000, longShare: 0, height: 2 },
     { nodeBytesMax: 4_000, longShare: 40, height: 4 }
-  ])("agrees with a sorted list: nodes of $nodeBytesMax bytes, $longShare% long names", (shape) => {
-    let height = 0
-    for (let seed = 1; seed <= 2; seed++) {
-      const numbers = seededNumbers(seed * shape.nodeBytesMax + shape.longShare)
-      const tree = new Tree(shape.nodeBytesMax)
-      for (let step = 0; step < 30; step++) {
-        const batch = drawBatch(tree, numbers, shape.longShare)
-        tree.change(batch)
-        const probes = [1, 2, 3].map(() => drawName(numbers, shape.longShare))
-        expectAgreement(tree, [...probes, ...batch.keys()])
-        height = Math.max(height, tree.height)
+  ])(
+    "matches a sorted list through random changes, with tree nodes of $nodeBytesMax bytes and $longShare% long names",
+    (shape) => {
+      let height = 0
+      for (let seed = 1; seed <= 2; seed++) {
+        const numbers = seededNumbers(seed * shape.nodeBytesMax + shape.longShare)
+        const tree = new Tree(shape.nodeBytesMax)
+        for (let step = 0; step < 30; step++) {
+          const batch = drawBatch(tree, numbers, shape.longShare)
+          tree.change(batch)
+          const probes = [1, 2, 3].map(() => drawName(numbers, shape.longShare))
+          expectAgreement(tree, [...probes, ...batch.keys()])
+          height = Math.max(height, tree.height)
+        }
+        tree.change(new Map([...tree.model.keys()].map((name) => [name, undefined])))
+        expect([...tree.byId]).toEqual([[NameTree.rootId, NameTree.emptyRoot]])
       }
-      tree.change(new Map([...tree.model.keys()].map((name) => [name, undefined])))
-      expect([...tree.byId]).toEqual([[NameTree.rootId, NameTree.emptyRoot]])
+      expect(height).toBeGreaterThanOrEqual(shape.height)
     }
-    expect(height).toBeGreaterThanOrEqual(shape.height)
-  })
+  )
 
-  it.each(["ascending", "descending"])("grows and shrinks one name at a time, %s", (order) => {
-    const tree = new Tree(160)
-    const names = [...numbered(150, undefined).keys()]
-    if (order === "descending") names.reverse()
-    for (const data of [dataOf(1), undefined]) {
-      for (const name of names) {
-        tree.change(new Map([[name, data]]))
-        expectAgreement(tree, [name])
+  it.each(["ascending", "descending"])(
+    "matches a sorted list while names are added and then removed one at a time, in %s order",
+    (order) => {
+      const tree = new Tree(160)
+      const names = [...numbered(150, undefined).keys()]
+      if (order === "descending") names.reverse()
+      for (const data of [dataOf(1), undefined]) {
+        for (const name of names) {
+          tree.change(new Map([[name, data]]))
+          expectAgreement(tree, [name])
+        }
       }
+      expect(tree.byId.size).toBe(1)
     }
-    expect(tree.byId.size).toBe(1)
-  })
+  )
 
-  it("fills its nodes well, also after most names are removed", () => {
+  it("fills its nodes to over four fifths after a bulk insert, and to over one fifth after most names are removed", () => {
     const tree = new Tree(4_000)
     const fill = () =>
       [...tree.byId.values()].reduce((sum, node) => sum + node.length, 0) / 4_000 / tree.byId.size
@@ -185,7 +191,7 @@ describe("NameTree", () => {
     expect([tree.height, fill() > 0.2]).toEqual([2, true])
   })
 
-  it("writes only the leaf when the data of a name changes, and nothing for no change", () => {
+  it("writes only one leaf when the data of names in that leaf changes, and writes nothing for an empty batch", () => {
     const tree = new Tree(300)
     tree.change(numbered(1_000, dataOf(1)))
     tree.writeCount = 0
@@ -200,7 +206,7 @@ describe("NameTree", () => {
 })
 
 describe("NameNode", () => {
-  it("has the golden bytes", () => {
+  it("encodes a leaf and a branch of the name tree to the expected fixed bytes", () => {
     const leaf = NameNode.encode(0, [
       { name: Buffer.from("a"), data: Buffer.alloc(13, 0x11) },
       { name: Buffer.from("bc"), data: Buffer.alloc(13, 0x22) }

@@ -28,14 +28,14 @@ const reasonOf = (bytes: Uint8Array, group = groupId) =>
     onFailure: ({ reason }) => reason
   })
 
-describe("NamesRecord", () => {
-  it("has the golden bytes", () => {
+describe("NamesRecord, which stores the salt and earlier name keys of a sealed file,", () => {
+  it("encodes a sample to the expected fixed bytes, and decodes them again", () => {
     expect(Buffer.from(NamesRecord.key).toString()).toBe("names")
     expect(NamesRecord.encode(groupId, record)).toEqual(golden)
     expect(Result.getOrThrow(NamesRecord.decode(groupId, golden))).toEqual(record)
   })
 
-  it("refuses every flipped bit, every truncation and another group", () => {
+  it("fails to decode if any bit is flipped, if it is truncated, or if the group id differs", () => {
     for (let bit = 0; bit < 8 * golden.length; bit++) {
       const damaged = Buffer.from(golden)
       damaged[bit >>> 3]! ^= 1 << (bit & 7)
@@ -47,7 +47,7 @@ describe("NamesRecord", () => {
     expect(reasonOf(golden, 4 as GroupId)).toBe("checksumMismatch")
   })
 
-  it("refuses another version and a short body, although the checksum is valid", () => {
+  it("fails to decode if its version is unknown or its body is too short, even with a valid checksum", () => {
     expect(reasonOf(checksummed(`02${body.slice(2)}`))).toBe("malformed")
     expect(reasonOf(checksummed(body.slice(0, 2 * 24)))).toBe("malformed")
   })

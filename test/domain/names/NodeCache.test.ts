@@ -13,34 +13,37 @@ function heldBytes(cache: NodeCache): number {
 }
 
 describe("the cache of name tree nodes", () => {
-  it.each([10_000, 100_000])("holds at most %i bytes, and only the newest nodes", (bytesMax) => {
-    const { below } = seededNumbers(bytesMax)
-    const cache = new NodeCache(bytesMax)
-    const model = new Map<number, Buffer>()
-    let hitCount = 0
-    let peakBytes = 0
-    for (let step = 0; step < 5_000; step++) {
-      const id = below(100)
-      const choice = below(10)
-      if (choice === 0) {
-        cache.delete(id)
-        model.delete(id)
-      } else if (choice < 5) {
-        model.set(id, Buffer.alloc(3 + below(3_998)))
-        cache.set(id, model.get(id)!)
-      } else {
-        const node = cache.get(id)
-        if (node !== undefined) hitCount += 1
-        expect(node === undefined || node === model.get(id)).toBe(true)
+  it.each([10_000, 100_000])(
+    "stays within a limit of %i bytes, and never returns a node that was replaced or deleted",
+    (bytesMax) => {
+      const { below } = seededNumbers(bytesMax)
+      const cache = new NodeCache(bytesMax)
+      const model = new Map<number, Buffer>()
+      let hitCount = 0
+      let peakBytes = 0
+      for (let step = 0; step < 5_000; step++) {
+        const id = below(100)
+        const choice = below(10)
+        if (choice === 0) {
+          cache.delete(id)
+          model.delete(id)
+        } else if (choice < 5) {
+          model.set(id, Buffer.alloc(3 + below(3_998)))
+          cache.set(id, model.get(id)!)
+        } else {
+          const node = cache.get(id)
+          if (node !== undefined) hitCount += 1
+          expect(node === undefined || node === model.get(id)).toBe(true)
+        }
+        peakBytes = Math.max(peakBytes, heldBytes(cache))
       }
-      peakBytes = Math.max(peakBytes, heldBytes(cache))
+      expect(peakBytes).toBeLessThanOrEqual(bytesMax)
+      expect(peakBytes).toBeGreaterThan(0.8 * bytesMax)
+      expect(hitCount).toBeGreaterThan(0)
     }
-    expect(peakBytes).toBeLessThanOrEqual(bytesMax)
-    expect(peakBytes).toBeGreaterThan(0.8 * bytesMax)
-    expect(hitCount).toBeGreaterThan(0)
-  })
+  )
 
-  it("keeps a node that is in use while many others pass through", () => {
+  it("keeps a frequently read node while many other nodes are added and evicted", () => {
     const cache = new NodeCache(50_000)
     const root = Buffer.alloc(4_000)
     cache.set(0, root)
@@ -51,7 +54,7 @@ describe("the cache of name tree nodes", () => {
     expect(cache.get(1)).toBeUndefined()
   })
 
-  it("does not count a node twice when it is replaced", () => {
+  it("does not count a replaced node twice, so repeated replacements evict no other node", () => {
     const cache = new NodeCache(50_000)
     cache.set(1, Buffer.alloc(4_000))
     for (let count = 0; count < 100; count++) cache.set(2, Buffer.alloc(4_000))

@@ -40,7 +40,7 @@ const writerOf = (file: object): SealedWriter | undefined => Reflect.get(file, "
 
 export const plantedBugs: ReadonlyArray<PlantedBug> = [
   {
-    name: "the nodes are written one transaction after their rows",
+    name: "name tree nodes are written one transaction after their rows",
     caughtBy: /^the active key opens the file/,
     plant: () => {
       const late = new WeakMap<SealedWriter, ReadonlyArray<StoredChange>>()
@@ -59,7 +59,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
     }
   },
   {
-    name: "a changed node may leave the memory before its write is durable",
+    name: "a changed name tree node may be evicted before its write is durable",
     caughtBy: /^the store reads the last commit/,
     plant: () =>
       patch(SealedWriter.prototype, "rowsFor", (real) => {
@@ -74,7 +74,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
       })
   },
   {
-    name: "readers of two moments share a cache",
+    name: "readers of two versions of the file share a cache",
     caughtBy: /^a reader keeps its moment|^the store reads the last commit/,
     plant: () =>
       patch(StateFile.prototype as unknown as NamesAt, "namesAt", (real) => {
@@ -86,7 +86,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
       })
   },
   {
-    name: "a locked file writes plaintext",
+    name: "a file without its DEK writes plaintext",
     caughtBy: /^a locked file throws/,
     plant: () =>
       patch(StateFile.prototype, "rowsFor", (real) => {
@@ -97,7 +97,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
       })
   },
   {
-    name: "the nonce leaves out the content",
+    name: "the nonce ignores the plaintext",
     caughtBy: /^no nonce seals two things/,
     plant: () =>
       patch(DataKey.prototype, "nonceOf", (real) => {
@@ -107,7 +107,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
       })
   },
   {
-    name: "the nonce leaves out the place",
+    name: "the nonce ignores the AAD",
     caughtBy: /^no nonce seals two things/,
     plant: () =>
       patch(DataKey.prototype, "nonceOf", (real) => {
@@ -129,7 +129,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
       })
   },
   {
-    name: "an earlier key is forgotten while a node needs it",
+    name: "an earlier name key is dropped while a name tree node needs it",
     caughtBy: /^the active key opens the file/,
     plant: () =>
       patch(NameKeys.prototype, "record", (real) => {
@@ -139,7 +139,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
       })
   },
   {
-    name: "an error holds the name that was read",
+    name: "an error reveals the key name that was read",
     caughtBy: /^no error holds a name/,
     plant: () =>
       patch(SealedReader.prototype, "get", (real) => {
@@ -153,7 +153,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
       })
   },
   {
-    name: "the checksum of a private record stays outside its seal",
+    name: "the checksum of an encrypted record is stored in plaintext",
     caughtBy: /^no row holds a name's checksum/,
     plant: () => {
       patch(NameKeys.prototype, "sealRecord", (real) => {

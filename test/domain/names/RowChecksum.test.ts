@@ -30,14 +30,17 @@ describe("a stored row with a checksum", () => {
     ],
     ["history", "00000000000000056b6579", "ff", "796163747961637400000001"],
     ["leases", "02", "", "d958b221d958b22100000000"]
-  ] as const)("has fixed bytes: %s %s", (table, key, value, checksums) => {
-    const row = { key: hex(key), value: hex(value) }
-    const stored = hex(checksums + value)
-    expect(RowChecksum.added({ table, ...row }).value).toEqual(stored)
-    expect(RowChecksum.verified(table, { ...row, value: stored })).toEqual(row)
-  })
+  ] as const)(
+    "encodes to the expected fixed bytes, and passes verification: table %s, hex key %s",
+    (table, key, value, checksums) => {
+      const row = { key: hex(key), value: hex(value) }
+      const stored = hex(checksums + value)
+      expect(RowChecksum.added({ table, ...row }).value).toEqual(stored)
+      expect(RowChecksum.verified(table, { ...row, value: stored })).toEqual(row)
+    }
+  )
 
-  it("reveals every flipped bit and truncation, and reports whether its header is intact", () => {
+  it("fails verification after any bit flip or truncation, and the result says whether its header or only its body is damaged", () => {
     for (let seed = 0; seed < 24; seed++) {
       const { below } = seededNumbers(seed)
       const random = (length: number) => Buffer.from(Array.from({ length }, () => below(256)))
@@ -74,7 +77,7 @@ describe.each([
     return store
   }
 
-  it("gains checksums only once the cluster's level allows them and the file is empty", () => {
+  it("switches to the format with row checksums only once the cluster's level allows them and the file is empty", () => {
     const store = filled(Level.rowChecksums - 1)
     const earlier = new FakeDisk(store.disk)
     store.write([levelRow(Level.rowChecksums)])
@@ -89,7 +92,7 @@ describe.each([
     expect(store.file.readerAt(earlier).range("kv", {})).toEqual(rows)
   })
 
-  it("does not count checksums towards a byte limit", () => {
+  it("does not count row checksums towards the byte limit of a range read", () => {
     const [bare, checked] = [filled(Level.rowChecksums - 1), filled(Level.rowChecksums)]
     for (let bytesMax = 1; bytesMax < 600; bytesMax += 7) {
       expect(checked.reader.range("kv", { bytesMax })).toEqual(
@@ -98,7 +101,7 @@ describe.each([
     }
   })
 
-  it("fails to read a row with a damaged body until a pending write replaces the row", () => {
+  it("throws on reading a row with a damaged value, and serves range reads again once a pending write deletes the row", () => {
     const store = filled(Level.rowChecksums)
     const { disk, file, reader } = store
     const stored = disk.range("kv", {})[5]!
@@ -114,7 +117,7 @@ describe.each([
   })
 })
 
-it("a file with checksums keeps its leases when it becomes sealed", () => {
+it("a state file with row checksums keeps its leases when it switches to encrypted key names", () => {
   const store = open()
   store.write([levelRow(Level.rowChecksums), { table: "leases", ...rows[0]! }])
   store.write([sidecarRow(1)])
@@ -122,7 +125,7 @@ it("a file with checksums keeps its leases when it becomes sealed", () => {
   expect([file.version, reader.range("leases", {})]).toEqual([4, [rows[0]]])
 })
 
-describe("a read of a sealed file that tolerates damage", () => {
+describe("a damage-tolerant range read of a sealed file", () => {
   const filled = () => {
     const store = open()
     const inHistory = rows.map((row) => ({ table: "history" as const, ...row }))
@@ -130,7 +133,7 @@ describe("a read of a sealed file that tolerates damage", () => {
     return store
   }
 
-  it("names the key of a missing row", () => {
+  it("reports a key as damaged if it is in the name tree but its row is missing", () => {
     const { disk, reader } = filled()
     const { key, value } = disk.range("kv", {})[0]!
     disk.write([{ table: "kv", key, value: undefined }])

@@ -26,29 +26,38 @@ const harsh = { ...tiny, cacheBytes: 0, repeats: true }
 
 describe("a random simulation of a sealed state file", () => {
   it.each<[string, FileOptions]>([
-    ["real nodes", { sweepCount: 1 }],
-    ["tiny nodes", tiny],
+    ["name tree nodes of the default size", { sweepCount: 1 }],
+    ["tiny name tree nodes", tiny],
     ["a tiny cache, and random numbers that repeat", harsh]
-  ])("reads the same as a plaintext file through crashes and rotations, with %s", (_, options) => {
-    const reached = new Set<string>()
-    for (let seed = 1; seed <= 4; seed++) {
-      const model = new FileModel(seed, { ...options, seed }).run(250)
-      model.finish()
-      for (const situation of model.reached) reached.add(situation)
+  ])(
+    "returns the same reads as a plaintext file through crashes and DEK rotations, with %s",
+    (_, options) => {
+      const reached = new Set<string>()
+      for (let seed = 1; seed <= 4; seed++) {
+        const model = new FileModel(seed, { ...options, seed }).run(250)
+        model.finish()
+        for (const situation of model.reached) reached.add(situation)
+      }
+      expect([...reached].sort()).toEqual([
+        ...["crash during a sweep", "crash, begun", "crash, idle", "crash, shown"],
+        ...[
+          "grants converted",
+          "leases converted",
+          "moment, begun",
+          "moment, idle",
+          "moment, shown"
+        ],
+        ...["origin absent", "origin known", "rotation during a sweep"]
+      ])
     }
-    expect([...reached].sort()).toEqual([
-      ...["crash during a sweep", "crash, begun", "crash, idle", "crash, shown"],
-      ...["grants converted", "leases converted", "moment, begun", "moment, idle", "moment, shown"],
-      ...["origin absent", "origin known", "rotation during a sweep"]
-    ])
-  })
+  )
 
   it("never reuses a nonce for different data, even in two running copies of one file", () => {
     const original = new FileModel(6, tiny).run(150)
     for (const seed of [7, 8]) new FileModel(seed, tiny, original).run(150).finish()
   })
 
-  it.each(plantedBugs)("catches a planted bug: $name", ({ caughtBy, plant }) => {
+  it.each(plantedBugs)("detects the planted bug: $name", ({ caughtBy, plant }) => {
     plant()
     expect(() => {
       for (let seed = 1; seed <= 5; seed++) {
@@ -78,7 +87,7 @@ function storeAfter(...writes: ReadonlyArray<Parameters<FakeStore["write"]>[0]>)
   return store
 }
 
-describe("the decision to encrypt the key names in a state file", () => {
+describe("when a state file decides whether to encrypt its key names", () => {
   const removal = { ...put(1), value: undefined }
   const older = levelRow(Level.sealedNames - 1)
   const newer = levelRow(Level.sealedNames)
@@ -92,10 +101,13 @@ describe("the decision to encrypt the key names in a state file", () => {
     ["the file holds a key", false, [[put(1)], sealingRows(1)]],
     ["the file has held a key", false, [[put(1)], [removal], sealingRows(1)]],
     ["a key precedes encryption in one commit", false, [[put(1), sidecarRow(1, 1), newer]]]
-  ])("if %s, the file's isSealed is %s", (_, isSealed, writes) => {
-    const { disk, file } = storeAfter(...writes)
-    expect([disk.isSealed, file.head !== undefined]).toEqual([isSealed, isSealed])
-  })
+  ])(
+    "it encrypts them only if encryption and the required cluster level precede its first key: %s (names encrypted: %s)",
+    (_, isSealed, writes) => {
+      const { disk, file } = storeAfter(...writes)
+      expect([disk.isSealed, file.head !== undefined]).toEqual([isSealed, isSealed])
+    }
+  )
 
   it("the file stays plaintext if a put is still being written when encryption begins", () => {
     const store = storeAfter()
@@ -130,7 +142,7 @@ describe("the decision to encrypt the key names in a state file", () => {
     expect(heads.some((head) => mayKeepNames(Level.sealedNames - 1, head))).toBe(false)
   })
 
-  it("a file without the data key throws instead of staying plaintext", () => {
+  it("the commit throws if the DEK is unavailable, instead of leaving the names in plaintext", () => {
     const store = new FakeStore(new FakeDisk(), keysOf())
     expect(() => store.commit([...sealingRows(1), put(1)])).toThrow("does not return data key 1")
   })
@@ -149,7 +161,7 @@ describe("a sealed file", () => {
     expect([...tablesRead].sort()).toEqual(["members", "meta", "sidecar"])
   })
 
-  it("does not open with other keys, or with a damaged record", () => {
+  it("throws RecordCorrupted if it is opened with the wrong DEK, or if its NamesRecord is damaged", () => {
     const { disk } = storeAfter(sealingRows(1))
     expect(() => fileOn(disk).unlock(keysOf(2))).toThrow(RecordCorrupted)
     expect(() => fileOn(disk).unlock(() => keysOf(2)(2 as never))).toThrow(RecordCorrupted)
@@ -168,7 +180,7 @@ describe("a sealed file", () => {
     expect(reader.createRevisionOf?.(keyOf(1))).toBe(3)
   })
 
-  it("gives ids that do not reveal the order of the names in a sorted import", () => {
+  it("assigns row ids that do not reveal the order of the key names, even if the keys are inserted in sorted order", () => {
     const { disk, rows } = storeAfter(sealingRows(1), puts(2_000))
     const written = rows.filter(({ table }) => table === "kv")
     for (const order of [disk.range("kv", {}), written]) {
@@ -180,7 +192,7 @@ describe("a sealed file", () => {
     }
   })
 
-  it("reseals a bounded number of name tree nodes in each write, then drops the earlier name key", () => {
+  it("re-encrypts a limited number of name tree nodes per write after a DEK rotation, and then drops the earlier name key", () => {
     const store = storeAfter([...sealingRows(1), ...puts(300)])
     const { disk, file } = store
     const recordBytes = () => disk.get("meta", NamesRecord.key)!.length
