@@ -21,8 +21,8 @@ class Takers {
   }
 }
 
-describe("the byte budget for answers", () => {
-  it("blocks only the connection that has used up its share", () => {
+describe("the memory budget for responses to clients", () => {
+  it("makes a connection wait once it has used up its share, and still serves other connections", () => {
     const takers = new Takers()
     takers.take(0, 8, "first")
     takers.take(0, 8, "second")
@@ -67,7 +67,7 @@ describe("the byte budget for answers", () => {
     expect(takers.granted).toEqual(["0", "1", "next"])
   })
 
-  it("blocks only the client that has used up its share across several connections", () => {
+  it("makes a client wait once its connections together have used up its share, and still serves other clients", () => {
     const budget = new ByteBudget({ connection: 10, node: 80 })
     const [own, other] = ["aa".repeat(32) as Pin, "bb".repeat(32) as Pin]
     const connections = [own, own, own, other].map((client) => new ConnectionBudget(client))

@@ -16,8 +16,8 @@ const max = {
 } as const
 const kinds = Object.keys(max) as ReadonlyArray<Resource>
 
-describe("the resource use of clients", () => {
-  it("stays within the limit of each kind, and within the share of each client", () => {
+describe("the accounting of resource quotas", () => {
+  it("refuses a request exactly if it would exceed the node's limit for a resource, or the client's share of that limit", () => {
     const random = seededNumbers(11)
     const shares = new Quotas(max)
     type Held = { readonly load: Load; readonly holder: Holder | undefined }
@@ -57,7 +57,7 @@ describe("the resource use of clients", () => {
     expect(() => shares.give({ requests: 1 }, undefined)).toThrow(/only a counted load is released/)
   })
 
-  it("counts the bytes of a write, one request for a get, and nothing for a status call", () => {
+  it("charges a write for its bytes, a get as one request, and a status call not at all", () => {
     const [key, value] = [new Uint8Array(10), new Uint8Array(100)]
     expect(Operations.loadOf("KvPut", { key, value }).bytes).toBe(110 + 1024)
     const put = { _tag: "Put", key, value } as const
