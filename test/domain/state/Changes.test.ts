@@ -74,8 +74,8 @@ const isLeft = (at: number) => (at < 700 || at >= 900) && at !== 1999
 const numbersOf = (rows: ReadonlyArray<Row>) =>
   rows.map(({ key }) => Buffer.from(key).readUInt16BE())
 
-describe("Changes", () => {
-  it("counts the bytes of the newest change of each key", () => {
+describe("the in-memory overlay of pending changes to the state", () => {
+  it("counts only the newest change of each key towards its size in bytes", () => {
     const changes = new Changes()
     expect(changes.isEmpty).toBe(true)
     change(changes, 1, 7)
@@ -88,7 +88,7 @@ describe("Changes", () => {
     expect(changes.bytes).toBe(2)
   })
 
-  it("never computes a lazy value that is replaced", () => {
+  it("never computes a lazy value if a later change replaces that value", () => {
     const changes = new Changes()
     const key = Buffer.of(1)
     const late = (made: () => Uint8Array) => new LateChange(key, 3, made)
@@ -109,7 +109,7 @@ describe("Changes", () => {
     expect(() => late(() => Buffer.of(1)).value).toThrow("length")
   })
 
-  it("an overlay reader agrees with a map that received the same changes", () => {
+  it("returns the same gets and range reads as a map that received the same random changes", () => {
     const numbers = seededNumbers(5)
     for (let round = 0; round < 300; round++) {
       const base = new Map<number, number>()
@@ -145,7 +145,7 @@ describe("Changes", () => {
     }
   })
 
-  it("a range sees the changes made since the previous range", () => {
+  it("includes in a range read the changes made since the previous range read", () => {
     const numbers = seededNumbers(6)
     for (let round = 0; round < 50; round++) {
       const changes = new Changes()
@@ -163,7 +163,7 @@ describe("Changes", () => {
     }
   })
 
-  it("returns copies that the caller may modify", () => {
+  it("returns copies of keys and values, so that modifying them does not affect later reads", () => {
     const changes = new Changes()
     change(changes, 1, 2)
     const overlay = readerOver(readerOf(new Map()), () => [changes])
@@ -175,29 +175,29 @@ describe("Changes", () => {
     expect(overlay.range("kv", {})).toEqual([{ key: keyOf(1), value: valueOf(2) }])
   })
 
-  describe("a range over pending changes", () => {
-    it("reads no extra rows for removals after its result", () => {
+  describe("during a range read over stored rows with pending deletes", () => {
+    it("fetches few extra rows if the deleted keys come after the returned keys", () => {
       const { base, read } = countingBase(1)
       const overlay = readerOver(base, () => [removals(1000, 2000)])
       expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([0, 1, 2, 3])
       expect(read.rows).toBeLessThanOrEqual(8)
     })
 
-    it("reads few extra rows for removals on both sides of its result, in several layers", () => {
+    it("fetches few extra rows if several pending commits delete keys before and after the returned keys", () => {
       const { base, read } = countingBase(1)
       const overlay = readerOver(base, () => [removals(0, 2), removals(1000, 2000), removals(1, 3)])
       expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([3, 4, 5, 6])
       expect(read.rows).toBeLessThanOrEqual(16)
     })
 
-    it("reads the removed rows before its result, and a bounded number after it", () => {
+    it("fetches at most twice the necessary rows if many deleted keys precede the returned keys", () => {
       const { base, read } = countingBase(1)
       const overlay = readerOver(base, () => [removals(0, 500)])
       expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([500, 501, 502, 503])
       expect(read.rows).toBeLessThanOrEqual(2 * 504)
     })
 
-    it("stops copying large rows near its byte limit", () => {
+    it("fetches at most twice the read's byte limit if the rows are large", () => {
       const { base, read } = countingBase(8 * kibibyte)
       const overlay = readerOver(base, () => [removals(1000, 2000)])
       const bytesMax = 64 * kibibyte
@@ -205,7 +205,7 @@ describe("Changes", () => {
       expect(read.bytes).toBeLessThanOrEqual(2 * bytesMax)
     })
 
-    it("skips large removed rows in bounded pages", () => {
+    it("fetches only a limited number of bytes beyond the last returned key when it skips large deleted rows", () => {
       const { base, read } = countingBase(8 * kibibyte)
       const overlay = readerOver(base, () => [removals(0, 2), removals(3, 1000)])
       expect(numbersOf(overlay.range("kv", { limit: 1 }))).toEqual([2])
@@ -215,7 +215,7 @@ describe("Changes", () => {
       expect(read.bytes).toBeLessThanOrEqual(1001 * (8 * kibibyte + 2) + 257 * kibibyte)
     })
 
-    it("skips no key between two pages", () => {
+    it("misses no key between two fetches from the store, even if keys differ only by trailing zero bytes", () => {
       const disk = new SortedTable()
       const changes = new Changes()
       for (let length = 1; length <= 20; length++) {
@@ -235,7 +235,7 @@ describe("Changes", () => {
       }
     })
 
-    it("returns every remaining row exactly once across many pages", () => {
+    it("returns every row that is not deleted exactly once, even if that takes many fetches from the store", () => {
       const { base } = countingBase(1 * kibibyte)
       const overlay = readerOver(base, () => [removals(700, 900), removals(1999, 2000)])
       const rows = numbersOf(overlay.range("kv", {}))

@@ -12,7 +12,7 @@ const golden = {
 }
 
 describe("FileCreationRecord", () => {
-  it("encodes to the golden bytes, which differ for the log and the state", () => {
+  it("encodes to different fixed bytes for the log file and the state file, and neither decodes as the other", () => {
     for (const environment of ["log", "state"] as const) {
       const record = FileCreationRecord.encode(environment, groupId, 0x1122 as LogIndex)
       expect(record).toEqual(golden[environment])
@@ -22,7 +22,7 @@ describe("FileCreationRecord", () => {
   })
 
   it.prop(
-    "round-trips",
+    "decodes to the encoded log index, for any index and group id",
     { groupId: GroupId, index: LogIndex },
     ({ groupId, index }) => {
       const record = FileCreationRecord.encode("state", groupId, index)

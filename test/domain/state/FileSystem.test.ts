@@ -12,7 +12,7 @@ const mount = (options: string): FileSystem.Mount => ({
   options: options.split(",")
 })
 
-describe("file systems (SPEC §17)", () => {
+describe("the check of a data directory's file system (SPEC §17)", () => {
   it.each([
     ["NFS", 0x6969],
     ["SMB", 0x517b],
@@ -24,7 +24,7 @@ describe("file systems (SPEC §17)", () => {
     ["NCP", 0x564c],
     ["9P", 0x01021997]
   ])(
-    "the network file system %s (type %i) is refused, whatever its mount options are",
+    "refuses the network file system %s (type %i), whatever its mount options are",
     (name, type) => {
       expect(FileSystem.problemOf({ type, mount: undefined })).toContain(name)
       expect(FileSystem.problemOf({ type, mount: mount("rw,sync") })).toContain(name)
@@ -32,7 +32,7 @@ describe("file systems (SPEC §17)", () => {
   )
 
   it.each(["volatile", "fsync=volatile", "nobarrier", "barrier=0"])(
-    "a mount with %s is refused",
+    "refuses a mount with an option that makes fsync unreliable: %s",
     (option) => {
       const problem = FileSystem.problemOf({ type: overlay, mount: mount(`rw,${option},relatime`) })
       expect(problem).toContain(option)
@@ -47,26 +47,29 @@ describe("file systems (SPEC §17)", () => {
   ].map((line) => FileSystem.mountOf(line, "/data"))
   const plan9 = 0x01021997
 
-  it("a drive of Windows under WSL is refused, by its type or its name", () => {
+  it("refuses a Windows drive under WSL 1 or WSL 2", () => {
     expect(FileSystem.problemOf({ type: plan9, mount: wsl2 })).toContain("9P is a network file")
     expect(FileSystem.problemOf({ type: 0, mount: wsl1 })).toContain("a Windows drive")
   })
 
-  it("local files that gVisor presents as 9P are accepted", () => {
+  it("accepts local files that gVisor presents as the network file system 9P", () => {
     expect(FileSystem.problemOf({ type: plan9, mount: gvisor })).toBeUndefined()
   })
 
-  it.each([ext4, overlay, tmpfs, 0])("a local file system of type %i is accepted", (type) => {
-    expect(FileSystem.problemOf({ type, mount: undefined })).toBeUndefined()
-    expect(
-      FileSystem.problemOf({ type, mount: mount("rw,relatime,barrier=1,fsync=strict") })
-    ).toBeUndefined()
-    const workdir = mount("rw,upperdir=/volatile,workdir=/nobarrier")
-    expect(FileSystem.problemOf({ type, mount: workdir })).toBeUndefined()
-  })
+  it.each([ext4, overlay, tmpfs, 0])(
+    "accepts a local file system with safe mount options: statfs type %i",
+    (type) => {
+      expect(FileSystem.problemOf({ type, mount: undefined })).toBeUndefined()
+      expect(
+        FileSystem.problemOf({ type, mount: mount("rw,relatime,barrier=1,fsync=strict") })
+      ).toBeUndefined()
+      const workdir = mount("rw,upperdir=/volatile,workdir=/nobarrier")
+      expect(FileSystem.problemOf({ type, mount: workdir })).toBeUndefined()
+    }
+  )
 })
 
-describe("the mount of a path", () => {
+describe("looking up a path in the mount table", () => {
   // Two lines come from proc(5) and one from a container. One mount hides another.
   const mountInfo = [
     "22 1 98:0 / / rw,noatime shared:1 - ext4 /dev/sda1 rw,errors=remount-ro",
@@ -90,16 +93,19 @@ describe("the mount of a path", () => {
     ["/mnt/data/node", "/mnt/data", "ext3"],
     ["/mnt/data/with blank/node", "/mnt/data/with blank", "overlay"],
     ["/mnt/over/node", "/mnt/over", "xfs"]
-  ])("%s has the mount point %s and the type %s", (path, mountPoint, type) => {
-    expect(of(path)).toEqual([mountPoint, type])
-  })
+  ])(
+    "resolves the path %s to the mount point %s and the file system type %s",
+    (path, mountPoint, type) => {
+      expect(of(path)).toEqual([mountPoint, type])
+    }
+  )
 
-  it("has the options of the mount and of its file system", () => {
+  it("returns the options of both the mount and its file system", () => {
     const { options } = FileSystem.mountOf(mountInfo, "/mnt/data/with blank")!
     expect(options).toEqual(["rw", "rw", "lowerdir=/l", "volatile"])
   })
 
-  it("is undefined if the mount table is empty", () => {
+  it("returns undefined if the mount table is empty", () => {
     expect(FileSystem.mountOf("", "/data")).toBeUndefined()
   })
 })

@@ -2,7 +2,7 @@ import { expect, it } from "vitest"
 import { keyText } from "../../../src/domain/state/Changes.ts"
 import { OverlayTransaction } from "../../../src/domain/state/OverlayTransaction.ts"
 
-it("a pending key does not keep the buffer of its log entry in memory", () => {
+it("a state transaction copies the keys that it puts or removes, so that they do not keep a log entry's buffer in memory", () => {
   const entry = Buffer.alloc(1 << 20, 7)
   const transaction = new OverlayTransaction({ get: () => undefined, range: () => [] }, [])
   const [put, removed] = [entry.subarray(0, 5), entry.subarray(0, 6)]

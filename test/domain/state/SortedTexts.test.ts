@@ -3,7 +3,7 @@ import { SortedTexts } from "../../../src/domain/state/SortedTexts.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 describe("SortedTexts", () => {
-  it("return the same ranges as a sorted list while thousands of strings are added and then removed", () => {
+  it("returns the same ranges as a sorted list while thousands of strings are added and then removed", () => {
     const numbers = seededNumbers(8)
     for (const count of [0, 1, 40, 5_000]) {
       const textOf = () => numbers.below(2 * count + 1).toString(36)
