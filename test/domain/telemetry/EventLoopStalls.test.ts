@@ -2,7 +2,7 @@ import { expect, it } from "vitest"
 import { EventLoopStalls, StallReports } from "../../../src/domain/telemetry/EventLoopStalls.ts"
 import { reportMillisMin } from "../../../src/domain/telemetry/LogThrottle.ts"
 
-it("the total stall time adds up a timer's delays, including a stall in progress", () => {
+it("the total stall time of the event loop is the sum of a periodic timer's delays, including a stall in progress", () => {
   const held = new EventLoopStalls({ intervalMillis: 100, startedAt: 1_000 })
   expect(held.totalAt(1_100)).toBe(0)
   expect(held.fired(1_100)).toBeUndefined()
@@ -13,14 +13,14 @@ it("the total stall time adds up a timer's delays, including a stall in progress
   expect(held.totalAt(2_430)).toBe(1_030)
 })
 
-it("stall reports are rate-limited, and count the stalls that were not reported", () => {
+it("reports of event loop stalls are rate-limited, and each report counts the stalls that were not reported", () => {
   const held = new EventLoopStalls({ intervalMillis: 100, startedAt: 0 })
   expect(held.fired(600)).toEqual({ millis: 500, unreportedCount: 0 })
   expect(held.fired(1_200)).toBeUndefined()
   expect(held.fired(600 + reportMillisMin)).toMatchObject({ unreportedCount: 1 })
 })
 
-it("the timers of many nodes report one stall once", () => {
+it("an event loop stall is reported only once if the timers of several nodes in one process detect it", () => {
   const reports = new StallReports()
   const timers = [0, 300, 600].map(
     (startedAt) => new EventLoopStalls({ intervalMillis: 1_000, reports, startedAt })

@@ -15,7 +15,7 @@ describe("a histogram", () => {
     })
   })
 
-  it("counts a sample in every bucket whose bound is at or above the sample", () => {
+  it("counts a sample in every bucket whose upper bound is at or above the sample", () => {
     const numbers = seededNumbers(5)
     const bounds = [1, 2, 4, 8, 16]
     for (let round = 0; round < 50; round++) {
@@ -32,7 +32,7 @@ describe("a histogram", () => {
     }
   })
 
-  it("refuses bounds that do not ascend", () => {
+  it("throws if it is created with bucket bounds that do not ascend", () => {
     expect(() => new Histogram([1, 1])).toThrow("ascend")
   })
 })

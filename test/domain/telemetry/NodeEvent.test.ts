@@ -109,19 +109,22 @@ const samples: {
 
 const events = Object.entries(samples).map(([_tag, fields]) => ({ _tag, ...fields }) as NodeEvent)
 
-describe("an event in the log", () => {
-  it.each(events)("$_tag has a sentence, its tag, and fields that a machine can read", (event) => {
-    const { message } = lineOf(event)
-    expect(message).toMatch(/^[a-z]/)
-    expect(message).not.toMatch(/\d|\n/)
-    const fields = fieldsOf(event)
-    expect(fields.event).toBe(event._tag)
-    for (const [name, value] of Object.entries(fields)) {
-      expect(["string", "number", "boolean"], name).toContain(typeof value)
-      // Those are labels of the log formats themselves.
-      expect(["message", "level", "timestamp", "fiber", "node", "group"]).not.toContain(name)
+describe("an event in a node's diagnostic output", () => {
+  it.each(events)(
+    "has a one-line message without digits, its tag, and only scalar fields with unreserved names: $_tag",
+    (event) => {
+      const { message } = lineOf(event)
+      expect(message).toMatch(/^[a-z]/)
+      expect(message).not.toMatch(/\d|\n/)
+      const fields = fieldsOf(event)
+      expect(fields.event).toBe(event._tag)
+      for (const [name, value] of Object.entries(fields)) {
+        expect(["string", "number", "boolean"], name).toContain(typeof value)
+        // Those are labels of the log formats themselves.
+        expect(["message", "level", "timestamp", "fiber", "node", "group"]).not.toContain(name)
+      }
     }
-  })
+  )
 
   it("omits fields without a value", () => {
     expect(fieldsOf({ _tag: "LeadershipLost", term, leader: undefined })).toEqual({
@@ -130,7 +133,7 @@ describe("an event in the log", () => {
     })
   })
 
-  it("is an error if an operator must act, and a warning if an operator should check", () => {
+  it("has the severity Error if an operator must act, and Warn if an operator should check", () => {
     const bySeverity = (severity: string) =>
       events.filter((event) => lineOf(event).severity === severity).map(({ _tag }) => _tag)
     expect(bySeverity("Error")).toEqual([
@@ -184,7 +187,7 @@ describe("an event in the log", () => {
     expect(isRoutine(requested)).toBe(true)
   })
 
-  it("is not classed as routine if it is a warning, an error, or a listed notice for operators", () => {
+  it("counts as routine (isRoutine) unless it is a warning, an error, or one of the few Info events that operators must see", () => {
     const isInfo = (event: NodeEvent) => lineOf(event).severity === "Info"
     expect(events.filter((event) => isRoutine(event) && !isInfo(event))).toEqual([])
     const visible = events.filter((event) => isInfo(event) && !isRoutine(event))

@@ -2,7 +2,7 @@ import { expect, it } from "vitest"
 import { reportMillisMin } from "../../../src/domain/telemetry/LogThrottle.ts"
 import { SlowWrites, slowMillisMin } from "../../../src/domain/telemetry/SlowWrites.ts"
 
-it("reports the first slow write, then limits the reports and counts the omitted writes", () => {
+it("the first slow write to the Raft log is reported, and later reports are rate-limited and count the unreported slow writes", () => {
   const writes = new SlowWrites()
   const at = (endedAt: number, millis = slowMillisMin) => writes.toReport({ endedAt, millis })
   expect(at(0, slowMillisMin - 1), "fast enough").toBeUndefined()
