@@ -14,7 +14,7 @@ const spans: ReadonlyArray<readonly [Span, (key: string) => boolean]> = [
   [{ _tag: "Between", from: bytes("b"), until: undefined }, (key) => key >= "b"]
 ]
 
-it("reading changes from memory and from the state gives the same result for each range and revision", () => {
+it("a watcher reads the same changes from the in-memory feed as from the stored history, for each key range and start revision", () => {
   const numbers = seededNumbers(43)
   const watched = watchedStore({ bytesMax: 100_000_000 })
   const key = () => `${"ab"[numbers.below(2)]}${numbers.below(4)}`

@@ -12,8 +12,8 @@ import { type Step, watchedStore } from "./WatchedStore.ts"
 const costOf = (rows: ReadonlyArray<{ readonly key: Uint8Array; readonly value: Uint8Array }>) =>
   rows.reduce((sum, row) => sum + HistoryRecord.costOf(HistoryRecord.keyOf(row), row.value), 0)
 
-describe("the history (SPEC §22)", () => {
-  it("holds every change since its first revision, in whole requests, within its byte limit", () => {
+describe("the history of changes for watchers (SPEC §22)", () => {
+  it("stays within its byte limit by dropping the oldest revisions whole, and keeps every later change", () => {
     const numbers = seededNumbers(41)
     for (const isSealed of [false, true]) {
       const bytesMax = 4_000
@@ -44,7 +44,7 @@ describe("the history (SPEC §22)", () => {
     }
   })
 
-  it("keeps the newest request, however large it is", () => {
+  it("keeps all changes of the newest request, even if they exceed its byte limit", () => {
     const watched = watchedStore({ bytesMax: 100 })
     watched.request([["a", "x"]])
     watched.request([
@@ -84,14 +84,14 @@ describe("the history (SPEC §22)", () => {
   })
 })
 
-describe("the record and the row keys of the history", () => {
+describe("the metadata record and the row keys of the watch history", () => {
   const groupId = 0 as GroupId
   const history = {
     ...{ oldest: 3 as Revision, since: 5 as Revision },
     ...{ bytes: 70, bytesMax: 900, askedIndex: 11 as LogIndex }
   }
 
-  it("round-trip, and the record is refused with a flipped bit", () => {
+  it("encode to the expected fixed bytes and decode again, and the record fails to decode if any bit is flipped", () => {
     const record = HistoryRecord.encode(groupId, history)
     expect(record.toString("hex", 0, 41)).toBe(
       "01" +

@@ -26,8 +26,8 @@ const counted = (key: string) => {
 
 const name = (at: number) => `tiny/${String(at).padStart(6, "0")}`
 
-describe("the intervals that contain a key", () => {
-  it("equal the result of a linear search, in sorted order", () => {
+describe("IntervalTree", () => {
+  it("finds the same intervals that contain a key as a linear search does, sorted by their start", () => {
     const numbers = seededNumbers(11)
     const text = () =>
       Array.from({ length: numbers.below(4) }, () => "ab\u00ff"[numbers.below(3)]).join("")
@@ -63,7 +63,7 @@ describe("the intervals that contain a key", () => {
     expect(foundCount).toBeGreaterThan(10_000)
   })
 
-  it("are found with a few comparisons, in whatever order they were added", () => {
+  it("finds the intervals that contain a key with logarithmically many comparisons, whether they were added in ascending or descending order", () => {
     const ranges = Array.from({ length: 16_384 }, (_, at) => ({
       from: name(at),
       until: `${name(at)}x`
@@ -85,7 +85,7 @@ describe("the intervals that contain a key", () => {
     }
   })
 
-  it("can still be iterated while intervals are removed", () => {
+  it("yields all its original intervals to a running iteration, even if they are removed meanwhile", () => {
     const intervals = Array.from({ length: 100 }, (_, at) => ({ from: name(at), until: undefined }))
     let tree = addAll(intervals)
     const matches = []
