@@ -47,23 +47,26 @@ const damages: ReadonlyArray<[string, Error, (onDamage: string) => string]> = [
   ]
 ]
 
-describe.each(damages)("the error for the damage '%s'", (finding, damage, adviceWith) => {
-  it("has a message that gives the finding, then the advice", () => {
-    expect(damage.message).toBe(`${finding}; ${adviceWith(damageAdvice)}`)
-  })
+describe.each(damages)(
+  "the error for damaged stored data ('%s')",
+  (finding, damage, adviceWith) => {
+    it("has a message that first says what is damaged, and then advises what to do", () => {
+      expect(damage.message).toBe(`${finding}; ${adviceWith(damageAdvice)}`)
+    })
 
-  it("gives a halt reason that advises a rebuild if the member does not have the last copy of the data", () => {
-    expect(DamageHalt.reasonOf(damage, { isLastCopy: false })).toBe(
-      `${finding}; ${adviceWith(rebuildAdvice)}`
-    )
-  })
+    it("gives a halt reason that advises a rebuild if the member does not have the last copy of the data", () => {
+      expect(DamageHalt.reasonOf(damage, { isLastCopy: false })).toBe(
+        `${finding}; ${adviceWith(rebuildAdvice)}`
+      )
+    })
 
-  it("gives a halt reason that advises only a recovery if the member has the last copy of the data", () => {
-    expect(DamageHalt.reasonOf(damage, { isLastCopy: true })).toBe(
-      `${finding}; this node has the last copy, and now serves only stale reads. ${recoverAdvice}`
-    )
-  })
-})
+    it("gives a halt reason that advises only a recovery if the member has the last copy of the data", () => {
+      expect(DamageHalt.reasonOf(damage, { isLastCopy: true })).toBe(
+        `${finding}; this node has the last copy, and now serves only stale reads. ${recoverAdvice}`
+      )
+    })
+  }
+)
 
 it.each([
   new LogCorrupted({ groupId, index: 1, reason: "missing" }),
@@ -71,10 +74,13 @@ it.each([
   new Encryption.SidecarInconsistent({ reason: "cutoverWithoutKey", keyId: 1 }),
   new Encryption.SidecarOfAnotherCommit({ appliedIndex: 1 }),
   new Encryption.SealedStateNotEnabled({ found: "value", appliedIndex: 1 })
-])("the explanation of $_tag separates the finding from the advice", (damage) => {
-  expect(Explanation.of(damage).finding).not.toContain("replace this node")
-  expect(damage.message).toContain("replace this node")
-})
+])(
+  "the damage error $_tag advises replacing the node in its message, but not in the `finding` field of its explanation",
+  (damage) => {
+    expect(Explanation.of(damage).finding).not.toContain("replace this node")
+    expect(damage.message).toContain("replace this node")
+  }
+)
 
 it.each([
   [file, "/a; b/data.mdb is damaged (empty)"],
@@ -82,7 +88,7 @@ it.each([
   [applying(value), applying(value).message],
   [ofLmdb, ofLmdb.message]
 ])(
-  "the message of an incomplete recovery quotes its cause without the advice on damage: %#",
+  "the message of RecoveryIncomplete quotes the error that caused it, without that error's general advice on damaged data (case %#)",
   (cause, problem) => {
     const missing = { missingFrom: LogIndex.make(7), missingTo: LogIndex.make(9) }
     const place = { directory: "new", nodeName: NodeName.make("n1") }

@@ -13,17 +13,17 @@ describe("PrintableText", () => {
     expect(PrintableText.lines("a\nb\tc\rd")).toBe("a\nb\tc\\u000dd")
   })
 
-  it("leaves the meaning of a line of JSON as it is", () => {
+  it("escapes a line of JSON so that it still parses to the same value", () => {
     const value = { [`k${rightToLeft}`]: `${escape} ${escapeInOneByte} \n "quoted"` }
     expect(JSON.parse(PrintableText.lines(JSON.stringify(value)))).toEqual(value)
   })
 
-  it("quotes a text only where something is escaped", () => {
+  it("puts a text in quotes only if it contains a control character that must be escaped", () => {
     expect(PrintableText.quotedIfNeeded('say "hi"')).toBe('say "hi"')
     expect(PrintableText.quotedIfNeeded(`${escapeInOneByte}"`)).toBe('"\\u009b\\""')
   })
 
-  it("escapes the strings in the fields of an event", () => {
+  it("escapes control characters in the nested strings of an event's fields", () => {
     const error = new Error("stays")
     const fields = { a: [`${escape}c`, 1], b: { c: escape }, error }
     expect(PrintableText.within(fields)).toEqual({

@@ -11,7 +11,7 @@ describe("ShellCommand", () => {
   })
 
   it.each(["$(id)", "`id`", "a b", "it's", "a;b", "", "*", "~", "#", "a\\b", '"', "!x"])(
-    "passes %j through a shell as one word",
+    "quotes the argument %j so that a shell reads it unchanged, as one word",
     (text) => {
       const printed = execFileSync("sh", ["-c", `printf '%s|' ${ShellCommand.of(text, "end")}`])
       expect(printed.toString()).toBe(`${text}|end|`)
