@@ -92,15 +92,17 @@ const phaseOf = (assembly: Assembly, begins: Parameters<Assembly>[0]) =>
     )
   }).pipe(Effect.scoped)
 
-describe.each(assemblies)("a new cluster of %s", (_, assembly) => {
-  it.live("begins in plaintext, unless it is told to begin sealed", () =>
-    Effect.gen(function* () {
-      assert.strictEqual(yield* phaseOf(assembly, {}), 0)
-      assert.strictEqual(yield* phaseOf(assembly, { beginSealed: true }), 2)
-    })
+describe.each(assemblies)("a new cluster (layer: %s)", (_, assembly) => {
+  it.live(
+    "starts in plaintext (phase 0) by default, and fully encrypted (phase 2) with `beginSealed`",
+    () =>
+      Effect.gen(function* () {
+        assert.strictEqual(yield* phaseOf(assembly, {}), 0)
+        assert.strictEqual(yield* phaseOf(assembly, { beginSealed: true }), 2)
+      })
   )
 
-  it.live("is refused if it is to begin sealed and has no KEK", () =>
+  it.live("refuses to start with `beginSealed` if no KEK is configured", () =>
     Effect.gen(function* () {
       const directory = yield* TemporaryDirectory.make("begins-sealed")
       const node = assembly({ beginSealed: true }, directory)
@@ -111,7 +113,7 @@ describe.each(assemblies)("a new cluster of %s", (_, assembly) => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("is refused if it is to begin sealed and a custom provider returns no KEK", () =>
+  it.live("refuses to start with `beginSealed` if a custom KekProvider returns no KEK", () =>
     Effect.gen(function* () {
       const directory = yield* TemporaryDirectory.make("begins-sealed")
       const source = "our key service"
@@ -128,7 +130,7 @@ describe.each(assemblies)("a new cluster of %s", (_, assembly) => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("seals the names of its keys if it begins sealed", () =>
+  it.live("writes no plaintext key name to disk if it starts with `beginSealed`", () =>
     Effect.gen(function* () {
       const directory = yield* TemporaryDirectory.make("begins-sealed")
       const name = "qzjxkvwp-ytrmnbhg"
@@ -146,20 +148,22 @@ describe.each(assemblies)("a new cluster of %s", (_, assembly) => {
   )
 })
 
-it.live("a program is warned if `beginSealed` finds a cluster in plaintext, and only then", () =>
-  Effect.gen(function* () {
-    const warningsOf = (disk: MemoryDisk, beginSealed: boolean) => {
-      const lines = new LogLines()
-      const node = Layer.provide(Sealog.layerKvMemory({ nodeName, disk, beginSealed }), kek())
-      return put("a", "b").pipe(
-        Effect.provide(Layer.provide(node, Logger.layer([lines.logger]))),
-        Effect.map(() => lines.warnings.map(({ message }) => message))
-      )
-    }
-    const [plain, sealed] = [new MemoryDisk(), new MemoryDisk()]
-    assert.deepStrictEqual(yield* warningsOf(plain, false), [])
-    assert.match((yield* warningsOf(plain, true)).join(), /^node n1 writes plaintext.*phase 0/)
-    assert.deepStrictEqual(yield* warningsOf(sealed, true), [])
-    assert.deepStrictEqual(yield* warningsOf(sealed, true), [])
-  })
+it.live(
+  "a node that starts with `beginSealed` logs a warning only if its cluster already exists in plaintext",
+  () =>
+    Effect.gen(function* () {
+      const warningsOf = (disk: MemoryDisk, beginSealed: boolean) => {
+        const lines = new LogLines()
+        const node = Layer.provide(Sealog.layerKvMemory({ nodeName, disk, beginSealed }), kek())
+        return put("a", "b").pipe(
+          Effect.provide(Layer.provide(node, Logger.layer([lines.logger]))),
+          Effect.map(() => lines.warnings.map(({ message }) => message))
+        )
+      }
+      const [plain, sealed] = [new MemoryDisk(), new MemoryDisk()]
+      assert.deepStrictEqual(yield* warningsOf(plain, false), [])
+      assert.match((yield* warningsOf(plain, true)).join(), /^node n1 writes plaintext.*phase 0/)
+      assert.deepStrictEqual(yield* warningsOf(sealed, true), [])
+      assert.deepStrictEqual(yield* warningsOf(sealed, true), [])
+    })
 )

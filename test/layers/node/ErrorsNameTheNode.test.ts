@@ -15,7 +15,7 @@ const { freeBytesHalt, freeBytesMin } = NodeConfigLive.defaults
 const nodeName = "n7"
 
 describe("an error of a node", () => {
-  it.effect("names the node if it concerns the disk", () => {
+  it.effect("includes the node's name if it reports a lack of disk space", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
@@ -30,7 +30,7 @@ describe("an error of a node", () => {
     }).pipe(Effect.provide(memoryNode({ disk, nodeName })))
   })
 
-  it.effect("names the node if it concerns the KEK", () => {
+  it.effect("includes the node's name if it reports a missing or wrong KEK", () => {
     const disk = new MemoryDisk()
     const start = (source: typeof KekProviderNone.layer) =>
       Effect.flip(Effect.provide(Effect.void, memoryNode({ disk, nodeName, kek: source })))
@@ -46,7 +46,7 @@ describe("an error of a node", () => {
     })
   })
 
-  it("is compatible in both directions with releases that lack `nodeName`", () => {
+  it("can be exchanged in both directions with earlier releases whose errors lack the field `nodeName`", () => {
     const fields = { freeBytes: Schema.Int, freeBytesMin: Schema.Int }
     // The error as an earlier release defines it.
     class Released extends Schema.TaggedError<Released>()("SpaceLow", fields) {}

@@ -43,22 +43,24 @@ const node = () =>
     parts: { wrapFlag: throwing(WrapFlag, "isSet"), barrier: throwing(QuiescenceBarrier, "state") }
   }).pipe(Layer.provide([kek(), Logger.layer([])]))
 
-it.effect("a defect in the loop of proposals halts the node, and callers get the cause", () =>
-  Effect.gen(function* () {
-    yield* put("a", "1")
-    armed = "isSet"
-    for (const key of ["b", "c"]) {
-      expect(yield* Effect.flip(put(key, "1"))).toMatchObject({
-        _tag: "NodeStopped",
-        reason: "thrown once"
-      })
-    }
-    expect((yield* NodeStatus).read().halted).toEqual({ error: "Bug", reason: "thrown once" })
-  }).pipe(Effect.provide(node()))
+it.effect(
+  "an unexpected exception while proposing a write halts the node, and writes fail with NodeStopped and the exception's message",
+  () =>
+    Effect.gen(function* () {
+      yield* put("a", "1")
+      armed = "isSet"
+      for (const key of ["b", "c"]) {
+        expect(yield* Effect.flip(put(key, "1"))).toMatchObject({
+          _tag: "NodeStopped",
+          reason: "thrown once"
+        })
+      }
+      expect((yield* NodeStatus).read().halted).toEqual({ error: "Bug", reason: "thrown once" })
+    }).pipe(Effect.provide(node()))
 )
 
 it.effect(
-  "the task that re-encrypts stored values finishes despite a defect, and the status lists it in `failedTasks`",
+  "the task that re-encrypts stored values finishes despite an unexpected exception, and the status lists it in `failedTasks`",
   () =>
     Effect.gen(function* () {
       const admin = yield* EncryptionAdmin

@@ -87,7 +87,7 @@ describe("an idle node", () => {
       )
   )
 
-  it.effect("ends a long lease in the second in which its time is over", () =>
+  it.effect("expires a two-hour lease within one second of its deadline, and not earlier", () =>
     onNode(
       Effect.fnUntraced(function* (timerCount) {
         const store = yield* KvStore
@@ -103,19 +103,21 @@ describe("an idle node", () => {
     )
   )
 
-  it.effect("ends a short lease that is granted while it waits for a long lease", () =>
-    onNode(
-      Effect.fnUntraced(function* () {
-        const store = yield* KvStore
-        yield* putLeased("1", 24 * hourMillis)
-        yield* TestClock.adjust("1 minute")
-        yield* putLeased("2", 2_000)
-        yield* TestClock.adjust(1_999)
-        expect(yield* store.get(key)).toBeDefined()
-        yield* TestClock.adjust("1 second")
-        expect(yield* store.get(key)).toBeUndefined()
-      })
-    )
+  it.effect(
+    "expires a short lease on time, even if it was already waiting for a longer lease to expire",
+    () =>
+      onNode(
+        Effect.fnUntraced(function* () {
+          const store = yield* KvStore
+          yield* putLeased("1", 24 * hourMillis)
+          yield* TestClock.adjust("1 minute")
+          yield* putLeased("2", 2_000)
+          yield* TestClock.adjust(1_999)
+          expect(yield* store.get(key)).toBeDefined()
+          yield* TestClock.adjust("1 second")
+          expect(yield* store.get(key)).toBeUndefined()
+        })
+      )
   )
 
   it.effect("wakes its engine to run work that is passed to `betweenRounds`", () =>

@@ -125,7 +125,7 @@ describe("a node with the key-value store and a custom state machine", () => {
       }).pipe(Effect.provide(alone()))
   )
 
-  it.effect("does not propose a request that the machine cannot read", () => {
+  it.effect("does not propose a request that the custom state machine's `canApply` rejects", () => {
     const picky = Layer.succeed(StateMachine, {
       canApply: (request) => String(Buffer.from(request)) === "yes",
       apply: (request) => request,
@@ -157,7 +157,7 @@ describe("a node with the key-value store and a custom state machine", () => {
     })
   )
 
-  it.effect("runs on a log in a database", () =>
+  it.effect("keeps the data of both across a restart if its log is in a database", () =>
     Effect.gen(function* () {
       const log = SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" })
       const open = () =>
@@ -259,48 +259,54 @@ describe("a cluster with the key-value store and a custom state machine", () => 
     })
   )
 
-  it.effect("restores the store and the machine from a snapshot, and after restarts", () =>
-    Effect.gen(function* () {
-      const { at, close, lines, restart } = yield* makeCluster("both", {
-        settings,
-        beginSealed: true
+  it.effect(
+    "restores the data of both when a follower installs a snapshot, and when members restart",
+    () =>
+      Effect.gen(function* () {
+        const { at, close, lines, restart } = yield* makeCluster("both", {
+          settings,
+          beginSealed: true
+        })
+        yield* inTime(close("n3"))
+        const rounds = Array.from({ length: 20 }, (_, round) => round)
+        yield* at(
+          "n2",
+          Effect.forEach(rounds, (round) => Effect.andThen(add(1), put("round", `${round}`)))
+        )
+        yield* inTime(Effect.sleep("5 seconds"))
+        yield* restart("n3")
+        yield* until(() => lines.of("SnapshotInstalled").some(({ node }) => node === "n3"))
+        expect(yield* at("n3", add(1))).toBe(21)
+        for (const name of founders) yield* restart(name)
+        for (const name of founders) {
+          expect(yield* at(name, Effect.all([sum, get("round")]))).toEqual([21, "19"])
+        }
       })
-      yield* inTime(close("n3"))
-      const rounds = Array.from({ length: 20 }, (_, round) => round)
-      yield* at(
-        "n2",
-        Effect.forEach(rounds, (round) => Effect.andThen(add(1), put("round", `${round}`)))
-      )
-      yield* inTime(Effect.sleep("5 seconds"))
-      yield* restart("n3")
-      yield* until(() => lines.of("SnapshotInstalled").some(({ node }) => node === "n3"))
-      expect(yield* at("n3", add(1))).toBe(21)
-      for (const name of founders) yield* restart(name)
-      for (const name of founders) {
-        expect(yield* at(name, Effect.all([sum, get("round")]))).toEqual([21, "19"])
-      }
-    })
   )
 
-  it.effect("halts a member without the machine, which continues once it has the machine", () =>
-    Effect.gen(function* () {
-      const { at, restart } = yield* makeCluster("store")
-      yield* at("n3", put("color", "red"))
-      expect(yield* at("n2", add(2))).toBe(2)
-      expect(yield* at("n3", halt)).toMatchObject({ _tag: "ApplyFailed", reason: "malformed" })
-      yield* restart("n3")
-      expect(yield* at("n3", Effect.all([sum, get("color")]))).toEqual([2, "red"])
-    })
-  )
-
-  it.effect("halts a member that has a schema machine but not the store", () =>
-    Effect.gen(function* () {
-      for (const request of [add(2), put("color", "red")]) {
-        const { at } = yield* makeCluster("machine")
-        yield* at<unknown, unknown>("n1", request)
+  it.effect(
+    "halts a member that lacks the custom state machine at the first request for it, and the member catches up once restarted with it",
+    () =>
+      Effect.gen(function* () {
+        const { at, restart } = yield* makeCluster("store")
+        yield* at("n3", put("color", "red"))
+        expect(yield* at("n2", add(2))).toBe(2)
         expect(yield* at("n3", halt)).toMatchObject({ _tag: "ApplyFailed", reason: "malformed" })
-      }
-    })
+        yield* restart("n3")
+        expect(yield* at("n3", Effect.all([sum, get("color")]))).toEqual([2, "red"])
+      })
+  )
+
+  it.effect(
+    "halts a member that runs only a SchemaMachine, without the key-value store, when that member applies a request",
+    () =>
+      Effect.gen(function* () {
+        for (const request of [add(2), put("color", "red")]) {
+          const { at } = yield* makeCluster("machine")
+          yield* at<unknown, unknown>("n1", request)
+          expect(yield* at("n3", halt)).toMatchObject({ _tag: "ApplyFailed", reason: "malformed" })
+        }
+      })
   )
 
   it.effect(

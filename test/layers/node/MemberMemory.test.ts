@@ -60,7 +60,7 @@ const makeCluster = Effect.gen(function* () {
   return { at, close, cluster, leader, leaderSeenBy, opening }
 })
 
-describe("a program on three members in memory", () => {
+describe("a program that embeds a cluster of three members in memory", () => {
   it.effect("can write at any member, and then reads the new value at every member", () =>
     Effect.gen(function* () {
       const { at } = yield* makeCluster
@@ -75,48 +75,52 @@ describe("a program on three members in memory", () => {
     })
   )
 
-  it.effect("rebuilds a lost state when it is reopened, and a sound state on request", () =>
-    Effect.gen(function* () {
-      const { at, close, cluster, opening } = yield* makeCluster
-      const { disk } = cluster.placeOf("n1" as NodeName)
-      yield* inTime(at("n1", CounterMachine.add(5)))
-      for (const rebuildState of [false, true]) {
-        yield* close("n1")
-        if (!rebuildState) disk.loseState()
-        yield* inTime(opening("n1", rebuildState))
-        assert.strictEqual(yield* inTime(at("n1", CounterMachine.sum)), 5)
-      }
-      assert.strictEqual(disk.generation, 2)
-    })
+  it.effect(
+    "reads its data again after a member restarts and rebuilds its state, because the state was lost or `rebuildState` is set",
+    () =>
+      Effect.gen(function* () {
+        const { at, close, cluster, opening } = yield* makeCluster
+        const { disk } = cluster.placeOf("n1" as NodeName)
+        yield* inTime(at("n1", CounterMachine.add(5)))
+        for (const rebuildState of [false, true]) {
+          yield* close("n1")
+          if (!rebuildState) disk.loseState()
+          yield* inTime(opening("n1", rebuildState))
+          assert.strictEqual(yield* inTime(at("n1", CounterMachine.sum)), 5)
+        }
+        assert.strictEqual(disk.generation, 2)
+      })
   )
 
-  it.effect("has its requests applied once in a session, whoever leads", () =>
-    Effect.gen(function* () {
-      const { at, close, leader } = yield* makeCluster
-      const sessionId = SessionId.make("5e".repeat(16))
-      const follower = founders.find((name) => name !== leader())!
-      const once = Effect.flatMap(Replica, (replica) =>
-        replica.proposeOnce(Buffer.from("5"), { sessionId, sequence: 1 })
-      )
-      yield* inTime(
-        at(
-          follower,
-          Effect.flatMap(Replica, (one) => one.openSession(sessionId))
+  it.effect(
+    "has a request applied only once if it repeats the request in the same session after a leader change",
+    () =>
+      Effect.gen(function* () {
+        const { at, close, leader } = yield* makeCluster
+        const sessionId = SessionId.make("5e".repeat(16))
+        const follower = founders.find((name) => name !== leader())!
+        const once = Effect.flatMap(Replica, (replica) =>
+          replica.proposeOnce(Buffer.from("5"), { sessionId, sequence: 1 })
         )
-      )
-      yield* inTime(at(follower, once))
-      yield* close(leader()!)
-      yield* inTime(at(follower, once))
-      assert.strictEqual(yield* inTime(at(follower, CounterMachine.sum)), 5)
-      yield* inTime(
-        at(
-          follower,
-          Effect.flatMap(Replica, (one) => one.closeSession(sessionId))
+        yield* inTime(
+          at(
+            follower,
+            Effect.flatMap(Replica, (one) => one.openSession(sessionId))
+          )
         )
-      )
-      const refused = yield* inTime(Effect.flip(at(follower, once)))
-      assert.strictEqual(refused._tag, "SessionUnknown")
-    })
+        yield* inTime(at(follower, once))
+        yield* close(leader()!)
+        yield* inTime(at(follower, once))
+        assert.strictEqual(yield* inTime(at(follower, CounterMachine.sum)), 5)
+        yield* inTime(
+          at(
+            follower,
+            Effect.flatMap(Replica, (one) => one.closeSession(sessionId))
+          )
+        )
+        const refused = yield* inTime(Effect.flip(at(follower, once)))
+        assert.strictEqual(refused._tag, "SessionUnknown")
+      })
   )
 
   it.effect("sees leader changes, and keeps working while the old leader is cut off", () =>
@@ -169,36 +173,38 @@ describe("a program on three members in memory", () => {
     })
   )
 
-  it.effect("seals its log from the cutover index on, without a restart", () =>
-    Effect.gen(function* () {
-      const { at, cluster, leader } = yield* makeCluster
-      const follower = founders.find((name) => name !== leader())!
-      const [open, secret] = [1_234_567, 4_242_424]
-      yield* inTime(at(follower, CounterMachine.add(open)))
-      yield* inTime(
-        at(
-          follower,
-          Effect.flatMap(EncryptionAdmin, (admin) => admin.enableStorageEnvelope)
+  it.effect(
+    "can turn on log encryption without a restart, after which no member stores new entries in plaintext",
+    () =>
+      Effect.gen(function* () {
+        const { at, cluster, leader } = yield* makeCluster
+        const follower = founders.find((name) => name !== leader())!
+        const [open, secret] = [1_234_567, 4_242_424]
+        yield* inTime(at(follower, CounterMachine.add(open)))
+        yield* inTime(
+          at(
+            follower,
+            Effect.flatMap(EncryptionAdmin, (admin) => admin.enableStorageEnvelope)
+          )
         )
-      )
-      const { cutoverIndex } = yield* inTime(
-        at(
-          follower,
-          Effect.flatMap(Cutover, (cutover) => cutover.enableRaftEnvelope)
+        const { cutoverIndex } = yield* inTime(
+          at(
+            follower,
+            Effect.flatMap(Cutover, (cutover) => cutover.enableRaftEnvelope)
+          )
         )
-      )
-      assert.isAbove(cutoverIndex, 0)
-      assert.strictEqual(yield* inTime(at(follower, CounterMachine.add(secret))), open + secret)
-      for (const name of founders) {
-        const isInClear = (count: number) =>
-          [...cluster.disk(name).entries.values()].some((entry) => entry.includes(`${count}`))
-        assert.deepStrictEqual([open, secret].map(isInClear), [true, false])
-      }
-    })
+        assert.isAbove(cutoverIndex, 0)
+        assert.strictEqual(yield* inTime(at(follower, CounterMachine.add(secret))), open + secret)
+        for (const name of founders) {
+          const isInClear = (count: number) =>
+            [...cluster.disk(name).entries.values()].some((entry) => entry.includes(`${count}`))
+          assert.deepStrictEqual([open, secret].map(isInClear), [true, false])
+        }
+      })
   )
 })
 
-it.effect("a founder that is built alone logs which members it waits for", () =>
+it.effect("a founder that starts before the other founders logs which members it waits for", () =>
   Effect.gen(function* () {
     const lines = new LogLines()
     const member = Member.layerKvMemory({

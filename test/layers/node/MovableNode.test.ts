@@ -58,7 +58,7 @@ class DyingDatabase extends MemoryDatabase {
 
 const move = Effect.flatMap(LogMove, (log) => log.move)
 
-describe("a log that moves to a database", () => {
+describe("a log that moves from a node's data directory to a database", () => {
   it.live("moves under load, and no write fails or is lost", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
@@ -140,7 +140,7 @@ describe("a log that moves to a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("is trimmed in the database too, once a snapshot covers its start", () =>
+  it.live("is still compacted after the move, and loses no data", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const directory = yield* TemporaryDirectory.make("movable")

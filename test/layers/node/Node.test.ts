@@ -22,7 +22,7 @@ import {
 } from "../../support/NodeCalls.ts"
 
 describe("a node (SPEC §7, §9, §11)", () => {
-  it.effect("puts, gets and deletes, each change with a revision of its own", () =>
+  it.effect("serves put, get and delete, and gives each change the next revision", () =>
     Effect.gen(function* () {
       yield* ready
       expect(yield* put("a", "1")).toEqual({ revision: 1 })
@@ -58,7 +58,7 @@ describe("a node (SPEC §7, §9, §11)", () => {
       }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("makes one entry of the requests that wait together", () =>
+  it.effect("batches 200 concurrent writes into fewer than ten log entries", () =>
     Effect.gen(function* () {
       yield* ready
       const before = (yield* entriesOf).length
@@ -90,23 +90,26 @@ describe("a node (SPEC §7, §9, §11)", () => {
     }
   )
 
-  it.effect("a failed write to the log stops the node, and no call succeeds afterwards", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* ready
-      disk.nextLogFault = new Error("EIO")
-      const error = yield* Effect.flip(put("a", "1"))
-      expect(error).toMatchObject({ _tag: "NodeStopped" })
-      const engine = yield* RaftEngine
-      const stopped = yield* Effect.flip(engine.stopped)
-      expect(stopped).toMatchObject({ _tag: "LogWriteFailure" })
-      expect(yield* Effect.flip(put("b", "1"))).toMatchObject({ _tag: "NodeStopped" })
-      expect(yield* Effect.flip(get("a"))).toMatchObject({ _tag: "NodeStopped" })
-    }).pipe(Effect.provide(memoryNode({ disk })))
-  })
+  it.effect(
+    "stops if a write to its log fails, and then refuses reads and writes with NodeStopped",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* ready
+        disk.nextLogFault = new Error("EIO")
+        const error = yield* Effect.flip(put("a", "1"))
+        expect(error).toMatchObject({ _tag: "NodeStopped" })
+        const engine = yield* RaftEngine
+        const stopped = yield* Effect.flip(engine.stopped)
+        expect(stopped).toMatchObject({ _tag: "LogWriteFailure" })
+        expect(yield* Effect.flip(put("b", "1"))).toMatchObject({ _tag: "NodeStopped" })
+        expect(yield* Effect.flip(get("a"))).toMatchObject({ _tag: "NodeStopped" })
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    }
+  )
 })
 
-describe("the append guard (SPEC §10)", () => {
+describe("the engine, when it appends a proposal to the log (SPEC §10),", () => {
   it.effect(
     "refuses a plaintext proposal after the cutover marker, even if the proposal asks not to be sealed",
     () =>
@@ -169,7 +172,7 @@ describe("the append guard (SPEC §10)", () => {
 })
 
 describe("a node whose log grows (SPEC §16)", () => {
-  it.effect("compacts it while it serves, and starts again on what is left", () => {
+  it.effect("compacts the log while it serves writes, and recovers its data after a crash", () => {
     const disk = new MemoryDisk()
     const node = memoryNode({
       disk,

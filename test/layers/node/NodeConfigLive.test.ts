@@ -37,7 +37,7 @@ const read = (settings: NodeSettingsInput) => {
     : `${result.failure.setting} ${result.failure.reason}`
 }
 
-describe("settings", () => {
+describe("a node's settings", () => {
   it("accept a duration or a number of milliseconds", () => {
     expect(read({ proposalTimeoutMillis: 2_000, pendingCountMax: 5 })).toEqual({
       proposalTimeoutMillis: 2_000,
@@ -52,7 +52,7 @@ describe("settings", () => {
     expect(read({ readTimeout: "1500 micros" })).toEqual({ readTimeoutMillis: 2 })
   })
 
-  it("offer a duration form for every setting in milliseconds", () => {
+  it("accept a duration under the name without `Millis`, for every setting whose name ends in `Millis`", () => {
     const times = Object.keys(defaultSettings).filter((name) => name.endsWith("Millis"))
     expect(times.length).toBeGreaterThan(10)
     for (const name of times) {
@@ -94,7 +94,7 @@ describe("settings", () => {
     )
   })
 
-  it("leave the default where nothing is given", () => {
+  it("keep their defaults if they are passed as `undefined`", () => {
     const nothing = { readTimeout: undefined, pendingCountMax: undefined }
     expect(read(nothing as unknown as NodeSettingsInput)).toEqual({})
   })
@@ -124,7 +124,7 @@ describe("a node", () => {
     }).pipe(Effect.provide(node({ proposalTimeout: "2 seconds" })))
   )
 
-  it.effect("does not start with a setting that is refused", () =>
+  it.effect("fails to start with SettingRefused if a setting is invalid", () =>
     Effect.gen(function* () {
       const start = Effect.provide(Effect.void, node({ proposalTimeout: "Infinity" }))
       const failure = yield* Effect.flip(start)
@@ -134,45 +134,51 @@ describe("a node", () => {
     })
   )
 
-  it.live("reads its options from the configuration", () => {
-    const directory = mkdtempSync(join(tmpdir(), "sealog-config-"))
-    onTestFinished(() => rmSync(directory, { recursive: true }))
-    const options = {
-      directory: Config.String("DATA"),
-      nodeName: Config.schema(NodeName, "NAME"),
-      settings: { proposalTimeout: Config.Duration("PATIENCE") }
-    }
-    const configured = Sealog.layerKvConfig(options).pipe(Layer.provide([kek(), quiet]))
-    const nodeName = Effect.map(NodeStatus, (status) => status.read().nodeName)
-    const under = (environment: Readonly<Record<string, string>>) =>
-      Effect.provide(nodeName, configured).pipe(
-        Effect.provideService(
-          ConfigProvider.ConfigProvider,
-          ConfigProvider.fromUnknown(environment)
+  it.live(
+    "reads its options from Effect's Config if it is built with `Sealog.layerKvConfig`",
+    () => {
+      const directory = mkdtempSync(join(tmpdir(), "sealog-config-"))
+      onTestFinished(() => rmSync(directory, { recursive: true }))
+      const options = {
+        directory: Config.String("DATA"),
+        nodeName: Config.schema(NodeName, "NAME"),
+        settings: { proposalTimeout: Config.Duration("PATIENCE") }
+      }
+      const configured = Sealog.layerKvConfig(options).pipe(Layer.provide([kek(), quiet]))
+      const nodeName = Effect.map(NodeStatus, (status) => status.read().nodeName)
+      const under = (environment: Readonly<Record<string, string>>) =>
+        Effect.provide(nodeName, configured).pipe(
+          Effect.provideService(
+            ConfigProvider.ConfigProvider,
+            ConfigProvider.fromUnknown(environment)
+          )
         )
-      )
-    return Effect.gen(function* () {
-      const variables = { DATA: join(directory, "node"), NAME: "n7", PATIENCE: "2 seconds" }
-      expect(yield* under(variables)).toBe("n7")
-      expect(yield* Effect.flip(under({ ...variables, NAME: "a b" }))).toMatchObject({
-        _tag: "ConfigError"
+      return Effect.gen(function* () {
+        const variables = { DATA: join(directory, "node"), NAME: "n7", PATIENCE: "2 seconds" }
+        expect(yield* under(variables)).toBe("n7")
+        expect(yield* Effect.flip(under({ ...variables, NAME: "a b" }))).toMatchObject({
+          _tag: "ConfigError"
+        })
+        expect(yield* Effect.flip(under({ ...variables, PATIENCE: "-1 seconds" }))).toMatchObject({
+          _tag: "SettingRefused"
+        })
       })
-      expect(yield* Effect.flip(under({ ...variables, PATIENCE: "-1 seconds" }))).toMatchObject({
-        _tag: "SettingRefused"
-      })
-    })
-  })
+    }
+  )
 
-  it.live("with its own state machine reads its options from the configuration", () => {
-    const directory = mkdtempSync(join(tmpdir(), "sealog-config-"))
-    onTestFinished(() => rmSync(directory, { recursive: true }))
-    const echo = Layer.succeed(StateMachine, { apply: (bytes) => bytes, read: (bytes) => bytes })
-    const node = Sealog.layerConfig(
-      Config.succeed({ directory: join(directory, "node"), nodeName: NodeName.make("n1") })
-    ).pipe(Layer.provide([echo, kek(), quiet]))
-    return Effect.gen(function* () {
-      const replica = yield* Replica
-      expect(yield* replica.propose(text("said"))).toEqual(text("said"))
-    }).pipe(Effect.provide(node))
-  })
+  it.live(
+    "with a custom state machine reads its options from Effect's Config if it is built with `Sealog.layerConfig`",
+    () => {
+      const directory = mkdtempSync(join(tmpdir(), "sealog-config-"))
+      onTestFinished(() => rmSync(directory, { recursive: true }))
+      const echo = Layer.succeed(StateMachine, { apply: (bytes) => bytes, read: (bytes) => bytes })
+      const node = Sealog.layerConfig(
+        Config.succeed({ directory: join(directory, "node"), nodeName: NodeName.make("n1") })
+      ).pipe(Layer.provide([echo, kek(), quiet]))
+      return Effect.gen(function* () {
+        const replica = yield* Replica
+        expect(yield* replica.propose(text("said"))).toEqual(text("said"))
+      }).pipe(Effect.provide(node))
+    }
+  )
 })

@@ -84,32 +84,41 @@ describe("a sealed entry that cannot be decrypted", () => {
   it.live.each([
     ["in memory", damagedDisk],
     ["on LMDB", damagedDirectory]
-  ] as const)("%s halts the node with an error that can be caught by its tag", ([, damaged]) =>
-    Effect.gen(function* () {
-      const { index, node } = yield* damaged
-      const expected = { index, reason: "tagMismatch" }
-      const told = <A, E>(way: Effect.Effect<A, E, Sealog.Services | KvStore>) =>
-        Effect.provide(way, node)
+  ] as const)(
+    "halts a node that runs %s, and the program can catch the error by its tag RaftUnwrapFailed",
+    ([, damaged]) =>
+      Effect.gen(function* () {
+        const { index, node } = yield* damaged
+        const expected = { index, reason: "tagMismatch" }
+        const told = <A, E>(way: Effect.Effect<A, E, Sealog.Services | KvStore>) =>
+          Effect.provide(way, node)
 
-      const stopped = Effect.flatMap(Replica, (replica) => replica.stopped)
-      expect(yield* told(Effect.catchTag(stopped, "RaftUnwrapFailed", detailsOf))).toEqual(expected)
+        const stopped = Effect.flatMap(Replica, (replica) => replica.stopped)
+        expect(yield* told(Effect.catchTag(stopped, "RaftUnwrapFailed", detailsOf))).toEqual(
+          expected
+        )
 
-      const halted = Effect.catchReason(Sealog.halted, "NodeHalted", "RaftUnwrapFailed", detailsOf)
-      expect(yield* told(halted)).toEqual(expected)
+        const halted = Effect.catchReason(
+          Sealog.halted,
+          "NodeHalted",
+          "RaftUnwrapFailed",
+          detailsOf
+        )
+        expect(yield* told(halted)).toEqual(expected)
 
-      const program = untilHalted(get("a"))
-      const caught = Effect.catchReason(program, "NodeHalted", "RaftUnwrapFailed", detailsOf)
-      expect(yield* told(caught)).toEqual(expected)
-      const unwrapped = Effect.unwrapReason(program, "NodeHalted")
-      expect(yield* told(Effect.catchTag(unwrapped, "RaftUnwrapFailed", detailsOf))).toEqual(
-        expected
-      )
+        const program = untilHalted(get("a"))
+        const caught = Effect.catchReason(program, "NodeHalted", "RaftUnwrapFailed", detailsOf)
+        expect(yield* told(caught)).toEqual(expected)
+        const unwrapped = Effect.unwrapReason(program, "NodeHalted")
+        expect(yield* told(Effect.catchTag(unwrapped, "RaftUnwrapFailed", detailsOf))).toEqual(
+          expected
+        )
 
-      const launched = Sealog.launch(node).pipe(
-        Effect.catchReason("NodeHalted", "RaftUnwrapFailed", detailsOf)
-      )
-      expect(yield* launched).toEqual(expected)
-    })
+        const launched = Sealog.launch(node).pipe(
+          Effect.catchReason("NodeHalted", "RaftUnwrapFailed", detailsOf)
+        )
+        expect(yield* launched).toEqual(expected)
+      })
   )
 })
 
@@ -131,7 +140,7 @@ describe("untilHalted", () => {
     })
   )
 
-  it.live("returns the work's own result or error while the node runs", () =>
+  it.live("returns the result or error of the wrapped effect if the node does not halt", () =>
     Effect.gen(function* () {
       const node = inMemory(new MemoryDisk())
       expect(yield* Effect.provide(untilHalted(Effect.succeed("done")), node)).toBe("done")
@@ -145,7 +154,7 @@ describe("untilHalted", () => {
 })
 
 describe("the reason of a halt", () => {
-  it("is NodeBug for an unknown failure, and keeps its message", () => {
+  it("is NodeBug if the cause is an unrecognized error, and keeps that error's message", () => {
     const halted = new NodeHalted({ cause: new Error("never") })
     expect(halted.reason).toMatchObject({ _tag: "NodeBug", message: "never" })
     expect(halted.message).toBe("the node has halted: never")

@@ -77,16 +77,18 @@ describe("a node whose parts (internal services) the program provides", () => {
   it.live.each([
     ["in memory", () => NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName })],
     ["on LMDB", () => NodeWithParts.layerKv({ directory: newDirectory(), nodeName })]
-  ] as const)("%s uses every provided part", ([, nodeOf]) =>
-    Effect.gen(function* () {
-      const { layer, uses } = countedParts()
-      const node = Layer.provide(nodeOf(), [layer, quiet])
-      expect(yield* Effect.provide(life, node)).toMatchObject({ phase: 2 })
-      for (const [name, count] of Object.entries(uses)) expect(count, name).toBeGreaterThan(0)
-    })
+  ] as const)(
+    "uses the provided keystore, barrier, sidecar and wrap flag when it runs %s",
+    ([, nodeOf]) =>
+      Effect.gen(function* () {
+        const { layer, uses } = countedParts()
+        const node = Layer.provide(nodeOf(), [layer, quiet])
+        expect(yield* Effect.provide(life, node)).toMatchObject({ phase: 2 })
+        for (const [name, count] of Object.entries(uses)) expect(count, name).toBeGreaterThan(0)
+      })
   )
 
-  it("does not compile without one of them", () => {
+  it("does not compile if a part is missing", () => {
     const node = NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName })
     const some = Layer.succeed(WrapFlag, { isSet: () => false, set: () => {} })
     // @ts-expect-error it needs a keystore, a barrier and a sidecar too
@@ -128,29 +130,32 @@ describe("a wrap flag that disagrees with the log", () => {
     )
   }
 
-  it.live("stops writes before a cutover", () =>
+  it.live("makes writes fail with CutoverInFlight if it is set before the cutover", () =>
     Effect.gen(function* () {
       const refused = yield* Effect.flip(put("a", "1"))
       expect(refused).toMatchObject({ _tag: "CutoverInFlight" })
     }).pipe(Effect.provide(nodeWith(new MemoryDisk(), true)))
   )
 
-  it.live("stops writes after a cutover, and lets no plaintext in above the marker", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* enableStorage
-      const { cutoverIndex } = yield* cutOver
-      const refused = yield* Effect.flip(put("a", "a secret"))
-      expect(refused).toMatchObject({ _tag: "CutoverInFlight" })
-      const above = [...disk.entries].filter(([index]) => index > cutoverIndex)
-      for (const [index, entry] of above) {
-        expect(Buffer.from(entry).includes("a secret"), `entry ${index}`).toBe(false)
-      }
-    }).pipe(Effect.provide(nodeWith(disk, false)))
-  })
+  it.live(
+    "makes writes fail with CutoverInFlight if it stays unset after the cutover, so no plaintext entry follows the marker",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* enableStorage
+        const { cutoverIndex } = yield* cutOver
+        const refused = yield* Effect.flip(put("a", "a secret"))
+        expect(refused).toMatchObject({ _tag: "CutoverInFlight" })
+        const above = [...disk.entries].filter(([index]) => index > cutoverIndex)
+        for (const [index, entry] of above) {
+          expect(Buffer.from(entry).includes("a secret"), `entry ${index}`).toBe(false)
+        }
+      }).pipe(Effect.provide(nodeWith(disk, false)))
+    }
+  )
 })
 
-describe("a wrap flag or keystore that a node has used", () => {
+describe("an instance of WrapFlag or Keystore that one node has already used", () => {
   const wrapFlag = Layer.succeed(WrapFlag, { isSet: () => false, set: () => {} })
   const withSameFlag = () =>
     NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName }).pipe(
@@ -159,7 +164,7 @@ describe("a wrap flag or keystore that a node has used", () => {
   const problemOf = (exit: Exit.Exit<unknown, unknown>) =>
     Exit.isFailure(exit) ? String(Cause.squash(exit.cause)) : "it has started"
 
-  it.live("is refused at the next start", () =>
+  it.live("is refused by a node that starts after the first node has stopped", () =>
     Effect.gen(function* () {
       yield* Effect.provide(Effect.void, withSameFlag())
       const again = yield* Effect.exit(Effect.provide(Effect.void, withSameFlag()))
@@ -167,20 +172,22 @@ describe("a wrap flag or keystore that a node has used", () => {
     })
   )
 
-  it.live("is refused for a second node, unless its layer is built again", () =>
-    Effect.gen(function* () {
-      const open = (own: typeof parts) =>
-        NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName }).pipe(
-          Layer.provide([own, quiet])
+  it.live(
+    "is refused by a second node that runs at the same time, whereas an instance from `Layer.fresh` is accepted",
+    () =>
+      Effect.gen(function* () {
+        const open = (own: typeof parts) =>
+          NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName }).pipe(
+            Layer.provide([own, quiet])
+          )
+        const shared = yield* Effect.exit(
+          Effect.provide(Effect.provide(Effect.void, open(parts)), open(parts))
         )
-      const shared = yield* Effect.exit(
-        Effect.provide(Effect.provide(Effect.void, open(parts)), open(parts))
-      )
-      expect(problemOf(shared)).toContain("a keystore of its own")
-      const own = yield* Effect.exit(
-        Effect.provide(Effect.provide(Effect.void, open(Layer.fresh(parts))), open(parts))
-      )
-      expect(problemOf(own)).toBe("it has started")
-    })
+        expect(problemOf(shared)).toContain("a keystore of its own")
+        const own = yield* Effect.exit(
+          Effect.provide(Effect.provide(Effect.void, open(Layer.fresh(parts))), open(parts))
+        )
+        expect(problemOf(own)).toBe("it has started")
+      })
   )
 })

@@ -38,29 +38,32 @@ const nodeOn = (disk: MemoryDisk) =>
   Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1") }).pipe(Layer.provide(provided))
 
 describe("the status of a node", () => {
-  it.effect("shows a halt, and no longer shows a leader", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      const store = yield* KvStore
-      const node = yield* NodeStatus
-      yield* store.put(text("a"), text("1"))
-      const before = node.read()
-      expect(before).toMatchObject({ role: "Leader", leader: before.memberId })
-      expect(before.keyCount).toBe(1)
-      expect(before.stateBytes).toBeGreaterThan(0)
-      expect(before).not.toHaveProperty("halted")
+  it.effect(
+    "shows the cause of the halt, and no leader, after a failed log write halts the node",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        const store = yield* KvStore
+        const node = yield* NodeStatus
+        yield* store.put(text("a"), text("1"))
+        const before = node.read()
+        expect(before).toMatchObject({ role: "Leader", leader: before.memberId })
+        expect(before.keyCount).toBe(1)
+        expect(before.stateBytes).toBeGreaterThan(0)
+        expect(before).not.toHaveProperty("halted")
 
-      disk.nextLogFault = new Error("EIO")
-      expect(yield* Effect.flip(store.put(text("b"), text("1")))).toMatchObject({
-        _tag: "NodeStopped"
-      })
-      const after = node.read()
-      const failure = yield* Effect.flip(Effect.flatMap(Replica, ({ stopped }) => stopped))
-      expect(after.halted).toEqual({ error: "LogWriteFailure", reason: failure.message })
-      expect(after).toMatchObject({ role: "Follower", term: before.term })
-      expect(after).not.toHaveProperty("leader")
-    }).pipe(Effect.provide(nodeOn(disk)))
-  })
+        disk.nextLogFault = new Error("EIO")
+        expect(yield* Effect.flip(store.put(text("b"), text("1")))).toMatchObject({
+          _tag: "NodeStopped"
+        })
+        const after = node.read()
+        const failure = yield* Effect.flip(Effect.flatMap(Replica, ({ stopped }) => stopped))
+        expect(after.halted).toEqual({ error: "LogWriteFailure", reason: failure.message })
+        expect(after).toMatchObject({ role: "Follower", term: before.term })
+        expect(after).not.toHaveProperty("leader")
+      }).pipe(Effect.provide(nodeOn(disk)))
+    }
+  )
 
   it.effect("includes every acknowledged write right after a start, in memory", () =>
     Effect.gen(function* () {
@@ -86,29 +89,31 @@ describe("the status of a node", () => {
     })
   )
 
-  it.effect("shows the reason if the node starts but may not lead", () =>
-    Effect.gen(function* () {
-      for (const hasCrashed of [false, true]) {
-        const disk = new MemoryDisk()
-        const admin = yield* Effect.provide(
-          Effect.andThen(
-            cutOver,
-            Effect.map(EncryptionAdmin, (service) => service.status())
-          ),
-          nodeOn(disk)
-        )
-        const { id } = admin.keys.find(({ isActive, purpose }) => isActive && purpose === "raft")!
-        const local = Result.getOrThrow(LocalRecord.decode(0 as GroupId, disk.local!))
-        const epochs = new Map([[id, 0xffff as LocalEpoch]])
-        disk.local = LocalRecord.encode({ ...local, epochs })
-        if (hasCrashed) disk.crash({ keptCommits: 0 })
-        expect(yield* Effect.provide(status, nodeOn(disk))).toMatchObject({
-          phase: 2,
-          role: "Follower",
-          candidacyRenounced: "LocalEpochExhausted"
-        })
-      }
-    })
+  it.effect(
+    "shows LocalEpochExhausted as the reason why the node may not lead, if its local epoch has reached the maximum",
+    () =>
+      Effect.gen(function* () {
+        for (const hasCrashed of [false, true]) {
+          const disk = new MemoryDisk()
+          const admin = yield* Effect.provide(
+            Effect.andThen(
+              cutOver,
+              Effect.map(EncryptionAdmin, (service) => service.status())
+            ),
+            nodeOn(disk)
+          )
+          const { id } = admin.keys.find(({ isActive, purpose }) => isActive && purpose === "raft")!
+          const local = Result.getOrThrow(LocalRecord.decode(0 as GroupId, disk.local!))
+          const epochs = new Map([[id, 0xffff as LocalEpoch]])
+          disk.local = LocalRecord.encode({ ...local, epochs })
+          if (hasCrashed) disk.crash({ keptCommits: 0 })
+          expect(yield* Effect.provide(status, nodeOn(disk))).toMatchObject({
+            phase: 2,
+            role: "Follower",
+            candidacyRenounced: "LocalEpochExhausted"
+          })
+        }
+      })
   )
 
   it.effect("shows a halt that happens while the log is replayed", () =>

@@ -25,7 +25,7 @@ type Same<One, Other> = [One] extends [Other] ? ([Other] extends [One] ? true : 
 type Store = Omit<Required<Public.KvStore["Service"]>, "together" | "raiseRevision">
 
 describe("the package exports a named type for", () => {
-  it("every result of the key-value store", () => {
+  it("the result of every public KvStore method", () => {
     expectTypeOf<AnswersOf<Store>>().toEqualTypeOf<{
       readonly put: Public.KvPut
       readonly delete: Public.KvDeleted
@@ -38,7 +38,7 @@ describe("the package exports a named type for", () => {
     }>()
   })
 
-  it("every result of the administration", () => {
+  it("the result of every method of EncryptionAdmin, Cutover and NodeStatus", () => {
     expectTypeOf<AnswersOf<Public.EncryptionAdmin["Service"]>>().toEqualTypeOf<{
       readonly enableStorageEnvelope: Public.StorageEnvelopeEnabled
       readonly rotateDek: Public.DekRotated
@@ -63,7 +63,7 @@ describe("the package exports a named type for", () => {
     }>()
   })
 
-  it("the nested parts of those results", () => {
+  it("the objects nested in the results of public methods, such as the entries of a range read", () => {
     expectTypeOf<Public.KvTxn["results"][number]>().toEqualTypeOf<Public.KvKeyResult>()
     expectTypeOf<Public.KvRangePage["entries"][number]>().toEqualTypeOf<Public.KeyedValue>()
     expectTypeOf<Public.CutoverRehearsal["nodes"][number]>().toEqualTypeOf<Public.Surveyed>()
@@ -74,7 +74,7 @@ describe("the package exports a named type for", () => {
   })
 })
 
-it("the package exports a named type for every argument", () => {
+it("the package exports a named type for every argument of the KvStore methods, `rotateDek` and `addSlot`", () => {
   interface Named {
     readonly put: [key: Uint8Array, value: Uint8Array, options?: Public.KvWriteOptions | undefined]
     readonly delete: [key: Uint8Array, options?: Public.KvWriteOptions | undefined]

@@ -73,7 +73,7 @@ it.effect.each([
 
 const routine = expect.arrayContaining(["Opened", "LeadershipGained", "Stopping"])
 
-describe.each(Object.entries(nodes))("a node of %s", (_, nodeOf) => {
+describe.each(Object.entries(nodes))("an embedded node (layer: %s)", (_, nodeOf) => {
   it.effect("logs nothing at Info for a start, a write and a stop", () =>
     Effect.gen(function* () {
       const lines = yield* inTime(linesOf(nodeOf({ beginSealed: true })))
@@ -93,7 +93,7 @@ describe.each(Object.entries(nodes))("a node of %s", (_, nodeOf) => {
     })
   )
 
-  it.effect("does not repeat the warning at a later start", () =>
+  it.effect("warns that it writes plaintext only at its first start, and not after a restart", () =>
     Effect.gen(function* () {
       const node = nodeOf({})
       yield* inTime(linesOf(node))
@@ -101,13 +101,15 @@ describe.each(Object.entries(nodes))("a node of %s", (_, nodeOf) => {
     })
   )
 
-  it.effect("logs its routine events at Info if the option is set", () =>
-    Effect.gen(function* () {
-      const lines = yield* inTime(linesOf(nodeOf({ routineLogLevel: "Info" })))
-      expect(eventsAt("Info", lines)).toEqual(routine)
-      expect(eventsAt("Debug", lines)).toEqual([])
-      expect(lines.map(({ message }) => message).join()).not.toContain("unknown options")
-    })
+  it.effect(
+    "logs routine events, such as its start and stop, at Info if `routineLogLevel` is Info",
+    () =>
+      Effect.gen(function* () {
+        const lines = yield* inTime(linesOf(nodeOf({ routineLogLevel: "Info" })))
+        expect(eventsAt("Info", lines)).toEqual(routine)
+        expect(eventsAt("Debug", lines)).toEqual([])
+        expect(lines.map(({ message }) => message).join()).not.toContain("unknown options")
+      })
   )
 })
 

@@ -6,7 +6,7 @@ import * as SealingBugs from "./SealingBugs.ts"
 
 const root = join(import.meta.dirname, "../../..")
 
-it("every planted bug matches the sources, and names a scenario", () => {
+it("every planted encryption bug still applies to the source code, and names an existing test that must catch it", () => {
   const scenarios = readFileSync(join(root, SealingBugs.testFile), "utf8")
   for (const bug of Object.values(SealingBugs.all)) {
     expect(() => SealingBugs.plantedIn(root, bug)).not.toThrow()
@@ -14,7 +14,7 @@ it("every planted bug matches the sources, and names a scenario", () => {
   }
 })
 
-it("a planted bug whose text no longer matches the sources is an error", () => {
+it("planting a bug throws if the code that it replaces is no longer in the source file", () => {
   const bug = { ...SealingBugs.all.keepsPlaintext!, text: "code that was removed" }
   expect(() => SealingBugs.plantedIn(root, bug)).toThrow("has 0 matches")
 })

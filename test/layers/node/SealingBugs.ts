@@ -22,73 +22,79 @@ export const all: Readonly<Record<string, Bug>> = {
     file: "Snapshot.ts",
     text: "isSealed ? yield* seal(source) : source.bytes",
     instead: "source.bytes",
-    noticedBy: "show no key name"
+    noticedBy: "never contain a plaintext key name if sealing is required"
   },
   unsealsWithoutOption: {
     file: "Snapshot.ts",
     text: " || stored.hasSealedSnapshot",
     instead: "",
-    noticedBy: "stay sealed if the option is dropped"
+    noticedBy: "stay sealed if the log is later opened without the option `sealing`"
   },
   ignoresSlots: {
     file: "Snapshot.ts",
     text: "keys[0]?.wrapped",
     instead: "undefined",
-    noticedBy: "follow a change of the KEK"
+    noticedBy: "can be decrypted with a newly added KEK, and no longer with a removed KEK"
   },
   acceptsPlaintextLog: {
     file: "SharedSealingLive.ts",
     text: "if (cutover === 0)",
     instead: "if (false)",
-    noticedBy: "from before the cutover are rejected"
+    noticedBy: "refuses to start on rows from before the cutover"
   },
   acceptsPlaintextEntries: {
     file: "SharedSealingLive.ts",
     text: 'mode === "required" && hasPlaintext',
     instead: "false",
-    noticedBy: "has its entries converted"
+    noticedBy:
+      "is refused by `sealing: required` until `sealing: convert` has removed its plaintext entries"
   },
   acceptsPlaintextSnapshot: {
     file: "Stores.ts",
     text: 'mode === "required" && !isSealed',
     instead: "false",
-    noticedBy: "with a plaintext snapshot are rejected"
+    noticedBy: "refuses to start on a plaintext snapshot"
   },
   acceptsFileWithoutKey: {
     file: "Snapshot.ts",
     text: "if (head !== undefined) key",
     instead: "if (head?.slot !== undefined) key",
-    noticedBy: "with a plaintext snapshot are rejected"
+    noticedBy: "refuses to start on a plaintext snapshot"
   },
   acceptsMissingEnd: {
     file: "Snapshot.ts",
     text: "file.isComplete",
     instead: "true",
-    noticedBy: "with a wrong sealed snapshot are rejected"
+    noticedBy:
+      "refuses to start on a sealed snapshot that is truncated, altered, outdated or from another cluster"
   },
   compactsRejectedLog: {
     file: "SharedSealingLive.ts",
     text: "Latch.makeUnsafe(mode === undefined)",
     instead: "Latch.makeUnsafe(true)",
-    noticedBy: "gets no snapshot when it is rejected"
+    noticedBy:
+      "is not compacted into a snapshot by a node that refuses it because sealing is required"
   },
   keepsPlaintext: {
     file: "SharedSealingLive.ts",
     text: 'if (mode === "convert")',
     instead: "if (false)",
-    noticedBy: "has its snapshot converted"
+    noticedBy:
+      "is refused by `sealing: required` until `sealing: convert` has replaced its plaintext snapshot"
   },
   movesPlaintextLog: {
     file: "LogMoveLive.ts",
     text: "if (cutover === 0)",
     instead: "if (false)",
-    noticedBy: "moves from a directory without its plaintext"
+    noticedBy:
+      "moves to a database under `sealing: required` only after the cutover, and without its plaintext entries"
   },
   movesPlaintextEntries: {
     file: "LogMoveLive.ts",
     text: "yield* (yield* LogCompaction).forget(cutover)",
     instead: "",
-    noticedBy: "moves from a directory without its plaintext"
+    noticedBy:
+      "moves to a database under `sealing: required` only after the cutover, and without its plaintext entries"
   }
 }
 

@@ -44,7 +44,7 @@ const get = Effect.flatMap(KvStore, (store) => store.get(text("key"))).pipe(
 )
 const nodeName = Effect.map(NodeStatus, (status) => status.read().nodeName)
 
-describe("two nodes in one program", () => {
+describe("nodes embedded in one program", () => {
   it.live.each([
     ["in memory", inMemory],
     ["on LMDB", onLmdb]
@@ -68,7 +68,7 @@ describe("two nodes in one program", () => {
     })
   )
 
-  it.live("one layer in two places of a program is one node", () =>
+  it.live("are a single node, started once, if the same layer is provided in two places", () =>
     Effect.gen(function* () {
       const bare = Sealog.layerKvMemory({ disk: new MemoryDisk(), ...named("one") })
       const provided = Layer.mergeAll(kek(), quiet)
@@ -82,7 +82,7 @@ describe("two nodes in one program", () => {
   )
 })
 
-describe("the administration of an embedded node", () => {
+describe("a program that embeds a node", () => {
   it.effect("can turn on value or log encryption as the very first call after a start", () => {
     const node = (disk: MemoryDisk) => inMemory("n1", disk).pipe(Layer.provide(kek()))
     const disk = new MemoryDisk()
@@ -125,18 +125,23 @@ describe("the key-value store of an embedded node", () => {
     }).pipe(Effect.provide(node(disk)))
   })
 
-  it.live("reports a permanent failure instead of retrying it", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      const store = yield* KvStore
-      yield* store.put(text("a"), text("1"))
-      disk.nextLogFault = new Error("EIO")
-      expect(yield* Effect.flip(store.put(text("b"), text("1")))).toMatchObject({
-        _tag: "NodeStopped"
-      })
-      expect(yield* Effect.flip(Effect.flatMap(Replica, ({ stopped }) => stopped))).toMatchObject({
-        _tag: "LogWriteFailure"
-      })
-    }).pipe(Effect.provide(node(disk)))
-  })
+  it.live(
+    "fails a put with NodeStopped instead of retrying it if the log cannot be written",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        const store = yield* KvStore
+        yield* store.put(text("a"), text("1"))
+        disk.nextLogFault = new Error("EIO")
+        expect(yield* Effect.flip(store.put(text("b"), text("1")))).toMatchObject({
+          _tag: "NodeStopped"
+        })
+        expect(yield* Effect.flip(Effect.flatMap(Replica, ({ stopped }) => stopped))).toMatchObject(
+          {
+            _tag: "LogWriteFailure"
+          }
+        )
+      }).pipe(Effect.provide(node(disk)))
+    }
+  )
 })

@@ -54,7 +54,7 @@ describe("Sealog.launch", () => {
   )
 
   it.effect(
-    "releases the application when interrupted, and returns the error of a failed start",
+    "closes the application before its node when interrupted, and fails with DataDirectoryLocked if the directory is in use",
     () =>
       Effect.gen(function* () {
         const disk = new MemoryDisk()
@@ -69,21 +69,23 @@ describe("Sealog.launch", () => {
       })
   )
 
-  it.effect("a race with `Sealog.halted` ends with the program's result or with the halt", () =>
-    Effect.gen(function* () {
-      const disk = new MemoryDisk()
-      const work = (isFaulty: boolean) =>
-        Effect.gen(function* () {
-          const store = yield* KvStore
-          if (isFaulty) disk.nextLogFault = new Error("EIO")
-          yield* Effect.ignore(store.put(text("a"), text("1")))
-          return isFaulty ? yield* Effect.never : "done"
-        })
-      const run = (isFaulty: boolean) =>
-        Effect.raceFirst(work(isFaulty), Sealog.halted).pipe(Effect.provide(nodeOn(disk)))
-      expect(yield* run(false)).toBe("done")
-      expect(yield* Effect.flip(run(true))).toBeInstanceOf(NodeHalted)
-    })
+  it.effect(
+    "can be replaced by a race with `Sealog.halted`, which returns the program's result, or NodeHalted if the node halts first",
+    () =>
+      Effect.gen(function* () {
+        const disk = new MemoryDisk()
+        const work = (isFaulty: boolean) =>
+          Effect.gen(function* () {
+            const store = yield* KvStore
+            if (isFaulty) disk.nextLogFault = new Error("EIO")
+            yield* Effect.ignore(store.put(text("a"), text("1")))
+            return isFaulty ? yield* Effect.never : "done"
+          })
+        const run = (isFaulty: boolean) =>
+          Effect.raceFirst(work(isFaulty), Sealog.halted).pipe(Effect.provide(nodeOn(disk)))
+        expect(yield* run(false)).toBe("done")
+        expect(yield* Effect.flip(run(true))).toBeInstanceOf(NodeHalted)
+      })
   )
 
   it("does not compile for an application without a node", () => {

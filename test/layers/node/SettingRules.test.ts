@@ -29,7 +29,7 @@ const outcomeOf = (options: object, lines = new LogLines()) => {
   )
 }
 
-it.effect("rejects a negative number, NaN, text and null for every setting", () =>
+it.effect("a node rejects a negative number, NaN, a string and null for every setting", () =>
   Effect.gen(function* () {
     for (const name of Object.keys(defaultSettings)) {
       for (const value of [-0.5, Number.NaN, "5", null]) {
@@ -77,15 +77,17 @@ it.effect(
     })
 )
 
-it.effect("accepts fractions, limits that are turned off, and zero where it has a meaning", () =>
-  Effect.gen(function* () {
-    const settings = {
-      tickMillis: 100 / 3,
-      keySealsMax: Number.POSITIVE_INFINITY,
-      compactionTailEntries: 0
-    }
-    expect(yield* outcomeOf({ settings })).toBe("written")
-  })
+it.effect(
+  "a node accepts a fractional `tickMillis`, an infinite `keySealsMax`, and a `compactionTailEntries` of zero",
+  () =>
+    Effect.gen(function* () {
+      const settings = {
+        tickMillis: 100 / 3,
+        keySealsMax: Number.POSITIVE_INFINITY,
+        compactionTailEntries: 0
+      }
+      expect(yield* outcomeOf({ settings })).toBe("written")
+    })
 )
 
 it.effect(

@@ -80,7 +80,7 @@ it.effect(
 )
 
 it.effect(
-  "an explicit compaction limit overrides the default, which applies again without it",
+  "a shared log is not compacted below an explicit `compactionEntries`, but is compacted when it reopens with the default",
   () =>
     Effect.gen(function* () {
       const database = new Database()
@@ -92,36 +92,43 @@ it.effect(
     })
 )
 
-it.live("a long log opens although its state is too damaged for a snapshot", () =>
-  Effect.gen(function* () {
-    const database = new Database()
-    const directory = yield* TemporaryDirectory.make("state")
-    const node = SharedNode.layerKv({ directory, settings: { compactionEntries: 1_000 } })
-    const fill = Effect.andThen(Kv.put("a", "1"), Effect.replicateEffect(Kv.put("b", document), 25))
-    yield* Effect.provide(fill, database.around(node))
-    yield* Effect.provide(flip("kv", "a", 0), Node.storesOffline({ directory }))
-    const reopened = database.around(SharedNode.layerKv({ directory }))
-    expect(yield* Effect.provide(Kv.getText("b"), reopened)).toBe(document)
-    expect(database.savedBytes).toBe(0)
-  })
+it.live(
+  "a shared log that is due for compaction still opens, without saving a snapshot, if the local state is damaged",
+  () =>
+    Effect.gen(function* () {
+      const database = new Database()
+      const directory = yield* TemporaryDirectory.make("state")
+      const node = SharedNode.layerKv({ directory, settings: { compactionEntries: 1_000 } })
+      const fill = Effect.andThen(
+        Kv.put("a", "1"),
+        Effect.replicateEffect(Kv.put("b", document), 25)
+      )
+      yield* Effect.provide(fill, database.around(node))
+      yield* Effect.provide(flip("kv", "a", 0), Node.storesOffline({ directory }))
+      const reopened = database.around(SharedNode.layerKv({ directory }))
+      expect(yield* Effect.provide(Kv.getText("b"), reopened)).toBe(document)
+      expect(database.savedBytes).toBe(0)
+    })
 )
 
-it.effect("a reader that polls once a second misses no entry of a burst", () =>
-  Effect.gen(function* () {
-    const database = new Database()
-    const { head, read } = yield* Effect.provide(SharedLog, database.shared)
-    const follow = Following.follow(read, (idlePolls) =>
-      Effect.sleep(Backoff.millis(idlePolls - 1, Following.pollMillis))
-    )
-    yield* Effect.gen(function* () {
-      const { last } = yield* head
-      const entries = Stream.take(Stream.flattenIterable(follow(last)), 150)
-      const reader = yield* Effect.forkChild(Stream.runCount(entries))
-      yield* TestClock.adjust(5_300)
-      yield* save(150, 10)
-      yield* TestClock.adjust(1_000)
-      expect(yield* Fiber.join(reader)).toBe(150)
-      expect(database.read(log).head.trimmed.index).toBeGreaterThan(last.index)
-    }).pipe(database.open())
-  })
+it.effect(
+  "a reader that polls a shared log once a second gets every entry of a burst of writes, although the log is compacted meanwhile",
+  () =>
+    Effect.gen(function* () {
+      const database = new Database()
+      const { head, read } = yield* Effect.provide(SharedLog, database.shared)
+      const follow = Following.follow(read, (idlePolls) =>
+        Effect.sleep(Backoff.millis(idlePolls - 1, Following.pollMillis))
+      )
+      yield* Effect.gen(function* () {
+        const { last } = yield* head
+        const entries = Stream.take(Stream.flattenIterable(follow(last)), 150)
+        const reader = yield* Effect.forkChild(Stream.runCount(entries))
+        yield* TestClock.adjust(5_300)
+        yield* save(150, 10)
+        yield* TestClock.adjust(1_000)
+        expect(yield* Fiber.join(reader)).toBe(150)
+        expect(database.read(log).head.trimmed.index).toBeGreaterThan(last.index)
+      }).pipe(database.open())
+    })
 )

@@ -57,7 +57,7 @@ function setUp() {
 }
 
 it.live.each(["begun", "moved"])(
-  "a log in a database (%s there) opens at once after a KEK change",
+  "a log in a database reopens with the new KEK right after a KEK change, even if snapshots are slow (the log was %s there)",
   (way) =>
     Effect.gen(function* () {
       const { addSlot, movable, removeSlot, shared } = setUp()
@@ -68,17 +68,19 @@ it.live.each(["begun", "moved"])(
     })
 )
 
-it.live("the old KEK is not removed until a stored snapshot has the new KEK", () =>
-  Effect.gen(function* () {
-    const { addSlot, removeSlot, shared, state } = setUp()
-    yield* shared()(put("a", "1"))
-    state.losesSnapshots = true
-    const change = Effect.all([Effect.flip(addSlot), Effect.flip(removeSlot)])
-    const failures = yield* shared({ settings: { proposalTimeoutMillis: 1_500 } })(change)
-    expect(failures.map(({ _tag }) => _tag)).toEqual(["ProposalTimedOut", "ProposalTimedOut"])
-    Object.assign(state, { kek: 7, losesSnapshots: false })
-    expect(yield* shared()(get("a"))).toBe("1")
-  })
+it.live(
+  "a KEK change times out if no snapshot can be saved in the database, and the old KEK still opens the log",
+  () =>
+    Effect.gen(function* () {
+      const { addSlot, removeSlot, shared, state } = setUp()
+      yield* shared()(put("a", "1"))
+      state.losesSnapshots = true
+      const change = Effect.all([Effect.flip(addSlot), Effect.flip(removeSlot)])
+      const failures = yield* shared({ settings: { proposalTimeoutMillis: 1_500 } })(change)
+      expect(failures.map(({ _tag }) => _tag)).toEqual(["ProposalTimedOut", "ProposalTimedOut"])
+      Object.assign(state, { kek: 7, losesSnapshots: false })
+      expect(yield* shared()(get("a"))).toBe("1")
+    })
 )
 
 it.live(
@@ -98,7 +100,7 @@ it.live(
 )
 
 it.live(
-  "after its log moves to a database, a node refuses an old copy of its directory, and reports a different log in a new directory",
+  "after a log moves to a database, a node refuses an older copy of its directory, and in an empty directory reports that the database has another log",
   () =>
     Effect.gen(function* () {
       const { movable, shared, state } = setUp()

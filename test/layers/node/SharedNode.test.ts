@@ -63,8 +63,8 @@ const seenIn = (database: MemoryDatabase): Buffer => {
   ])
 }
 
-describe("a node on a log in a database", () => {
-  it.live("keeps its writes, wherever it is opened next", () =>
+describe("a node whose log is in a database", () => {
+  it.live("reads the writes of the earlier nodes that opened the same log", () =>
     Effect.gen(function* () {
       const open = openerOf(new MemoryDatabase())
       yield* Effect.provide(put("a", "1"), open())
@@ -75,7 +75,7 @@ describe("a node on a log in a database", () => {
   )
 
   it.live.each([0, 30])(
-    "trims nothing while its state is damaged, and rebuilds it when reopened (%i earlier writes)",
+    "does not compact the log while its local state is damaged, and rebuilds the state when reopened (%i earlier writes)",
     (count) =>
       Effect.gen(function* () {
         const database = new MemoryDatabase()
@@ -139,26 +139,30 @@ describe("a node on a log in a database", () => {
       })
   )
 
-  it.live("does not blame the disk when a write finds the log opened elsewhere", () =>
-    Effect.gen(function* () {
-      const open = openerOf(new MemoryDatabase())
-      const first = yield* Layer.build(open())
-      yield* Layer.build(open())
-      const failure = yield* Effect.flip(Effect.provideContext(put("a", "late"), first))
-      assert.notInclude(failure.message, "disk")
-      const { reason } = yield* Effect.flip(Effect.provideContext(Sealog.halted, first))
-      assert.strictEqual(reason._tag, "SharedLogFenced")
-    })
+  it.live(
+    "halts with SharedLogFenced if it writes after another process has taken over the log, and the write's error does not mention the disk",
+    () =>
+      Effect.gen(function* () {
+        const open = openerOf(new MemoryDatabase())
+        const first = yield* Layer.build(open())
+        yield* Layer.build(open())
+        const failure = yield* Effect.flip(Effect.provideContext(put("a", "late"), first))
+        assert.notInclude(failure.message, "disk")
+        const { reason } = yield* Effect.flip(Effect.provideContext(Sealog.halted, first))
+        assert.strictEqual(reason._tag, "SharedLogFenced")
+      })
   )
 
-  it.live("refuses a write after it was replaced, and stores nothing", () =>
-    Effect.gen(function* () {
-      const open = openerOf(new MemoryDatabase())
-      const [first, second] = [yield* Layer.build(open()), yield* Layer.build(open())]
-      const refused = yield* Effect.flip(Effect.provideContext(put("a", "of the first"), first))
-      assert.strictEqual(refused._tag, "NodeStopped")
-      assert.isUndefined(yield* Effect.provideContext(get("a"), second))
-    }).pipe(Effect.scoped)
+  it.live(
+    "refuses a write, and does not store it, after another process has taken over the log",
+    () =>
+      Effect.gen(function* () {
+        const open = openerOf(new MemoryDatabase())
+        const [first, second] = [yield* Layer.build(open()), yield* Layer.build(open())]
+        const refused = yield* Effect.flip(Effect.provideContext(put("a", "of the first"), first))
+        assert.strictEqual(refused._tag, "NodeStopped")
+        assert.isUndefined(yield* Effect.provideContext(get("a"), second))
+      }).pipe(Effect.scoped)
   )
 
   it.live("starts from a snapshot after the log was trimmed", () =>
@@ -203,41 +207,43 @@ describe("a node on a log in a database", () => {
       })
   )
 
-  it.live("applies a session's write once across a reopening, and rotates its keys", () =>
-    Effect.gen(function* () {
-      const database = new MemoryDatabase()
-      const open = () =>
-        SharedNode.layer().pipe(
-          Layer.provide([
-            CounterMachine.layer,
-            SharedLogMemory.layer({ database, log }),
-            kek(),
-            quiet
-          ])
-        )
-      const sessionId = SessionId.make("5".repeat(32))
-      const once = (sequence: number) =>
-        Effect.flatMap(Replica, (replica) =>
-          Effect.map(
-            replica.proposeOnce(Buffer.from("5"), { sessionId, sequence }),
-            CounterMachine.countIn
+  it.live(
+    "applies a repeated write of a session only once, even after a DEK rotation and a restart",
+    () =>
+      Effect.gen(function* () {
+        const database = new MemoryDatabase()
+        const open = () =>
+          SharedNode.layer().pipe(
+            Layer.provide([
+              CounterMachine.layer,
+              SharedLogMemory.layer({ database, log }),
+              kek(),
+              quiet
+            ])
           )
-        )
-      yield* Effect.gen(function* () {
-        yield* Effect.andThen(enableStorage, cutOver)
-        yield* (yield* Replica).openSession(sessionId)
-        assert.strictEqual(yield* once(1), 5)
-        const admin = yield* EncryptionAdmin
-        const before = admin.status().keys.length
-        yield* admin.rotateDek({ purpose: "raft" })
-        assert.strictEqual(admin.status().keys.length, before + 1)
-        assert.strictEqual(yield* once(2), 10)
-      }).pipe(Effect.provide(open()))
-      yield* Effect.gen(function* () {
-        assert.deepStrictEqual(yield* Effect.all([once(1), once(2)]), [5, 10])
-        assert.strictEqual(yield* CounterMachine.sum, 10)
-      }).pipe(Effect.provide(open()))
-    })
+        const sessionId = SessionId.make("5".repeat(32))
+        const once = (sequence: number) =>
+          Effect.flatMap(Replica, (replica) =>
+            Effect.map(
+              replica.proposeOnce(Buffer.from("5"), { sessionId, sequence }),
+              CounterMachine.countIn
+            )
+          )
+        yield* Effect.gen(function* () {
+          yield* Effect.andThen(enableStorage, cutOver)
+          yield* (yield* Replica).openSession(sessionId)
+          assert.strictEqual(yield* once(1), 5)
+          const admin = yield* EncryptionAdmin
+          const before = admin.status().keys.length
+          yield* admin.rotateDek({ purpose: "raft" })
+          assert.strictEqual(admin.status().keys.length, before + 1)
+          assert.strictEqual(yield* once(2), 10)
+        }).pipe(Effect.provide(open()))
+        yield* Effect.gen(function* () {
+          assert.deepStrictEqual(yield* Effect.all([once(1), once(2)]), [5, 10])
+          assert.strictEqual(yield* CounterMachine.sum, 10)
+        }).pipe(Effect.provide(open()))
+      })
   )
 
   it.live("loses no data when writes or their answers are lost in transit", () =>
@@ -263,7 +269,7 @@ describe("a node on a log in a database", () => {
     })
   )
 
-  it.live("waits for a database that is silent for a while", () =>
+  it.live("completes a pending write once an unresponsive database responds again", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const node = yield* Layer.build(openerOf(database)())
@@ -292,41 +298,45 @@ describe("a node on a log in a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("catches up from the state in a directory, however old it is", () =>
-    Effect.gen(function* () {
-      const database = new MemoryDatabase()
-      const open = openerOf(database, { compactionEntries: 40, compactionTailEntries: 10 })
-      const [here, there] = [
-        yield* TemporaryDirectory.make("a"),
-        yield* TemporaryDirectory.make("b")
-      ]
-      const names = Array.from({ length: 25 }, (_, at) => `k${at}`)
-      const all = (value: string) => Effect.forEach(names, (name) => put(name, value))
-      yield* Effect.provide(put("only", "here"), open(here))
-      const seen = database.read(log).head.last.index
-      const ahead = Effect.gen(function* () {
-        while (database.read(log).head.trimmed.index <= seen) yield* all("3")
-      })
-      yield* Effect.provide(ahead, open(there))
-      for (const directory of [here, there, here]) {
-        const found = Effect.all([get("only"), get("k0"), get("k24")])
-        assert.deepStrictEqual(yield* Effect.provide(found, open(directory)), ["here", "3", "3"])
-      }
-    }).pipe(Effect.scoped)
+  it.live(
+    "catches up if it starts from a local state that is older than the first entry left in the database",
+    () =>
+      Effect.gen(function* () {
+        const database = new MemoryDatabase()
+        const open = openerOf(database, { compactionEntries: 40, compactionTailEntries: 10 })
+        const [here, there] = [
+          yield* TemporaryDirectory.make("a"),
+          yield* TemporaryDirectory.make("b")
+        ]
+        const names = Array.from({ length: 25 }, (_, at) => `k${at}`)
+        const all = (value: string) => Effect.forEach(names, (name) => put(name, value))
+        yield* Effect.provide(put("only", "here"), open(here))
+        const seen = database.read(log).head.last.index
+        const ahead = Effect.gen(function* () {
+          while (database.read(log).head.trimmed.index <= seen) yield* all("3")
+        })
+        yield* Effect.provide(ahead, open(there))
+        for (const directory of [here, there, here]) {
+          const found = Effect.all([get("only"), get("k0"), get("k24")])
+          assert.deepStrictEqual(yield* Effect.provide(found, open(directory)), ["here", "3", "3"])
+        }
+      }).pipe(Effect.scoped)
   )
 
-  it.live("refuses to start on a state with entries that the database has lost", () =>
-    Effect.gen(function* () {
-      const database = new MemoryDatabase()
-      const open = openerOf(database)
-      const directory = yield* TemporaryDirectory.make("state")
-      yield* Effect.provide(put("a", "1"), open(directory))
-      const moment = database.moment()
-      yield* Effect.provide(put("a", "2"), open(directory))
-      database.returnTo(moment)
-      yield* Effect.provide(put("a", "3"), open())
-      const refused = yield* Effect.flip(Effect.provide(get("a"), open(directory)))
-      assert.strictEqual(refused._tag, "SharedLogRolledBack")
-    }).pipe(Effect.scoped)
+  it.live(
+    "refuses to start if its local state has applied entries that the database has lost",
+    () =>
+      Effect.gen(function* () {
+        const database = new MemoryDatabase()
+        const open = openerOf(database)
+        const directory = yield* TemporaryDirectory.make("state")
+        yield* Effect.provide(put("a", "1"), open(directory))
+        const moment = database.moment()
+        yield* Effect.provide(put("a", "2"), open(directory))
+        database.returnTo(moment)
+        yield* Effect.provide(put("a", "3"), open())
+        const refused = yield* Effect.flip(Effect.provide(get("a"), open(directory)))
+        assert.strictEqual(refused._tag, "SharedLogRolledBack")
+      }).pipe(Effect.scoped)
   )
 })

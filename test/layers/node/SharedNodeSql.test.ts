@@ -61,7 +61,7 @@ if (Postgres.missing === undefined) {
   )
 
   it.live(
-    "encryptEverything deletes the plaintext piece of an unfinished snapshot from the database, even if the log is already encrypted",
+    "encryptEverything deletes a plaintext chunk of an unfinished snapshot from the database, even if the log is already encrypted",
     () =>
       Effect.gen(function* () {
         const sql = yield* SqlClient
@@ -73,19 +73,22 @@ if (Postgres.missing === undefined) {
       }).pipe(Effect.provide([openAt(() => port, "pieces"), client]))
   )
 
-  it.live("SharedLogSql.names lists every log of its tables, beyond one page", () =>
-    Effect.gen(function* () {
-      const sql = yield* SqlClient
-      const names = Stream.runCollect(SharedLogSql.names({ tablePrefix: "listed" }))
-      assert.isEmpty(yield* names)
-      yield* sql`INSERT INTO listed_log
+  it.live(
+    "SharedLogSql.names lists every log in the database, even if there are more logs than one query returns",
+    () =>
+      Effect.gen(function* () {
+        const sql = yield* SqlClient
+        const names = Stream.runCollect(SharedLogSql.names({ tablePrefix: "listed" }))
+        assert.isEmpty(yield* names)
+        yield* sql`INSERT INTO listed_log
         SELECT 'log' || n, 1, 'a', 0, 0, 0, 0, 0, '', 0, 0, 0 FROM generate_series(1, 2500) AS n`
-      const expected = Array.from({ length: 2_500 }, (_, at) => `log${at + 1}`)
-      assert.deepStrictEqual((yield* names).toSorted(), expected.toSorted())
-    }).pipe(Effect.provide(client))
+        const expected = Array.from({ length: 2_500 }, (_, at) => `log${at + 1}`)
+        assert.deepStrictEqual((yield* names).toSorted(), expected.toSorted())
+      }).pipe(Effect.provide(client))
   )
 } else {
-  it("KvStore on a log in PostgreSQL", (context) => context.skip(true, Postgres.missing))
+  it("the KvStore contract holds on a log in PostgreSQL", (context) =>
+    context.skip(true, Postgres.missing))
 }
 
 it.live(

@@ -125,25 +125,28 @@ const scenario = (
   body: (database: Database) => Effect.fn.Return<void, unknown, Scope.Scope>
 ) => it.live(title, () => Effect.gen(() => body(new Database())))
 
-describe("encryptEverything", () => {
-  scenario("leaves no plaintext in a log that is written to", function* (database) {
-    const directory = yield* newDirectory
-    yield* database.fill({ ...plain, directory })
-    expect(database.secrets).toEqual([name, value])
-    const result = yield* Effect.gen(function* () {
-      const encrypting = yield* Effect.forkChild(encrypt)
-      while (encrypting.pollUnsafe() === undefined) yield* Effect.delay(write, 2)
-      return yield* Fiber.join(encrypting)
-    }).pipe(database.open({ directory }))
-    expect(result.isClean).toBe(true)
-    expect(result.outOfReach?.join()).toMatch(
-      /dead rows.*write-ahead.*server's own log.*standbys.*backups.*earlier/
-    )
-    expect(secretsIn(directory)).toEqual([])
-    yield* database.expectClean
-    yield* database.fill({})
-    expect(database.secrets, "later snapshots are sealed without the option").toEqual([])
-  })
+describe("encryptEverything on a log in a database", () => {
+  scenario(
+    "leaves no plaintext in the database or the data directory, even while writes continue",
+    function* (database) {
+      const directory = yield* newDirectory
+      yield* database.fill({ ...plain, directory })
+      expect(database.secrets).toEqual([name, value])
+      const result = yield* Effect.gen(function* () {
+        const encrypting = yield* Effect.forkChild(encrypt)
+        while (encrypting.pollUnsafe() === undefined) yield* Effect.delay(write, 2)
+        return yield* Fiber.join(encrypting)
+      }).pipe(database.open({ directory }))
+      expect(result.isClean).toBe(true)
+      expect(result.outOfReach?.join()).toMatch(
+        /dead rows.*write-ahead.*server's own log.*standbys.*backups.*earlier/
+      )
+      expect(secretsIn(directory)).toEqual([])
+      yield* database.expectClean
+      yield* database.fill({})
+      expect(database.secrets, "later snapshots are sealed without the option").toEqual([])
+    }
+  )
 
   scenario(
     "leaves no plaintext in the database of a node with a custom state machine",
@@ -197,38 +200,47 @@ describe("encryptEverything", () => {
   )
 
   for (const options of [{ beginSealed: true }, required]) {
-    scenario(`renews a snapshot of level 10, with ${Object.keys(options)}`, function* (database) {
-      yield* Effect.provideService(database.fill(options), LevelLimit, 10)
-      expect((yield* database.open({})(encrypt)).isClean).toBe(true)
-      yield* database.expectClean
-    })
+    scenario(
+      `leaves no plaintext if the snapshot was saved at cluster level 10, with the option ${Object.keys(options)}`,
+      function* (database) {
+        yield* Effect.provideService(database.fill(options), LevelLimit, 10)
+        expect((yield* database.open({})(encrypt)).isClean).toBe(true)
+        yield* database.expectClean
+      }
+    )
   }
 
-  scenario("replaces a plaintext snapshot that is the only finding", function* (database) {
-    yield* Effect.provideService(database.fill({ beginSealed: true }), LevelLimit, 10)
-    const { pieces } = database.read(log).snapshot!
-    yield* Effect.gen(function* () {
-      yield* encrypt
-      const stored = database.read(log)
-      database.write(log, { ...stored, snapshot: { at: stored.snapshot!.at, pieces } })
-      yield* write
-      expect((yield* ownAudit).database?.snapshot).toBe("plaintext")
-      expect((yield* encrypt).isClean).toBe(true)
-    }).pipe(database.open({}))
-    yield* database.expectClean
-  })
+  scenario(
+    "replaces a plaintext snapshot even if everything else is already encrypted",
+    function* (database) {
+      yield* Effect.provideService(database.fill({ beginSealed: true }), LevelLimit, 10)
+      const { pieces } = database.read(log).snapshot!
+      yield* Effect.gen(function* () {
+        yield* encrypt
+        const stored = database.read(log)
+        database.write(log, { ...stored, snapshot: { at: stored.snapshot!.at, pieces } })
+        yield* write
+        expect((yield* ownAudit).database?.snapshot).toBe("plaintext")
+        expect((yield* encrypt).isClean).toBe(true)
+      }).pipe(database.open({}))
+      yield* database.expectClean
+    }
+  )
 
-  scenario("finds the entries that an interrupted compaction has left", function* (database) {
-    database.losesTrims = true
-    yield* database.fill(plain)
-    database.losesTrims = false
-    expect(database.read(log).records.has("snapshotPointer")).toBe(true)
-    yield* Effect.gen(function* () {
-      expect((yield* ownAudit).firstIndex).toBe(1)
-      expect((yield* encrypt).isClean).toBe(true)
-    }).pipe(database.open({}))
-    yield* database.expectClean
-  })
+  scenario(
+    "removes the plaintext entries that an interrupted compaction has left",
+    function* (database) {
+      database.losesTrims = true
+      yield* database.fill(plain)
+      database.losesTrims = false
+      expect(database.read(log).records.has("snapshotPointer")).toBe(true)
+      yield* Effect.gen(function* () {
+        expect((yield* ownAudit).firstIndex).toBe(1)
+        expect((yield* encrypt).isClean).toBe(true)
+      }).pipe(database.open({}))
+      yield* database.expectClean
+    }
+  )
 })
 
 describe("encryptEverything on a MovableNode", () => {
@@ -276,30 +288,39 @@ describe("encryptEverything on a MovableNode", () => {
   )
 })
 
-describe("the other procedures", () => {
-  scenario("saveSnapshot saves a backup that restores", function* (database) {
-    const folder = yield* newDirectory
-    const [file, directory] = [join(folder, "backup"), join(folder, "restored")]
-    const save = runProcedure(NodeProcedures.saveSnapshot({ to: file }))
-    yield* database.open(required)(Effect.andThen(write, save))
-    expect(existsSync(file)).toBe(true)
-    expect(secretsIn(folder)).toEqual([])
-    yield* Effect.provide(runProcedure(restoreSnapshot({ from: file, directory, nodeName })), kek())
-    const node = Layer.provide(Sealog.layerKv({ directory, nodeName }), kek())
-    expect(yield* Effect.provide(read, node)).toBe(value)
-  })
+describe("on a log in a database, the procedure", () => {
+  scenario(
+    "saveSnapshot writes an encrypted backup that can be restored to a data directory",
+    function* (database) {
+      const folder = yield* newDirectory
+      const [file, directory] = [join(folder, "backup"), join(folder, "restored")]
+      const save = runProcedure(NodeProcedures.saveSnapshot({ to: file }))
+      yield* database.open(required)(Effect.andThen(write, save))
+      expect(existsSync(file)).toBe(true)
+      expect(secretsIn(folder)).toEqual([])
+      yield* Effect.provide(
+        runProcedure(restoreSnapshot({ from: file, directory, nodeName })),
+        kek()
+      )
+      const node = Layer.provide(Sealog.layerKv({ directory, nodeName }), kek())
+      expect(yield* Effect.provide(read, node)).toBe(value)
+    }
+  )
 
-  scenario("rotateDek and retireDek leave a log that opens", function* (database) {
-    yield* database.fill(required)
-    yield* Effect.gen(function* () {
-      for (const purpose of ["raft", "storage"] as const) {
-        const { replacedKeyId } = yield* runProcedure(NodeProcedures.rotateDek({ purpose }))
-        yield* runProcedure(NodeProcedures.retireDek({ keyId: replacedKeyId }))
-      }
-      expect((yield* EncryptionAdmin).status().keys).toHaveLength(2)
-    }).pipe(database.open(required))
-    yield* database.expectClean
-  })
+  scenario(
+    "retireDek removes the DEKs that rotateDek has replaced, and the data is still readable after a restart",
+    function* (database) {
+      yield* database.fill(required)
+      yield* Effect.gen(function* () {
+        for (const purpose of ["raft", "storage"] as const) {
+          const { replacedKeyId } = yield* runProcedure(NodeProcedures.rotateDek({ purpose }))
+          yield* runProcedure(NodeProcedures.retireDek({ keyId: replacedKeyId }))
+        }
+        expect((yield* EncryptionAdmin).status().keys).toHaveLength(2)
+      }).pipe(database.open(required))
+      yield* database.expectClean
+    }
+  )
 
   scenario("changeKek leaves a log that only the new KEK opens", function* (database) {
     yield* database.fill(required)
@@ -314,79 +335,97 @@ describe("the other procedures", () => {
     expect(yield* database.open(required, kek(8))(read)).toBe(value)
   })
 
-  scenario("compact trims every entry, and checkCluster finds no damage", function* (database) {
-    const compact = runProcedure(NodeProcedures.compact())
-    const check = runProcedure(NodeProcedures.checkCluster())
-    const [, , { isClean }] = yield* database.open(plain)(Effect.all([write, compact, check]))
-    expect(isClean).toBe(true)
-    const { head, snapshot } = database.read(log)
-    expect(head.trimmed).toEqual(snapshot?.at)
-    expect(yield* database.open({})(read)).toBe(value)
-  })
+  scenario(
+    "compact removes every entry that its snapshot covers, and checkCluster then finds no damage",
+    function* (database) {
+      const compact = runProcedure(NodeProcedures.compact())
+      const check = runProcedure(NodeProcedures.checkCluster())
+      const [, , { isClean }] = yield* database.open(plain)(Effect.all([write, compact, check]))
+      expect(isClean).toBe(true)
+      const { head, snapshot } = database.read(log)
+      expect(head.trimmed).toEqual(snapshot?.at)
+      expect(yield* database.open({})(read)).toBe(value)
+    }
+  )
 
-  scenario("purge refuses before it changes anything", function* (database) {
-    yield* Effect.provideService(database.open(required)(write), LevelLimit, 11)
-    yield* Effect.gen(function* () {
-      yield* write
-      const { last } = database.read(log).head
-      const refusal = yield* Effect.flip(runProcedure(NodeProcedures.purge({ raiseLevel: true })))
-      expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "database" })
-      expect(database.read(log).head.last).toEqual(last)
-    }).pipe(database.open(required))
-  })
+  scenario(
+    "purge is not supported, and fails with PurgeRefused without writing an entry",
+    function* (database) {
+      yield* Effect.provideService(database.open(required)(write), LevelLimit, 11)
+      yield* Effect.gen(function* () {
+        yield* write
+        const { last } = database.read(log).head
+        const refusal = yield* Effect.flip(runProcedure(NodeProcedures.purge({ raiseLevel: true })))
+        expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "database" })
+        expect(database.read(log).head.last).toEqual(last)
+      }).pipe(database.open(required))
+    }
+  )
 })
 
-describe.each([false, true])("the other procedures on a MovableNode, moved: %s", (isMoved) => {
-  scenario("each works, except that a purge is refused", function* (database) {
-    const [directory, folder] = [yield* newDirectory, yield* newDirectory]
-    const [file, restored] = [join(folder, "backup"), join(folder, "restored")]
-    yield* Effect.gen(function* () {
-      yield* Effect.all([write, encrypt, isMoved ? move : Effect.void])
-      for (const purpose of ["raft", "storage"] as const) {
-        const { replacedKeyId } = yield* runProcedure(NodeProcedures.rotateDek({ purpose }))
-        yield* runProcedure(NodeProcedures.retireDek({ keyId: replacedKeyId }))
+describe.each([false, true])(
+  "on a MovableNode (log already moved to the database: %s)",
+  (isMoved) => {
+    scenario(
+      "DEK rotation, compaction, the cluster check, backup and KEK change succeed, and purge fails with PurgeRefused",
+      function* (database) {
+        const [directory, folder] = [yield* newDirectory, yield* newDirectory]
+        const [file, restored] = [join(folder, "backup"), join(folder, "restored")]
+        yield* Effect.gen(function* () {
+          yield* Effect.all([write, encrypt, isMoved ? move : Effect.void])
+          for (const purpose of ["raft", "storage"] as const) {
+            const { replacedKeyId } = yield* runProcedure(NodeProcedures.rotateDek({ purpose }))
+            yield* runProcedure(NodeProcedures.retireDek({ keyId: replacedKeyId }))
+          }
+          expect((yield* EncryptionAdmin).status().keys).toHaveLength(2)
+          yield* runProcedure(NodeProcedures.compact())
+          expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
+          const refusal = yield* Effect.flip(runProcedure(NodeProcedures.purge()))
+          expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "database" })
+          yield* runProcedure(NodeProcedures.saveSnapshot({ to: file }))
+        }).pipe(database.openMovable(directory))
+
+        const restore = restoreSnapshot({ from: file, directory: restored, nodeName })
+        yield* Effect.provide(runProcedure(restore), kek())
+        const node = Layer.provide(Sealog.layerKv({ directory: restored, nodeName }), kek())
+        expect(yield* Effect.provide(read, node)).toBe(value)
+
+        const newKek = new KeyEncryptionKey(Buffer.alloc(32, 8))
+        const change = runProcedure(NodeProcedures.changeKek({ name: "next", kek: newKek }))
+        const refusal = yield* database.openMovable(directory)(Effect.flip(change))
+        expect(refusal._tag, "the node cannot load the new KEK").toBe("SlotNeeded")
+        expect((yield* database.openMovable(directory, kek(8))(change)).removed).toEqual(["kek"])
+        expect((yield* Effect.flip(database.openMovable(directory)(read)))._tag).toBe("KekMismatch")
+        expect(yield* database.openMovable(directory, kek(8))(read)).toBe(value)
       }
-      expect((yield* EncryptionAdmin).status().keys).toHaveLength(2)
-      yield* runProcedure(NodeProcedures.compact())
-      expect((yield* runProcedure(NodeProcedures.checkCluster())).isClean).toBe(true)
-      const refusal = yield* Effect.flip(runProcedure(NodeProcedures.purge()))
-      expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "database" })
-      yield* runProcedure(NodeProcedures.saveSnapshot({ to: file }))
-    }).pipe(database.openMovable(directory))
-
-    const restore = restoreSnapshot({ from: file, directory: restored, nodeName })
-    yield* Effect.provide(runProcedure(restore), kek())
-    const node = Layer.provide(Sealog.layerKv({ directory: restored, nodeName }), kek())
-    expect(yield* Effect.provide(read, node)).toBe(value)
-
-    const newKek = new KeyEncryptionKey(Buffer.alloc(32, 8))
-    const change = runProcedure(NodeProcedures.changeKek({ name: "next", kek: newKek }))
-    const refusal = yield* database.openMovable(directory)(Effect.flip(change))
-    expect(refusal._tag, "the node cannot load the new KEK").toBe("SlotNeeded")
-    expect((yield* database.openMovable(directory, kek(8))(change)).removed).toEqual(["kek"])
-    expect((yield* Effect.flip(database.openMovable(directory)(read)))._tag).toBe("KekMismatch")
-    expect(yield* database.openMovable(directory, kek(8))(read)).toBe(value)
-  })
-})
-
-scenario("a procedure fails once another process has opened the log", function* (database) {
-  const takeOver = database.open(plain)(write)
-  yield* Effect.gen(function* () {
-    const events = NodeProcedures.encryptEverything({ raiseLevel: true })
-    const during = Stream.runForEach(events, (event) =>
-      event._tag === "Step" && event.step === "cutover" ? takeOver : Effect.void
     )
-    const failure = { _tag: "NodeStopped", message: expect.stringContaining("opened elsewhere") }
-    expect(yield* Effect.flip(during)).toMatchObject(failure)
-    expect(yield* Effect.flip(runProcedure(NodeProcedures.compact()))).toMatchObject(failure)
-  }).pipe(database.open(plain))
-  expect((yield* database.open(plain)(encrypt)).isClean).toBe(true)
-  yield* database.expectClean
-})
+  }
+)
 
-scenario("a node's warnings name its log", function* (database) {
-  yield* database.open({})(Effect.void)
-  expect(database.lines.warnings).toMatchObject([
-    { message: expect.stringContaining("writes plaintext"), fields: { log } }
-  ])
-})
+scenario(
+  "a procedure fails with NodeStopped once another process has taken over the node's log in the database",
+  function* (database) {
+    const takeOver = database.open(plain)(write)
+    yield* Effect.gen(function* () {
+      const events = NodeProcedures.encryptEverything({ raiseLevel: true })
+      const during = Stream.runForEach(events, (event) =>
+        event._tag === "Step" && event.step === "cutover" ? takeOver : Effect.void
+      )
+      const failure = { _tag: "NodeStopped", message: expect.stringContaining("opened elsewhere") }
+      expect(yield* Effect.flip(during)).toMatchObject(failure)
+      expect(yield* Effect.flip(runProcedure(NodeProcedures.compact()))).toMatchObject(failure)
+    }).pipe(database.open(plain))
+    expect((yield* database.open(plain)(encrypt)).isClean).toBe(true)
+    yield* database.expectClean
+  }
+)
+
+scenario(
+  "a warning from a node whose log is in a database includes the name of that log",
+  function* (database) {
+    yield* database.open({})(Effect.void)
+    expect(database.lines.warnings).toMatchObject([
+      { message: expect.stringContaining("writes plaintext"), fields: { log } }
+    ])
+  }
+)

@@ -127,107 +127,128 @@ const recipe = (
     }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
   )
 
-recipe("a new server has none of the old server's plaintext", function* (url, folder) {
-  const logs = ["a", "b"]
-  const filesWithPlaintext = Effect.gen(function* () {
-    yield* Effect.andThen(query("ANALYZE"), query("CHECKPOINT"))
-    const [row] = yield* query("SHOW data_directory")
-    const line = ["-rlF", "-e", name, "-e", value, String(row?.data_directory)]
-    return (yield* Effect.promise(() => ProgramRun.run("grep", line))).stdout
-  })
-  for (const log of logs) yield* open(log, plain)(Effect.all([write, write, write]))
-  yield* query("ANALYZE")
-  expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([])
-  expect(yield* filesWithPlaintext).toContain("pg_wal")
-
-  const next = yield* Postgres.start({ hasStandby: false })
-  yield* shell(blocksOf(embed, "Copies that no audit can see")[0], folder, { OLD: url, NEW: next })
-  for (const log of logs) expect(yield* at(next)(open(log, required)(read))).toBe(value)
-  expect(yield* at(next)(filesWithPlaintext)).toBe("")
-})
-
-recipe("a log that is created during the encryption of many logs is not refused", function* () {
-  const [, option] = /^1\. .*`(beginSealed): true`/m.exec(
-    Manual.page(embed).split("### Encrypting many logs")[1]!
-  )!
-  const firstStep = { [option!]: true }
-  yield* open("old", plain)(write)
-  expect(yield* open("old", firstStep)(read)).toBe(value)
-  expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([])
-  yield* open("new", firstStep)(Effect.andThen(write, compact))
-  for (const log of ["old", "new"]) expect(yield* open(log, required)(read)).toBe(value)
-})
-
-recipe("the loop goes on after a log that fails, and lists that log", function* () {
-  // More logs follow the failure than the loop opens at once.
-  const logs = Array.from({ length: 9 }, (_, count) => `tenant-${count}`)
-  yield* open("foreign", required, kek(9))(write)
-  for (const log of logs) yield* open(log, plain)(write)
-  expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([
-    { log: "foreign", reason: expect.stringContaining("cannot decrypt data keys") }
-  ])
-  for (const log of logs) expect(yield* open(log, required)(read)).toBe(value)
-})
-
-recipe("the loop loads the KEK once, even if the load fails", function* () {
-  const { encryptEveryLog } = yield* loops
-  for (const log of ["a", "b", "c"]) yield* open(log, plain)(write)
-  let loadCount = 0
-  const count = Effect.sync(() => loadCount++)
-  const runWith = (load: KekProvider["Service"]["load"]) =>
-    Effect.provideService(encryptEveryLog, KekProvider, {
-      source: "token",
-      load: Effect.andThen(count, load)
+recipe(
+  "the manual's commands that copy encrypted logs to a new PostgreSQL server carry over no plaintext from the old server's files",
+  function* (url, folder) {
+    const logs = ["a", "b"]
+    const filesWithPlaintext = Effect.gen(function* () {
+      yield* Effect.andThen(query("ANALYZE"), query("CHECKPOINT"))
+      const [row] = yield* query("SHOW data_directory")
+      const line = ["-rlF", "-e", name, "-e", value, String(row?.data_directory)]
+      return (yield* Effect.promise(() => ProgramRun.run("grep", line))).stdout
     })
-  const refusal = new KekUnavailable({ source: "token", reason: "missing" })
-  expect(yield* Effect.flip(runWith(Effect.fail(refusal)))).toBe(refusal)
-  expect(yield* runWith(Effect.sync(() => new KeyEncryptionKey(Buffer.alloc(32, 7))))).toEqual([])
-  expect(loadCount).toBe(2)
-})
+    for (const log of logs) yield* open(log, plain)(Effect.all([write, write, write]))
+    yield* query("ANALYZE")
+    expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([])
+    expect(yield* filesWithPlaintext).toContain("pg_wal")
 
-recipe("the client that reads its password from a file opens a log", function* (url, folder) {
-  const { path } = yield* programOf(blocksOf(reference, "Change the password")[0]!)
-  const { database } = yield* Effect.promise(() => import(path))
-  writeFileSync(join(folder, "password"), "secret\n")
-  const client: Layer.Layer<SqlClient> = database(url, join(folder, "password"))
-  yield* Effect.provide(open("a", required)(write), client)
-  expect(yield* open("a", required)(read)).toBe(value)
-})
-
-recipe("changing a KEK that many logs share loses none of them", function* () {
-  const { addSlotToEveryLog, changeKekOfEveryLog } = yield* loops
-  const [oldProvider, newProvider] = [kek(7), kek(8)]
-  const newKek = new KeyEncryptionKey(Buffer.alloc(32, 8))
-  const logs = ["a", "b", "c"]
-  for (const log of logs) yield* open(log, required, oldProvider)(write)
-
-  expect(yield* Effect.provide(addSlotToEveryLog("2027", newKek), oldProvider)).toEqual([])
-  for (const provider of [oldProvider, newProvider]) {
-    for (const log of logs) expect(yield* open(log, required, provider)(read)).toBe(value)
+    const next = yield* Postgres.start({ hasStandby: false })
+    yield* shell(blocksOf(embed, "Copies that no audit can see")[0], folder, {
+      OLD: url,
+      NEW: next
+    })
+    for (const log of logs) expect(yield* at(next)(open(log, required)(read))).toBe(value)
+    expect(yield* at(next)(filesWithPlaintext)).toBe("")
   }
-  yield* open("before-switch", required, oldProvider)(write)
-  yield* open("after-switch", required, newProvider)(write)
-
-  const change = Effect.provide(changeKekOfEveryLog("2027", newKek), newProvider)
-  expect(yield* change).toEqual([
-    { log: "before-switch", reason: expect.stringContaining("cannot decrypt data keys") }
-  ])
-  const slot = { name: "2027", kind: "node", publicKey: newKek.slotKey } as const
-  const addSlot = EncryptionAdmin.use((admin) => admin.addSlot(slot))
-  yield* open("before-switch", required, oldProvider)(addSlot)
-  expect(yield* change).toEqual([])
-
-  const keyCount = EncryptionAdmin.useSync((admin) => admin.status().keys.length)
-  for (const log of [...logs, "before-switch", "after-switch"]) {
-    const refusal = yield* Effect.flip(open(log, required, oldProvider)(read))
-    expect(refusal.message).toContain("cannot decrypt")
-    const opened = yield* open(log, required, newProvider)(Effect.all([read, keyCount]))
-    expect(opened, log).toEqual([value, 2])
-  }
-})
+)
 
 recipe(
-  "a database dump restores, and the log opens once its old directory is removed",
+  "a log that is created during the manual's steps to encrypt many logs opens afterwards with `sealing: required`",
+  function* () {
+    const [, option] = /^1\. .*`(beginSealed): true`/m.exec(
+      Manual.page(embed).split("### Encrypting many logs")[1]!
+    )!
+    const firstStep = { [option!]: true }
+    yield* open("old", plain)(write)
+    expect(yield* open("old", firstStep)(read)).toBe(value)
+    expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([])
+    yield* open("new", firstStep)(Effect.andThen(write, compact))
+    for (const log of ["old", "new"]) expect(yield* open(log, required)(read)).toBe(value)
+  }
+)
+
+recipe(
+  "the manual's example `encryptEveryLog` continues after a log that it cannot open, and lists that log",
+  function* () {
+    // More logs follow the failure than the loop opens at once.
+    const logs = Array.from({ length: 9 }, (_, count) => `tenant-${count}`)
+    yield* open("foreign", required, kek(9))(write)
+    for (const log of logs) yield* open(log, plain)(write)
+    expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([
+      { log: "foreign", reason: expect.stringContaining("cannot decrypt data keys") }
+    ])
+    for (const log of logs) expect(yield* open(log, required)(read)).toBe(value)
+  }
+)
+
+recipe(
+  "the manual's example `encryptEveryLog` loads the KEK once for all logs, even if the load fails",
+  function* () {
+    const { encryptEveryLog } = yield* loops
+    for (const log of ["a", "b", "c"]) yield* open(log, plain)(write)
+    let loadCount = 0
+    const count = Effect.sync(() => loadCount++)
+    const runWith = (load: KekProvider["Service"]["load"]) =>
+      Effect.provideService(encryptEveryLog, KekProvider, {
+        source: "token",
+        load: Effect.andThen(count, load)
+      })
+    const refusal = new KekUnavailable({ source: "token", reason: "missing" })
+    expect(yield* Effect.flip(runWith(Effect.fail(refusal)))).toBe(refusal)
+    expect(yield* runWith(Effect.sync(() => new KeyEncryptionKey(Buffer.alloc(32, 7))))).toEqual([])
+    expect(loadCount).toBe(2)
+  }
+)
+
+recipe(
+  "the manual's example of an SQL client that reads its password from a file can open and write a log",
+  function* (url, folder) {
+    const { path } = yield* programOf(blocksOf(reference, "Change the password")[0]!)
+    const { database } = yield* Effect.promise(() => import(path))
+    writeFileSync(join(folder, "password"), "secret\n")
+    const client: Layer.Layer<SqlClient> = database(url, join(folder, "password"))
+    yield* Effect.provide(open("a", required)(write), client)
+    expect(yield* open("a", required)(read)).toBe(value)
+  }
+)
+
+recipe(
+  "after the manual's steps to change a KEK that many logs share, every log opens with the new KEK, and none with the old",
+  function* () {
+    const { addSlotToEveryLog, changeKekOfEveryLog } = yield* loops
+    const [oldProvider, newProvider] = [kek(7), kek(8)]
+    const newKek = new KeyEncryptionKey(Buffer.alloc(32, 8))
+    const logs = ["a", "b", "c"]
+    for (const log of logs) yield* open(log, required, oldProvider)(write)
+
+    expect(yield* Effect.provide(addSlotToEveryLog("2027", newKek), oldProvider)).toEqual([])
+    for (const provider of [oldProvider, newProvider]) {
+      for (const log of logs) expect(yield* open(log, required, provider)(read)).toBe(value)
+    }
+    yield* open("before-switch", required, oldProvider)(write)
+    yield* open("after-switch", required, newProvider)(write)
+
+    const change = Effect.provide(changeKekOfEveryLog("2027", newKek), newProvider)
+    expect(yield* change).toEqual([
+      { log: "before-switch", reason: expect.stringContaining("cannot decrypt data keys") }
+    ])
+    const slot = { name: "2027", kind: "node", publicKey: newKek.slotKey } as const
+    const addSlot = EncryptionAdmin.use((admin) => admin.addSlot(slot))
+    yield* open("before-switch", required, oldProvider)(addSlot)
+    expect(yield* change).toEqual([])
+
+    const keyCount = EncryptionAdmin.useSync((admin) => admin.status().keys.length)
+    for (const log of [...logs, "before-switch", "after-switch"]) {
+      const refusal = yield* Effect.flip(open(log, required, oldProvider)(read))
+      expect(refusal.message).toContain("cannot decrypt")
+      const opened = yield* open(log, required, newProvider)(Effect.all([read, keyCount]))
+      expect(opened, log).toEqual([value, 2])
+    }
+  }
+)
+
+recipe(
+  "after the manual's commands restore a database dump, a log opens only once the node's newer local state is deleted",
   function* (url, folder) {
     const [backUp, restore] = blocksOf(reference, "Back up and restore")
     const withDirectory = { ...required, directory: join(folder, "state") }
@@ -248,47 +269,57 @@ recipe(
   }
 )
 
-recipe("deleting a log removes its rows from every table, and no others", function* (url, folder) {
-  const deleted = "o'brien; 100%"
-  for (const log of [deleted, "kept"])
-    yield* open(log, required)(Effect.all([write, compact, write]))
-  const logsByTable = Effect.forEach(
-    [
-      "name AS log FROM sealog_log",
-      ...["entry", "record", "piece"].map((table) => `log FROM sealog_${table}`)
-    ],
-    (rest) =>
-      Effect.map(query(`SELECT DISTINCT ${rest} ORDER BY 1`), (rows) => rows.map(({ log }) => log))
-  )
-  expect(yield* logsByTable).toEqual(Array(4).fill(["kept", deleted]))
-  yield* shell(blocksOf(reference, "Delete a log")[0], folder, { DATABASE: url, LOG: deleted })
-  expect(yield* logsByTable).toEqual(Array(4).fill(["kept"]))
-  expect(yield* open("kept", required)(read)).toBe(value)
-  expect(yield* open(deleted, required)(read)).toBeUndefined()
-})
-
-recipe("the restricted role can move, encrypt and open a log", function* (url, folder) {
-  yield* query("REVOKE ALL ON SCHEMA public FROM PUBLIC")
-  yield* Stream.runDrain(SharedLogSql.names())
-  yield* shell(blocksOf(reference, "A restricted role")[0], folder, { DATABASE: url })
-  const movable = MovableNode.layerKv({ ...plain, directory: join(folder, "node"), nodeName }).pipe(
-    Layer.provide([SharedLogSql.layer({ log: "a" }), kek()])
-  )
-  yield* Effect.gen(function* () {
-    yield* Effect.provide(
-      Effect.andThen(
-        write,
-        LogMove.use(({ move }) => move)
-      ),
-      movable
+recipe(
+  "the manual's command that deletes a log removes its rows from every table, and keeps the rows of other logs",
+  function* (url, folder) {
+    const deleted = "o'brien; 100%"
+    for (const log of [deleted, "kept"])
+      yield* open(log, required)(Effect.all([write, compact, write]))
+    const logsByTable = Effect.forEach(
+      [
+        "name AS log FROM sealog_log",
+        ...["entry", "record", "piece"].map((table) => `log FROM sealog_${table}`)
+      ],
+      (rest) =>
+        Effect.map(query(`SELECT DISTINCT ${rest} ORDER BY 1`), (rows) =>
+          rows.map(({ log }) => log)
+        )
     )
-    expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([])
-    expect(yield* open("a", required)(read)).toBe(value)
-    for (const statement of ["DROP TABLE sealog_entry", "DELETE FROM sealog_format"]) {
-      expect((yield* Effect.flip(query(statement))).reason._tag).toBe("AuthorizationError")
-    }
-  }).pipe(at(url.replace("//postgres@", "//log_holder@")))
-})
+    expect(yield* logsByTable).toEqual(Array(4).fill(["kept", deleted]))
+    yield* shell(blocksOf(reference, "Delete a log")[0], folder, { DATABASE: url, LOG: deleted })
+    expect(yield* logsByTable).toEqual(Array(4).fill(["kept"]))
+    expect(yield* open("kept", required)(read)).toBe(value)
+    expect(yield* open(deleted, required)(read)).toBeUndefined()
+  }
+)
+
+recipe(
+  "the manual's restricted PostgreSQL role can move, encrypt and open a log, but cannot drop a table",
+  function* (url, folder) {
+    yield* query("REVOKE ALL ON SCHEMA public FROM PUBLIC")
+    yield* Stream.runDrain(SharedLogSql.names())
+    yield* shell(blocksOf(reference, "A restricted role")[0], folder, { DATABASE: url })
+    const movable = MovableNode.layerKv({
+      ...plain,
+      directory: join(folder, "node"),
+      nodeName
+    }).pipe(Layer.provide([SharedLogSql.layer({ log: "a" }), kek()]))
+    yield* Effect.gen(function* () {
+      yield* Effect.provide(
+        Effect.andThen(
+          write,
+          LogMove.use(({ move }) => move)
+        ),
+        movable
+      )
+      expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([])
+      expect(yield* open("a", required)(read)).toBe(value)
+      for (const statement of ["DROP TABLE sealog_entry", "DELETE FROM sealog_format"]) {
+        expect((yield* Effect.flip(query(statement))).reason._tag).toBe("AuthorizationError")
+      }
+    }).pipe(at(url.replace("//postgres@", "//log_holder@")))
+  }
+)
 
 it.live(
   "the manual's example that changes a KEK keeps the old KEK in a file, which restores the earlier backup",

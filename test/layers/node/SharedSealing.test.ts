@@ -110,8 +110,8 @@ const scenario = (
     )
   )
 
-describe("snapshots in a database", () => {
-  scenario("show no key name", function* (database) {
+describe("the snapshots of an encrypted log in a database", () => {
+  scenario("never contain a plaintext key name if sealing is required", function* (database) {
     yield* Effect.provide(write, database.open(required))
     yield* database.fill(required)
     assert.isFalse(database.hasEverShownName)
@@ -131,104 +131,129 @@ describe("snapshots in a database", () => {
     assert.isFalse(database.hasEverShownName)
   })
 
-  scenario("stay sealed if the option is dropped", function* (database) {
-    const directory = yield* TemporaryDirectory.make("state")
-    yield* Effect.provideService(database.fill({ ...required, directory }), LevelLimit, 10)
-    yield* database.fill({ directory })
-    yield* database.fill({})
-    assert.isFalse(database.hasEverShownName)
-  })
+  scenario(
+    "stay sealed if the log is later opened without the option `sealing`",
+    function* (database) {
+      const directory = yield* TemporaryDirectory.make("state")
+      yield* Effect.provideService(database.fill({ ...required, directory }), LevelLimit, 10)
+      yield* database.fill({ directory })
+      yield* database.fill({})
+      assert.isFalse(database.hasEverShownName)
+    }
+  )
 
-  scenario("open after a retried save, in pieces of any size", function* (database) {
-    yield* Effect.provide(write, database.open(required))
-    database.losesNextSnapshot = true
-    yield* database.expect("positive", convert)
-    assert.isFalse(database.losesNextSnapshot)
-    database.pieces = Array.from(Buffer.concat(database.pieces), (byte) => Uint8Array.of(byte))
-    yield* database.expect("positive", required)
-  })
+  scenario(
+    "can be read after a lost save was retried, even if they are split into chunks of one byte",
+    function* (database) {
+      yield* Effect.provide(write, database.open(required))
+      database.losesNextSnapshot = true
+      yield* database.expect("positive", convert)
+      assert.isFalse(database.losesNextSnapshot)
+      database.pieces = Array.from(Buffer.concat(database.pieces), (byte) => Uint8Array.of(byte))
+      yield* database.expect("positive", required)
+    }
+  )
 
-  scenario("follow a change of the KEK", function* (database) {
-    yield* database.fill(required)
-    yield* database.expect("KekMismatch", required, kek(8))
-    const publicKey = new KeyEncryptionKey(Buffer.alloc(32, 8)).slotKey
-    const past = Effect.repeat(Effect.andThen(put("other", "1"), status), {
-      until: ({ kek }) => kek?.isPast === true
-    })
-    const add = EncryptionAdmin.use(({ addSlot }) =>
-      addSlot({ name: "next", kind: "node", publicKey })
-    )
-    yield* Effect.provide(Effect.andThen(add, past), database.open(required))
-    yield* database.expect("positive", required)
-    yield* database.expect("positive", required, kek(8))
-    const remove = EncryptionAdmin.use(({ removeSlots }) => removeSlots(["kek"]))
-    yield* Effect.provide(Effect.andThen(remove, past), database.open(required, kek(8)))
-    yield* database.expect("KekMismatch", required)
-    yield* database.expect("positive", required, kek(8))
-  })
+  scenario(
+    "can be decrypted with a newly added KEK, and no longer with a removed KEK",
+    function* (database) {
+      yield* database.fill(required)
+      yield* database.expect("KekMismatch", required, kek(8))
+      const publicKey = new KeyEncryptionKey(Buffer.alloc(32, 8)).slotKey
+      const past = Effect.repeat(Effect.andThen(put("other", "1"), status), {
+        until: ({ kek }) => kek?.isPast === true
+      })
+      const add = EncryptionAdmin.use(({ addSlot }) =>
+        addSlot({ name: "next", kind: "node", publicKey })
+      )
+      yield* Effect.provide(Effect.andThen(add, past), database.open(required))
+      yield* database.expect("positive", required)
+      yield* database.expect("positive", required, kek(8))
+      const remove = EncryptionAdmin.use(({ removeSlots }) => removeSlots(["kek"]))
+      yield* Effect.provide(Effect.andThen(remove, past), database.open(required, kek(8)))
+      yield* database.expect("KekMismatch", required)
+      yield* database.expect("positive", required, kek(8))
+    }
+  )
 
-  scenario("open after their data keys are retired", function* (database) {
-    yield* database.fill(required)
-    const oldKeys = yield* Effect.gen(function* () {
-      const admin = yield* EncryptionAdmin
-      const { keys } = admin.status()
-      for (const { purpose } of keys) yield* admin.rotateDek({ purpose })
-      yield* admin.rewrite
-      while (admin.status().rewrite?.endedIndex === 0) yield* get(name)
-      return keys
-    }).pipe(Effect.provide(database.open(required)))
-    yield* Effect.gen(function* () {
-      yield* write
-      const { retire } = Option.getOrThrow(yield* Effect.serviceOption(KeyRetirement))
-      for (const { id } of oldKeys) yield* retire(id)
-      assert.lengthOf((yield* status).keys, 2)
-    }).pipe(Effect.provide(database.open(convert)))
-    // Open from the snapshot taken before the retirement, and finally from a later snapshot.
-    for (const options of [required, convert, required]) yield* database.expect("positive", options)
-  })
+  scenario(
+    "can still be read after the DEKs in use when they were saved are rotated and removed",
+    function* (database) {
+      yield* database.fill(required)
+      const oldKeys = yield* Effect.gen(function* () {
+        const admin = yield* EncryptionAdmin
+        const { keys } = admin.status()
+        for (const { purpose } of keys) yield* admin.rotateDek({ purpose })
+        yield* admin.rewrite
+        while (admin.status().rewrite?.endedIndex === 0) yield* get(name)
+        return keys
+      }).pipe(Effect.provide(database.open(required)))
+      yield* Effect.gen(function* () {
+        yield* write
+        const { retire } = Option.getOrThrow(yield* Effect.serviceOption(KeyRetirement))
+        for (const { id } of oldKeys) yield* retire(id)
+        assert.lengthOf((yield* status).keys, 2)
+      }).pipe(Effect.provide(database.open(convert)))
+      // Open from the snapshot taken before the retirement, and finally from a later snapshot.
+      for (const options of [required, convert, required])
+        yield* database.expect("positive", options)
+    }
+  )
 })
 
 describe("a log that was written without the option `sealing`", () => {
-  scenario("has its snapshot converted", function* (database) {
-    yield* database.fillAtLevel10
-    yield* database.expect("plaintextSnapshot", required)
-    yield* database.expect("positive", convert)
-    assert.isFalse(bytesOf(database.read(log)).includes(name))
-    yield* database.expect("positive", required)
-  })
+  scenario(
+    "is refused by `sealing: required` until `sealing: convert` has replaced its plaintext snapshot",
+    function* (database) {
+      yield* database.fillAtLevel10
+      yield* database.expect("plaintextSnapshot", required)
+      yield* database.expect("positive", convert)
+      assert.isFalse(bytesOf(database.read(log)).includes(name))
+      yield* database.expect("positive", required)
+    }
+  )
 
-  scenario("has its entries converted", function* (database) {
-    yield* Effect.provide(Effect.andThen(write, encrypt), database.open({}))
-    yield* database.expect("plaintextEntries", required)
-    yield* database.expect("positive", convert)
-    assert.isFalse(bytesOf(database.read(log)).includes(name))
-    yield* database.expect("positive", required)
-  })
+  scenario(
+    "is refused by `sealing: required` until `sealing: convert` has removed its plaintext entries",
+    function* (database) {
+      yield* Effect.provide(Effect.andThen(write, encrypt), database.open({}))
+      yield* database.expect("plaintextEntries", required)
+      yield* database.expect("positive", convert)
+      assert.isFalse(bytesOf(database.read(log)).includes(name))
+      yield* database.expect("positive", required)
+    }
+  )
 
-  scenario("gets no snapshot when it is rejected", function* (database) {
-    yield* Effect.provide(Effect.replicateEffect(write, 300), database.open({}))
-    const settings = { ...short.settings, applyBytesMax: 1 }
-    yield* database.expect("notCutOver", { ...required, settings })
-    assert.isUndefined(database.read(log).snapshot)
-  })
+  scenario(
+    "is not compacted into a snapshot by a node that refuses it because sealing is required",
+    function* (database) {
+      yield* Effect.provide(Effect.replicateEffect(write, 300), database.open({}))
+      const settings = { ...short.settings, applyBytesMax: 1 }
+      yield* database.expect("notCutOver", { ...required, settings })
+      assert.isUndefined(database.read(log).snapshot)
+    }
+  )
 
-  scenario("moves from a directory without its plaintext", function* (database) {
-    const directory = yield* TemporaryDirectory.make("movable")
-    yield* Effect.provide(write, database.openMovable({ directory }))
-    const node = database.openMovable({ ...required, ...short, directory })
-    yield* Effect.gen(function* () {
-      const refusal = yield* Effect.catch(move, ({ reason }) => Effect.succeed(reason))
-      assert.strictEqual(refusal, "notSealed")
-      yield* Effect.all([encrypt, move, database.compact])
-    }).pipe(Effect.provide(node))
-    assert.isFalse(database.hasEverShownName)
-    assert.strictEqual(yield* Effect.provide(get(name), node), "positive")
-    yield* database.expect("positive", required)
-  })
+  scenario(
+    "moves to a database under `sealing: required` only after the cutover, and without its plaintext entries",
+    function* (database) {
+      const directory = yield* TemporaryDirectory.make("movable")
+      yield* Effect.provide(write, database.openMovable({ directory }))
+      const node = database.openMovable({ ...required, ...short, directory })
+      yield* Effect.gen(function* () {
+        const refusal = yield* Effect.catch(move, ({ reason }) => Effect.succeed(reason))
+        assert.strictEqual(refusal, "notSealed")
+        yield* Effect.all([encrypt, move, database.compact])
+      }).pipe(Effect.provide(node))
+      assert.isFalse(database.hasEverShownName)
+      assert.strictEqual(yield* Effect.provide(get(name), node), "positive")
+      yield* database.expect("positive", required)
+    }
+  )
 })
 
-describe("old rows that are put back into the database", () => {
-  scenario("from before the cutover are rejected", function* (database) {
+describe("if the database's operator replaces the rows of an encrypted log, a node that requires sealing", () => {
+  scenario("refuses to start on rows from before the cutover", function* (database) {
     yield* Effect.provide(write, database.open({}))
     const phase0 = database.moment()
     yield* Effect.provide(enableStorage, database.open({}))
@@ -244,7 +269,7 @@ describe("old rows that are put back into the database", () => {
     assert.isFalse(bytesOf(database.read(log)).includes(name), "an empty log begins sealed")
   })
 
-  scenario("with a plaintext snapshot are rejected", function* (database) {
+  scenario("refuses to start on a plaintext snapshot", function* (database) {
     yield* database.fillAtLevel10
     const before = database.moment()
     yield* database.expect("positive", convert)
@@ -260,36 +285,45 @@ describe("old rows that are put back into the database", () => {
     yield* database.expect("altered", required)
   })
 
-  scenario("with a wrong sealed snapshot are rejected", function* (database) {
-    const other = new Database()
-    yield* Effect.all([other.fill(required), database.fill(required)])
-    const older = database.pieces
-    yield* database.fill(required)
-    const { pieces } = database
-    for (const [outcome, replacement] of [
-      ["truncated", pieces.slice(0, -1)],
-      ["altered", pieces.with(2, older[2]!)],
-      ["cluster", other.pieces],
-      ["AppliedIndexOutsideLog", older],
-      ["positive", pieces]
-    ] as const) {
-      database.pieces = replacement
-      yield* database.expect(outcome, required)
+  scenario(
+    "refuses to start on a sealed snapshot that is truncated, altered, outdated or from another cluster",
+    function* (database) {
+      const other = new Database()
+      yield* Effect.all([other.fill(required), database.fill(required)])
+      const older = database.pieces
+      yield* database.fill(required)
+      const { pieces } = database
+      for (const [outcome, replacement] of [
+        ["truncated", pieces.slice(0, -1)],
+        ["altered", pieces.with(2, older[2]!)],
+        ["cluster", other.pieces],
+        ["AppliedIndexOutsideLog", older],
+        ["positive", pieces]
+      ] as const) {
+        database.pieces = replacement
+        yield* database.expect(outcome, required)
+      }
     }
-  })
+  )
 })
 
-describe("the option sealing", () => {
-  scenario("is checked before a running process is fenced", function* (database) {
-    const running = yield* Layer.build(database.open(required))
-    yield* database.expect("noKek", required, KekProviderNone.layer)
-    yield* database.expect("invalid", { sealing: true as never })
-    yield* Effect.provideContext(write, running)
-  })
+describe("a node that opens a shared log with the option `sealing`", () => {
+  scenario(
+    "fails without taking over the log from a running node if the option is invalid or the KEK is missing",
+    function* (database) {
+      const running = yield* Layer.build(database.open(required))
+      yield* database.expect("noKek", required, KekProviderNone.layer)
+      yield* database.expect("invalid", { sealing: true as never })
+      yield* Effect.provideContext(write, running)
+    }
+  )
 
-  scenario("does not report a wrong KEK as plaintext", function* (database) {
-    yield* Effect.provide(write, database.open(required))
-    const error = yield* Effect.flip(Effect.provide(Effect.void, database.open(required, kek(8))))
-    assert.strictEqual(error._tag, "EncryptionApplyFailed")
-  })
+  scenario(
+    "fails with EncryptionApplyFailed if its KEK is wrong, instead of reporting the log as plaintext",
+    function* (database) {
+      yield* Effect.provide(write, database.open(required))
+      const error = yield* Effect.flip(Effect.provide(Effect.void, database.open(required, kek(8))))
+      assert.strictEqual(error._tag, "EncryptionApplyFailed")
+    }
+  )
 })

@@ -58,7 +58,7 @@ describe.each(Object.entries(nodes))(
     const open = (options: Options) =>
       Layer.unwrap(Effect.map(temporaryDirectory, (directory) => nodeOf(options, directory)))
 
-    it.live("calls each replacement, and builds it again when it reopens", () =>
+    it.live("uses each replacement service, both at its first start and after a restart", () =>
       Effect.gen(function* () {
         const calls = new Set<string>()
         const watching =
@@ -89,7 +89,7 @@ describe.each(Object.entries(nodes))(
       }).pipe(Effect.provide(surroundings))
     )
 
-    it.live("refuses a part that it does not know, or that is not a layer", () =>
+    it.live("refuses to start if a replacement has an unknown name or is not a layer", () =>
       Effect.gen(function* () {
         for (const parts of [{ keyStore: Layer.empty }, { barrier: {} }, Layer.empty, "barrier"]) {
           const refusal = yield* Effect.flip(
@@ -120,51 +120,59 @@ describe.each(Object.entries(nodes))(
   }
 )
 
-describe.each(["storage", "raft"] as const)("a keystore that lacks the %s key", (purpose) => {
-  const setUp = Effect.map(temporaryDirectory, (directory) => {
-    const lost = new Set<KeyPurpose | undefined>()
-    const keystore = Layer.effect(
-      Keystore,
-      Effect.map(Keystore, (original) =>
-        Keystore.of({
-          ...original,
-          get: (keyId) => (lost.has(original.get(keyId)?.purpose) ? undefined : original.get(keyId))
-        })
+describe.each(["storage", "raft"] as const)(
+  "a custom keystore that does not return the %s DEK",
+  (purpose) => {
+    const setUp = Effect.map(temporaryDirectory, (directory) => {
+      const lost = new Set<KeyPurpose | undefined>()
+      const keystore = Layer.effect(
+        Keystore,
+        Effect.map(Keystore, (original) =>
+          Keystore.of({
+            ...original,
+            get: (keyId) =>
+              lost.has(original.get(keyId)?.purpose) ? undefined : original.get(keyId)
+          })
+        )
       )
+      return { lost, node: Member.layerKv({ directory, nodeName, parts: { keystore } }) }
+    })
+    const halt = Replica.use(({ stopped }) => Effect.flip(stopped))
+
+    it.live("halts the node when enabling encryption creates that DEK", () =>
+      Effect.gen(function* () {
+        const { lost, node } = yield* setUp
+        yield* Effect.gen(function* () {
+          lost.add(purpose)
+          yield* Effect.flip(enableStorage)
+          expect(yield* halt).toMatchObject({
+            _tag: "EncryptionApplyFailed",
+            missingKeyId: expect.any(Number)
+          })
+        }).pipe(Effect.provide(node))
+      }).pipe(Effect.provide(surroundings))
     )
-    return { lost, node: Member.layerKv({ directory, nodeName, parts: { keystore } }) }
-  })
-  const halt = Replica.use(({ stopped }) => Effect.flip(stopped))
 
-  it.live("halts the node when the key is created", () =>
-    Effect.gen(function* () {
-      const { lost, node } = yield* setUp
-      yield* Effect.gen(function* () {
-        lost.add(purpose)
-        yield* Effect.flip(enableStorage)
-        expect(yield* halt).toMatchObject({
-          _tag: "EncryptionApplyFailed",
-          missingKeyId: expect.any(Number)
-        })
-      }).pipe(Effect.provide(node))
-    }).pipe(Effect.provide(surroundings))
-  )
-
-  it.live("halts the node at the next write, and loses no data", () =>
-    Effect.gen(function* () {
-      const { lost, node } = yield* setUp
-      yield* Effect.gen(function* () {
-        yield* Kv.put("a", "1")
-        yield* runProcedure(NodeProcedures.encryptEverything())
-        const { id } = (yield* EncryptionAdmin.status).keys.find((key) => key.purpose === purpose)!
-        lost.add(purpose)
-        expect((yield* Effect.flip(Kv.put("b", "2")))._tag).toBe("NodeStopped")
-        expect(yield* halt).toMatchObject({ _tag: "EncryptionApplyFailed", missingKeyId: id })
-      }).pipe(Effect.provide(node))
-      const again = yield* Effect.flip(Effect.provide(Kv.put("b", "2"), node))
-      expect(again.message).toContain("the keystore does not return")
-      lost.clear()
-      expect(yield* Effect.provide(Kv.getText("a"), node)).toBe("1")
-    }).pipe(Effect.provide(surroundings))
-  )
-})
+    it.live(
+      "halts an already encrypted node at its next write, and the data is readable once the DEK is back",
+      () =>
+        Effect.gen(function* () {
+          const { lost, node } = yield* setUp
+          yield* Effect.gen(function* () {
+            yield* Kv.put("a", "1")
+            yield* runProcedure(NodeProcedures.encryptEverything())
+            const { id } = (yield* EncryptionAdmin.status).keys.find(
+              (key) => key.purpose === purpose
+            )!
+            lost.add(purpose)
+            expect((yield* Effect.flip(Kv.put("b", "2")))._tag).toBe("NodeStopped")
+            expect(yield* halt).toMatchObject({ _tag: "EncryptionApplyFailed", missingKeyId: id })
+          }).pipe(Effect.provide(node))
+          const again = yield* Effect.flip(Effect.provide(Kv.put("b", "2"), node))
+          expect(again.message).toContain("the keystore does not return")
+          lost.clear()
+          expect(yield* Effect.provide(Kv.getText("a"), node)).toBe("1")
+        }).pipe(Effect.provide(surroundings))
+    )
+  }
+)

@@ -123,7 +123,7 @@ scenario(
 )
 
 scenario(
-  "the encryption audit is clean once the database rows of an unfinished move are deleted, but `outOfReach` still lists old copies",
+  "the encryption audit is clean once the rows of an unfinished move to a database are deleted, but the result warns of copies such as backups",
   function* (world) {
     const empty = world.database.moment()
     yield* world.abandonMove()

@@ -24,7 +24,7 @@ const onWindows = Effect.gen(function* () {
   return { directory: join(folder, "data"), kekFile }
 })
 
-it.live("`serve` refuses Windows", () =>
+it.live("`serve` refuses to start on Windows, and suggests WSL 2", () =>
   Effect.gen(function* () {
     // Load the command first, so that no module sees the wrong platform while it loads.
     yield* Effect.promise(() => import("../../../src/layers/command/serve/Serve.ts"))
@@ -35,7 +35,7 @@ it.live("`serve` refuses Windows", () =>
   })
 )
 
-it.live("an embedded node refuses Windows", () =>
+it.live("an embedded node refuses to start on Windows, and suggests WSL 2", () =>
   Effect.gen(function* () {
     const { directory, kekFile } = yield* onWindows
     const node = Sealog.layerKv({ directory, nodeName: NodeName.make("a") }).pipe(
