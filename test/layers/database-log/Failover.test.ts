@@ -91,7 +91,7 @@ const write = (writer: Writer, count: number, acknowledged: Array<string>) =>
 
 describe("SharedLog on a PostgreSQL that fails over", () => {
   live(
-    "keeps each acknowledged entry once, with a synchronous standby",
+    "stores each acknowledged entry exactly once if the promoted standby was synchronous",
     Effect.gen(function* () {
       const { primary, promote, standby } = yield* Postgres.startPair("synchronous")
       let { port } = primary
@@ -162,7 +162,7 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
     })
 
   live(
-    "stops every process that has seen an entry which the new primary lacks",
+    "fails with SharedLogRolledBack for every writer and reader that has seen an entry which the new primary lacks",
     Effect.gen(function* () {
       const pair = yield* Postgres.startPair("asynchronous")
       const { primary, promote, standby } = pair

@@ -204,59 +204,64 @@ type Case = (database: Database) => Effect.Effect<void, unknown, Scope.Scope>
 
 /** Moments that the story rarely or never reaches. A statement can also stall after it has started. */
 const cases: Readonly<Record<string, Case>> = {
-  "an abandoned save ends during the next save": Effect.fnUntraced(function* (database) {
-    const { save } = yield* withEntries(database)
-    const finish = yield* database.abandon("countSnapshot", save(1, "abandoned"))
-    database.network.copies.push(finish)
-    database.network.before = () => deliver(finish)
-    yield* save(1, "again")
-    yield* Effect.all([database.assertWholeSnapshot, database.assertNoLeftovers])
-  }),
+  "the final statement of an abandoned snapshot save arrives during the next save":
+    Effect.fnUntraced(function* (database) {
+      const { save } = yield* withEntries(database)
+      const finish = yield* database.abandon("countSnapshot", save(1, "abandoned"))
+      database.network.copies.push(finish)
+      database.network.before = () => deliver(finish)
+      yield* save(1, "again")
+      yield* Effect.all([database.assertWholeSnapshot, database.assertNoLeftovers])
+    }),
 
-  "an abandoned save commits during a scrub": Effect.fnUntraced(function* (database) {
-    const { save, writer } = yield* withEntries(database)
-    yield* save(1, "replaced")
-    const finish = yield* database.abandon("countSnapshot", save(2, "abandoned"))
-    database.network.copies.push(finish)
-    database.network.before = (write) =>
-      write.kind === "removePieces"
-        ? Effect.orDie(beforeCommit(finish, deliver(write)))
-        : Effect.void
-    yield* writer.log.leftoverPieces!.remove(writer.lead)
-    yield* database.assertWholeSnapshot
-  }),
+  "an abandoned snapshot save commits while leftover snapshot chunks are being deleted":
+    Effect.fnUntraced(function* (database) {
+      const { save, writer } = yield* withEntries(database)
+      yield* save(1, "replaced")
+      const finish = yield* database.abandon("countSnapshot", save(2, "abandoned"))
+      database.network.copies.push(finish)
+      database.network.before = (write) =>
+        write.kind === "removePieces"
+          ? Effect.orDie(beforeCommit(finish, deliver(write)))
+          : Effect.void
+      yield* writer.log.leftoverPieces!.remove(writer.lead)
+      yield* database.assertWholeSnapshot
+    }),
 
-  "a removal arrives after the database has gone back": Effect.fnUntraced(function* (database) {
-    const { save } = yield* withEntries(database)
-    yield* save(1, "replaced")
-    const goBack = yield* SqlDatabase.make(sql, database.prefix).moment
-    const removal = yield* database.abandon("removePieces", save(2, "lost"))
-    yield* Effect.andThen(goBack, deliver(removal))
-    yield* database.assertWholeSnapshot
-  }),
+  "the deletion of an old snapshot arrives after a database rollback has made that snapshot current again":
+    Effect.fnUntraced(function* (database) {
+      const { save } = yield* withEntries(database)
+      yield* save(1, "replaced")
+      const goBack = yield* SqlDatabase.make(sql, database.prefix).moment
+      const removal = yield* database.abandon("removePieces", save(2, "lost"))
+      yield* Effect.andThen(goBack, deliver(removal))
+      yield* database.assertWholeSnapshot
+    }),
 
-  "a piece commits after a newer snapshot is saved": Effect.fnUntraced(function* (database) {
-    const { save, writer } = yield* withEntries(database)
-    const piece = yield* database.abandon("savePiece", save(1, secret))
-    // The append shows that an open piece does not hold up writes.
-    const work = Effect.andThen(writer.append("c"), startUntilBlocked(save(2, "sealed")))
-    yield* Fiber.join(yield* beforeCommit(piece, work))
-    yield* database.assertNoPlaintext
-  }),
+  "the insert of a plaintext snapshot chunk is still uncommitted while a newer snapshot is being saved":
+    Effect.fnUntraced(function* (database) {
+      const { save, writer } = yield* withEntries(database)
+      const piece = yield* database.abandon("savePiece", save(1, secret))
+      // The append shows that an open piece does not hold up writes.
+      const work = Effect.andThen(writer.append("c"), startUntilBlocked(save(2, "sealed")))
+      yield* Fiber.join(yield* beforeCommit(piece, work))
+      yield* database.assertNoPlaintext
+    }),
 
-  "a piece stalls until a newer snapshot is saved": Effect.fnUntraced(function* (database) {
-    const { save, writer } = yield* withEntries(database)
-    const piece = yield* database.abandon("savePiece", save(1, secret))
-    // The statement stalls after it has read the head, and before it locks the head.
-    const stall = "length(pg_advisory_xact_lock(1)::text || head.name) > 0"
-    const statement = piece.statement.replace("WHERE ", `WHERE ${stall} AND `)
-    const lock = { ...piece, statement: "SELECT pg_advisory_xact_lock(1)::text", parameters: [] }
-    const work = Effect.tap(startUntilBlocked(deliver({ ...piece, statement })), () =>
-      Effect.all([writer.append("c"), save(2, "sealed"), writer.append("d")])
-    )
-    yield* Fiber.join(yield* beforeCommit(lock, work))
-    yield* database.assertNoPlaintext
-  })
+  "the insert of a plaintext snapshot chunk stalls until a newer snapshot is saved":
+    Effect.fnUntraced(function* (database) {
+      const { save, writer } = yield* withEntries(database)
+      const piece = yield* database.abandon("savePiece", save(1, secret))
+      // The statement stalls after it has read the head, and before it locks the head.
+      const stall = "length(pg_advisory_xact_lock(1)::text || head.name) > 0"
+      const statement = piece.statement.replace("WHERE ", `WHERE ${stall} AND `)
+      const lock = { ...piece, statement: "SELECT pg_advisory_xact_lock(1)::text", parameters: [] }
+      const work = Effect.tap(startUntilBlocked(deliver({ ...piece, statement })), () =>
+        Effect.all([writer.append("c"), save(2, "sealed"), writer.append("d")])
+      )
+      yield* Fiber.join(yield* beforeCommit(lock, work))
+      yield* database.assertNoPlaintext
+    })
 }
 
 const live = (title: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
@@ -267,16 +272,17 @@ const live = (title: string, body: () => Effect.Effect<void, unknown, Scope.Scop
 
 const seeds = [1, 2, 3, 4]
 
-describe("SQL statements that reach the database late do no harm when", () => {
+describe("SQL statements that reach the database after their sender has given up lose no data and restore no plaintext when", () => {
   for (const seed of seeds) {
-    live(`a log goes through writes, a move, snapshots and encryption, with seed ${seed}`, () =>
-      story(new Database(), seed)
+    live(
+      `they arrive at random during writes, the log's move to the database, snapshots and encryption (seed ${seed})`,
+      () => story(new Database(), seed)
     )
   }
 
   for (const [title, run] of Object.entries(cases)) {
     for (const level of ["read committed", "repeatable read", "serializable"]) {
-      live(`${title}, under ${level}`, () =>
+      live(`${title} (isolation level: ${level})`, () =>
         Effect.flatMap(useIsolation(level), () => run(new Database()))
       )
     }
@@ -294,7 +300,7 @@ describe("SQL statements that reach the database late do no harm when", () => {
   )
 })
 
-describe("the tests of late statements catch a planted bug that breaks the rule", () => {
+describe("the tests of delayed SQL statements catch a planted bug that breaks this rule:", () => {
   for (const bug of lateBugs) {
     live(bug.rule, () =>
       Effect.gen(function* () {

@@ -17,19 +17,21 @@ const badValues = {
 }
 
 for (const [name, values] of Object.entries(badValues)) {
-  it.effect(`an invalid ${name} is refused with an error that names it`, () =>
-    Effect.forEach(values, (value) =>
-      Layer.build(SharedLogSql.layer({ log: "log", [name]: value })).pipe(
-        Effect.provideService(SqlClient, {} as SqlClient),
-        Effect.sandbox,
-        Effect.flip,
-        Effect.map((cause) => assert.include(String(Cause.squash(cause)), `the setting ${name}`))
+  it.effect(
+    `SharedLogSql refuses an invalid value of the option ${name}, with an error that names the option`,
+    () =>
+      Effect.forEach(values, (value) =>
+        Layer.build(SharedLogSql.layer({ log: "log", [name]: value })).pipe(
+          Effect.provideService(SqlClient, {} as SqlClient),
+          Effect.sandbox,
+          Effect.flip,
+          Effect.map((cause) => assert.include(String(Cause.squash(cause)), `the setting ${name}`))
+        )
       )
-    )
   )
 }
 
-it.effect("the defaults are five minutes of retries and four connections", () =>
+it.effect("by default, SharedLogSql retries for five minutes and uses four connections", () =>
   Effect.map(check({ log: "log" }), (settings) =>
     assert.containsSubset(settings, { patienceMillis: 300_000, connections: 4 })
   )

@@ -130,7 +130,7 @@ for (const [name, value] of [
   ["default_transaction_isolation", "repeatable read"],
   ["default_transaction_isolation", "serializable"]
 ] as const) {
-  test(`writes and an encryption survive server crashes with ${name} = ${value}`, function* () {
+  test(`a log keeps its acknowledged writes and stays encrypted across PostgreSQL crashes, with the server setting ${name} = ${value}`, function* () {
     yield* configure(name, value)
     yield* runContract(yield* connect())
     expect(warnings(/fsync/)).toHaveLength(name === "fsync" ? 1 : 0)
@@ -150,7 +150,7 @@ const changePassword = Effect.suspend(() =>
   server.query(`ALTER ROLE ${tablePrefix} PASSWORD 'second-word'`)
 )
 
-test("writes and an encryption survive server crashes with a password that changes", function* () {
+test("a log keeps its acknowledged writes and stays encrypted across PostgreSQL crashes, after the database password has changed", function* () {
   let password = "first-word"
   const current = Effect.sync(() => Redacted.make(password))
   const change = Effect.map(changePassword, () => {
@@ -159,7 +159,7 @@ test("writes and an encryption survive server crashes with a password that chang
   yield* runContract(yield* connectAsRole(current, hangMillis), change)
 })
 
-test("many logs report a rejected password once", function* () {
+test("if PostgreSQL rejects the password, the logs that share an SQL client emit a single warning, which does not show the password", function* () {
   const sql = yield* connectAsRole(Redacted.make("first-word"), 0)
   const logs = yield* Effect.forEach(["a", "b", "c"], (log) => open(sql, { log }))
   yield* changePassword
@@ -169,7 +169,7 @@ test("many logs report a rejected password once", function* () {
   expect(JSON.stringify(lines.all)).not.toContain("-word")
 })
 
-test("a log waits while its password cannot be loaded", function* () {
+test("opening a log warns and retries if the database password cannot be loaded at first", function* () {
   const password = Effect.suspend(() =>
     warnings().length === 0 ? Effect.die("first-word") : Effect.succeed(Redacted.make("first-word"))
   )
@@ -211,7 +211,7 @@ for (const setting of ["off", "local", "remote_write", "on", "remote_apply"]) {
   })
 }
 
-test("a table that the server loses during the setup is created again", function* () {
+test("opening a log creates a table again if the table is missing after the first CREATE TABLE", function* () {
   const faults = new FaultySql.Faults()
   let createCount = 0
   faults.change = (statement) =>

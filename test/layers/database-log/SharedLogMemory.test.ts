@@ -45,19 +45,21 @@ const make = Effect.sync((): Database => {
 describeSharedLog("in memory", make)
 
 describe("SharedLog in memory", () => {
-  it.live("agrees with a simple model, with many seeds", () =>
-    Effect.gen(function* () {
-      for (let seed = 100; seed < 500; seed++) {
-        const counts = yield* runModel(yield* make, { seed, steps: 150 }).pipe(
-          Effect.onError(() => Effect.logError(`the model differs with seed ${seed}`))
-        )
-        assert.isObject(counts)
-      }
-    }).pipe(Effect.scoped)
+  it.live(
+    "behaves like a simple reference model in random sequences of operations, for 400 seeds",
+    () =>
+      Effect.gen(function* () {
+        for (let seed = 100; seed < 500; seed++) {
+          const counts = yield* runModel(yield* make, { seed, steps: 150 }).pipe(
+            Effect.onError(() => Effect.logError(`the model differs with seed ${seed}`))
+          )
+          assert.isObject(counts)
+        }
+      }).pipe(Effect.scoped)
   )
 })
 
-describe("the tests of SharedLog catch a planted bug that breaks the rule", () => {
+describe("the contract tests of SharedLog catch a planted bug that breaks this rule:", () => {
   for (const { noticedBy, plant, rule } of logBugs) {
     it.live(rule, () =>
       Effect.gen(function* () {
@@ -72,14 +74,16 @@ describe("the tests of SharedLog catch a planted bug that breaks the rule", () =
     )
   }
 
-  it.live("a new term exceeds the newest term by a random step", () =>
-    Effect.gen(function* () {
-      const termAfter = (newest: Term) => Position.nextTerm(newest)
-      const runs = Array.from({ length: 100 }, (_, seed) =>
-        Effect.flatMap(make, (database) => runModel(database, { seed, steps: 150, termAfter }))
-      )
-      const exits = yield* Effect.forEach(runs, (run) => Effect.exit(Effect.scoped(run)))
-      assert.isTrue(exits.some(Exit.isFailure), "a reader goes on in another history")
-    })
+  it.live(
+    "a new leader raises the term by a random step, so that no term is reused after a database rollback",
+    () =>
+      Effect.gen(function* () {
+        const termAfter = (newest: Term) => Position.nextTerm(newest)
+        const runs = Array.from({ length: 100 }, (_, seed) =>
+          Effect.flatMap(make, (database) => runModel(database, { seed, steps: 150, termAfter }))
+        )
+        const exits = yield* Effect.forEach(runs, (run) => Effect.exit(Effect.scoped(run)))
+        assert.isTrue(exits.some(Exit.isFailure), "a reader goes on in another history")
+      })
   )
 })

@@ -103,23 +103,25 @@ const withChange = (text: string, instead: string) => {
   return faults
 }
 
-describe("a commit whose wait for the PostgreSQL standby is cancelled", () => {
-  live("does not acknowledge an append, however often it happens", (log) =>
-    Effect.gen(function* () {
-      const writer = yield* cutOffLeader(log)
-      assert.strictEqual(yield* cancelling(3, writer.append("a")), "waited")
-      assert.deepStrictEqual(yield* everything(writer.log), ["1.1 noop a"])
-    })
+describe("if a commit's wait for the synchronous PostgreSQL standby is cancelled, SharedLog", () => {
+  live(
+    "does not acknowledge an append until a standby has it, even after three cancellations",
+    (log) =>
+      Effect.gen(function* () {
+        const writer = yield* cutOffLeader(log)
+        assert.strictEqual(yield* cancelling(3, writer.append("a")), "waited")
+        assert.deepStrictEqual(yield* everything(writer.log), ["1.1 noop a"])
+      })
   )
 
   const own = { term: 1 as Term, leader: "one" }
   const calls: Record<string, (log: Log) => Effect.Effect<unknown, unknown>> = {
     "a read": (log) => log.confirm(own, start),
-    "a new leader": (log) => log.lead({ term: 2 as Term, leader: "other" }),
-    "the start of a move": (log) => log.begin(own, start)
+    "a takeover by a new leader": (log) => log.lead({ term: 2 as Term, leader: "other" }),
+    "the start of a log's move to the database": (log) => log.begin(own, start)
   }
   for (const [name, call] of Object.entries(calls)) {
-    live(`does not confirm ${name}`, (log) =>
+    live(`waits for a standby again before it confirms this operation: ${name}`, (log) =>
       Effect.gen(function* () {
         const writer = yield* cutOffLeader(log)
         assert.strictEqual(yield* cancelling(2, call(writer.log)), "waited")
@@ -139,20 +141,24 @@ describe("a commit whose wait for the PostgreSQL standby is cancelled", () => {
     )
   }
 
-  live("is followed by a second commit if the SQL client drops warnings", (log) =>
-    Effect.gen(function* () {
-      const faults = withChange("RAISE INFO 'sealog'", "NULL")
-      const { change } = faults
-      const mute = (statement: string) => change(statement).replace("'warning'", "'error'")
-      faults.change = mute
-      const client = yield* FaultySql.connect(servers.primary.url, { client_min_messages: "error" })
-      const writer = yield* cutOffLeader(log, FaultySql.layer(client, faults))
-      assert.strictEqual(yield* cancelling(1, writer.append("a")), "waited")
-      // A planted bug: the second statement commits nothing.
-      faults.change = (statement) => mute(statement).replace("FOR NO KEY UPDATE", "")
-      yield* setStandbys("a", "async")
-      assert.strictEqual(yield* cancelling(1, writer.append("b")), "answered early")
-    })
+  live(
+    "waits for a standby in a second commit if the SQL client does not pass on PostgreSQL's warning of the cancellation",
+    (log) =>
+      Effect.gen(function* () {
+        const faults = withChange("RAISE INFO 'sealog'", "NULL")
+        const { change } = faults
+        const mute = (statement: string) => change(statement).replace("'warning'", "'error'")
+        faults.change = mute
+        const client = yield* FaultySql.connect(servers.primary.url, {
+          client_min_messages: "error"
+        })
+        const writer = yield* cutOffLeader(log, FaultySql.layer(client, faults))
+        assert.strictEqual(yield* cancelling(1, writer.append("a")), "waited")
+        // A planted bug: the second statement commits nothing.
+        faults.change = (statement) => mute(statement).replace("FOR NO KEY UPDATE", "")
+        yield* setStandbys("a", "async")
+        assert.strictEqual(yield* cancelling(1, writer.append("b")), "answered early")
+      })
   )
 })
 

@@ -34,7 +34,7 @@ it.effect(
 )
 
 it.effect(
-  "a database failure is logged again only after a minute without it and a successful statement",
+  "a database failure is logged again only if it has not occurred for a minute and a statement has succeeded since",
   () =>
     Effect.gen(function* () {
       const { fail, lines, succeed } = setUp()
@@ -49,13 +49,15 @@ it.effect(
     })
 )
 
-it.effect("a warning holds no password and no control character", () =>
-  Effect.gen(function* () {
-    const { fail, lines } = setUp()
-    yield* fail(
-      "postgres://app:a@secret@db/app?password=secret\nor password = 'a \\' secret' port=1"
-    )
-    expect(lines[0]?.message).toMatch(/@db\/app.*port=1/)
-    expect(lines[0]?.message).not.toMatch(/secret|\n/)
-  })
+it.effect(
+  "the warning about a database failure omits the passwords and line breaks of the original error",
+  () =>
+    Effect.gen(function* () {
+      const { fail, lines } = setUp()
+      yield* fail(
+        "postgres://app:a@secret@db/app?password=secret\nor password = 'a \\' secret' port=1"
+      )
+      expect(lines[0]?.message).toMatch(/@db\/app.*port=1/)
+      expect(lines[0]?.message).not.toMatch(/secret|\n/)
+    })
 )
