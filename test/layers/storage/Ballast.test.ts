@@ -56,22 +56,26 @@ const keeping = (options: {
 }
 
 describe("the ballast file", () => {
-  it.live("has its full size and mode 0600, and a later start completes a short file", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      const path = join(directory, Ballast.fileName)
-      const bytes = 3 * mebibyte + 5
-      const options = { directory, bytes, freeBytes: 2 * freeBytesMin }
-      const whole = (size: number) => size === bytes
-      yield* keeping({ ...options, holds: whole })
-      expect(statSync(path).mode & 0o777).toBe(0o600)
-      expect(statSync(path).blocks * 512, "it takes the room it is to keep").toBeGreaterThan(bytes)
-      truncateSync(path, mebibyte)
-      yield* keeping({ ...options, holds: whole })
-      const inode = statSync(path).ino
-      yield* keeping({ ...options, holds: whole })
-      expect(statSync(path).ino).toBe(inode)
-    })
+  it.live(
+    "is created with the configured size and mode 0600, and is filled up at the next start if it was truncated",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        const path = join(directory, Ballast.fileName)
+        const bytes = 3 * mebibyte + 5
+        const options = { directory, bytes, freeBytes: 2 * freeBytesMin }
+        const whole = (size: number) => size === bytes
+        yield* keeping({ ...options, holds: whole })
+        expect(statSync(path).mode & 0o777).toBe(0o600)
+        expect(statSync(path).blocks * 512, "it takes the room it is to keep").toBeGreaterThan(
+          bytes
+        )
+        truncateSync(path, mebibyte)
+        yield* keeping({ ...options, holds: whole })
+        const inode = statSync(path).ino
+        yield* keeping({ ...options, holds: whole })
+        expect(statSync(path).ino).toBe(inode)
+      })
   )
 
   it.live("never takes the free space below `freeBytesMin`", () =>

@@ -131,7 +131,7 @@ describe("a flipped bit in a row's key in a plaintext LMDB file", () => {
   })
 
   it.live(
-    "never causes a wrong answer, and a read that skips damage still returns all other rows",
+    "never makes a read return wrong data, and a scan that tolerates damage still returns all other rows",
     () =>
       Effect.gen(function* () {
         const { afterFlip, places } = yield* filled(level)

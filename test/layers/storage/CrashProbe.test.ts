@@ -41,7 +41,7 @@ const setUp = Effect.gen(function* () {
 })
 
 describe("the crash probe, which checks an LMDB file in a child process", () => {
-  it.live("finds nothing in a sound file, and does not change it", () =>
+  it.live("reports no damage for an intact file, and does not change the file", () =>
     Effect.gen(function* () {
       const { file, path } = yield* setUp
       const before = readFileSync(file)
@@ -66,17 +66,19 @@ describe("the crash probe, which checks an LMDB file in a child process", () => 
     })
   )
 
-  it.live.each([0, 1])("reports damage if half %i of an LMDB page is zeroed", (half) =>
-    Effect.gen(function* () {
-      const { file, path } = yield* setUp
-      const bytes = readFileSync(file)
-      const from = (Math.floor(bytes.indexOf("<150>") / lmdbPageBytes) + half / 2) * lmdbPageBytes
-      writeFileSync(file, bytes.fill(0, from, from + lmdbPageBytes / 2))
-      expect(yield* CrashProbe.walk(path)).toBeDefined()
-    })
+  it.live.each([0, 1])(
+    "reports damage if one half of an LMDB page is zeroed (index of the half: %i)",
+    (half) =>
+      Effect.gen(function* () {
+        const { file, path } = yield* setUp
+        const bytes = readFileSync(file)
+        const from = (Math.floor(bytes.indexOf("<150>") / lmdbPageBytes) + half / 2) * lmdbPageBytes
+        writeFileSync(file, bytes.fill(0, from, from + lmdbPageBytes / 2))
+        expect(yield* CrashProbe.walk(path)).toBeDefined()
+      })
   )
 
-  it.live("finds a page that crashes the process only when it is written", () =>
+  it.live("detects a damaged LMDB page that would crash the process only on a write", () =>
     Effect.gen(function* () {
       const { file, path } = yield* setUp
       const bytes = readFileSync(file)
@@ -87,7 +89,7 @@ describe("the crash probe, which checks an LMDB file in a child process", () => 
     })
   )
 
-  it.live("finds a value whose length reaches past the end of the file", () =>
+  it.live("reports SIGBUS for a value whose damaged length reaches past the end of the file", () =>
     Effect.gen(function* () {
       const { file, path } = yield* setUp
       const bytes = readFileSync(file)
@@ -116,7 +118,7 @@ describe("the crash probe, which checks an LMDB file in a child process", () => 
   )
 })
 
-describe("a start", () => {
+describe("a starting node", () => {
   const withLog = Effect.fnUntraced(function* <A, E>(
     test: Effect.Effect<A, E, LocalStore | Scope.Scope>
   ) {
@@ -177,18 +179,20 @@ describe("a start", () => {
       }).pipe(withLog)
   )
 
-  it.live("with a forced rebuild does not open a file that has lost rows", () =>
-    Effect.gen(function* () {
-      const { file, path } = yield* setUp
-      expect(yield* (yield* startsOn(path, true)).clean).toBeUndefined()
-      zero(file, "leaf of values", 0)
-      expect(yield* (yield* startsOn(path, true)).clean).toBe("state")
-    }).pipe(withLog)
+  it.live(
+    "refuses to open a state file that has lost rows if a rebuild of the state is forced",
+    () =>
+      Effect.gen(function* () {
+        const { file, path } = yield* setUp
+        expect(yield* (yield* startsOn(path, true)).clean).toBeUndefined()
+        zero(file, "leaf of values", 0)
+        expect(yield* (yield* startsOn(path, true)).clean).toBe("state")
+      }).pipe(withLog)
   )
 })
 
 it.live.each([9, 150, 255])(
-  "a table scan throws at the damaged LMDB page of row %i instead of ending early",
+  "a table scan throws instead of ending early if the LMDB page that holds row %i is damaged",
   (at) =>
     Effect.gen(function* () {
       const { file, open } = yield* setUp
@@ -237,10 +241,12 @@ it.live(
     })
 )
 
-it.live("a table whose name is damaged does not open as an empty table", () =>
-  Effect.gen(function* () {
-    const { file, open } = yield* setUp
-    writeFileSync(file, readFileSync(file, "latin1").replaceAll("values", "valuer"), "latin1")
-    expect(StateDamage.isDamage(yield* Effect.flip(open))).toBe(true)
-  })
+it.live(
+  "opening an LMDB file reports damage, instead of an empty table, if a table's name is corrupted",
+  () =>
+    Effect.gen(function* () {
+      const { file, open } = yield* setUp
+      writeFileSync(file, readFileSync(file, "latin1").replaceAll("values", "valuer"), "latin1")
+      expect(StateDamage.isDamage(yield* Effect.flip(open))).toBe(true)
+    })
 )

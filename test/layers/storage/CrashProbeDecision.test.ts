@@ -27,65 +27,108 @@ const scanning = { uncleanCount: 1, wasScanning: true }
 const refusedState = "refuse state, count 2, scan note"
 
 it.each<[string, Partial<Facts>, string]>([
-  ["an orderly stop", {}, "open both, count 1"],
-  ["one crash", { uncleanCount: 1 }, "open both, count 2"],
-  ["two crashes, and sound files", crashed, "open both, count 1"],
+  ["opens them after an orderly stop", {}, "open both, count 1"],
+  ["opens them after one crash", { uncleanCount: 1 }, "open both, count 2"],
+  ["opens intact files after two crashes", crashed, "open both, count 1"],
   [
-    "walks that prove nothing",
+    "opens them after two crashes if the probe is inconclusive",
     { ...crashed, state: "unknown", log: "unknown" },
     "open both, count 1"
   ],
-  ["a short file that is sound", { isShort: true, uncleanCount: 1 }, "open both, count 2"],
-  ["a short file that lacks rows", { ...sole, isShort: true, state: "incomplete" }, refusedState],
-  ["a signal at a member", { ...crashed, state: "SIGBUS" }, refusedState],
-  ["lost rows at a member", { ...crashed, state: "incomplete" }, "try state, count 3, mark"],
-  ["a signal at the only node", { ...sole, state: "SIGBUS" }, "try state, count 3, mark, proven"],
   [
-    "the only node's second trial",
+    "opens a truncated state file that has all its rows",
+    { isShort: true, uncleanCount: 1 },
+    "open both, count 2"
+  ],
+  [
+    "refuses a truncated state file that lacks rows",
+    { ...sole, isShort: true, state: "incomplete" },
+    refusedState
+  ],
+  [
+    "a node with peers refuses a state file that crashes the probe",
+    { ...crashed, state: "SIGBUS" },
+    refusedState
+  ],
+  [
+    "a node with peers tries a state file that lacks rows, and marks it as damaged",
+    { ...crashed, state: "incomplete" },
+    "try state, count 3, mark"
+  ],
+  [
+    "a single node tries a state file that crashes the probe",
+    { ...sole, state: "SIGBUS" },
+    "try state, count 3, mark, proven"
+  ],
+  [
+    "a single node tries a damaged state file a second time",
     { ...sole, uncleanCount: 3, state: "SIGBUS" },
     "try state, count 4, mark, proven"
   ],
   [
-    "two failed trials of the only node",
+    "a single node refuses a damaged state file after two failed tries",
     { ...sole, uncleanCount: 4, state: "SIGBUS" },
     "refuse state, count 2, mark"
   ],
-  ["a damaged log", { ...crashed, log: "SIGSEGV" }, "try log, count 3"],
-  ["two failed trials of a log", { uncleanCount: 4, log: "incomplete" }, "refuse log, count 2"],
+  ["tries a log file that crashes the probe", { ...crashed, log: "SIGSEGV" }, "try log, count 3"],
   [
-    "two damaged files",
+    "refuses a damaged log file after two failed tries",
+    { uncleanCount: 4, log: "incomplete" },
+    "refuse log, count 2"
+  ],
+  [
+    "tries two damaged files, and marks the state as damaged",
     { ...crashed, state: "incomplete", log: "SIGBUS" },
     "try state, count 3, mark"
   ],
-  ["a crash in a scan, and a sound file", { ...scanning, isSole: true }, "open both, count 1"],
-  ["a crash in a member's scan", { ...scanning, state: "unknown" }, "open both, count 1"],
   [
-    "a crash in the only node's scan",
+    "opens intact files after a crash during a scan of the state",
+    { ...scanning, isSole: true },
+    "open both, count 1"
+  ],
+  [
+    "a node with peers opens them after a crash during a state scan if the probe is inconclusive",
+    { ...scanning, state: "unknown" },
+    "open both, count 1"
+  ],
+  [
+    "a single node opens them, but suspects damage, after a crash during a state scan if the probe is inconclusive",
     { ...scanning, isSole: true, state: "unknown" },
     "open both, count 1, scan note, suspected"
   ],
   [
-    "a crash in a scan, and lost rows",
+    "a single node tries a state file that lacks rows after a crash during a state scan",
     { ...scanning, isSole: true, state: "incomplete" },
     "try state, count 3, mark, scan note, suspected"
   ],
-  ["a forced rebuild of a sound file", { ...crashed, isForced: true }, "open both, count 1"],
-  ["a forced rebuild of a damaged file", { isForced: true, state: "incomplete" }, refusedState],
   [
-    "a forced rebuild without a finding",
+    "opens an intact state file for a forced rebuild",
+    { ...crashed, isForced: true },
+    "open both, count 1"
+  ],
+  [
+    "refuses a damaged state file for a forced rebuild",
+    { isForced: true, state: "incomplete" },
+    refusedState
+  ],
+  [
+    "opens them for a forced rebuild if the probe is inconclusive",
     { isForced: true, state: "unknown" },
     "open both, count 1"
   ],
   [
-    "a forced rebuild without a finding, and a crash",
+    "refuses the state file for a forced rebuild after a crash if the probe is inconclusive",
     { isForced: true, uncleanCount: 1, state: "unknown" },
     refusedState
   ],
   [
-    "a forced rebuild without a finding, and a short file",
+    "refuses a truncated state file for a forced rebuild if the probe is inconclusive",
     { isForced: true, isShort: true, state: "unknown" },
     refusedState
   ]
-])("the crash probe makes the expected decision at a start after %s", (_name, facts, expected) => {
-  expect(summaryOf(facts)).toBe(expected)
-})
+])(
+  "a starting node decides from its crash count and a probe of its LMDB files whether to open them: %s",
+  (_name, facts, expected) => {
+    expect(summaryOf(facts)).toBe(expected)
+  }
+)

@@ -73,21 +73,23 @@ it.live(
     })
 )
 
-it.live.each(["name", "root"] as const)("a table with a damaged %s does not look empty", (field) =>
-  Effect.gen(function* () {
-    const { file, store } = yield* setUp
-    expect(store.reader.get("kv", keyOf(999))).toBeUndefined()
-    inflictOnEntry(file, "kv", field)
-    const view = yield* store.snapshot
-    for (const reader of [store.reader, view.reader]) {
-      expect(() => reader.get("kv", keyOf(0))).toThrow(RecordCorrupted)
-      expect(() => reader.range("kv", {})).toThrow(RecordCorrupted)
-      expect(reader.range("leases", {})).toEqual([])
-    }
-    expect(() => store.sizeOf()).toThrow(RecordCorrupted)
-    expect(() => view.rowCountOf("kv")).toThrow(RecordCorrupted)
-    expect(view.rowCountOf("leases")).toBe(0)
-  })
+it.live.each(["name", "root"] as const)(
+  "reading an LMDB table throws RecordCorrupted, instead of returning no rows, if the table's %s field is damaged",
+  (field) =>
+    Effect.gen(function* () {
+      const { file, store } = yield* setUp
+      expect(store.reader.get("kv", keyOf(999))).toBeUndefined()
+      inflictOnEntry(file, "kv", field)
+      const view = yield* store.snapshot
+      for (const reader of [store.reader, view.reader]) {
+        expect(() => reader.get("kv", keyOf(0))).toThrow(RecordCorrupted)
+        expect(() => reader.range("kv", {})).toThrow(RecordCorrupted)
+        expect(reader.range("leases", {})).toEqual([])
+      }
+      expect(() => store.sizeOf()).toThrow(RecordCorrupted)
+      expect(() => view.rowCountOf("kv")).toThrow(RecordCorrupted)
+      expect(view.rowCountOf("leases")).toBe(0)
+    })
 )
 
 it.live(
@@ -107,7 +109,7 @@ it.live(
 )
 
 it.live.each([0, 1] as const)(
-  "a descending range read fails instead of skipping an LMDB page whose half %i is zeroed",
+  "a descending range read fails instead of skipping a half-zeroed LMDB page (index of the half: %i)",
   (half) =>
     Effect.gen(function* () {
       const { store, zero } = yield* setUp

@@ -58,7 +58,7 @@ const holder = (directory: string) =>
   )
 
 describe("DataDirectoryLock", () => {
-  it.live("creates the directory for its owner alone", () =>
+  it.live("creates a missing data directory with mode 0700", () =>
     Effect.gen(function* () {
       const directory = join(yield* temporaryDirectory, "a", "b")
       const { path } = yield* opened(directory, DataDirectory)
@@ -66,7 +66,7 @@ describe("DataDirectoryLock", () => {
     })
   )
 
-  it.live("resets the node's files to mode 0600 if a copy has left them readable", () =>
+  it.live("resets the node's files to mode 0600 if other users can read them", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const own = ["BALLAST", "LOCK", "NODE-KEY", "PEER-KEYS"].map((name) => join(directory, name))
@@ -98,7 +98,7 @@ describe("DataDirectoryLock", () => {
       })
   )
 
-  it.live("recognizes a locked directory behind a link", () =>
+  it.live("refuses to lock an already locked directory through a symbolic link", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       const link = join(yield* temporaryDirectory, "link")
@@ -133,7 +133,7 @@ describe("DataDirectoryLock", () => {
     })
   )
 
-  it.live("says what is wrong with a directory that cannot be used", () =>
+  it.live("fails with DataDirectoryFailure if the directory's path is a regular file", () =>
     Effect.gen(function* () {
       const file = join(yield* temporaryDirectory, "file")
       writeFileSync(file, "")
@@ -143,14 +143,16 @@ describe("DataDirectoryLock", () => {
   )
 
   // This runs in another process, because a call that hangs here could not be interrupted.
-  it.live("fails if the file system answers ENOENT to creating the directory", (context) =>
-    Effect.gen(function* () {
-      context.skip(!existsSync("/proc/self"), "there is no /proc that takes no directory")
-      for (const directory of ["/proc/no-such", "/proc/no-such/data"]) {
-        const { answer } = yield* holder(directory)
-        expect(yield* answer).toMatch(/^failed: .*cannot be used \(create\): .*ENOENT/)
-      }
-    })
+  it.live(
+    "fails instead of hanging if creating the directory returns ENOENT, as under /proc",
+    (context) =>
+      Effect.gen(function* () {
+        context.skip(!existsSync("/proc/self"), "there is no /proc that takes no directory")
+        for (const directory of ["/proc/no-such", "/proc/no-such/data"]) {
+          const { answer } = yield* holder(directory)
+          expect(yield* answer).toMatch(/^failed: .*cannot be used \(create\): .*ENOENT/)
+        }
+      })
   )
 })
 
@@ -170,26 +172,28 @@ const record = (directory: string, identity: string) => {
   writeFileSync(join(directory, "log", `node-${identity}.unfinished`), "")
 }
 
-describe("a node whose program has read LOCK, and so has lost the kernel's lock", () => {
+describe("a node, which records its process id in its data directory in case its POSIX lock on the file LOCK is lost,", () => {
   beforeEach(({ skip }) => skip(process.platform !== "linux", "only Linux has /proc"))
 
-  it.live("keeps another process out of its directory, but not out of a copy", () =>
-    Effect.gen(function* () {
-      const [directory, copy] = [yield* temporaryDirectory, yield* temporaryDirectory]
-      for (const start of ["first start", "restart"]) {
-        yield* Effect.gen(function* () {
-          cpSync(directory, copy, { recursive: true })
-          expect(yield* answerOfOther(directory), start).toBe("refused")
-          expect(yield* (yield* LeftoverFiles).read).toEqual([])
-        }).pipe(onStores(directory))
-        expect(recordsIn(directory)).toEqual([])
-      }
-      expect(recordsIn(copy)).toHaveLength(1)
-      expect(yield* onStores(directory)(answerOfOther(copy))).toBe("locked")
-    })
+  it.live(
+    "keeps another process out of the directory after losing that lock, but not out of a copy of the directory",
+    () =>
+      Effect.gen(function* () {
+        const [directory, copy] = [yield* temporaryDirectory, yield* temporaryDirectory]
+        for (const start of ["first start", "restart"]) {
+          yield* Effect.gen(function* () {
+            cpSync(directory, copy, { recursive: true })
+            expect(yield* answerOfOther(directory), start).toBe("refused")
+            expect(yield* (yield* LeftoverFiles).read).toEqual([])
+          }).pipe(onStores(directory))
+          expect(recordsIn(directory)).toEqual([])
+        }
+        expect(recordsIn(copy)).toHaveLength(1)
+        expect(yield* onStores(directory)(answerOfOther(copy))).toBe("locked")
+      })
   )
 
-  it.live("is already protected while it opens its stores", () =>
+  it.live("keeps another process out even if it loses that lock before its stores are open", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       mkdirSync(join(directory, "log"))

@@ -27,33 +27,37 @@ const guarded = (path: string) =>
 const pathOf = (path: string) =>
   Effect.map(DataDirectory, (directory) => directory.path).pipe(Effect.provide(guarded(path)))
 
-describe("FileSystemGuard", () => {
-  it.live("lets a directory pass that can be synced, and leaves nothing in it", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      expect(yield* pathOf(directory)).toBe(directory)
-      expect(readdirSync(directory)).toEqual([])
-      // A killed opening may leave this file behind.
-      writeFileSync(join(directory, "PROBE"), "left by another opening")
-      expect(yield* pathOf(directory)).toBe(directory)
-      expect(readdirSync(directory)).toEqual([])
-    })
+describe("FileSystemGuard, which checks the data directory at a start,", () => {
+  it.live(
+    "accepts a directory in which a file can be written and synced, and leaves no file behind",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        expect(yield* pathOf(directory)).toBe(directory)
+        expect(readdirSync(directory)).toEqual([])
+        // A killed opening may leave this file behind.
+        writeFileSync(join(directory, "PROBE"), "left by another opening")
+        expect(yield* pathOf(directory)).toBe(directory)
+        expect(readdirSync(directory)).toEqual([])
+      })
   )
 
-  it.live("refuses one in which nothing can be written, saying what failed", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      mkdirSync(join(directory, "PROBE"))
-      const error = yield* Effect.flip(pathOf(directory))
-      expect(error).toMatchObject({
-        _tag: "FileSystemNotDurable",
-        directory,
-        operation: "write and sync a file"
+  it.live(
+    "refuses a directory in which it cannot write its test file, and names the failed operation",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        mkdirSync(join(directory, "PROBE"))
+        const error = yield* Effect.flip(pathOf(directory))
+        expect(error).toMatchObject({
+          _tag: "FileSystemNotDurable",
+          directory,
+          operation: "write and sync a file"
+        })
+        expect(error.message).toMatch(/EISDIR.*; put the data directory on a local disk/)
+        const gone = yield* Effect.flip(pathOf(join(directory, "none")))
+        expect(gone).toMatchObject({ operation: "look at the file system" })
       })
-      expect(error.message).toMatch(/EISDIR.*; put the data directory on a local disk/)
-      const gone = yield* Effect.flip(pathOf(join(directory, "none")))
-      expect(gone).toMatchObject({ operation: "look at the file system" })
-    })
   )
 
   it.live("refuses a mount that ignores syncs", (context) =>
@@ -67,20 +71,22 @@ describe("FileSystemGuard", () => {
     })
   )
 
-  it.live("looks at the disks of the log and of the state as well", (context) =>
-    Effect.gen(function* () {
-      const mounted = yield* Mount.volatileOverlay
-      if (typeof mounted === "string") return context.skip(`no overlay here, reason: ${mounted}`)
-      for (const name of ["log", "state"]) {
-        const directory = yield* temporaryDirectory
-        symlinkSync(mounted.path, join(directory, name))
-        const error = yield* Effect.flip(pathOf(directory))
-        expect(error).toMatchObject({ directory: mounted.path, operation: "mount" })
-      }
-    })
+  it.live(
+    "refuses a `log` or `state` folder that links to a mount which ignores syncs",
+    (context) =>
+      Effect.gen(function* () {
+        const mounted = yield* Mount.volatileOverlay
+        if (typeof mounted === "string") return context.skip(`no overlay here, reason: ${mounted}`)
+        for (const name of ["log", "state"]) {
+          const directory = yield* temporaryDirectory
+          symlinkSync(mounted.path, join(directory, name))
+          const error = yield* Effect.flip(pathOf(directory))
+          expect(error).toMatchObject({ directory: mounted.path, operation: "mount" })
+        }
+      })
   )
 
-  it.live("refuses a mount that cannot be written, and accepts one in memory", (context) =>
+  it.live("accepts a writable tmpfs mount, and refuses a read-only mount", (context) =>
     Effect.gen(function* () {
       const mounted = yield* Mount.tmpfs({ sizeMebibytes: 4 })
       if (typeof mounted === "string") return context.skip(`no tmpfs here, reason: ${mounted}`)

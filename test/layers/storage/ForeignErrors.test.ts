@@ -35,7 +35,7 @@ describe("errors of Node.js in another VM context, as under Jest", () => {
       })
   )
 
-  it.live("still say that the directory is locked", () =>
+  it.live("do not prevent a locked data directory from being reported as DataDirectoryLocked", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       yield* open(directory)
@@ -43,7 +43,7 @@ describe("errors of Node.js in another VM context, as under Jest", () => {
     })
   )
 
-  it.live("still say why a connection failed", () =>
+  it.live("still have their code (ENOENT) shown in the message of a failed connection", () =>
     Effect.gen(function* () {
       const path = join(yield* temporaryDirectory, "SOCKET")
       const failure = yield* Effect.flip(RpcClientSocket.connect({ path }))
@@ -51,7 +51,7 @@ describe("errors of Node.js in another VM context, as under Jest", () => {
     })
   )
 
-  it("still give their reason and their advice", () => {
+  it("are still recognized by their code, so messages include the system's reason and the advice for LMDB damage", () => {
     expect(SystemReason.of(new Error("failed", { cause: missingFile() }))).toContain("ENOENT")
     const ofLmdb = Object.assign(missingFile() as object, { code: -30796 })
     expect(adviceOnWrite(ofLmdb).join()).toContain("may be damaged")

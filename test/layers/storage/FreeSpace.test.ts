@@ -46,29 +46,32 @@ const hasRoomForTwo = Effect.gen(function* () {
 })
 
 describe("a request's reservation of disk space", () => {
-  it.effect("lasts until the request is applied, and can refuse other requests meanwhile", () => {
-    const [engine, disk] = [new HeldEngine(), new MemoryDisk()]
-    return Effect.gen(function* () {
-      const first = yield* start(propose("a"))
-      const one = yield* engine.proposal(1)
-      const second = yield* start(propose("b"))
-      expect(yield* Effect.flip(propose("c"))).toMatchObject({ _tag: "SpaceLow", freeBytesMin })
-      one.appended()
-      const two = yield* engine.proposal(2)
-      two.appended()
-      expect((yield* Effect.flip(propose("c")))._tag).toBe("SpaceLow")
-      one.applied(echoed(one))
-      two.applied(echoed(two))
-      yield* Fiber.join(first)
-      yield* Fiber.join(second)
-      yield* hasRoomForTwo
-      expect(engine.held, "what was refused was not proposed").toHaveLength(2)
-      expect((yield* QuiescenceBarrier).state().inflightCount).toBe(0)
-    }).pipe(Effect.provide(tight(engine, disk)))
-  })
+  it.effect(
+    "lasts until the request is applied, so other requests that do not fit meanwhile fail with SpaceLow",
+    () => {
+      const [engine, disk] = [new HeldEngine(), new MemoryDisk()]
+      return Effect.gen(function* () {
+        const first = yield* start(propose("a"))
+        const one = yield* engine.proposal(1)
+        const second = yield* start(propose("b"))
+        expect(yield* Effect.flip(propose("c"))).toMatchObject({ _tag: "SpaceLow", freeBytesMin })
+        one.appended()
+        const two = yield* engine.proposal(2)
+        two.appended()
+        expect((yield* Effect.flip(propose("c")))._tag).toBe("SpaceLow")
+        one.applied(echoed(one))
+        two.applied(echoed(two))
+        yield* Fiber.join(first)
+        yield* Fiber.join(second)
+        yield* hasRoomForTwo
+        expect(engine.held, "what was refused was not proposed").toHaveLength(2)
+        expect((yield* QuiescenceBarrier).state().inflightCount).toBe(0)
+      }).pipe(Effect.provide(tight(engine, disk)))
+    }
+  )
 
   it.effect(
-    "ends with a refused append, a replaced entry, a stop, or an interrupted caller",
+    "is released if the append is refused, the entry is superseded, the node stops, or the caller is interrupted",
     () => {
       const [engine, disk] = [new HeldEngine(), new MemoryDisk()]
       return Effect.gen(function* () {
@@ -111,7 +114,7 @@ describe("a request's reservation of disk space", () => {
     }).pipe(Effect.provide(tight(engine, disk)))
   })
 
-  it.effect("is not kept by a request that the barrier refuses", () => {
+  it.effect("is released if the quiescence barrier refuses the request", () => {
     const [engine, disk] = [new HeldEngine(), new MemoryDisk()]
     return Effect.gen(function* () {
       const barrier = yield* QuiescenceBarrier
@@ -141,15 +144,18 @@ describe("a node on a disk that fills up", () => {
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
-  it.effect("refuses the administration too at `freeBytesHalt`", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* ready
-      disk.freeBytes = freeBytesHalt
-      const refused = yield* Effect.flip(enableStorage)
-      expect(refused).toMatchObject({ _tag: "SpaceLow", freeBytesMin: freeBytesHalt })
-    }).pipe(Effect.provide(memoryNode({ disk })))
-  })
+  it.effect(
+    "refuses even an administrative command with SpaceLow once free space falls to `freeBytesHalt`",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* ready
+        disk.freeBytes = freeBytesHalt
+        const refused = yield* Effect.flip(enableStorage)
+        expect(refused).toMatchObject({ _tag: "SpaceLow", freeBytesMin: freeBytesHalt })
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    }
+  )
 
   it.effect("does not start below `freeBytesHalt`", () => {
     const disk = new MemoryDisk()
@@ -203,7 +209,7 @@ describe("a commit that would leave too little disk space (SPEC §8)", () => {
   ])
 
   it.live(
-    "is refused by the log and by the state before LMDB sees it, and so is every later one",
+    "fails with DiskFullFailure in the log store and the state store, which then stay failed until they are reopened",
     () =>
       Effect.gen(function* () {
         const directory = yield* temporaryDirectory
@@ -298,20 +304,22 @@ describe("FreeSpaceStatfs", () => {
     }).pipe(Effect.provide(NodeConfigLive.layer()))
   )
 
-  it.live("reports the file system's free space, and 0 if it cannot be read", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      for (const name of ["log", "state"]) mkdirSync(join(directory, name))
-      yield* Effect.gen(function* () {
-        const { bavail, bsize } = statfsSync(directory)
-        const { freeBytes, reserve } = yield* FreeSpace
-        // Other processes use the disk too, so the comparison is approximate.
-        expect(freeBytes() / (bavail * bsize)).toBeCloseTo(1, 1)
-        expect(reserve(Number.MAX_SAFE_INTEGER / 4)?._tag).toBe("SpaceLow")
-        yield* Effect.promise(() => rm(directory, { recursive: true }))
-        expect(freeBytes(), "the open files are still on that disk").toBeGreaterThan(0)
-      }).pipe(Effect.provide(statfs(directory)))
-    })
+  it.live(
+    "reports the file system's free space, and does not report 0 after the data directory is deleted",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        for (const name of ["log", "state"]) mkdirSync(join(directory, name))
+        yield* Effect.gen(function* () {
+          const { bavail, bsize } = statfsSync(directory)
+          const { freeBytes, reserve } = yield* FreeSpace
+          // Other processes use the disk too, so the comparison is approximate.
+          expect(freeBytes() / (bavail * bsize)).toBeCloseTo(1, 1)
+          expect(reserve(Number.MAX_SAFE_INTEGER / 4)?._tag).toBe("SpaceLow")
+          yield* Effect.promise(() => rm(directory, { recursive: true }))
+          expect(freeBytes(), "the open files are still on that disk").toBeGreaterThan(0)
+        }).pipe(Effect.provide(statfs(directory)))
+      })
   )
 
   it.live("reports the fullest disk if the log or the state is on another disk", (context) =>

@@ -9,8 +9,8 @@ const large = { bavail: 1000, bsize: 256 * 4096 }
 
 const neverAsked = () => expect.unreachable("Node.js has told the unit")
 
-describe("the free space of a disk", () => {
-  it("is counted in frsize, not in bsize", () => {
+describe("the measured free space of a disk", () => {
+  it("is computed from the fragment size (frsize) of statfs, not from the preferred block size (bsize)", () => {
     const statfs = () => ({ ...large, frsize: 4096 })
     expect(FreeSpaceStatfs.reader("/", { statfs, unitOf: neverAsked })()).toBe(4096 * 1000)
   })
@@ -43,7 +43,7 @@ describe("the free space of a disk", () => {
     ["ENOENT", 4096],
     ["EIO", 0]
   ])(
-    "if statfs first reports 4096 bytes and then fails with %s, is reported as %d bytes",
+    "after a reading of 4096 bytes and then a statfs failure with %s is %d bytes",
     (code, bytes) => {
       const readings = [{ bavail: 1, bsize: 4096, frsize: 4096 }]
       const statfs = () => {
@@ -55,7 +55,7 @@ describe("the free space of a disk", () => {
     }
   )
 
-  it("is the same by stat and by Node.js on a real disk", () => {
+  it("is about the same on a real disk whether the block size comes from the `stat` command or from Node.js", () => {
     // Omit the field, as Node.js 22 does.
     const statfs = (path: string) => {
       const { bavail, bsize } = statfsSync(path)

@@ -45,7 +45,7 @@ const observe = Effect.fnUntraced(function* <E>(path: string, work: Effect.Effec
 })
 
 it.live(
-  "the main thread does not free the disk blocks of a replaced log or state file",
+  "the disk blocks of a replaced log or state file are freed on a worker thread, so the main thread is not blocked",
   (context) =>
     Effect.gen(function* () {
       if (!existsSync("/proc/self/maps")) return context.skip("this system has no /proc")

@@ -14,44 +14,47 @@ import { put, ready } from "../../support/NodeCalls.ts"
 
 const remains = Effect.flatMap(LeftoverFiles, ({ read }) => read)
 
-it.live("lists the files that a crash or an operator has left, and none that the node uses", () => {
-  const directory = mkdtempSync(join(tmpdir(), "sealog-remains-"))
-  const leave = (path: string) => {
-    mkdirSync(dirname(join(directory, path)), { recursive: true })
-    writeFileSync(join(directory, path), "a canary in clear")
-  }
-  const open = lmdbNode({ directory, nodeName: "n1" as NodeName }).pipe(
-    Layer.provide(kek()),
-    Layer.provide(Logger.layer([]))
-  )
-  return Effect.gen(function* () {
-    yield* ready
-    yield* put("k", "v")
-    for (const own of ["BALLAST", "PEER-KEYS", "NODE-KEY"]) leave(own)
-    expect(yield* remains).toEqual([])
-    for (const path of [
-      "state/3/data.mdb",
-      "state/4.unfinished/data.mdb",
-      "state/0/copy.mdb",
-      "log.unfinished/data.mdb",
-      "log/new.unfinished/data.mdb",
-      "log.old/data.mdb",
-      "log/lost+found/#12"
-    ]) {
-      leave(path)
+it.live(
+  "LeftoverFiles lists the stray files that a crash or an operator has left in a data directory, and no file that the node uses",
+  () => {
+    const directory = mkdtempSync(join(tmpdir(), "sealog-remains-"))
+    const leave = (path: string) => {
+      mkdirSync(dirname(join(directory, path)), { recursive: true })
+      writeFileSync(join(directory, path), "a canary in clear")
     }
-    mkdirSync(join(directory, "state/lost+found"))
-    expect([...(yield* remains)].sort((a, b) => a.path.localeCompare(b.path))).toEqual([
-      { path: "log.old", kind: "unknown" },
-      { path: "log.unfinished", kind: "unfinished" },
-      { path: "log/lost+found", kind: "unknown" },
-      { path: "log/new.unfinished", kind: "unfinished" },
-      { path: "state/0/copy.mdb", kind: "unknown" },
-      { path: "state/3", kind: "otherState" },
-      { path: "state/4.unfinished", kind: "unfinished" }
-    ])
-  }).pipe(
-    Effect.provide(open),
-    Effect.ensuring(Effect.sync(() => rmSync(directory, { recursive: true })))
-  )
-})
+    const open = lmdbNode({ directory, nodeName: "n1" as NodeName }).pipe(
+      Layer.provide(kek()),
+      Layer.provide(Logger.layer([]))
+    )
+    return Effect.gen(function* () {
+      yield* ready
+      yield* put("k", "v")
+      for (const own of ["BALLAST", "PEER-KEYS", "NODE-KEY"]) leave(own)
+      expect(yield* remains).toEqual([])
+      for (const path of [
+        "state/3/data.mdb",
+        "state/4.unfinished/data.mdb",
+        "state/0/copy.mdb",
+        "log.unfinished/data.mdb",
+        "log/new.unfinished/data.mdb",
+        "log.old/data.mdb",
+        "log/lost+found/#12"
+      ]) {
+        leave(path)
+      }
+      mkdirSync(join(directory, "state/lost+found"))
+      expect([...(yield* remains)].sort((a, b) => a.path.localeCompare(b.path))).toEqual([
+        { path: "log.old", kind: "unknown" },
+        { path: "log.unfinished", kind: "unfinished" },
+        { path: "log/lost+found", kind: "unknown" },
+        { path: "log/new.unfinished", kind: "unfinished" },
+        { path: "state/0/copy.mdb", kind: "unknown" },
+        { path: "state/3", kind: "otherState" },
+        { path: "state/4.unfinished", kind: "unfinished" }
+      ])
+    }).pipe(
+      Effect.provide(open),
+      Effect.ensuring(Effect.sync(() => rmSync(directory, { recursive: true })))
+    )
+  }
+)

@@ -52,7 +52,7 @@ describe("an LMDB environment (SPEC §8, §17)", () => {
     })
   )
 
-  it("leaves no table in the heap after it is closed", async () => {
+  it("lets its table objects be garbage-collected after it is closed", async () => {
     const reference = await Effect.runPromise(using(fresh(), async (table) => new WeakRef(table)))
     // lmdb-js has set a timer that ends its read transaction. This timer runs after it.
     await setTimeout(0)
@@ -75,14 +75,16 @@ describe("an LMDB environment (SPEC §8, §17)", () => {
     ["has lost its first pages", (file) => writeFileSync(file, Buffer.alloc(32_768))],
     ["is empty", (file) => truncateSync(file, 0)],
     ["is gone", (file) => rmSync(file)]
-  ])("is refused, and neither opened nor recreated, if its file %s", ([_what, damage]) =>
-    Effect.gen(function* () {
-      const directory = fresh()
-      yield* write(directory)
-      damage(join(directory, "log/data.mdb"))
-      const refused = yield* Effect.flip(read(directory))
-      expect(refused).toMatchObject({ _tag: "DataDirectoryFailure", operation: "open log" })
-      expect(refused.message).toMatch(/data\.mdb is damaged .*restore/)
-    })
+  ])(
+    "is refused, and neither opened nor recreated, if its data file is damaged: the file %s",
+    ([_what, damage]) =>
+      Effect.gen(function* () {
+        const directory = fresh()
+        yield* write(directory)
+        damage(join(directory, "log/data.mdb"))
+        const refused = yield* Effect.flip(read(directory))
+        expect(refused).toMatchObject({ _tag: "DataDirectoryFailure", operation: "open log" })
+        expect(refused.message).toMatch(/data\.mdb is damaged .*restore/)
+      })
   )
 })

@@ -86,11 +86,11 @@ describe("a data file of LMDB", () => {
     expect(new Set(opened(...files, ...interrupted))).toEqual(new Set(["opened"]))
   })
 
-  it("is refused after LMDB's compacting copy, and the error names that cause", () => {
+  it("is refused if it was made by LMDB's compacting copy, and the error names that cause", () => {
     expect(opened(compactFile)[0]).toMatch(/commits 0 and 9.*compacting copy.*replace this node/)
   })
 
-  it("is refused when its header is damaged, with what to do", () => {
+  it("is refused if its header is damaged, and the error explains how to recover", () => {
     const { below } = seededNumbers(1)
     const none = "MDB_INVALID: File is not an LMDB file"
     const damages: ReadonlyArray<readonly [Uint8Array, string]> = [

@@ -65,7 +65,7 @@ const replaced = [
 
 describe("a process that still holds a descriptor of an old data file", () => {
   for (const [folder, renew] of replaced) {
-    it.live(`sees an empty file once the node has replaced the file in ${folder}`, () =>
+    it.live(`sees an empty file once the node has replaced the file in the folder ${folder}`, () =>
       Effect.gen(function* () {
         const { inherit, warnings, withStores } = yield* place
         const size = yield* withStores(
@@ -76,23 +76,27 @@ describe("a process that still holds a descriptor of an old data file", () => {
     )
   }
 
-  it.live("sees an empty file once the node has abandoned that unfinished copy of the state", () =>
-    Effect.gen(function* () {
-      const { inherit, withStores } = yield* place
-      const stage = StateStore.use((store) => Effect.andThen(store.stage, inherit("state/1")))
-      expect(yield* withStores(Effect.map(Effect.scoped(stage), (size) => size()))).toBe(0)
-    })
+  it.live(
+    "sees an empty file if it belonged to an unfinished copy of the state that the node has abandoned",
+    () =>
+      Effect.gen(function* () {
+        const { inherit, withStores } = yield* place
+        const stage = StateStore.use((store) => Effect.andThen(store.stage, inherit("state/1")))
+        expect(yield* withStores(Effect.map(Effect.scoped(stage), (size) => size()))).toBe(0)
+      })
   )
 
   for (const folder of ["log/successor.unfinished", "state/7"]) {
-    it.live(`sees an empty file once the next start has removed the leftover ${folder}`, () =>
-      Effect.gen(function* () {
-        const { inherit, leave, withStores } = yield* place
-        yield* withStores(Effect.void)
-        leave(folder)
-        const size = yield* inherit(folder)
-        expect(yield* withStores(Effect.sync(size))).toBe(0)
-      })
+    it.live(
+      `sees an empty file once the node's next start has removed the leftover folder ${folder}`,
+      () =>
+        Effect.gen(function* () {
+          const { inherit, leave, withStores } = yield* place
+          yield* withStores(Effect.void)
+          leave(folder)
+          const size = yield* inherit(folder)
+          expect(yield* withStores(Effect.sync(size))).toBe(0)
+        })
     )
   }
 
@@ -124,8 +128,8 @@ describe("a process that still holds a descriptor of an old data file", () => {
   )
 
   for (const [name, remove] of [
-    ["a scrub removes it", removeOld],
-    ["another takes its place", setAside]
+    ["`removeOld` deletes that file", removeOld],
+    ["another damaged file replaces it", setAside]
   ] as const) {
     it.live(
       `still sees the data of a state file that was set aside as damaged, until ${name}`,
@@ -144,7 +148,7 @@ describe("a process that still holds a descriptor of an old data file", () => {
   }
 })
 
-describe("a file system that refuses calls on an old file", () => {
+describe("a node that truncates a replaced data file to erase its content", () => {
   type Call = "open" | "stat" | "truncate" | "sync" | "close"
 
   /** Makes one call fail for each file that is opened to be emptied. */
@@ -180,19 +184,22 @@ describe("a file system that refuses calls on an old file", () => {
       ["open", "cannot write it"],
       ["stat", "could not be emptied .*ESTALE"],
       ["truncate", "could not be emptied .*ESTALE"]
-    ] as const)(`causes only a warning for ${folder}: %j`, ([call, warning]) =>
-      Effect.map(replaceWithout(call), (result) =>
-        expect(result).toEqual([fileBytes, [expect.stringMatching(`${folder}.* ${warning}`)]])
-      )
+    ] as const)(
+      `only logs a warning if a system call on the file in ${folder} fails ([call, warning]: %j)`,
+      ([call, warning]) =>
+        Effect.map(replaceWithout(call), (result) =>
+          expect(result).toEqual([fileBytes, [expect.stringMatching(`${folder}.* ${warning}`)]])
+        )
     )
 
-    it.live.each(["sync", "close"] as const)(`still has ${folder} emptied if %s fails`, (call) =>
-      Effect.map(replaceWithout(call), (result) => expect(result).toEqual([0, []]))
+    it.live.each(["sync", "close"] as const)(
+      `still empties the file in ${folder}, without a warning, if the system call %s fails`,
+      (call) => Effect.map(replaceWithout(call), (result) => expect(result).toEqual([0, []]))
     )
   }
 })
 
-describe("a replaced file is not emptied", () => {
+describe("a node, which normally truncates a replaced data file, leaves the file intact", () => {
   const links = {
     "a hard link": (file: string, copy: string) => fs.linkSync(file, join(copy, "data.mdb")),
     "a symbolic link": (file: string, copy: string) => {
@@ -209,7 +216,7 @@ describe("a replaced file is not emptied", () => {
     ["state/0", renewState, "a link to its directory", directoryLink] as const
   ]
   for (const [folder, renew, kind, link] of cases) {
-    it.live(`if ${folder} has ${kind}, and the node says so`, () =>
+    it.live(`and warns that a copy remains if the file in ${folder} has ${kind}`, () =>
       Effect.gen(function* () {
         const { fileIn, root, warnings, withStores } = yield* place
         const copy = join(root, "copy")
@@ -250,7 +257,7 @@ describe("a replaced file is not emptied", () => {
       })
   )
 
-  it.live("while a view reads it", () =>
+  it.live("until the last open snapshot reader of that file closes", () =>
     Effect.gen(function* () {
       const { inherit, withStores } = yield* place
       yield* withStores(

@@ -98,7 +98,7 @@ const makeStores: MakeStores = () => {
 LogOpeningContract.suite("LMDB", makeStores)
 LogOpeningContract.writesSuite("LMDB", makeStores)
 describe("StateStoreLmdb", () => {
-  it.live("an unknown format version of the state is refused", () => {
+  it.live("refuses to open a state with an unknown format version", () => {
     const directory = join(root, "format")
     const layer = () =>
       StateStoreLmdb.layer({ groupId, mapSizeBytes }).pipe(

@@ -44,7 +44,7 @@ it.live(
 )
 
 it.live(
-  "a damaged log file fails the start with advice, and does not count as a damaged state",
+  "a node with a damaged log file fails to start with advice on recovery, and the error is not classified as damage to the state",
   () =>
     Effect.gen(function* () {
       const { file, start } = yield* setUp

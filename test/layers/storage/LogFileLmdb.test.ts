@@ -21,7 +21,7 @@ const isInFile = (directory: string) =>
     ([isFound]) => isFound
   )
 
-describe("the file of a log", () => {
+describe("the LMDB file of the Raft log", () => {
   it.live("holds the bytes of compacted entries until the log is copied to a new file", () => {
     const directory = join(root, "forgotten")
     return Effect.gen(function* () {
@@ -42,7 +42,7 @@ describe("the file of a log", () => {
     }).pipe(Effect.provide(storesIn(directory)))
   })
 
-  it.live("is removed at the next start if a crash has left it half written", () => {
+  it.live("has its half-written copy, left by a crash, removed at the next start", () => {
     const directory = join(root, "half-made")
     const open = <A, E>(body: Effect.Effect<A, E, RaftLogStore>) =>
       Effect.provide(body, storesIn(directory))

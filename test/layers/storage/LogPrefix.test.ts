@@ -26,27 +26,30 @@ class WatchedDisk extends MemoryDisk {
   }
 }
 
-it.live("large entries are removed a few at a time, by a compaction or a snapshot", () => {
-  const disk = new WatchedDisk()
-  const entries = Array.from({ length: 40 }, (_, offset) => ({
-    ...{ index: at(offset + 1), term: 1 as Term, kind: "normal" as const },
-    data: Buffer.alloc(Limits.mebibyte)
-  }))
-  return Effect.gen(function* () {
-    const log = yield* RaftLogStore
-    yield* log.persist({ entries, hardState: undefined })
-    yield* log.compact({ through: at(12), cutover: at(0) })
-    const position = { index: at(30), term: 2 as Term, cutover: at(0) }
-    yield* log.install({ ...position, generation: 1 as StateGeneration })
-    expect([log.reader.firstIndex(), log.reader.lastIndex()]).toEqual([31, 30])
-    expect(disk.entries.size).toBe(0)
-    expect(disk.removed.reduce((sum, count) => sum + count, 0)).toBe(40)
-    // The limit is 8 MiB. With the overhead of their records, only 7 entries fit.
-    expect(Math.max(...disk.removed)).toBe(7)
-  }).pipe(Effect.provide(LogEnvironmentMemory.layer({ disk, groupId: 0 as GroupId })))
-})
+it.live(
+  "a compaction or a snapshot installation removes large log entries in several commits of at most 8 MiB each",
+  () => {
+    const disk = new WatchedDisk()
+    const entries = Array.from({ length: 40 }, (_, offset) => ({
+      ...{ index: at(offset + 1), term: 1 as Term, kind: "normal" as const },
+      data: Buffer.alloc(Limits.mebibyte)
+    }))
+    return Effect.gen(function* () {
+      const log = yield* RaftLogStore
+      yield* log.persist({ entries, hardState: undefined })
+      yield* log.compact({ through: at(12), cutover: at(0) })
+      const position = { index: at(30), term: 2 as Term, cutover: at(0) }
+      yield* log.install({ ...position, generation: 1 as StateGeneration })
+      expect([log.reader.firstIndex(), log.reader.lastIndex()]).toEqual([31, 30])
+      expect(disk.entries.size).toBe(0)
+      expect(disk.removed.reduce((sum, count) => sum + count, 0)).toBe(40)
+      // The limit is 8 MiB. With the overhead of their records, only 7 entries fit.
+      expect(Math.max(...disk.removed)).toBe(7)
+    }).pipe(Effect.provide(LogEnvironmentMemory.layer({ disk, groupId: 0 as GroupId })))
+  }
+)
 
-describe("large entries among many small ones are removed a few at a time on LMDB", () => {
+describe("the log on LMDB removes at most 8 MiB in one commit, even if its large entries are among many small entries,", () => {
   const largeCount = 24
   const smallCount = 2_000
   const entries = Array.from({ length: largeCount + smallCount }, (_, offset) => ({
@@ -59,15 +62,19 @@ describe("large entries among many small ones are removed a few at a time on LMD
   })
   const removals = {
     "a compaction": RaftLogStore.use((log) => log.compact({ through: at(1_000), cutover: at(0) })),
-    "a snapshot that covers them": RaftLogStore.use((log) => log.install(snapshotAt(1_000, 1))),
-    "a snapshot that contradicts them": RaftLogStore.use((log) => log.install(snapshotAt(1, 2)))
+    "a snapshot that covers the entries": RaftLogStore.use((log) =>
+      log.install(snapshotAt(1_000, 1))
+    ),
+    "a snapshot whose term conflicts with the entries": RaftLogStore.use((log) =>
+      log.install(snapshotAt(1, 2))
+    )
   }
   const cases = Object.entries(removals).flatMap((removal) => [
     [...removal, "whole", undefined] as const,
-    [...removal, "in pieces", Level.splitEntries] as const
+    [...removal, "in chunks", Level.splitEntries] as const
   ])
   for (const [name, removal, stored, format] of cases) {
-    it.live(`in ${name}, stored ${stored}`, () =>
+    it.live(`when the cause is ${name} (large entries stored ${stored})`, () =>
       Effect.gen(function* () {
         const directory = yield* TemporaryDirectory.make("log-prefix")
         const largeCounts: Array<number> = []

@@ -65,25 +65,28 @@ const rowsIn = async (directory: string) => {
 
 const piecesOf = (bytes: number) => Math.ceil(bytes / pieceBytes) - 1
 
-describe("LogRowsLmdb", () => {
-  it.live("splits large entries once its format allows it, and reads both forms", () => {
-    const directory = join(root, "cut")
-    return Effect.gen(function* () {
-      yield* persist(written).pipe(Effect.provide(layerOf(directory)))
-      expect(yield* Effect.promise(() => rowsIn(directory))).toEqual({ entries: 7, pieces: 0 })
-      const later = sizes.map((size, at) => entryOf(at + 8, size))
-      yield* Effect.gen(function* () {
-        const log = yield* RaftLogStore
-        yield* log.raiseFormat(Level.splitEntries)
-        yield* persist(later)
-      }).pipe(Effect.provide(layerOf(directory)))
-      const pieces = sizes.reduce((sum, size) => sum + piecesOf(size), 0)
-      expect(yield* Effect.promise(() => rowsIn(directory))).toEqual({ entries: 14, pieces })
-      expect(yield* all.pipe(Effect.provide(layerOf(directory)))).toEqual([...written, ...later])
-    })
-  })
+describe("the log on LMDB, which splits large entries into chunks,", () => {
+  it.live(
+    "splits entries only after its format version is raised, and reads both split and unsplit entries",
+    () => {
+      const directory = join(root, "cut")
+      return Effect.gen(function* () {
+        yield* persist(written).pipe(Effect.provide(layerOf(directory)))
+        expect(yield* Effect.promise(() => rowsIn(directory))).toEqual({ entries: 7, pieces: 0 })
+        const later = sizes.map((size, at) => entryOf(at + 8, size))
+        yield* Effect.gen(function* () {
+          const log = yield* RaftLogStore
+          yield* log.raiseFormat(Level.splitEntries)
+          yield* persist(later)
+        }).pipe(Effect.provide(layerOf(directory)))
+        const pieces = sizes.reduce((sum, size) => sum + piecesOf(size), 0)
+        expect(yield* Effect.promise(() => rowsIn(directory))).toEqual({ entries: 14, pieces })
+        expect(yield* all.pipe(Effect.provide(layerOf(directory)))).toEqual([...written, ...later])
+      })
+    }
+  )
 
-  it.live("leaves no piece of an entry that is replaced, compacted or truncated", () => {
+  it.live("leaves no chunk of an entry that is replaced, compacted or truncated", () => {
     const directory = join(root, "gone")
     return Effect.gen(function* () {
       yield* Effect.gen(function* () {
@@ -98,7 +101,7 @@ describe("LogRowsLmdb", () => {
     })
   })
 
-  it.live("writes every piece, even if the table has a stray piece with a higher key", () => {
+  it.live("writes every chunk, even if the LMDB table has a stray chunk with a higher key", () => {
     const directory = join(root, "stray")
     const stray = async () => {
       const binary = { encoding: "binary", keyEncoding: "binary" } as const
@@ -116,7 +119,7 @@ describe("LogRowsLmdb", () => {
     })
   })
 
-  it.live("keeps its pieces when the log is copied to a new file", () => {
+  it.live("keeps every chunk when it is copied to a new file", () => {
     const directory = join(root, "anew")
     return Effect.gen(function* () {
       yield* Effect.gen(function* () {

@@ -80,26 +80,29 @@ StateGenerationsContract.suite("memory", makeStores)
 LogInstallationContract.suite("memory", makeStores)
 LogWrittenAnewContract.suite("memory", makeStores)
 
-describe("MemoryDisk", () => {
-  it.effect("a crash keeps what was flushed and a prefix of the commits after it", () => {
-    const disk = new MemoryDisk()
-    const key = (value: number) => Buffer.from([value])
-    return Effect.gen(function* () {
-      const { flush, reader, transact } = yield* StateStore
-      const put = (value: number) => transact((tx) => tx.put("kv", key(value), key(value)))
-      put(1)
-      yield* flush
-      for (const value of [2, 3, 4]) put(value)
-      expect(disk.unflushedCommits).toBe(3)
-      disk.crash({ keptCommits: 2 })
-      expect(reader.range("kv", {}).map((row) => row.key[0])).toEqual([1, 2, 3])
-      disk.crash({ keptCommits: 0 })
-      expect(reader.range("kv", {}).map((row) => row.key[0])).toEqual([1, 2, 3])
-    }).pipe(Effect.provide(stores(disk)))
-  })
+describe("on MemoryDisk, the simulated disk,", () => {
+  it.effect(
+    "a crash keeps the flushed state commits, and only the first `keptCommits` of the unflushed commits",
+    () => {
+      const disk = new MemoryDisk()
+      const key = (value: number) => Buffer.from([value])
+      return Effect.gen(function* () {
+        const { flush, reader, transact } = yield* StateStore
+        const put = (value: number) => transact((tx) => tx.put("kv", key(value), key(value)))
+        put(1)
+        yield* flush
+        for (const value of [2, 3, 4]) put(value)
+        expect(disk.unflushedCommits).toBe(3)
+        disk.crash({ keptCommits: 2 })
+        expect(reader.range("kv", {}).map((row) => row.key[0])).toEqual([1, 2, 3])
+        disk.crash({ keptCommits: 0 })
+        expect(reader.range("kv", {}).map((row) => row.key[0])).toEqual([1, 2, 3])
+      }).pipe(Effect.provide(stores(disk)))
+    }
+  )
 
   it.effect(
-    "a commit that cannot be written is visible, never durable, and breaks the store",
+    "a state commit whose write fails is readable but never durable, and later commits and flushes fail",
     () => {
       const disk = new MemoryDisk()
       return Effect.gen(function* () {
@@ -122,7 +125,7 @@ describe("MemoryDisk", () => {
   const entry = { index: 1 as LogIndex, term: 1 as Term, kind: "noop", data: Buffer.of() } as const
   const write = { entries: [entry], hardState: undefined }
 
-  it.effect("a failed write of the log changes nothing and breaks the store", () => {
+  it.effect("a failed log write stores nothing, and later writes fail with the same error", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const { persist, reader } = yield* RaftLogStore
@@ -166,7 +169,7 @@ describe("MemoryDisk", () => {
     }
   )
 
-  it.effect("journals what reached the disk", () => {
+  it.effect("`journal` lists the writes to the log and to the state in order", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       const { persist } = yield* RaftLogStore

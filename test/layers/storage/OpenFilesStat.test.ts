@@ -36,7 +36,7 @@ const reporting = (fields: () => Partial<OpenFilesStat.Stats>): OpenFilesStat.So
 })
 
 it.live(
-  "the check of open files reports the log as deleted only when its last hard link is gone, even if a copy has its path",
+  "the check for deleted or moved data files reports the log as deleted only when its last hard link is gone, even if a copy has its path",
   () =>
     Effect.gen(function* () {
       const { check, file } = yield* open()
@@ -53,7 +53,7 @@ it.live(
 )
 
 it.live(
-  "the check of open files reports that the symbolic link to the data directory was removed",
+  "the check for deleted or moved data files reports that the symbolic link to the data directory was removed",
   () =>
     Effect.gen(function* () {
       const { check, link } = yield* open()
@@ -63,7 +63,7 @@ it.live(
 )
 
 it.live(
-  "the check of open files reports no problem if inode numbers change while the file grows",
+  "the check for deleted or moved data files reports no problem if inode numbers change while the file grows",
   () =>
     Effect.gen(function* () {
       let ino = 0n
@@ -77,22 +77,25 @@ it.live(
     })
 )
 
-it.live("the check of open files repeats its last result while `stat` fails with EIO", () =>
-  Effect.gen(function* () {
-    let isFailing = true
-    const stat = (path: string) => (isFailing ? Promise.reject({ code: "EIO" }) : system.stat(path))
-    const { check, file } = yield* open({ ...system, stat })
-    Fs.rmSync(file)
-    expect(yield* check).toBeUndefined()
-    isFailing = false
-    expect(yield* check).toBeDefined()
-    isFailing = true
-    expect(yield* check).toBeDefined()
-  })
+it.live(
+  "the check for deleted or moved data files repeats its last result while `stat` fails with EIO",
+  () =>
+    Effect.gen(function* () {
+      let isFailing = true
+      const stat = (path: string) =>
+        isFailing ? Promise.reject({ code: "EIO" }) : system.stat(path)
+      const { check, file } = yield* open({ ...system, stat })
+      Fs.rmSync(file)
+      expect(yield* check).toBeUndefined()
+      isFailing = false
+      expect(yield* check).toBeDefined()
+      isFailing = true
+      expect(yield* check).toBeDefined()
+    })
 )
 
 it.live(
-  "the check of open files reports no problem if the node itself replaces the file during the check",
+  "the check for deleted or moved data files reports no problem if the node itself replaces the file during the check",
   () =>
     Effect.gen(function* () {
       const stat = (path: string): Promise<OpenFilesStat.Stats> => {

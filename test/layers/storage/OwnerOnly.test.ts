@@ -62,52 +62,56 @@ const ownModes = {
 }
 
 describe("a data directory", () => {
-  it.live("has owner-only files after each start, even if others may list the directory", () =>
-    Effect.gen(function* () {
-      const launch = { wrapper: ["sh", "-c", 'umask 0; exec "$0" "$@"'] }
-      const options = { ...(yield* Process.fresh), ballastBytes: 4096, launch }
-      const { directory } = options
-      mkdirSync(directory)
-      chmodSync(directory, 0o755)
-      writeFileSync(join(directory, "notes"), "somebody else's")
-      chmodSync(join(directory, "notes"), 0o644)
-      const startAndStop = Effect.gen(function* () {
-        const node = yield* Process.serve(options)
-        while (!existsSync(join(directory, "BALLAST"))) yield* nextTurn
-        expect((yield* Process.stop(node, "SIGTERM")).code).toBe(0)
-        expect(modesIn(directory)).toEqual({ ...ownModes, notes: "644" })
-        expect(modeOf(directory)).toBe("755")
+  it.live(
+    "has its node's files set to mode 0600 at each start, even if other users may list the directory",
+    () =>
+      Effect.gen(function* () {
+        const launch = { wrapper: ["sh", "-c", 'umask 0; exec "$0" "$@"'] }
+        const options = { ...(yield* Process.fresh), ballastBytes: 4096, launch }
+        const { directory } = options
+        mkdirSync(directory)
+        chmodSync(directory, 0o755)
+        writeFileSync(join(directory, "notes"), "somebody else's")
+        chmodSync(join(directory, "notes"), 0o644)
+        const startAndStop = Effect.gen(function* () {
+          const node = yield* Process.serve(options)
+          while (!existsSync(join(directory, "BALLAST"))) yield* nextTurn
+          expect((yield* Process.stop(node, "SIGTERM")).code).toBe(0)
+          expect(modesIn(directory)).toEqual({ ...ownModes, notes: "644" })
+          expect(modeOf(directory)).toBe("755")
+        })
+        yield* startAndStop
+        // Earlier releases and copy tools leave these modes.
+        for (const name of Object.keys(ownModes)) {
+          chmodSync(join(directory, name), statSync(join(directory, name)).isFile() ? 0o664 : 0o755)
+        }
+        yield* startAndStop
       })
-      yield* startAndStop
-      // Earlier releases and copy tools leave these modes.
-      for (const name of Object.keys(ownModes)) {
-        chmodSync(join(directory, name), statSync(join(directory, name)).isFile() ? 0o664 : 0o755)
-      }
-      yield* startAndStop
-    })
   )
 
-  it.live("of another user is reported only if others can really read its files", (context) =>
-    Effect.gen(function* () {
-      if (process.getuid?.() !== 0) return context.skip("only root can give files to others")
-      const directory = yield* temporaryDirectory
-      const file = join(directory, "log", "data.mdb")
-      mkdirSync(join(directory, "log"))
-      writeFileSync(file, "")
-      const [owner, other] = [1001, 1002]
-      for (const path of [directory, join(directory, "log"), file]) chownSync(path, owner, owner)
-      const modes = (inDirectory: number, inLog: number, inFile: number) => {
-        chmodSync(directory, inDirectory)
-        chmodSync(join(directory, "log"), inLog)
-        chmodSync(file, inFile)
-      }
-      modes(0o755, 0o755, 0o644)
-      expect(fixModesAs(other, directory)).toEqual([file])
-      modes(0o755, 0o755, 0o600)
-      expect(fixModesAs(other, directory)).toEqual([])
-      modes(0o755, 0o755, 0o644)
-      expect(fixModesAs(owner, directory)).toEqual([])
-      expect([modeOf(join(directory, "log")), modeOf(file)]).toEqual(["700", "600"])
-    })
+  it.live(
+    "that belongs to another user has a file reported as exposed only if the file's mode lets other users read it",
+    (context) =>
+      Effect.gen(function* () {
+        if (process.getuid?.() !== 0) return context.skip("only root can give files to others")
+        const directory = yield* temporaryDirectory
+        const file = join(directory, "log", "data.mdb")
+        mkdirSync(join(directory, "log"))
+        writeFileSync(file, "")
+        const [owner, other] = [1001, 1002]
+        for (const path of [directory, join(directory, "log"), file]) chownSync(path, owner, owner)
+        const modes = (inDirectory: number, inLog: number, inFile: number) => {
+          chmodSync(directory, inDirectory)
+          chmodSync(join(directory, "log"), inLog)
+          chmodSync(file, inFile)
+        }
+        modes(0o755, 0o755, 0o644)
+        expect(fixModesAs(other, directory)).toEqual([file])
+        modes(0o755, 0o755, 0o600)
+        expect(fixModesAs(other, directory)).toEqual([])
+        modes(0o755, 0o755, 0o644)
+        expect(fixModesAs(owner, directory)).toEqual([])
+        expect([modeOf(join(directory, "log")), modeOf(file)]).toEqual(["700", "600"])
+      })
   )
 })

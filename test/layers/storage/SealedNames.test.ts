@@ -88,7 +88,7 @@ const untilSwept = <E, R>(start: Effect.Effect<void, E, R>) =>
   })
 
 describe("the re-encryption of key names on LMDB after a rotation", () => {
-  it.live("finishes on an idle store", () =>
+  it.live("finishes even if the store receives no further writes", () =>
     Effect.gen(function* () {
       yield* fillLong
       yield* untilSwept(SealedNames.commit([sidecarRow(2)]))
@@ -96,21 +96,24 @@ describe("the re-encryption of key names on LMDB after a rotation", () => {
     }).pipe(Effect.provide(lmdbStores().open()))
   )
 
-  it.live("does not delay a stop, and finishes after a restart with the new key alone", () => {
-    const { open } = lmdbStores()
-    return Effect.gen(function* () {
-      yield* Effect.provide(Effect.andThen(fillLong, SealedNames.commit([sidecarRow(2)])), open())
-      yield* Effect.gen(function* () {
-        expect((yield* audit).sealed.map(({ keyId }) => keyId)).toEqual([1, 2])
-        yield* untilSwept(unlock(2))
-        expect(yield* audit).toEqual(sealedUnder(2, longRows.length))
-        expect((yield* StateStore).reader.range("kv", {})).toHaveLength(longRows.length)
-      }).pipe(Effect.provide(open()))
-    })
-  })
+  it.live(
+    "does not delay closing the store, and finishes after a restart in which only the new DEK is loaded",
+    () => {
+      const { open } = lmdbStores()
+      return Effect.gen(function* () {
+        yield* Effect.provide(Effect.andThen(fillLong, SealedNames.commit([sidecarRow(2)])), open())
+        yield* Effect.gen(function* () {
+          expect((yield* audit).sealed.map(({ keyId }) => keyId)).toEqual([1, 2])
+          yield* untilSwept(unlock(2))
+          expect(yield* audit).toEqual(sealedUnder(2, longRows.length))
+          expect((yield* StateStore).reader.range("kv", {})).toHaveLength(longRows.length)
+        }).pipe(Effect.provide(open()))
+      })
+    }
+  )
 })
 
-describe("a damaged file on LMDB", () => {
+describe("a damaged LMDB state file with encrypted key names", () => {
   type Edit = (tables: Readonly<Record<"kv" | "meta" | "names", TableDatabase>>) => unknown
   const afterEdit = (edit: Edit) =>
     Effect.gen(function* () {
@@ -124,20 +127,32 @@ describe("a damaged file on LMDB", () => {
   const plaintextFormat = FormatVersion.encode("state", groupId)
 
   it.live.each<[string, string, Edit]>([
-    ["the record is lost", "missing", ({ meta }) => meta.remove(NamesRecord.key)],
-    ["the record is cut", "truncated", ({ meta }) => meta.put(NamesRecord.key, Buffer.of(1))],
-    ["the version is 1", "inconsistent", ({ meta }) => meta.put(FormatVersion.key, plaintextFormat)]
-  ])("is refused if %s", ([, reason, edit]) =>
+    ["the NamesRecord is missing", "missing", ({ meta }) => meta.remove(NamesRecord.key)],
+    [
+      "the NamesRecord is truncated",
+      "truncated",
+      ({ meta }) => meta.put(NamesRecord.key, Buffer.of(1))
+    ],
+    [
+      "the format version is that of a plaintext file",
+      "inconsistent",
+      ({ meta }) => meta.put(FormatVersion.key, plaintextFormat)
+    ]
+  ])("fails to open with RecordCorrupted if its metadata is invalid: %s", ([, reason, edit]) =>
     Effect.map(Effect.flip(afterEdit(edit)), (error) => {
       expect(error).toMatchObject({ _tag: "RecordCorrupted", record: "names", reason })
     })
   )
 
   it.live.each<[string, number, Edit]>([
-    ["a row without a name", 1, ({ kv }) => kv.put(Buffer.from("a name"), Buffer.of(1))],
-    ["the names of a lost node", 3, ({ names }) => names.remove(Buffer.alloc(6))],
-    ["the names of a cut node", 3, ({ names }) => names.put(Buffer.alloc(6), Buffer.of(0, 3))]
-  ])("the audit reports %s", ([, unreadableCount, edit]) =>
+    ["a row is not in the name tree", 1, ({ kv }) => kv.put(Buffer.from("a name"), Buffer.of(1))],
+    ["a node of the name tree is missing", 3, ({ names }) => names.remove(Buffer.alloc(6))],
+    [
+      "a node of the name tree is truncated",
+      3,
+      ({ names }) => names.put(Buffer.alloc(6), Buffer.of(0, 3))
+    ]
+  ])("has the affected names counted as unreadable by the audit: %s", ([, unreadableCount, edit]) =>
     Effect.map(afterEdit(edit), (count) => {
       expect(count).toMatchObject({ unreadableCount })
     })

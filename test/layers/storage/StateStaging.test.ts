@@ -66,30 +66,33 @@ describe("a new copy of the state that is built beside the current one", () => {
     }).pipe(Effect.provide(stores))
   })
 
-  it.live("replaces the old state, which is removed after its last reader", () => {
-    const directory = join(root, "removed")
-    return Effect.gen(function* () {
-      const store = yield* StateStore
-      store.transact((transaction) => transaction.put("kv", Buffer.of(1), Buffer.of(1)))
-      yield* store.flush
-      const reading = yield* Scope.make()
-      const { reader } = yield* Scope.provide(store.snapshot, reading)
-      yield* Effect.gen(function* () {
-        const staging = yield* store.stage
-        yield* staging.write(mebibytes(1))
-        yield* staging.complete
-        yield* store.install(staging, Effect.void)
-      }).pipe(Effect.scoped)
-      expect(generationsIn(directory)).toEqual(["0", "1"])
-      expect(reader.get("kv", Buffer.of(1))).toEqual(Buffer.of(1))
-      yield* Scope.close(reading, Exit.void)
-      yield* Effect.repeat(Effect.yieldNow, {
-        while: () => generationsIn(directory).includes("0")
-      })
-      expect(generationsIn(directory)).toEqual(["1"])
-      expect(store.reader.get("kv", Buffer.of(1, 0))).toHaveLength(1 << 20)
-    }).pipe(Effect.provide(storesIn(directory)))
-  })
+  it.live(
+    "replaces the old state when it is installed, and the old state is deleted once its last reader closes",
+    () => {
+      const directory = join(root, "removed")
+      return Effect.gen(function* () {
+        const store = yield* StateStore
+        store.transact((transaction) => transaction.put("kv", Buffer.of(1), Buffer.of(1)))
+        yield* store.flush
+        const reading = yield* Scope.make()
+        const { reader } = yield* Scope.provide(store.snapshot, reading)
+        yield* Effect.gen(function* () {
+          const staging = yield* store.stage
+          yield* staging.write(mebibytes(1))
+          yield* staging.complete
+          yield* store.install(staging, Effect.void)
+        }).pipe(Effect.scoped)
+        expect(generationsIn(directory)).toEqual(["0", "1"])
+        expect(reader.get("kv", Buffer.of(1))).toEqual(Buffer.of(1))
+        yield* Scope.close(reading, Exit.void)
+        yield* Effect.repeat(Effect.yieldNow, {
+          while: () => generationsIn(directory).includes("0")
+        })
+        expect(generationsIn(directory)).toEqual(["1"])
+        expect(store.reader.get("kv", Buffer.of(1, 0))).toHaveLength(1 << 20)
+      }).pipe(Effect.provide(storesIn(directory)))
+    }
+  )
 
   it.live(
     "is not deleted by `removeOld`, whether its generation is older or newer than the current one",
@@ -106,21 +109,24 @@ describe("a new copy of the state that is built beside the current one", () => {
     }
   )
 
-  it.live("closing the store removes the old state, even while a reader holds it", () => {
-    const directory = join(root, "closed")
-    return Effect.gen(function* () {
-      const reading = yield* Scope.make()
-      yield* Effect.gen(function* () {
-        const store = yield* StateStore
-        yield* Scope.provide(store.snapshot, reading)
+  it.live(
+    "is the only state left on disk once it is installed and the store closes, even if the old state still has a reader",
+    () => {
+      const directory = join(root, "closed")
+      return Effect.gen(function* () {
+        const reading = yield* Scope.make()
         yield* Effect.gen(function* () {
-          const staging = yield* store.stage
-          yield* staging.complete
-          yield* store.install(staging, Effect.void)
-        }).pipe(Effect.scoped)
-      }).pipe(Effect.provide(storesIn(directory)))
-      expect(generationsIn(directory)).toEqual(["1"])
-      yield* Scope.close(reading, Exit.void)
-    })
-  })
+          const store = yield* StateStore
+          yield* Scope.provide(store.snapshot, reading)
+          yield* Effect.gen(function* () {
+            const staging = yield* store.stage
+            yield* staging.complete
+            yield* store.install(staging, Effect.void)
+          }).pipe(Effect.scoped)
+        }).pipe(Effect.provide(storesIn(directory)))
+        expect(generationsIn(directory)).toEqual(["1"])
+        yield* Scope.close(reading, Exit.void)
+      })
+    }
+  )
 })

@@ -44,7 +44,7 @@ const becomesDurable = (table: Table) =>
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout"] }))
 afterEach(() => void vi.useRealTimers())
 
-describe("a commit of the state", () => {
+describe("a commit to the state store, which buffers its disk writes,", () => {
   it.live("is not written until a flush if it is small", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
@@ -64,7 +64,7 @@ describe("a commit of the state", () => {
     ["has many bytes", "kv", 5, Limits.mebibyte],
     ["has many keys", "sessions", Limits.stateWaitingCountMax / 2, 1],
     ["changes the members", "members", 1, 1]
-  ] as const)("is written at once if it %s", ([, table, count, bytes]) =>
+  ] as const)("is written without waiting for a flush if it %s", ([, table, count, bytes]) =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       yield* Effect.gen(function* () {
