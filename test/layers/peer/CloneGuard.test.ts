@@ -100,9 +100,9 @@ describe("a clone of a running member", () => {
   )
 })
 
-describe("a new start of a member", () => {
+describe("a connection from a restarted member", () => {
   it.live(
-    "is ignored during the first dial to its address, and accepted once that dial fails",
+    "is ignored as a possible clone while the receiver's first dial to that member is pending, and accepted once that dial fails",
     () =>
       Effect.gen(function* () {
         const one = yield* openMember(1, { keyOf: 1, settings })

@@ -62,37 +62,39 @@ const open = Effect.fnUntraced(function* (
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 
-it.live("a member that was away for longer than the log reaches back gets a snapshot", () =>
-  Effect.scoped(
-    Effect.gen(function* () {
-      const ports = yield* keptPorts(3)
-      const text = ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join(",")
-      const list = BootstrapList.parse(text)!
-      const disks = list.map(() => new MemoryDisk())
-      const nodes = yield* Effect.forEach(disks, (disk, at) => open(list, at, disk), {
-        concurrency: "unbounded"
-      })
-      const leads = () => nodes.find(({ engine }) => engine.intake()._tag === "Open")
-      yield* until(() => leads() !== undefined)
-      const leader = leads()!
-      const away = nodes.findIndex((node) => node !== leader)
-      yield* nodes[away]!.stop
-      for (let at = 0; at < 60; at += 1) {
-        yield* leader.store.put(bytes(`k${at}`), bytes(`v${at}`))
-      }
-      const behind = disks[away]!
-      // Compaction is considered only when an entry is applied.
-      while (leader.engine.status().firstIndex <= 40) {
-        yield* leader.store.put(bytes("more"), bytes("v"))
-      }
+it.live(
+  "a restarted member catches up from a snapshot if the leader has compacted the entries that it missed",
+  () =>
+    Effect.scoped(
+      Effect.gen(function* () {
+        const ports = yield* keptPorts(3)
+        const text = ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join(",")
+        const list = BootstrapList.parse(text)!
+        const disks = list.map(() => new MemoryDisk())
+        const nodes = yield* Effect.forEach(disks, (disk, at) => open(list, at, disk), {
+          concurrency: "unbounded"
+        })
+        const leads = () => nodes.find(({ engine }) => engine.intake()._tag === "Open")
+        yield* until(() => leads() !== undefined)
+        const leader = leads()!
+        const away = nodes.findIndex((node) => node !== leader)
+        yield* nodes[away]!.stop
+        for (let at = 0; at < 60; at += 1) {
+          yield* leader.store.put(bytes(`k${at}`), bytes(`v${at}`))
+        }
+        const behind = disks[away]!
+        // Compaction is considered only when an entry is applied.
+        while (leader.engine.status().firstIndex <= 40) {
+          yield* leader.store.put(bytes("more"), bytes("v"))
+        }
 
-      const again = yield* open(list, away, behind)
-      yield* until(() => again.applier.position.index >= leader.applier.position.index)
-      // The member never received the earlier entries. It received a snapshot instead.
-      expect(again.engine.status().firstIndex).toBeGreaterThan(40)
-      expect([...again.applier.members.byId.keys()]).toEqual([1, 2, 3])
-      const stored = yield* again.store.get(bytes("k0"), { stale: true })
-      expect(new TextDecoder().decode(stored?.value)).toBe("v0")
-    })
-  )
+        const again = yield* open(list, away, behind)
+        yield* until(() => again.applier.position.index >= leader.applier.position.index)
+        // The member never received the earlier entries. It received a snapshot instead.
+        expect(again.engine.status().firstIndex).toBeGreaterThan(40)
+        expect([...again.applier.members.byId.keys()]).toEqual([1, 2, 3])
+        const stored = yield* again.store.get(bytes("k0"), { stale: true })
+        expect(new TextDecoder().decode(stored?.value)).toBe("v0")
+      })
+    )
 )

@@ -48,13 +48,15 @@ const dialledWith = (knownPins: ReadonlyArray<string>) =>
     return { exit: exit._tag, attempts: presentedKeys.length }
   }).pipe(Effect.scoped)
 
-it.live("a node whose key is refused tries its other key, then the first again", () =>
-  Effect.gen(function* () {
-    const [old, now] = [before.pin, renewed.pin]
-    assert.deepStrictEqual(yield* dialledWith([now]), { exit: "Success", attempts: 1 })
-    assert.deepStrictEqual(yield* dialledWith([old, old]), { exit: "Success", attempts: 2 })
-    assert.deepStrictEqual(yield* dialledWith([old, now, now]), { exit: "Success", attempts: 3 })
-    // The node stops retrying if the peer never knows the key that it presents.
-    assert.deepStrictEqual(yield* dialledWith([old, now, old]), { exit: "Failure", attempts: 3 })
-  })
+it.live(
+  "during a change of its node key, a dialling node that is refused tries the old key, then the new key again, then gives up",
+  () =>
+    Effect.gen(function* () {
+      const [old, now] = [before.pin, renewed.pin]
+      assert.deepStrictEqual(yield* dialledWith([now]), { exit: "Success", attempts: 1 })
+      assert.deepStrictEqual(yield* dialledWith([old, old]), { exit: "Success", attempts: 2 })
+      assert.deepStrictEqual(yield* dialledWith([old, now, now]), { exit: "Success", attempts: 3 })
+      // The node stops retrying if the peer never knows the key that it presents.
+      assert.deepStrictEqual(yield* dialledWith([old, now, old]), { exit: "Failure", attempts: 3 })
+    })
 )

@@ -61,49 +61,55 @@ const open = Effect.gen(function* () {
 })
 
 for (const moment of ["before", "after"] as const) {
-  it.live(`no message is lost if a member generates its key ${moment} it connects`, () =>
-    Effect.gen(function* () {
-      const { connect, one, renew, two, vouchers } = yield* open
-      if (moment === "before") renew()
-      yield* connect
-      if (moment === "after") renew()
-      yield* until(() => connectionOf(one).announcedPin === newKey.pin)
-      // A round trip lets the proof on the other connection arrive too.
-      one.post.transport.send([numbered(1, 2, 1)])
-      yield* until(() => two.post.numbersFrom(1).length === 1)
+  it.live(
+    `no message is lost when a member's pin changes, if the member generated its new node key ${moment} it connected`,
+    () =>
+      Effect.gen(function* () {
+        const { connect, one, renew, two, vouchers } = yield* open
+        if (moment === "before") renew()
+        yield* connect
+        if (moment === "after") renew()
+        yield* until(() => connectionOf(one).announcedPin === newKey.pin)
+        // A round trip lets the proof on the other connection arrive too.
+        one.post.transport.send([numbered(1, 2, 1)])
+        yield* until(() => two.post.numbersFrom(1).length === 1)
 
-      know(one, two, newKey)
-      expect(connectionOf(one).isConnected).toBe(true)
-      one.post.transport.send([numbered(1, 2, 2)])
-      two.post.transport.send([numbered(2, 1, 3)])
-      yield* until(() => two.post.numbersFrom(1).length + one.post.numbersFrom(2).length === 3)
+        know(one, two, newKey)
+        expect(connectionOf(one).isConnected).toBe(true)
+        one.post.transport.send([numbered(1, 2, 2)])
+        two.post.transport.send([numbered(2, 1, 3)])
+        yield* until(() => two.post.numbersFrom(1).length + one.post.numbersFrom(2).length === 3)
 
-      const { clusterId, incarnation, memberId } = openingOf(2)
-      const subject = { clusterId, memberId, incarnation, pin: newKey.pin }
-      yield* until(() => vouchers.some((voucher) => Voucher.isFor(voucher, subject)))
-    })
+        const { clusterId, incarnation, memberId } = openingOf(2)
+        const subject = { clusterId, memberId, incarnation, pin: newKey.pin }
+        yield* until(() => vouchers.some((voucher) => Voucher.isFor(voucher, subject)))
+      })
   )
 }
 
-it.live("a member replaces its connection for requests as soon as it has a new key", () =>
-  Effect.gen(function* () {
-    const { connect, renew, wayTo } = yield* open
-    yield* connect
-    const before = wayTo(member(1))!
-    expect(PeerRequests.isSame(before, wayTo(member(1))!)).toBe(true)
-    renew()
-    expect(PeerRequests.isSame(before, wayTo(member(1))!)).toBe(false)
-  })
+it.live(
+  "a member replaces its connection for forwarded requests as soon as it has a new node key",
+  () =>
+    Effect.gen(function* () {
+      const { connect, renew, wayTo } = yield* open
+      yield* connect
+      const before = wayTo(member(1))!
+      expect(PeerRequests.isSame(before, wayTo(member(1))!)).toBe(true)
+      renew()
+      expect(PeerRequests.isSame(before, wayTo(member(1))!)).toBe(false)
+    })
 )
 
-it.live("a peer that has only a member's old key loses both connections", () =>
-  Effect.gen(function* () {
-    const { connect, one, two } = yield* open
-    yield* connect
-    know(one, two, newKey)
-    expect(connectionOf(one).isConnected).toBe(false)
-    yield* until(() => connectionOf(two).refusal?.reason === "otherKey")
-  })
+it.live(
+  "when a member's pin changes, the connections to and from a peer that has only the old node key are closed",
+  () =>
+    Effect.gen(function* () {
+      const { connect, one, two } = yield* open
+      yield* connect
+      know(one, two, newKey)
+      expect(connectionOf(one).isConnected).toBe(false)
+      yield* until(() => connectionOf(two).refusal?.reason === "otherKey")
+    })
 )
 
 it.live(
@@ -124,7 +130,7 @@ it.live(
     })
 )
 
-it("a key proof is valid only for its key and its TLS connection", () => {
+it("a proof that a peer holds a node key is valid only for that key and for the TLS connection it was made for", () => {
   const [binding, another] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)]
   const bytes = KeyProof.encode(newKey.privateKey, binding)
   const proof = Result.getOrThrow(KeyProof.decode(bytes))

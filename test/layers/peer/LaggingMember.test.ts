@@ -99,37 +99,39 @@ const open = Effect.fnUntraced(function* (...of: Parameters<typeof nodeLayer>) {
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 
-it.live("a member that has yet to apply the members' pins catches up", () =>
-  Effect.scoped(
-    Effect.gen(function* () {
-      const ports = yield* keptPorts(3)
-      const text = ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join(",")
-      const list = BootstrapList.parse(text)!
-      const founders = list.map(() => ({ disk: new MemoryDisk(), hearing: { isDeaf: false } }))
-      const nodes = yield* Effect.forEach(
-        founders,
-        ({ disk, hearing }, at) => open(list, at, disk, hearing),
-        { concurrency: "unbounded" }
-      )
-      const leads = () => nodes.find(({ engine }) => engine.intake()._tag === "Open")
-      yield* until(() => leads() !== undefined)
-      const leader = leads()!
-      yield* leader.store.put(bytes("k"), bytes("before"))
-      const at = nodes.findIndex((node) => node !== leader)
-      const lagging = nodes[at]!
-      yield* until(() => lagging.applier.position.index >= leader.applier.position.index)
+it.live(
+  "a member that stopped before it applied the entry with the members' pins still catches up after a restart",
+  () =>
+    Effect.scoped(
+      Effect.gen(function* () {
+        const ports = yield* keptPorts(3)
+        const text = ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join(",")
+        const list = BootstrapList.parse(text)!
+        const founders = list.map(() => ({ disk: new MemoryDisk(), hearing: { isDeaf: false } }))
+        const nodes = yield* Effect.forEach(
+          founders,
+          ({ disk, hearing }, at) => open(list, at, disk, hearing),
+          { concurrency: "unbounded" }
+        )
+        const leads = () => nodes.find(({ engine }) => engine.intake()._tag === "Open")
+        yield* until(() => leads() !== undefined)
+        const leader = leads()!
+        yield* leader.store.put(bytes("k"), bytes("before"))
+        const at = nodes.findIndex((node) => node !== leader)
+        const lagging = nodes[at]!
+        yield* until(() => lagging.applier.position.index >= leader.applier.position.index)
 
-      founders[at]!.hearing.isDeaf = true
-      expect(yield* leader.admin.raiseLevel).toMatchObject({ level: Level.newest })
-      expect(lagging.applier.members.level).toBe(1)
-      yield* lagging.stop
+        founders[at]!.hearing.isDeaf = true
+        expect(yield* leader.admin.raiseLevel).toMatchObject({ level: Level.newest })
+        expect(lagging.applier.members.level).toBe(1)
+        yield* lagging.stop
 
-      const again = yield* open(list, at, founders[at]!.disk, { isDeaf: false })
-      expect(again.applier.members.level).toBe(1)
-      yield* until(() => again.applier.members.level === Level.newest)
-      yield* leader.store.put(bytes("k"), bytes("after"))
-      const stored = yield* again.store.get(bytes("k"), { stale: false })
-      expect(new TextDecoder().decode(stored?.value)).toBe("after")
-    })
-  )
+        const again = yield* open(list, at, founders[at]!.disk, { isDeaf: false })
+        expect(again.applier.members.level).toBe(1)
+        yield* until(() => again.applier.members.level === Level.newest)
+        yield* leader.store.put(bytes("k"), bytes("after"))
+        const stored = yield* again.store.get(bytes("k"), { stale: false })
+        expect(new TextDecoder().decode(stored?.value)).toBe("after")
+      })
+    )
 )

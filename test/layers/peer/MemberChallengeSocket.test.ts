@@ -69,7 +69,7 @@ const challengeNode = (behave: (socket: Socket) => void) =>
     return yield* ask({ ...node, address: { host: "127.0.0.1", port: port.port } }, challenge)
   }).pipe(Effect.provide(MemberChallengeSocket.layer), Effect.scoped)
 
-describe("a capability challenge over a socket", () => {
+describe("a capability challenge (asking a node what it supports) over a socket", () => {
   it.live("uses the answer to its own request, and skips other answers", () =>
     Effect.gen(function* () {
       const answer = yield* challengeNode((socket) => {
@@ -98,15 +98,17 @@ describe("a capability challenge over a socket", () => {
     })
   )
 
-  it.live("distinguishes a closed connection from an unreadable answer", () =>
-    Effect.gen(function* () {
-      assert.strictEqual(yield* Effect.flip(challengeNode((socket) => socket.end())), "silent")
-      const garbled = Buffer.concat([Frame.header("capability", 3), Buffer.from("abc")])
-      assert.strictEqual(
-        yield* Effect.flip(challengeNode((socket) => socket.write(garbled))),
-        "unreadable"
-      )
-    })
+  it.live(
+    "fails as `silent` if the node closes the connection, and as `unreadable` if the answer is malformed",
+    () =>
+      Effect.gen(function* () {
+        assert.strictEqual(yield* Effect.flip(challengeNode((socket) => socket.end())), "silent")
+        const garbled = Buffer.concat([Frame.header("capability", 3), Buffer.from("abc")])
+        assert.strictEqual(
+          yield* Effect.flip(challengeNode((socket) => socket.write(garbled))),
+          "unreadable"
+        )
+      })
   )
 })
 

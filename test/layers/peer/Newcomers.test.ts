@@ -61,38 +61,42 @@ const run = (name: string, body: (peers: FakePeers) => Effect.Effect<void, unkno
     return Effect.provide(body(peers), peers.layer)
   })
 
-run("one member's report of a newcomer's removal overrides the others, and is final", (peers) =>
-  Effect.gen(function* () {
-    const { decide, unanswered } = yield* Newcomers
-    peers.answers = [Effect.succeed("member"), Effect.succeed("removed")]
-    expect(decide(newcomerOf(4), known)).toBe("asking")
-    yield* soon
-    peers.answers = [Effect.succeed("member")]
-    expect(decide(newcomerOf(4), known)).toBe("removed")
-    yield* soon
-    expect(decide(newcomerOf(4), known)).toBe("removed")
-    expect([peers.count, unanswered()]).toEqual([2, []])
-  })
-)
-
-run("silent members are asked about a newcomer again, one bounded inquiry at a time", (peers) =>
-  Effect.gen(function* () {
-    const { decide, unanswered } = yield* Newcomers
-    peers.answers = [Effect.never, Effect.succeed("unknown")]
-    for (let times = 0; times < 5; times += 1) {
+run(
+  "a newcomer counts as removed permanently if one member reports its removal, even if another member confirms it",
+  (peers) =>
+    Effect.gen(function* () {
+      const { decide, unanswered } = yield* Newcomers
+      peers.answers = [Effect.succeed("member"), Effect.succeed("removed")]
       expect(decide(newcomerOf(4), known)).toBe("asking")
       yield* soon
-    }
-    expect(peers.count).toBe(2)
-    const { capabilityTimeoutMillis, peerConnectTimeoutMillis } = NodeConfigLive.defaults
-    yield* TestClock.adjust(2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis))
-    expect(unanswered()).toEqual([newcomerOf(4)])
-    peers.answers = [Effect.succeed("member")]
-    expect(decide(newcomerOf(4), known)).toBe("unanswered")
-    yield* soon
-    expect(decide(newcomerOf(4), known)).toBe("member")
-    expect(unanswered()).toEqual([])
-  })
+      peers.answers = [Effect.succeed("member")]
+      expect(decide(newcomerOf(4), known)).toBe("removed")
+      yield* soon
+      expect(decide(newcomerOf(4), known)).toBe("removed")
+      expect([peers.count, unanswered()]).toEqual([2, []])
+    })
+)
+
+run(
+  "if no member confirms a newcomer, the node asks the members again, but only after the pending inquiry has timed out",
+  (peers) =>
+    Effect.gen(function* () {
+      const { decide, unanswered } = yield* Newcomers
+      peers.answers = [Effect.never, Effect.succeed("unknown")]
+      for (let times = 0; times < 5; times += 1) {
+        expect(decide(newcomerOf(4), known)).toBe("asking")
+        yield* soon
+      }
+      expect(peers.count).toBe(2)
+      const { capabilityTimeoutMillis, peerConnectTimeoutMillis } = NodeConfigLive.defaults
+      yield* TestClock.adjust(2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis))
+      expect(unanswered()).toEqual([newcomerOf(4)])
+      peers.answers = [Effect.succeed("member")]
+      expect(decide(newcomerOf(4), known)).toBe("unanswered")
+      yield* soon
+      expect(decide(newcomerOf(4), known)).toBe("member")
+      expect(unanswered()).toEqual([])
+    })
 )
 
 run("a newcomer's confirmation lasts a minute, after which the members are asked again", (peers) =>
@@ -130,13 +134,15 @@ run("an operator accepts a newcomer by name and id, and its pin is stored", (pee
   })
 )
 
-run("an unconfirmed newcomer is no longer listed 30 seconds after it has left", () =>
-  Effect.gen(function* () {
-    const { decide, unanswered } = yield* Newcomers
-    decide(newcomerOf(4), known)
-    yield* soon
-    expect(unanswered()).toHaveLength(1)
-    yield* TestClock.adjust(30_000)
-    expect(unanswered()).toEqual([])
-  })
+run(
+  "an unconfirmed newcomer is dropped from the list of waiting nodes 30 seconds after its last attempt to connect",
+  () =>
+    Effect.gen(function* () {
+      const { decide, unanswered } = yield* Newcomers
+      decide(newcomerOf(4), known)
+      yield* soon
+      expect(unanswered()).toHaveLength(1)
+      yield* TestClock.adjust(30_000)
+      expect(unanswered()).toEqual([])
+    })
 )

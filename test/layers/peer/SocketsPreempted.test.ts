@@ -42,15 +42,17 @@ const nobodyThere = { host: "127.0.0.1", port: 1 }
 const operations = Array.from({ length: 24 }, (_, at) => at + 4)
 const stoppedAfter = (count: number) => Effect.provideService(Scheduler.MaxOpsBeforeYield, count)
 
-it.live.each(operations)("a snapshot arrives if fibers yield after %i operations", (count) =>
-  Effect.gen(function* () {
-    const taken = yield* transfer(40)
-    expect(taken).toBe(40 * piece.length)
-  }).pipe(stoppedAfter(count))
+it.live.each(operations)(
+  "a snapshot transfer over a socket delivers every byte, even if fibers are preempted every %i operations",
+  (count) =>
+    Effect.gen(function* () {
+      const taken = yield* transfer(40)
+      expect(taken).toBe(40 * piece.length)
+    }).pipe(stoppedAfter(count))
 )
 
 it.live.each(operations)(
-  "a failed dial returns its error if fibers yield after %i operations",
+  "a dial to a closed port fails with PeerConnectionFailure, even if fibers are preempted every %i operations",
   (count) =>
     Effect.gen(function* () {
       const refused = yield* Effect.flip(Effect.scoped(PeerDial.dialled(nobodyThere)))

@@ -97,7 +97,7 @@ describe("members with pins", () => {
     })
   )
 
-  live("refuse a node with another key, whichever of the two dials", () =>
+  live("refuse a peer whose node key does not match its pin, whichever side dials", () =>
     Effect.gen(function* () {
       const [one, impostor] = [yield* keyed(1), yield* keyed(2, 3)]
       one.post.transport.setPeers([pinned(2, impostor.address.port)], allKnown)
@@ -143,25 +143,27 @@ describe("members with pins", () => {
     })
   )
 
-  live("are challenged over TLS, and a node with another key is refused", () =>
-    Effect.gen(function* () {
-      const { ask } = yield* MemberChallenge
-      const challengeWithKey = Effect.fnUntraced(function* (keyOf: number) {
-        const { address, post } = yield* keyed(2, keyOf)
-        post.transport.setPeers([], allKnown)
-        const way = yield* tapped(address.port)
-        const row = { ...pinned(2, way.port), incarnation: incarnationOf(2), memberId: undefined }
-        const question = { requestId: 5n, nonce: Buffer.alloc(32), clusterId, keys: [] }
-        const detail = yield* Effect.flip(ask(row, question))
-        return { detail, isClear: way.passed().includes("SEALOG") }
-      })
-      // The members in these tests have no capability handler, so they hang up.
-      expect(yield* challengeWithKey(2)).toEqual({ detail: "silent", isClear: false })
-      expect(yield* challengeWithKey(3)).toEqual({ detail: "otherKey", isClear: false })
-    }).pipe(
-      Effect.provide(MemberChallengeSocket.layer),
-      Effect.provideService(NodeIdentity, identityOf(1))
-    )
+  live(
+    "send capability challenges over TLS, and refuse a challenged node whose key does not match its pin",
+    () =>
+      Effect.gen(function* () {
+        const { ask } = yield* MemberChallenge
+        const challengeWithKey = Effect.fnUntraced(function* (keyOf: number) {
+          const { address, post } = yield* keyed(2, keyOf)
+          post.transport.setPeers([], allKnown)
+          const way = yield* tapped(address.port)
+          const row = { ...pinned(2, way.port), incarnation: incarnationOf(2), memberId: undefined }
+          const question = { requestId: 5n, nonce: Buffer.alloc(32), clusterId, keys: [] }
+          const detail = yield* Effect.flip(ask(row, question))
+          return { detail, isClear: way.passed().includes("SEALOG") }
+        })
+        // The members in these tests have no capability handler, so they hang up.
+        expect(yield* challengeWithKey(2)).toEqual({ detail: "silent", isClear: false })
+        expect(yield* challengeWithKey(3)).toEqual({ detail: "otherKey", isClear: false })
+      }).pipe(
+        Effect.provide(MemberChallengeSocket.layer),
+        Effect.provideService(NodeIdentity, identityOf(1))
+      )
   )
 
   live("exchange messages with a member that has not applied the pins yet", () =>
@@ -180,42 +182,46 @@ describe("members with pins", () => {
     })
   )
 
-  live("refuse a member at a new address, and report it once the old address is dead", () =>
-    Effect.gen(function* () {
-      const one = yield* openMember(1, { keyOf: 1, settings: { peerStallMillis: 500 } })
-      const two = yield* keyed(2)
-      const copy = yield* openMember(2, { keyOf: 2, opening: { bootCount: 2 } })
-      one.post.transport.setPeers([pinned(2, two.address.port)], allKnown)
-      two.post.transport.setPeers([pinned(1, one.address.port)], allKnown)
-      yield* reach(two, one)
-      copy.post.transport.setPeers([pinned(1, one.address.port)], allKnown)
-      yield* until(() => reasons(copy).length > 0)
-      expect([reasons(copy), reasons(one)]).toEqual([["otherAddress"], ["otherAddress"]])
-      const [known] = one.post.transport.connections()
-      expect(known).toMatchObject({ isConnected: true, movedTo: undefined })
-      expect(one.seen.get(incarnationOf(2))).toMatchObject({ bootCount: 1 })
-      // This address has no listener.
-      one.post.transport.setPeers([pinned(2, 1)], allKnown)
-      const movedTo = () => one.post.transport.connections()[0]!.movedTo
-      yield* until(() => movedTo() !== undefined)
-      expect([two.address, copy.address]).toContainEqual(movedTo())
-    })
+  live(
+    "refuse a member that connects from a new address, and report it as moved only once its old address is unreachable",
+    () =>
+      Effect.gen(function* () {
+        const one = yield* openMember(1, { keyOf: 1, settings: { peerStallMillis: 500 } })
+        const two = yield* keyed(2)
+        const copy = yield* openMember(2, { keyOf: 2, opening: { bootCount: 2 } })
+        one.post.transport.setPeers([pinned(2, two.address.port)], allKnown)
+        two.post.transport.setPeers([pinned(1, one.address.port)], allKnown)
+        yield* reach(two, one)
+        copy.post.transport.setPeers([pinned(1, one.address.port)], allKnown)
+        yield* until(() => reasons(copy).length > 0)
+        expect([reasons(copy), reasons(one)]).toEqual([["otherAddress"], ["otherAddress"]])
+        const [known] = one.post.transport.connections()
+        expect(known).toMatchObject({ isConnected: true, movedTo: undefined })
+        expect(one.seen.get(incarnationOf(2))).toMatchObject({ bootCount: 1 })
+        // This address has no listener.
+        one.post.transport.setPeers([pinned(2, 1)], allKnown)
+        const movedTo = () => one.post.transport.connections()[0]!.movedTo
+        yield* until(() => movedTo() !== undefined)
+        expect([two.address, copy.address]).toContainEqual(movedTo())
+      })
   )
 
-  live("check an open connection again once its member gets a pin", () =>
-    Effect.gen(function* () {
-      const [one, impostor] = [yield* keyed(1), yield* keyed(2, 3)]
-      one.post.transport.setPeers([peerOf(2, impostor.address.port)], allKnown)
-      impostor.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
-      yield* reach(impostor, one)
-      one.post.transport.setPeers([pinned(2, impostor.address.port)], allKnown)
-      const before = one.post.messages.length
-      yield* until(
-        () => reasons(one).includes("otherKey"),
-        () => impostor.post.transport.send([numbered(2, 1, 2)])
-      )
-      expect(one.post.messages).toHaveLength(before)
-      expect(one.post.transport.connections()).toMatchObject([{ isConnected: false }])
-    })
+  live(
+    "close an open connection when its member gets a pin that the peer's node key does not match",
+    () =>
+      Effect.gen(function* () {
+        const [one, impostor] = [yield* keyed(1), yield* keyed(2, 3)]
+        one.post.transport.setPeers([peerOf(2, impostor.address.port)], allKnown)
+        impostor.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
+        yield* reach(impostor, one)
+        one.post.transport.setPeers([pinned(2, impostor.address.port)], allKnown)
+        const before = one.post.messages.length
+        yield* until(
+          () => reasons(one).includes("otherKey"),
+          () => impostor.post.transport.send([numbered(2, 1, 2)])
+        )
+        expect(one.post.messages).toHaveLength(before)
+        expect(one.post.transport.connections()).toMatchObject([{ isConnected: false }])
+      })
   )
 })

@@ -49,7 +49,7 @@ describe("the sender of a snapshot", () => {
     })
   )
 
-  live("treats an unknown outcome as a failure of the receiver", () =>
+  live("fails with `receiverFailed` if the receiver replies with an unknown outcome code", () =>
     Effect.gen(function* () {
       const { far, near } = yield* peerSockets
       far.onFrame = () => far.send("outcome", Buffer.from([7]))
@@ -77,35 +77,42 @@ describe("the receiver of a snapshot", () => {
   })
   const begin = (far: PeerSocket) => far.send("messages", PeerMessages.encode([message]))
 
-  live("gives up on a sender that falls silent, and says that it has not installed", () =>
-    Effect.gen(function* () {
-      const outcomes: Array<number> = []
-      const { drained } = yield* receiving((far) => {
-        far.onFrame = ({ body, type }) => {
-          if (type === "outcome") outcomes.push(body[0]!)
-        }
-        begin(far)
-        far.send("chunk", Buffer.from("some"))
+  live(
+    "gives up on a sender that stops sending, and replies that the snapshot was not installed",
+    () =>
+      Effect.gen(function* () {
+        const outcomes: Array<number> = []
+        const { drained } = yield* receiving((far) => {
+          far.onFrame = ({ body, type }) => {
+            if (type === "outcome") outcomes.push(body[0]!)
+          }
+          begin(far)
+          far.send("chunk", Buffer.from("some"))
+        })
+        expect(yield* Effect.flip(drained)).toMatchObject({ reason: "stalled", peer: 1 })
+        yield* until(() => outcomes.length > 0)
+        expect(outcomes).toEqual([0])
       })
-      expect(yield* Effect.flip(drained)).toMatchObject({ reason: "stalled", peer: 1 })
-      yield* until(() => outcomes.length > 0)
-      expect(outcomes).toEqual([0])
-    })
   )
 
   it.live.each<readonly [string, (far: PeerSocket) => void]>([
-    ["another message", (far) => far.send("messages", PeerMessages.encode([numbered(1, 2, 1)]))],
-    ["two snapshots", (far) => far.send("messages", PeerMessages.encode([message, message]))],
-    ["bytes before their message", (far) => far.send("chunk", Buffer.from("some"))]
-  ])("refuses a transfer that begins with %s", ([, send]) =>
-    Effect.scoped(
-      Effect.gen(function* () {
-        const { outcome } = yield* receiving(send)
-        yield* until(() => outcome.pollUnsafe() !== undefined)
-        const exit = outcome.pollUnsafe()
-        expect(JSON.stringify(exit)).toContain("broken")
-      })
-    )
+    [
+      "another type of message",
+      (far) => far.send("messages", PeerMessages.encode([numbered(1, 2, 1)]))
+    ],
+    ["two such messages", (far) => far.send("messages", PeerMessages.encode([message, message]))],
+    ["snapshot data before the message", (far) => far.send("chunk", Buffer.from("some"))]
+  ])(
+    "refuses a transfer that does not begin with exactly one InstallSnapshot message: %s",
+    ([, send]) =>
+      Effect.scoped(
+        Effect.gen(function* () {
+          const { outcome } = yield* receiving(send)
+          yield* until(() => outcome.pollUnsafe() !== undefined)
+          const exit = outcome.pollUnsafe()
+          expect(JSON.stringify(exit)).toContain("broken")
+        })
+      )
   )
 
   it.live.each<readonly [string, (far: PeerSocket) => void]>([
@@ -115,7 +122,7 @@ describe("the receiver of a snapshot", () => {
       "data after the end",
       (far) => [far.send("end", Buffer.alloc(0)), far.send("chunk", Buffer.alloc(1))]
     ]
-  ])("hangs up on %s", ([, send]) =>
+  ])("closes the connection if the sender violates the protocol: %s", ([, send]) =>
     Effect.scoped(
       Effect.gen(function* () {
         const { far } = yield* receiving((socket) => {

@@ -41,7 +41,7 @@ TransportContract.suite("memory", (count) => openOn(new MemoryNetwork(), count))
 SnapshotTransferContract.suite("memory", (count) => openOn(new MemoryNetwork(), count))
 
 describe("MemoryNetwork", () => {
-  it.effect("loses, delays and repeats messages as it is told to", () =>
+  it.effect("drops, delays and duplicates messages as its `fate` function specifies", () =>
     Effect.gen(function* () {
       const network = new MemoryNetwork()
       network.fate = (message) => {

@@ -65,20 +65,22 @@ describe("members that dial each other (SPEC §3, §9)", () => {
     )
   )
 
-  live("remember where a member serves clients while it changes its key", () =>
-    scoped(
-      Effect.gen(function* () {
-        const [one, two] = [yield* openMember(1), yield* openMember(2)]
-        introduce(one, two)
-        const { connections, setPeers } = one.post.transport
-        yield* until(() => connections()[0]!.isConnected)
-        const peer = { ...peerOf(2, two.address.port), pin: "ab".repeat(32) as Pin }
-        setPeers([peer], allKnown)
-        expect(connections()).toMatchObject([{ isConnected: false, endpoint: "client-of-2:1" }])
-        setPeers([{ ...peer, incarnation: incarnationOf(3) }], allKnown)
-        expect(connections()[0]!.endpoint).toBeUndefined()
-      })
-    )
+  live(
+    "keep a peer's client endpoint when its pin changes, and forget it when its incarnation changes",
+    () =>
+      scoped(
+        Effect.gen(function* () {
+          const [one, two] = [yield* openMember(1), yield* openMember(2)]
+          introduce(one, two)
+          const { connections, setPeers } = one.post.transport
+          yield* until(() => connections()[0]!.isConnected)
+          const peer = { ...peerOf(2, two.address.port), pin: "ab".repeat(32) as Pin }
+          setPeers([peer], allKnown)
+          expect(connections()).toMatchObject([{ isConnected: false, endpoint: "client-of-2:1" }])
+          setPeers([{ ...peer, incarnation: incarnationOf(3) }], allKnown)
+          expect(connections()[0]!.endpoint).toBeUndefined()
+        })
+      )
   )
 
   live("export metrics for each peer, until that peer is removed", () =>
@@ -133,28 +135,30 @@ describe("members that dial each other (SPEC §3, §9)", () => {
       )
   )
 
-  live("refuse a copied or rolled-back disk, until its boot count is higher", () =>
-    scoped(
-      Effect.gen(function* () {
-        const one = yield* openMember(1)
-        const twin = { bootCount: 5, openingId: "e".repeat(32) as OpeningId }
-        one.seen.set(incarnationOf(2), twin)
-        const two = yield* openMember(2, { opening: { bootCount: 5 } })
-        introduce(one, two)
-        yield* until(() => refusals(one).length > 0)
-        expect(refusals(one)).toEqual(["diskRolledBack"])
-        expect(one.seen.get(incarnationOf(2))).toEqual(twin)
-        const three = yield* openMember(2, { opening: { bootCount: 6 } })
-        introduce(one, three)
-        yield* until(
-          () => one.post.messages.length > 0,
-          () => three.post.transport.send([numbered(2, 1, 1)])
-        )
-      })
-    )
+  live(
+    "refuse a peer that runs on a copied or rolled-back disk, until its boot count exceeds the last one seen",
+    () =>
+      scoped(
+        Effect.gen(function* () {
+          const one = yield* openMember(1)
+          const twin = { bootCount: 5, openingId: "e".repeat(32) as OpeningId }
+          one.seen.set(incarnationOf(2), twin)
+          const two = yield* openMember(2, { opening: { bootCount: 5 } })
+          introduce(one, two)
+          yield* until(() => refusals(one).length > 0)
+          expect(refusals(one)).toEqual(["diskRolledBack"])
+          expect(one.seen.get(incarnationOf(2))).toEqual(twin)
+          const three = yield* openMember(2, { opening: { bootCount: 6 } })
+          introduce(one, three)
+          yield* until(
+            () => one.post.messages.length > 0,
+            () => three.post.transport.send([numbered(2, 1, 1)])
+          )
+        })
+      )
   )
 
-  live("find each other again when one was away", () =>
+  live("reconnect after one of them restarts on another port", () =>
     scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1)
@@ -236,7 +240,7 @@ describe("a peer that is slow, dead or hostile", () => {
     )
   )
 
-  live("that never greets is hung up on, and dialled again", () =>
+  live("is disconnected and dialled again if it never answers the handshake", () =>
     scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1, { settings: { peerConnectTimeoutMillis: 30 } })
@@ -260,20 +264,22 @@ describe("a peer that is slow, dead or hostile", () => {
       socket.on("close", () => resume(Effect.succeed(Buffer.concat(chunks))))
     })
 
-  live("gets no reply to another protocol, and a refusal for another version", () =>
-    scoped(
-      Effect.gen(function* () {
-        const one = yield* openMember(1, { settings: { peerConnectTimeoutMillis: 200 } })
-        expect(yield* say(one, Buffer.from("GET / HTTP/1.1\r\n\r\n"))).toHaveLength(0)
-        expect(yield* say(one, Frame.header("hello", 1 << 20))).toHaveLength(0)
-        expect(yield* say(one, Buffer.alloc(0))).toHaveLength(0)
-        const greeting = greetingOf(2)
-        greeting[7] = 9
-        const reply = yield* say(one, framed("hello", greeting))
-        const refusal = Handshake.decodeRefusal(reply.subarray(Frame.headerBytes))
-        expect(refusal).toMatchObject({ success: { reason: "protocolUnknown" } })
-      })
-    )
+  live(
+    "gets no reply if it speaks another protocol, and a refusal if it uses an unknown protocol version",
+    () =>
+      scoped(
+        Effect.gen(function* () {
+          const one = yield* openMember(1, { settings: { peerConnectTimeoutMillis: 200 } })
+          expect(yield* say(one, Buffer.from("GET / HTTP/1.1\r\n\r\n"))).toHaveLength(0)
+          expect(yield* say(one, Frame.header("hello", 1 << 20))).toHaveLength(0)
+          expect(yield* say(one, Buffer.alloc(0))).toHaveLength(0)
+          const greeting = greetingOf(2)
+          greeting[7] = 9
+          const reply = yield* say(one, framed("hello", greeting))
+          const refusal = Handshake.decodeRefusal(reply.subarray(Frame.headerBytes))
+          expect(refusal).toMatchObject({ success: { reason: "protocolUnknown" } })
+        })
+      )
   )
 
   live(
@@ -296,7 +302,7 @@ describe("a peer that is slow, dead or hostile", () => {
       )
   )
 
-  live("cannot keep a member out with a thousand silent connections", () =>
+  live("cannot prevent a member from connecting by opening a thousand idle connections", () =>
     scoped(
       Effect.gen(function* () {
         const patient = { peerConnectionsMax: 8, peerConnectTimeoutMillis: 60_000 }
@@ -323,7 +329,7 @@ describe("a peer that is slow, dead or hostile", () => {
     )
   )
 
-  live("that claims one member id after another is reported once", () =>
+  live("is logged as refused only once, even if it claims ten different member ids", () =>
     scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1)
@@ -337,7 +343,7 @@ describe("a peer that is slow, dead or hostile", () => {
   it.live.each<readonly [string, Buffer]>([
     ["a malformed message", Buffer.from("???")],
     ["a snapshot without its bytes", PeerMessages.encode([installSnapshot(2, 1)])]
-  ])("that sends %s after its greeting is hung up on", ([, body]) =>
+  ])("is disconnected if it sends invalid data after its handshake: %s", ([, body]) =>
     scoped(
       Effect.gen(function* () {
         const one = yield* openMember(1)

@@ -87,26 +87,28 @@ describe("a member that joined after this node's last known configuration", () =
     })
   )
 
-  live("is refused without a voucher, or with one for another node or from a stranger", () =>
-    Effect.gen(function* () {
-      const one = yield* lagging()
-      const wrong: ReadonlyArray<readonly [PeerKeys["Service"] | undefined, number]> = [
-        [undefined, 4],
-        [keysOf(), 4],
-        [keysOf(new Map(), [voucherOf(5, 2), voucherOf(4, 9)]), 4],
-        // This node has the voucher of another member, but its own key.
-        [keysOf(new Map(), [voucherOf(4, 2)]), 9]
-      ]
-      for (const [keys, keyOf] of wrong) {
-        const four = yield* newer(one, keys, keyOf)
-        yield* until(() => reasons(four).length > 0)
-        expect(reasons(four)).toEqual(["notVouched"])
-      }
-      expect(one.post.messages).toEqual([])
-    })
+  live(
+    "is refused if its voucher is missing, is for another node, or is signed by an unknown node",
+    () =>
+      Effect.gen(function* () {
+        const one = yield* lagging()
+        const wrong: ReadonlyArray<readonly [PeerKeys["Service"] | undefined, number]> = [
+          [undefined, 4],
+          [keysOf(), 4],
+          [keysOf(new Map(), [voucherOf(5, 2), voucherOf(4, 9)]), 4],
+          // This node has the voucher of another member, but its own key.
+          [keysOf(new Map(), [voucherOf(4, 2)]), 9]
+        ]
+        for (const [keys, keyOf] of wrong) {
+          const four = yield* newer(one, keys, keyOf)
+          yield* until(() => reasons(four).length > 0)
+          expect(reasons(four)).toEqual(["notVouched"])
+        }
+        expect(one.post.messages).toEqual([])
+      })
   )
 
-  live("is refused while no member confirms it, and accepted once one does", () =>
+  live("is refused despite its voucher until a known member confirms its membership", () =>
     Effect.gen(function* () {
       let standing: MembershipVerdict | undefined
       const one = yield* lagging(keysOf(), () => Effect.sync(() => standing))
@@ -127,7 +129,7 @@ describe("a member that joined after this node's last known configuration", () =
     })
   )
 
-  live("can vouch for a later member while it is accepted itself", () =>
+  live("can, once accepted, sign a voucher that makes this node accept an even newer member", () =>
     Effect.gen(function* () {
       const one = yield* lagging()
       const four = yield* newer(one, keysOf(new Map(), [voucherOf(4, 2)]))
@@ -152,32 +154,36 @@ describe("a member that joined after this node's last known configuration", () =
 })
 
 describe("a newcomer that is known only by a voucher", () => {
-  live("gets no further voucher, and is refused once its signer is removed", () =>
-    Effect.gen(function* () {
-      const one = yield* lagging()
-      const keys = keysOf(new Map(), [voucherOf(4, 2)])
-      const four = yield* newer(one, keys)
-      yield* speaks(four, one)
-      expect(keys.vouchers()).toEqual([voucherOf(4, 2)])
-      // Member 2 is removed, and member 3 is added.
-      one.post.transport.setPeers([pinned(3, 1)], { nextMemberId: member(4), isPinned: true })
-      yield* until(() => reasons(four).length > 0)
-      expect(reasons(four)).toEqual(["notVouched"])
-      expect(one.post.transport.connections().map(({ peer }) => peer)).toEqual([3])
-    })
+  live(
+    "gets no voucher from the node that accepts it, and is refused once the member that signed its voucher is removed",
+    () =>
+      Effect.gen(function* () {
+        const one = yield* lagging()
+        const keys = keysOf(new Map(), [voucherOf(4, 2)])
+        const four = yield* newer(one, keys)
+        yield* speaks(four, one)
+        expect(keys.vouchers()).toEqual([voucherOf(4, 2)])
+        // Member 2 is removed, and member 3 is added.
+        one.post.transport.setPeers([pinned(3, 1)], { nextMemberId: member(4), isPinned: true })
+        yield* until(() => reasons(four).length > 0)
+        expect(reasons(four)).toEqual(["notVouched"])
+        expect(one.post.transport.connections().map(({ peer }) => peer)).toEqual([3])
+      })
   )
 
-  live("gets a voucher from this node once its member row is applied", () =>
-    Effect.gen(function* () {
-      const one = yield* lagging()
-      const keys = keysOf(new Map(), [voucherOf(4, 2)])
-      const four = yield* newer(one, keys)
-      yield* speaks(four, one)
-      const rows = [pinned(2, 1), pinned(4, four.address.port)]
-      one.post.transport.setPeers(rows, { nextMemberId: member(5), isPinned: true })
-      yield* until(() => keys.vouchers().length > 1)
-      expect(keys.vouchers()).toEqual([voucherOf(4, 2), voucherOf(4, 1)])
-    })
+  live(
+    "gets a voucher from the accepting node once that node's configuration lists it as a member",
+    () =>
+      Effect.gen(function* () {
+        const one = yield* lagging()
+        const keys = keysOf(new Map(), [voucherOf(4, 2)])
+        const four = yield* newer(one, keys)
+        yield* speaks(four, one)
+        const rows = [pinned(2, 1), pinned(4, four.address.port)]
+        one.post.transport.setPeers(rows, { nextMemberId: member(5), isPinned: true })
+        yield* until(() => keys.vouchers().length > 1)
+        expect(keys.vouchers()).toEqual([voucherOf(4, 2), voucherOf(4, 1)])
+      })
   )
 
   live("gets no voucher while the members have no pins", () =>
@@ -205,33 +211,35 @@ live("a joining node refuses a removed member that its replayed log still lists"
   })
 )
 
-live("a member answers capability challenges only from members", () =>
-  Effect.gen(function* () {
-    let questionCount = 0
-    const capability: Capability["Service"] = {
-      answer: () =>
-        Effect.suspend(() => {
-          questionCount += 1
-          return Effect.never
-        })
-    }
-    const settings = { peerConnectTimeoutMillis: 200 }
-    const one = yield* openMember(1, { keyOf: 1, capability, settings })
-    one.post.transport.setPeers([pinned(2, 1)], { nextMemberId: member(3), isPinned: true })
-    const { clusterId, incarnation, nodeName } = openingOf(1)
-    const row = { nodeName, incarnation, address: one.address, pin: identityOf(1).pin }
-    const question = { requestId: 5n, nonce: Buffer.alloc(32), clusterId, keys: [] }
-    const ask = (keyOf: number) =>
-      Effect.flatMap(MemberChallenge, (challenges) =>
-        Effect.flip(challenges.ask({ ...row, memberId: undefined }, question))
-      ).pipe(
-        Effect.provide(Layer.fresh(MemberChallengeSocket.layer)),
-        Effect.provideService(NodeIdentity, identityOf(keyOf))
-      )
-    expect([yield* ask(9), questionCount]).toEqual(["silent", 0])
-    // The member never answers, so the caller asks four times.
-    expect([yield* ask(2), questionCount]).toEqual(["silent", 4])
-  })
+live(
+  "a member ignores a capability challenge (a query of what it supports) unless the sender has a member's node key",
+  () =>
+    Effect.gen(function* () {
+      let questionCount = 0
+      const capability: Capability["Service"] = {
+        answer: () =>
+          Effect.suspend(() => {
+            questionCount += 1
+            return Effect.never
+          })
+      }
+      const settings = { peerConnectTimeoutMillis: 200 }
+      const one = yield* openMember(1, { keyOf: 1, capability, settings })
+      one.post.transport.setPeers([pinned(2, 1)], { nextMemberId: member(3), isPinned: true })
+      const { clusterId, incarnation, nodeName } = openingOf(1)
+      const row = { nodeName, incarnation, address: one.address, pin: identityOf(1).pin }
+      const question = { requestId: 5n, nonce: Buffer.alloc(32), clusterId, keys: [] }
+      const ask = (keyOf: number) =>
+        Effect.flatMap(MemberChallenge, (challenges) =>
+          Effect.flip(challenges.ask({ ...row, memberId: undefined }, question))
+        ).pipe(
+          Effect.provide(Layer.fresh(MemberChallengeSocket.layer)),
+          Effect.provideService(NodeIdentity, identityOf(keyOf))
+        )
+      expect([yield* ask(9), questionCount]).toEqual(["silent", 0])
+      // The member never answers, so the caller asks four times.
+      expect([yield* ask(2), questionCount]).toEqual(["silent", 4])
+    })
 )
 
 live("members exchange vouchers, and each stores the voucher for its own key", () =>
@@ -249,22 +257,24 @@ live("members exchange vouchers, and each stores the voucher for its own key", (
   })
 )
 
-live("a node that missed a key change accepts a member that joined after that change", () =>
-  Effect.gen(function* () {
-    // Member 2 has replaced its key with key 22. Member 1 knows only the previous key.
-    const one = yield* lagging()
-    const two = yield* openMember(2, { keyOf: 22, previousKeyOf: 2, keys: keysOf() })
-    const keys = keysOf()
-    const four = yield* openMember(4, { keyOf: 4, keys })
-    const configuration = { nextMemberId: member(5), isPinned: true }
-    const rowOfTwo = { ...pinned(2, two.address.port), pin: identityOf(22).pin }
-    two.post.transport.setPeers([pinned(4, four.address.port)], configuration)
-    four.post.transport.setPeers([rowOfTwo], configuration)
-    yield* speaks(four, two)
-    expect(keys.vouchers()).toEqual([voucherOf(4, 22), voucherOf(4, 2)])
-    four.post.transport.setPeers([rowOfTwo, pinned(1, one.address.port)], configuration)
-    yield* speaks(four, one)
-  })
+live(
+  "a node that missed a member's change of node key accepts a newcomer, because that member signs vouchers with its old key too",
+  () =>
+    Effect.gen(function* () {
+      // Member 2 has replaced its key with key 22. Member 1 knows only the previous key.
+      const one = yield* lagging()
+      const two = yield* openMember(2, { keyOf: 22, previousKeyOf: 2, keys: keysOf() })
+      const keys = keysOf()
+      const four = yield* openMember(4, { keyOf: 4, keys })
+      const configuration = { nextMemberId: member(5), isPinned: true }
+      const rowOfTwo = { ...pinned(2, two.address.port), pin: identityOf(22).pin }
+      two.post.transport.setPeers([pinned(4, four.address.port)], configuration)
+      four.post.transport.setPeers([rowOfTwo], configuration)
+      yield* speaks(four, two)
+      expect(keys.vouchers()).toEqual([voucherOf(4, 22), voucherOf(4, 2)])
+      four.post.transport.setPeers([rowOfTwo, pinned(1, one.address.port)], configuration)
+      yield* speaks(four, one)
+    })
 )
 
 live("a node stores only vouchers for its own key, and at most two from one handshake", () =>
@@ -286,15 +296,17 @@ live("a node stores only vouchers for its own key, and at most two from one hand
   })
 )
 
-live("a member whose row has no pin yet must match the pin received at admission", () =>
-  Effect.gen(function* () {
-    const admissionPins = new Map([[member(2), identityOf(2).pin]])
-    const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
-    const impostor = yield* openMember(2, { keyOf: 9 })
-    one.post.transport.setPeers([peerOf(2, impostor.address.port)], allKnown)
-    impostor.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
-    yield* until(() => reasons(one).length > 0)
-    expect(reasons(one)).toEqual(["otherKey"])
-    expect(impostor.post.messages).toEqual([])
-  })
+live(
+  "if the configuration has no pin for a member yet, a node refuses a key that differs from the pin it received when joining",
+  () =>
+    Effect.gen(function* () {
+      const admissionPins = new Map([[member(2), identityOf(2).pin]])
+      const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
+      const impostor = yield* openMember(2, { keyOf: 9 })
+      one.post.transport.setPeers([peerOf(2, impostor.address.port)], allKnown)
+      impostor.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
+      yield* until(() => reasons(one).length > 0)
+      expect(reasons(one)).toEqual(["otherKey"])
+      expect(impostor.post.messages).toEqual([])
+    })
 )
