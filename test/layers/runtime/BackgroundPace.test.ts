@@ -70,7 +70,7 @@ it.effect.each([
   [100, {}, 0.1],
   [5_000, { factorMax: 1 }, 0.5]
 ] as const)(
-  "a background job's share of time follows the request rate, for any step length: %j",
+  "a background job gets less of the time as client requests increase, for short and long steps ([requests per second, options, expected share]: %j)",
   ([rate, options, share]) =>
     Effect.gen(function* () {
       for (const stepMillis of [20, 100]) {
@@ -144,7 +144,7 @@ describe("on the system clock, a background job's step of 100 ms", () => {
     }
   }
 
-  it("is followed by a shorter pause if part of the step was spent waiting", () => {
+  it("is followed by a shorter pause if the event loop was idle for part of the step", () => {
     expect(restAfter({ rate: 160, waitMillis: 0 })).toBe(400)
     expect(restAfter({ rate: 160, waitMillis: 50 })).toBe(150)
   })

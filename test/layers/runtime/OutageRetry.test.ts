@@ -9,39 +9,46 @@ import * as OutageRetry from "../../../src/layers/runtime/OutageRetry.ts"
 
 const notLeader = new NotLeader({ leader: undefined, detail: "nobody leads" })
 
-it.effect("retries during an outage until it succeeds, and reports the cause once a minute", () => {
-  const told: Array<string> = []
-  return Effect.gen(function* () {
-    let isOver = false
-    const asked = Effect.suspend(() => (isOver ? Effect.succeed("answer") : Effect.fail(notLeader)))
-    const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(asked))
-    for (let second = 0; second < 150; second++) yield* TestClock.adjust("1 second")
-    expect(told).toHaveLength(3)
-    expect(told[0]).toMatch(/nobody leads.*; retrying until there is an answer/)
-    isOver = true
-    yield* TestClock.adjust("1 second")
-    expect(yield* Fiber.join(waiting)).toBe("answer")
-  }).pipe(
-    Effect.provideService(OutageRetry.OutageReport, (message) =>
-      Effect.sync(() => told.push(message))
+it.effect(
+  "retryDuringOutage retries a call while there is no leader until it succeeds, and reports the cause once a minute",
+  () => {
+    const told: Array<string> = []
+    return Effect.gen(function* () {
+      let isOver = false
+      const asked = Effect.suspend(() =>
+        isOver ? Effect.succeed("answer") : Effect.fail(notLeader)
+      )
+      const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(asked))
+      for (let second = 0; second < 150; second++) yield* TestClock.adjust("1 second")
+      expect(told).toHaveLength(3)
+      expect(told[0]).toMatch(/nobody leads.*; retrying until there is an answer/)
+      isOver = true
+      yield* TestClock.adjust("1 second")
+      expect(yield* Fiber.join(waiting)).toBe("answer")
+    }).pipe(
+      Effect.provideService(OutageRetry.OutageReport, (message) =>
+        Effect.sync(() => told.push(message))
+      )
     )
-  )
-})
+  }
+)
 
-it.effect("keeps retrying while a node is shut down", () =>
-  Effect.gen(function* () {
-    const stopped = new NodeStopped({ reason: "it is shutting down", nodeName: "n1" as never })
-    const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(Effect.fail(stopped)))
-    for (let second = 0; second < 300; second++) yield* TestClock.adjust("1 second")
-    expect(waiting.pollUnsafe()).toBeUndefined()
-    yield* Fiber.interrupt(waiting)
-  })
+it.effect(
+  "retryDuringOutage keeps retrying a call that fails because a node is shutting down",
+  () =>
+    Effect.gen(function* () {
+      const stopped = new NodeStopped({ reason: "it is shutting down", nodeName: "n1" as never })
+      const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(Effect.fail(stopped)))
+      for (let second = 0; second < 300; second++) yield* TestClock.adjust("1 second")
+      expect(waiting.pollUnsafe()).toBeUndefined()
+      yield* Fiber.interrupt(waiting)
+    })
 )
 
 it.effect.each([
   new NodeStopped({ reason: "a bug" }),
   new LeaseUnknown({ leaseId: "ab".repeat(16) as never })
-])("does not retry a permanent failure: $_tag", (failure) =>
+])("retryDuringOutage does not retry a permanent failure: $_tag", (failure) =>
   Effect.gen(function* () {
     expect(yield* Effect.flip(OutageRetry.retryDuringOutage(Effect.fail(failure)))).toBe(failure)
   })

@@ -28,7 +28,7 @@ import { servedNode } from "../../support/ServedNode.ts"
 
 const temporaryDirectory = TemporaryDirectory.make("path-text")
 
-it("hides a key that was passed as a path, in every encoding", () => {
+it("a message hides an encryption key that was passed instead of a path, whether in hex, base64 or another encoding", () => {
   for (let seed = 0; seed < 1_000; seed++) {
     const key = createHash("sha256").update(`${seed}`).digest()
     const encodings = ["hex", "base64", "base64url", "utf8"] as const
@@ -134,28 +134,30 @@ it.live.each(Object.entries(calls))(
     })
 )
 
-it.live("no command prints content that it got instead of a path", () =>
-  Effect.gen(function* () {
-    const at = `--endpoint ${(yield* servedNode).address}`
-    for (const line of [
-      `kv import ${at} --format env --in`,
-      `kv txn ${at} --file`,
-      `kv put k ${at} --file`,
-      "status --access",
-      "status --config",
-      "snapshot inspect",
-      "snapshot verify",
-      "encryption recovery verify --kek-file",
-      "encryption recovery verify --kek-env"
-    ]) {
-      const { code, stderr, stdout } = yield* CommandInProcess.run([
-        "--json",
-        ...line.split(" "),
-        text
-      ])
-      expect(code, line).not.toBe(0)
-      expect(stdout + stderr, line).toContain("not shown")
-      expect(stdout + stderr, line).not.toContain("canary")
-    }
-  })
+it.live(
+  "a CLI command that gets a file's content instead of its path fails without printing that content",
+  () =>
+    Effect.gen(function* () {
+      const at = `--endpoint ${(yield* servedNode).address}`
+      for (const line of [
+        `kv import ${at} --format env --in`,
+        `kv txn ${at} --file`,
+        `kv put k ${at} --file`,
+        "status --access",
+        "status --config",
+        "snapshot inspect",
+        "snapshot verify",
+        "encryption recovery verify --kek-file",
+        "encryption recovery verify --kek-env"
+      ]) {
+        const { code, stderr, stdout } = yield* CommandInProcess.run([
+          "--json",
+          ...line.split(" "),
+          text
+        ])
+        expect(code, line).not.toBe(0)
+        expect(stdout + stderr, line).toContain("not shown")
+        expect(stdout + stderr, line).not.toContain("canary")
+      }
+    })
 )

@@ -11,17 +11,21 @@ import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 
 describe("Periodic.every", () => {
-  it.effect("pauses before each run, and stops with its scope", () =>
-    Effect.gen(function* () {
-      const starts: Array<number> = []
-      const task = Effect.gen(function* () {
-        starts.push(yield* Clock.currentTimeMillis)
-        yield* Effect.sleep(5)
+  it.effect(
+    "waits for the interval before each execution of its task, and stops when its scope closes",
+    () =>
+      Effect.gen(function* () {
+        const starts: Array<number> = []
+        const task = Effect.gen(function* () {
+          starts.push(yield* Clock.currentTimeMillis)
+          yield* Effect.sleep(5)
+        })
+        yield* Effect.scoped(
+          Effect.andThen(Periodic.every("a task", 10, task), TestClock.adjust(42))
+        )
+        yield* TestClock.adjust(100)
+        expect(starts).toEqual([10, 25, 40])
       })
-      yield* Effect.scoped(Effect.andThen(Periodic.every("a task", 10, task), TestClock.adjust(42)))
-      yield* TestClock.adjust(100)
-      expect(starts).toEqual([10, 25, 40])
-    })
   )
 })
 
@@ -30,28 +34,30 @@ const damage = new RecordCorrupted({ record: "state", groupId, reason: "inconsis
 
 it.effect.each([
   { name: "a defect", end: Effect.die("thrown"), shown: ["a task"], lineCount: 5, marks: [] },
-  { name: "damage", end: Effect.die(damage), shown: [], lineCount: 0, marks: ["read"] },
-  { name: "a joined interruption", end: Effect.interrupt, shown: [], lineCount: 0, marks: [] }
-])("a task starts again after $name, with pauses that double", ({ end, lineCount, marks, shown }) =>
-  Effect.gen(function* () {
-    const { counters, recentEvents } = yield* Telemetry
-    const seconds: Array<number> = []
-    const reasons = new Set<string>()
-    const task = Effect.flatMap(Clock.currentTimeMillis, (millis) =>
-      seconds.push(millis / 1_000) < 9 ? end : Effect.void
+  { name: "RecordCorrupted", end: Effect.die(damage), shown: [], lineCount: 0, marks: ["read"] },
+  { name: "an interruption from within", end: Effect.interrupt, shown: [], lineCount: 0, marks: [] }
+])(
+  "Periodic.fork restarts a task that ends with $name, and doubles the delay each time, up to a minute",
+  ({ end, lineCount, marks, shown }) =>
+    Effect.gen(function* () {
+      const { counters, recentEvents } = yield* Telemetry
+      const seconds: Array<number> = []
+      const reasons = new Set<string>()
+      const task = Effect.flatMap(Clock.currentTimeMillis, (millis) =>
+        seconds.push(millis / 1_000) < 9 ? end : Effect.void
+      )
+      const mark = { set: (reason: string) => reasons.add(reason) }
+      yield* Effect.provideService(Periodic.fork("a task", task), DamageMark, mark as never)
+      yield* TestClock.adjust("1 hour")
+      expect(seconds).toEqual([0, 1, 3, 7, 15, 31, 63, 123, 183])
+      expect([...reasons]).toEqual(marks)
+      expect(recentEvents()).toEqual(Array(lineCount).fill(expect.stringContaining("thrown")))
+      expect([1, 25].map((hours) => counters.failedTasks.recent(hours * 3_600_000))).toEqual([
+        shown,
+        []
+      ])
+    }).pipe(
+      Effect.provide(TelemetryLive.layer({ nodeName: "n1" as NodeName, groupId })),
+      Effect.provide(Logger.layer([]))
     )
-    const mark = { set: (reason: string) => reasons.add(reason) }
-    yield* Effect.provideService(Periodic.fork("a task", task), DamageMark, mark as never)
-    yield* TestClock.adjust("1 hour")
-    expect(seconds).toEqual([0, 1, 3, 7, 15, 31, 63, 123, 183])
-    expect([...reasons]).toEqual(marks)
-    expect(recentEvents()).toEqual(Array(lineCount).fill(expect.stringContaining("thrown")))
-    expect([1, 25].map((hours) => counters.failedTasks.recent(hours * 3_600_000))).toEqual([
-      shown,
-      []
-    ])
-  }).pipe(
-    Effect.provide(TelemetryLive.layer({ nodeName: "n1" as NodeName, groupId })),
-    Effect.provide(Logger.layer([]))
-  )
 )

@@ -27,9 +27,9 @@ const deadlineMillis = 3_000
 const settings = { proposalTimeoutMillis: deadlineMillis }
 const key = Buffer.from("key")
 
-describe("a paused process", () => {
+describe("RunningClock, which does not count the time in which the process is paused,", () => {
   it.live(
-    "does not time out the pending calls of its node and its client, even if the pause outlasts their deadlines",
+    "keeps the pending calls of a node and a client from timing out, even if a pause outlasts their deadlines",
     () => {
       const disk = new MemoryDisk()
       return Effect.gen(function* () {
@@ -88,7 +88,7 @@ describe("a paused process", () => {
     }
   )
 
-  it.live("still ends a wait that gets no answer", () =>
+  it.live("still times out an effect that never completes, after a pause", () =>
     Effect.gen(function* () {
       const waiting = yield* start(RunningClock.timeoutOption(Effect.never, 600))
       yield* pause(700)
@@ -96,7 +96,7 @@ describe("a paused process", () => {
     })
   )
 
-  it.effect("does not mistake a step of a test clock for a pause", () =>
+  it.effect("counts a jump of the TestClock as elapsed time, and not as a pause", () =>
     Effect.gen(function* () {
       const before = yield* RunningClock.nowMillis
       yield* TestClock.adjust(60_000)

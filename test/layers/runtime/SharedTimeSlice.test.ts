@@ -20,8 +20,8 @@ const slowClock = Clock.clockWith((clock) => {
   })
 })
 
-describe("a shared time slice", () => {
-  it.live("yields to the event loop between the turns of many workers", () =>
+describe("SharedTimeSlice, which lets workers take turns on the thread,", () => {
+  it.live("yields to the event loop after each turn if ten workers compete", () =>
     Effect.gen(function* () {
       const thread = yield* Effect.provideServiceEffect(
         SharedTimeSlice.make,
@@ -55,7 +55,7 @@ describe("a shared time slice", () => {
     })
   )
 
-  it.live("passes to the next worker after a failure", () =>
+  it.live("runs the next worker after a worker fails", () =>
     Effect.gen(function* () {
       const thread = yield* SharedTimeSlice.make
       expect(yield* Effect.flip(thread.run(() => Effect.fail("no")))).toBe("no")

@@ -41,24 +41,26 @@ const givesWay = (effect: Effect.Effect<void>) =>
     return gaveWay
   })
 
-describe("work in portions", () => {
-  it.effect("pauses once it has used its time slice, and then starts a new slice", () =>
-    Effect.gen(function* () {
-      const { clock, slow } = yield* slowClock
-      slow.millisPerLook = TimeSlice.workMillisMax / 2
-      const turn = new TimeSlice.TimeSlice(clock)
-      const looks = turn.portion((isOver) => [isOver(), isOver(), isOver()])
-      expect(looks).toEqual([false, true, true])
-      expect(yield* givesWay(turn.pause)).toBe(true)
-      expect(yield* givesWay(turn.pause)).toBe(false)
-      turn.portion(() => {})
-      expect(yield* givesWay(turn.pause), "half the time").toBe(false)
-      turn.portion(() => {})
-      expect(yield* givesWay(turn.pause), "what is left of it").toBe(true)
-    })
+describe("TimeSlice, which splits up long synchronous work,", () => {
+  it.effect(
+    "yields to other fibers once the work has used up its time slice, and then starts a new slice",
+    () =>
+      Effect.gen(function* () {
+        const { clock, slow } = yield* slowClock
+        slow.millisPerLook = TimeSlice.workMillisMax / 2
+        const turn = new TimeSlice.TimeSlice(clock)
+        const looks = turn.portion((isOver) => [isOver(), isOver(), isOver()])
+        expect(looks).toEqual([false, true, true])
+        expect(yield* givesWay(turn.pause)).toBe(true)
+        expect(yield* givesWay(turn.pause)).toBe(false)
+        turn.portion(() => {})
+        expect(yield* givesWay(turn.pause), "half the time").toBe(false)
+        turn.portion(() => {})
+        expect(yield* givesWay(turn.pause), "what is left of it").toBe(true)
+      })
   )
 
-  it.effect("does not pause while no time passes", () =>
+  it.effect("does not yield to other fibers if the work has taken no time", () =>
     Effect.gen(function* () {
       const turn = yield* TimeSlice.make
       for (let portions = 0; portions < 100; portions++) turn.portion(() => {})
@@ -66,7 +68,7 @@ describe("work in portions", () => {
     })
   )
 
-  it.effect("a node yields to other work while it replays a long log at its start", () => {
+  it.effect("lets other fibers run while a starting node replays a long log", () => {
     const disk = new MemoryDisk()
     const filled = Effect.gen(function* () {
       yield* ready
