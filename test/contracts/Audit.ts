@@ -173,9 +173,9 @@ const planted: Readonly<Record<string, (reader: StoredReader) => StoredReader>> 
 }
 
 export function suite(name: string, make: () => AuditedNode): void {
-  describe(`an audit: ${name}`, () => {
+  describe(`the plaintext audit (${name})`, () => {
     it.live(
-      "reports the plaintext that a disk search finds, unlike an audit with a planted bug",
+      "reports the plaintext that a byte search of the disk finds, and gives different totals if a bug is planted in it",
       () => {
         const node = make()
         return Effect.gen(function* () {

@@ -118,7 +118,7 @@ export function describeKvStore<E>(
         ])
       }))
 
-    test("a transaction compares, then does one branch, under one revision", (store) =>
+    test("a transaction checks its conditions, then runs either its success or its failure operations under one revision", (store) =>
       Effect.gen(function* () {
         const swap: TxnOptions = {
           compares: [
@@ -153,7 +153,7 @@ export function describeKvStore<E>(
         })
       }))
 
-    test("returns at most 10,000 entries a page, and the rest in the next page", (store) =>
+    test("a range read returns at most 10,000 keys in a page, and the rest in the next page", (store) =>
       Effect.gen(function* () {
         yield* putAll(store, numbered(10_050, bytes("v")))
         const pages = yield* collect(store, { span: prefix("k"), limit: Limits.rangeEntriesMax })
@@ -166,7 +166,7 @@ export function describeKvStore<E>(
         assert.strictEqual(new Set(keys).size, 10_050)
       }))
 
-    test("returns at most 4 MiB for a page or a transaction", (store) =>
+    test("a page of a range read, or a transaction, returns at most 4 MiB", (store) =>
       Effect.gen(function* () {
         const largest = new Uint8Array(Limits.valueBytesMax)
         for (const key of ["a", "b", "c", "d"]) yield* store.put(bytes(key), largest)

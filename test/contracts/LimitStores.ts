@@ -79,7 +79,7 @@ export function describeRateLimiterStore(name: string, programs: Programs): void
         }
       }))
 
-    test("delays calls into later windows", (first, second, adjust) =>
+    test("with `onExceeded: delay` makes calls over the limit wait for a later time window", (first, second, adjust) =>
       Effect.gen(function* () {
         const delayed = { onExceeded: "delay", tokens: 3 } as const
         expect(yield* consume(first, delayed)).toBe("0 left")
@@ -198,7 +198,7 @@ export function describeCircuitBreakerStore(name: string, programs: Programs): v
   const rateTest = testOf(programs, ({ circuits }) => breakerOf(circuits, { tripPolicy }))
 
   describe(`a circuit breaker on ${name}`, () => {
-    test("opens after failures in a row, whichever program had them", (first, second, adjust) =>
+    test("opens after consecutive failures, even if they happened in different programs that share the breaker", (first, second, adjust) =>
       Effect.gen(function* () {
         for (const work of [bad, good, bad]) yield* through(first, work)
         expect(yield* second.state("a")).toEqual({ _tag: "Closed", key: "a" })
@@ -209,13 +209,15 @@ export function describeCircuitBreakerStore(name: string, programs: Programs): v
         expect(yield* first.state("b")).toEqual({ _tag: "Closed", key: "b" })
       }))
 
-    rateTest("opens at a rate of failures among the latest calls", (first, second) =>
-      Effect.gen(function* () {
-        for (const work of [bad, bad]) yield* through(first, work)
-        for (const work of [good, good, bad, bad]) yield* through(second, work)
-        expect(yield* through(first, bad)).toBe("bad")
-        expect(yield* through(second, good)).toBe("open 1000")
-      })
+    rateTest(
+      "opens when the failure rate among the latest calls reaches its threshold",
+      (first, second) =>
+        Effect.gen(function* () {
+          for (const work of [bad, bad]) yield* through(first, work)
+          for (const work of [good, good, bad, bad]) yield* through(second, work)
+          expect(yield* through(first, bad)).toBe("bad")
+          expect(yield* through(second, good)).toBe("open 1000")
+        })
     )
 
     test("allows one trial call while it is half-open, and another if that call is interrupted", (first, second, adjust) =>

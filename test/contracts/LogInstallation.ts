@@ -84,17 +84,19 @@ export function suite(name: string, makeStores: MakeStores): void {
     })
   }
 
-  describe(`installing a snapshot in the log: ${name}`, () => {
+  describe(`installing a snapshot in the log store (${name})`, () => {
     it.live("empties the log if the snapshot is beyond its end", () =>
       Effect.map(installing(10, 4, snapshotAt(50, 3)), (now) =>
         expect(now).toEqual({ first: 51, last: 50, readable: [], commit: 50 })
       )
     )
 
-    it.live("keeps the later entries if the snapshot matches an entry", () =>
-      Effect.map(installing(10, 4, snapshotAt(7, 1)), (now) =>
-        expect(now).toEqual({ first: 8, last: 10, readable: [8, 9, 10], commit: 7 })
-      )
+    it.live(
+      "keeps the later entries if the log has an entry with the snapshot's index and term",
+      () =>
+        Effect.map(installing(10, 4, snapshotAt(7, 1)), (now) =>
+          expect(now).toEqual({ first: 8, last: 10, readable: [8, 9, 10], commit: 7 })
+        )
     )
 
     it.live("drops all entries if the snapshot conflicts with an entry", () =>
@@ -103,14 +105,16 @@ export function suite(name: string, makeStores: MakeStores): void {
       )
     )
 
-    it.live("keeps a higher commit index, and works on an empty log", () =>
-      Effect.gen(function* () {
-        expect(yield* installing(10, 9, snapshotAt(7, 1))).toMatchObject({ last: 10, commit: 9 })
-        expect(yield* installing(0, 0, snapshotAt(7, 1))).toMatchObject({ last: 7, commit: 7 })
-      })
+    it.live(
+      "keeps a commit index that is above the snapshot's index, and works on an empty log",
+      () =>
+        Effect.gen(function* () {
+          expect(yield* installing(10, 9, snapshotAt(7, 1))).toMatchObject({ last: 10, commit: 9 })
+          expect(yield* installing(0, 0, snapshotAt(7, 1))).toMatchObject({ last: 7, commit: 7 })
+        })
     )
 
-    it.live("marks the file as scrubbed only if it has never held an entry", () => {
+    it.live("marks the log file as scrubbed only if that file has never held an entry", () => {
       const firstHeldAfter = (filled: number) =>
         Effect.gen(function* () {
           yield* fill(filled, 0)
@@ -132,34 +136,40 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     )
 
-    it.live("stores the hard state too, and raises its commit index to the snapshot", () => {
-      const stores = makeStores()
-      const hardState = { term: 8 as Term, vote: undefined, commit: at(2) }
-      return Effect.gen(function* () {
-        const log = yield* RaftLogStore
-        yield* log.install(snapshotAt(7, 5, { hardState, cutover: at(6) }))
-        expect(log.hardState()).toEqual({ term: 8, vote: undefined, commit: 7 })
-        expect(log.snapshotPointer()).toEqual({ index: 7, term: 5, cutover: 6, generation: 1 })
-      }).pipe(Effect.provide(stores.open()))
-    })
-
-    it.live("lowers a commit index that points to entries that are not written yet", () => {
-      const stores = makeStores()
-      const hardState = { term: 8 as Term, vote: undefined, commit: at(9) }
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          yield* fill(5, 2)
-          yield* install(snapshotAt(7, 5, { hardState }))
+    it.live(
+      "also stores the given hard state, with its commit index raised to the snapshot's index",
+      () => {
+        const stores = makeStores()
+        const hardState = { term: 8 as Term, vote: undefined, commit: at(2) }
+        return Effect.gen(function* () {
+          const log = yield* RaftLogStore
+          yield* log.install(snapshotAt(7, 5, { hardState, cutover: at(6) }))
+          expect(log.hardState()).toEqual({ term: 8, vote: undefined, commit: 7 })
+          expect(log.snapshotPointer()).toEqual({ index: 7, term: 5, cutover: 6, generation: 1 })
         }).pipe(Effect.provide(stores.open()))
-        const now = yield* Effect.provide(shape, stores.open())
-        expect(now).toEqual({ first: 8, last: 7, readable: [], commit: 7 })
-        const { term } = yield* Effect.provide(
-          Effect.map(RaftLogStore, (log) => log.hardState()),
-          stores.open()
-        )
-        expect(term).toBe(8)
-      })
-    })
+      }
+    )
+
+    it.live(
+      "lowers the given commit index to the snapshot's index if the entries after the snapshot are not stored yet",
+      () => {
+        const stores = makeStores()
+        const hardState = { term: 8 as Term, vote: undefined, commit: at(9) }
+        return Effect.gen(function* () {
+          yield* Effect.gen(function* () {
+            yield* fill(5, 2)
+            yield* install(snapshotAt(7, 5, { hardState }))
+          }).pipe(Effect.provide(stores.open()))
+          const now = yield* Effect.provide(shape, stores.open())
+          expect(now).toEqual({ first: 8, last: 7, readable: [], commit: 7 })
+          const { term } = yield* Effect.provide(
+            Effect.map(RaftLogStore, (log) => log.hardState()),
+            stores.open()
+          )
+          expect(term).toBe(8)
+        })
+      }
+    )
 
     it.live(
       "records the state's generation, which survives later compactions and a restart along with the cutover index",
@@ -182,25 +192,28 @@ export function suite(name: string, makeStores: MakeStores): void {
       }
     )
 
-    it.live("is a defect if it moves the log backwards, or drops committed entries", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        yield* fill(20, 10)
-        const log = yield* RaftLogStore
-        yield* log.install(snapshotAt(7, 1, { cutover: at(3) }))
-        const generation = 2 as StateGeneration
-        for (const wrong of [
-          snapshotAt(6, 1, { generation, cutover: at(3) }),
-          snapshotAt(8, 1, { cutover: at(3) }),
-          snapshotAt(8, 1, { generation, cutover: at(4) }),
-          snapshotAt(9, 2, { generation, cutover: at(3) })
-        ]) {
-          const exit = yield* Effect.exit(log.install(wrong))
-          expect(JSON.stringify(exit)).toContain("Invariant")
-        }
-        expect(yield* shape).toMatchObject({ first: 8, last: 20, commit: 10 })
-      }).pipe(Effect.provide(stores.open()))
-    })
+    it.live(
+      "fails with a defect if it would move the log backwards or drop committed entries",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          yield* fill(20, 10)
+          const log = yield* RaftLogStore
+          yield* log.install(snapshotAt(7, 1, { cutover: at(3) }))
+          const generation = 2 as StateGeneration
+          for (const wrong of [
+            snapshotAt(6, 1, { generation, cutover: at(3) }),
+            snapshotAt(8, 1, { cutover: at(3) }),
+            snapshotAt(8, 1, { generation, cutover: at(4) }),
+            snapshotAt(9, 2, { generation, cutover: at(3) })
+          ]) {
+            const exit = yield* Effect.exit(log.install(wrong))
+            expect(JSON.stringify(exit)).toContain("Invariant")
+          }
+          expect(yield* shape).toMatchObject({ first: 8, last: 20, commit: 10 })
+        }).pipe(Effect.provide(stores.open()))
+      }
+    )
 
     it.live("removes the replaced entries at the next start if a crash has left them", () => {
       const stores = makeStores()

@@ -45,7 +45,7 @@ const refusal = (stores: DurableStores) =>
 const entry = (index: number) => ({ _tag: "Entry", index }) as const
 
 export function suite(name: string, makeStores: MakeStores): void {
-  describe(`the opening of a log: ${name}`, () => {
+  describe(`opening a log store (${name})`, () => {
     for (const index of [1, 3, 5]) {
       it.live(`fails and names the entry if entry ${index} of 5 is missing`, () => {
         const stores = makeStores()
@@ -61,19 +61,22 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     }
 
-    it.live("a damaged entry at either end is refused, and named", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        yield* fill(stores)
-        for (const index of [1, 5]) {
-          yield* Effect.promise(() => stores.flipBit(entry(index), 80))
-          expect(yield* refusal(stores)).toMatchObject({ _tag: "LogCorrupted", index })
-          yield* Effect.promise(() => stores.flipBit(entry(index), 80))
-        }
-      })
-    })
+    it.live(
+      "fails with LogCorrupted and the entry's index if the first or last entry is damaged",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          yield* fill(stores)
+          for (const index of [1, 5]) {
+            yield* Effect.promise(() => stores.flipBit(entry(index), 80))
+            expect(yield* refusal(stores)).toMatchObject({ _tag: "LogCorrupted", index })
+            yield* Effect.promise(() => stores.flipBit(entry(index), 80))
+          }
+        })
+      }
+    )
 
-    it.live("an unknown format version is refused", () => {
+    it.live("fails if the log has an unknown format version", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* fill(stores)
@@ -92,39 +95,45 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("begins at the entry after the snapshot pointer", () => {
-      const stores = makeStores()
-      const pointer = pointerTo(2, 2)
-      return Effect.gen(function* () {
-        yield* fill(stores)
-        for (const index of [1, 2]) yield* replace(stores, entry(index))
-        yield* replace(stores, { _tag: "SnapshotPointer" }, pointer)
-        const { reader } = yield* RaftLogStore.pipe(Effect.provide(stores.open()))
-        expect([reader.firstIndex(), reader.lastIndex()]).toEqual([3, 5])
-      })
-    })
-
-    it.live("returns the term of the snapshot pointer, and no term below it", () => {
-      const stores = makeStores()
-      const pointer = pointerTo(5, 4)
-      return Effect.gen(function* () {
-        yield* fill(stores)
-        for (const index of [1, 2, 3, 4, 5]) yield* replace(stores, entry(index))
-        yield* replace(stores, { _tag: "SnapshotPointer" }, pointer)
-        const use = Effect.gen(function* () {
-          const { persist, reader } = yield* RaftLogStore
-          expect([reader.firstIndex(), reader.lastIndex()]).toEqual([6, 5])
-          expect([4, 5, 6].map((index) => reader.term(at(index)))).toEqual([
-            undefined,
-            4,
-            undefined
-          ])
-          yield* persist({ entries: [entryOf(6)], hardState: undefined })
-          expect(reader.entries(at(6), at(7), 1)).toHaveLength(1)
+    it.live(
+      "yields a log that begins right after the snapshot's index if earlier entries were compacted",
+      () => {
+        const stores = makeStores()
+        const pointer = pointerTo(2, 2)
+        return Effect.gen(function* () {
+          yield* fill(stores)
+          for (const index of [1, 2]) yield* replace(stores, entry(index))
+          yield* replace(stores, { _tag: "SnapshotPointer" }, pointer)
+          const { reader } = yield* RaftLogStore.pipe(Effect.provide(stores.open()))
+          expect([reader.firstIndex(), reader.lastIndex()]).toEqual([3, 5])
         })
-        yield* use.pipe(Effect.provide(stores.open()))
-      })
-    })
+      }
+    )
+
+    it.live(
+      "yields a log that returns the term at the snapshot's index, and no term for lower indexes",
+      () => {
+        const stores = makeStores()
+        const pointer = pointerTo(5, 4)
+        return Effect.gen(function* () {
+          yield* fill(stores)
+          for (const index of [1, 2, 3, 4, 5]) yield* replace(stores, entry(index))
+          yield* replace(stores, { _tag: "SnapshotPointer" }, pointer)
+          const use = Effect.gen(function* () {
+            const { persist, reader } = yield* RaftLogStore
+            expect([reader.firstIndex(), reader.lastIndex()]).toEqual([6, 5])
+            expect([4, 5, 6].map((index) => reader.term(at(index)))).toEqual([
+              undefined,
+              4,
+              undefined
+            ])
+            yield* persist({ entries: [entryOf(6)], hardState: undefined })
+            expect(reader.entries(at(6), at(7), 1)).toHaveLength(1)
+          })
+          yield* use.pipe(Effect.provide(stores.open()))
+        })
+      }
+    )
   })
 }
 
@@ -133,41 +142,47 @@ export function writesSuite(name: string, makeStores: MakeStores): void {
   const persist = (entries: ReadonlyArray<Entry>, hardState?: HardState) =>
     Effect.flatMap(RaftLogStore, (store) => store.persist({ entries, hardState }))
 
-  describe(`the writes of a log: ${name}`, () => {
-    it.live("a gap before or between entries is a defect, and nothing is written", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const { reader } = yield* RaftLogStore
-        for (const entries of [[entryOf(2)], [entryOf(1), entryOf(3)]]) {
-          const exit = yield* Effect.exit(persist(entries))
-          expect(JSON.stringify(exit)).toContain("InvariantViolated")
-        }
-        const bad = { ...entryOf(2), term: 0 as Term }
-        expect((yield* Effect.exit(persist([entryOf(1), bad])))._tag).toBe("Failure")
-        expect(reader.lastIndex()).toBe(0)
-        yield* persist([entryOf(1)])
-        expect(reader.lastIndex()).toBe(1)
-      }).pipe(Effect.provide(stores.open()))
-    })
+  describe(`a log store (${name})`, () => {
+    it.live(
+      "fails with a defect, and writes nothing, if a write would leave a gap in the indexes",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          const { reader } = yield* RaftLogStore
+          for (const entries of [[entryOf(2)], [entryOf(1), entryOf(3)]]) {
+            const exit = yield* Effect.exit(persist(entries))
+            expect(JSON.stringify(exit)).toContain("InvariantViolated")
+          }
+          const bad = { ...entryOf(2), term: 0 as Term }
+          expect((yield* Effect.exit(persist([entryOf(1), bad])))._tag).toBe("Failure")
+          expect(reader.lastIndex()).toBe(0)
+          yield* persist([entryOf(1)])
+          expect(reader.lastIndex()).toBe(1)
+        }).pipe(Effect.provide(stores.open()))
+      }
+    )
 
-    it.live("keeps thousands of entries in one write, and replaces them by one", () => {
-      const stores = makeStores()
-      const many = Array.from({ length: 3000 }, (_, offset) => entryOf(offset + 1))
-      return Effect.gen(function* () {
-        const { reader } = yield* RaftLogStore
-        yield* persist(many)
-        expect(reader.entries(at(1), at(3001), 1 << 30)).toEqual(many)
-        yield* persist([entryOf(1)])
-        expect(reader.lastIndex()).toBe(1)
-      }).pipe(
-        Effect.provide(stores.open()),
-        Effect.andThen(
-          Effect.map(RaftLogStore, ({ reader }) => expect(reader.lastIndex()).toBe(1)).pipe(
-            Effect.provide(stores.open())
+    it.live(
+      "stores thousands of entries in one write, and drops them all when index 1 is overwritten",
+      () => {
+        const stores = makeStores()
+        const many = Array.from({ length: 3000 }, (_, offset) => entryOf(offset + 1))
+        return Effect.gen(function* () {
+          const { reader } = yield* RaftLogStore
+          yield* persist(many)
+          expect(reader.entries(at(1), at(3001), 1 << 30)).toEqual(many)
+          yield* persist([entryOf(1)])
+          expect(reader.lastIndex()).toBe(1)
+        }).pipe(
+          Effect.provide(stores.open()),
+          Effect.andThen(
+            Effect.map(RaftLogStore, ({ reader }) => expect(reader.lastIndex()).toBe(1)).pipe(
+              Effect.provide(stores.open())
+            )
           )
         )
-      )
-    })
+      }
+    )
 
     it.live("returns entries whose bytes no later read or write changes", () => {
       const stores = makeStores()

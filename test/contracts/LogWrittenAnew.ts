@@ -35,29 +35,32 @@ const content = Effect.map(RaftLogStore, ({ hardState, reader, snapshotPointer, 
 
 export function suite(name: string, makeStores: MakeStores): void {
   describe(`a log that is copied to a new file: ${name}`, () => {
-    it.live("keeps its content and reports the file's first index, also after a reopening", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const after = yield* Effect.gen(function* () {
-          const log = yield* RaftLogStore
-          yield* append(1, 301)
-          expect(log.writtenAnew()).toBeUndefined()
-          yield* log.writeAnew
-          expect(log.writtenAnew()).toBe(1)
-          yield* log.compact({ through: at(280), cutover: at(7) })
-          const before = yield* content
-          yield* log.writeAnew
-          expect(yield* content).toEqual({ ...before, since: 281 })
-          yield* append(301, 311)
-          return yield* content
-        }).pipe(Effect.provide(stores.open()))
-        expect(after.entries).toHaveLength(30)
-        yield* Effect.gen(function* () {
-          expect(yield* content).toEqual(after)
-          yield* append(311, 312)
-        }).pipe(Effect.provide(stores.open()))
-      })
-    })
+    it.live(
+      "keeps its content, and reports the first index that the new file has held, also after it is reopened",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          const after = yield* Effect.gen(function* () {
+            const log = yield* RaftLogStore
+            yield* append(1, 301)
+            expect(log.writtenAnew()).toBeUndefined()
+            yield* log.writeAnew
+            expect(log.writtenAnew()).toBe(1)
+            yield* log.compact({ through: at(280), cutover: at(7) })
+            const before = yield* content
+            yield* log.writeAnew
+            expect(yield* content).toEqual({ ...before, since: 281 })
+            yield* append(301, 311)
+            return yield* content
+          }).pipe(Effect.provide(stores.open()))
+          expect(after.entries).toHaveLength(30)
+          yield* Effect.gen(function* () {
+            expect(yield* content).toEqual(after)
+            yield* append(311, 312)
+          }).pipe(Effect.provide(stores.open()))
+        })
+      }
+    )
 
     it.live("keeps every concurrent write, and serves reads during the copy", () => {
       const stores = makeStores()
@@ -90,39 +93,45 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("reports the next index as the file's first index if it is empty", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const log = yield* RaftLogStore
-        yield* append(1, 11)
-        yield* log.compact({ through: at(10), cutover: at(0) })
-        yield* log.writeAnew
-        expect(log.writtenAnew()).toBe(11)
-        yield* append(11, 12)
-        expect((yield* content).entries).toEqual([entryOf(11)])
-      }).pipe(Effect.provide(stores.open()))
-    })
-
-    it.live("switches only to a newer generation of the state, and keeps its entries", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const after = yield* Effect.gen(function* () {
+    it.live(
+      "reports the index of the next entry as the new file's first index if all entries were compacted",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
           const log = yield* RaftLogStore
-          const store = yield* StateStore
-          yield* append(1, 21)
-          yield* log.compact({ through: at(5), cutover: at(0) })
-          const before = yield* content
-          const staging = yield* store.stage
-          yield* staging.complete
-          yield* store.install(staging, log.replaceState(staging.generation))
-          const after = yield* content
-          expect(after).toEqual({ ...before, pointer: { ...before.pointer, generation: 1 } })
-          const again = yield* Effect.exit(log.replaceState(1 as StateGeneration))
-          expect(JSON.stringify(again)).toContain("Invariant")
-          return after
-        }).pipe(Effect.scoped, Effect.provide(stores.open()))
-        expect(yield* Effect.provide(content, stores.open())).toEqual(after)
-      })
-    })
+          yield* append(1, 11)
+          yield* log.compact({ through: at(10), cutover: at(0) })
+          yield* log.writeAnew
+          expect(log.writtenAnew()).toBe(11)
+          yield* append(11, 12)
+          expect((yield* content).entries).toEqual([entryOf(11)])
+        }).pipe(Effect.provide(stores.open()))
+      }
+    )
+
+    it.live(
+      "keeps its entries when `replaceState` points it to a newer state generation, and refuses a generation that is not newer",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          const after = yield* Effect.gen(function* () {
+            const log = yield* RaftLogStore
+            const store = yield* StateStore
+            yield* append(1, 21)
+            yield* log.compact({ through: at(5), cutover: at(0) })
+            const before = yield* content
+            const staging = yield* store.stage
+            yield* staging.complete
+            yield* store.install(staging, log.replaceState(staging.generation))
+            const after = yield* content
+            expect(after).toEqual({ ...before, pointer: { ...before.pointer, generation: 1 } })
+            const again = yield* Effect.exit(log.replaceState(1 as StateGeneration))
+            expect(JSON.stringify(again)).toContain("Invariant")
+            return after
+          }).pipe(Effect.scoped, Effect.provide(stores.open()))
+          expect(yield* Effect.provide(content, stores.open())).toEqual(after)
+        })
+      }
+    )
   })
 }

@@ -100,14 +100,16 @@ export function suite(name: string, open: Open): void {
         })
     )
 
-    live("returns the proof of a node that is not a member yet", ({ challenges, newcomer }) =>
-      Effect.gen(function* () {
-        const challenge = (yield* question)(4n)
-        const answer = yield* challenges.ask(newcomer, challenge)
-        expect(answer).toMatchObject({ requestId: 4n, epoch: 0 })
-        expect(answer.member).toBeUndefined()
-        yield* proves(4, challenge, answer)
-      })
+    live(
+      "a challenged node that is not a member yet also proves that it can unwrap the data keys",
+      ({ challenges, newcomer }) =>
+        Effect.gen(function* () {
+          const challenge = (yield* question)(4n)
+          const answer = yield* challenges.ask(newcomer, challenge)
+          expect(answer).toMatchObject({ requestId: 4n, epoch: 0 })
+          expect(answer.member).toBeUndefined()
+          yield* proves(4, challenge, answer)
+        })
     )
 
     for (const [held, which] of ["lower", "higher"].entries()) {

@@ -60,11 +60,13 @@ export const describeMemberConnection = (title: string, open: Open) =>
       })
     )
 
-    it.live("returns the leader's refusal", () =>
-      Effect.gen(function* () {
-        const { connection } = yield* open({ beforeWrite: Effect.fail(new CutoverInFlight({})) })
-        assert.instanceOf(yield* Effect.flip(put(connection)), CutoverInFlight)
-      })
+    it.live(
+      "passes the leader's error on to the caller if the leader refuses a forwarded write",
+      () =>
+        Effect.gen(function* () {
+          const { connection } = yield* open({ beforeWrite: Effect.fail(new CutoverInFlight({})) })
+          assert.instanceOf(yield* Effect.flip(put(connection)), CutoverInFlight)
+        })
     )
 
     it.live("fails with NotLeader if the member is unreachable or does not lead", () =>

@@ -239,7 +239,7 @@ export function describeMessageStorage<E>(
         assert.strictEqual((yield* save(storage, request(4), { primaryKey: "k" }))._tag, "Success")
       }))
 
-    test("deletes old completed requests, up to the limit of each call", (storage) =>
+    test("deletes the requests that completed before a given time, at most `limit` in each `deleteProcessed` call", (storage) =>
       Effect.gen(function* () {
         for (const at of [1, 2, 3]) yield* save(storage, request(at))
         yield* storage.saveReply(exit(8, 1))

@@ -76,38 +76,41 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("compacts a prefix, keeps its last term, and begins after it when reopened", () => {
-      const stores = makeStores()
-      const written = Array.from({ length: 700 }, (_, offset) =>
-        entryOf(offset + 1, 1 + Math.floor(offset / 100), `data ${offset}`)
-      )
-      const check = Effect.gen(function* () {
-        const { reader } = yield* RaftLogStore
-        expect([reader.firstIndex(), reader.lastIndex()]).toEqual([602, 700])
-        expect([600, 601, 602].map((index) => reader.term(at(index)))).toEqual([undefined, 7, 7])
-        expect(plain(yield* readAll)).toEqual(plain(written.slice(601)))
-      })
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          const { compact, reader } = yield* RaftLogStore
-          yield* persist(written)
-          yield* compact(through(10))
-          expect(reader.firstIndex()).toBe(11)
-          yield* compact(through(5))
-          expect(reader.firstIndex()).toBe(11)
-          yield* compact(through(601))
-          yield* check
-        }).pipe(Effect.provide(stores.open()))
-        yield* Effect.gen(function* () {
-          yield* check
-          const { compact, reader } = yield* RaftLogStore
-          yield* compact(through(700))
-          expect([reader.firstIndex(), reader.lastIndex()]).toEqual([701, 700])
-          yield* persist([entryOf(701, 9, "next")])
-          expect(plain(yield* readAll)).toEqual(plain([entryOf(701, 9, "next")]))
-        }).pipe(Effect.provide(stores.open()))
-      })
-    })
+    it.live(
+      "drops the compacted entries, keeps the term of the last of them, and begins after them when it is reopened",
+      () => {
+        const stores = makeStores()
+        const written = Array.from({ length: 700 }, (_, offset) =>
+          entryOf(offset + 1, 1 + Math.floor(offset / 100), `data ${offset}`)
+        )
+        const check = Effect.gen(function* () {
+          const { reader } = yield* RaftLogStore
+          expect([reader.firstIndex(), reader.lastIndex()]).toEqual([602, 700])
+          expect([600, 601, 602].map((index) => reader.term(at(index)))).toEqual([undefined, 7, 7])
+          expect(plain(yield* readAll)).toEqual(plain(written.slice(601)))
+        })
+        return Effect.gen(function* () {
+          yield* Effect.gen(function* () {
+            const { compact, reader } = yield* RaftLogStore
+            yield* persist(written)
+            yield* compact(through(10))
+            expect(reader.firstIndex()).toBe(11)
+            yield* compact(through(5))
+            expect(reader.firstIndex()).toBe(11)
+            yield* compact(through(601))
+            yield* check
+          }).pipe(Effect.provide(stores.open()))
+          yield* Effect.gen(function* () {
+            yield* check
+            const { compact, reader } = yield* RaftLogStore
+            yield* compact(through(700))
+            expect([reader.firstIndex(), reader.lastIndex()]).toEqual([701, 700])
+            yield* persist([entryOf(701, 9, "next")])
+            expect(plain(yield* readAll)).toEqual(plain([entryOf(701, 9, "next")]))
+          }).pipe(Effect.provide(stores.open()))
+        })
+      }
+    )
 
     it.live("compacts during a write, and readers never miss an entry", () => {
       const stores = makeStores()
@@ -160,7 +163,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("names the entry in which a bit was flipped, whichever bit", () => {
+    it.live("reports an entry as corrupted, with its index, if a bit of it is flipped", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* persist([1, 2, 3].map((index) => entryOf(index, 1, "some data"))).pipe(
@@ -179,7 +182,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("names the hard state in which a bit was flipped", () => {
+    it.live("reports the hard state as corrupted if a bit of it is flipped", () => {
       const stores = makeStores()
       const hardState = { term: 2 as Term, vote: undefined, commit: at(0) }
       return Effect.gen(function* () {
@@ -194,7 +197,7 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
-    it.live("agrees with a simple list over random writes and reopenings", () => {
+    it.live("behaves like an in-memory list of entries under random writes and restarts", () => {
       const stores = makeStores()
       const numbers = seededNumbers(7)
       return Effect.gen(function* () {

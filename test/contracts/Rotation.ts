@@ -32,25 +32,27 @@ export function suite(name: string, { findsReplaced, open }: Options): void {
       { isNamed: true, lossCount: 0 },
       { isNamed: false, lossCount: 1 },
       { isNamed: true, lossCount: 1 }
-    ])("creates exactly one new key, even if an answer is lost: %j", ({ isNamed, lossCount }) =>
-      Effect.gen(function* () {
-        const { leader, losses, rotateDek } = yield* open
-        for (const purpose of ["storage", "raft"] as const) {
-          const activeId = () =>
-            leader.status().keys.find((key) => key.isActive && key.purpose === purpose)!.id
-          const [replaces, keyCount] = [activeId(), leader.status().keys.length]
-          losses.count = lossCount
-          const rotation = rotateDek(isNamed ? { purpose, replaces } : { purpose })
-          if (lossCount === 0 || isNamed || findsReplaced) {
-            expect(yield* rotation).toMatchObject({
-              keyId: activeId(),
-              replacedKeyId: replaces,
-              wasAlreadyRotated: lossCount > 0
-            })
-          } else expect(yield* Effect.flip(rotation)).toSatisfy(FailureMeaning.isOutcomeUnknown)
-          expect([losses.count, leader.status().keys.length]).toEqual([0, keyCount + 1])
-        }
-      })
+    ])(
+      "creates exactly one new DEK, even if the leader's response is lost: %j",
+      ({ isNamed, lossCount }) =>
+        Effect.gen(function* () {
+          const { leader, losses, rotateDek } = yield* open
+          for (const purpose of ["storage", "raft"] as const) {
+            const activeId = () =>
+              leader.status().keys.find((key) => key.isActive && key.purpose === purpose)!.id
+            const [replaces, keyCount] = [activeId(), leader.status().keys.length]
+            losses.count = lossCount
+            const rotation = rotateDek(isNamed ? { purpose, replaces } : { purpose })
+            if (lossCount === 0 || isNamed || findsReplaced) {
+              expect(yield* rotation).toMatchObject({
+                keyId: activeId(),
+                replacedKeyId: replaces,
+                wasAlreadyRotated: lossCount > 0
+              })
+            } else expect(yield* Effect.flip(rotation)).toSatisfy(FailureMeaning.isOutcomeUnknown)
+            expect([losses.count, leader.status().keys.length]).toEqual([0, keyCount + 1])
+          }
+        })
     )
   })
 }

@@ -36,7 +36,7 @@ export function describeRunnerStorage<E>(
 ): void {
   const alone = Effect.flatMap(cluster, (join) => join(longMillis))
   describe(name, () => {
-    it.live("registers each runner under its own number, and tracks its health", () =>
+    it.live("assigns each registered runner a different machine id, and tracks its health", () =>
       Effect.gen(function* () {
         const storage = yield* alone
         const first = yield* storage.register(runnerAt(one), true)

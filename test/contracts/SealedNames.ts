@@ -130,7 +130,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
       })
     )
 
-  describe(`sealed names: ${name}`, () => {
+  describe(`encrypted key names in the state store (${name})`, () => {
     test(
       "a state file from before the format level of sealed names keeps plaintext names, and the audit counts them",
       true,
@@ -177,7 +177,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "only the file's data key unlocks it",
+      "unlocking a sealed state file fails with a wrong data key, and succeeds with the key that sealed it",
       false,
       fill,
       Effect.gen(function* () {
@@ -261,7 +261,7 @@ export function suite(name: string, makeStores: () => SealedStores): void {
     )
 
     test(
-      "a rotation reseals the names, and a snapshot from before it still reads",
+      "a DEK rotation re-encrypts the names, and a snapshot that was opened before the rotation stays readable",
       false,
       fill,
       Effect.gen(function* () {

@@ -46,19 +46,20 @@ const atOnce = (count: number): Cases[string] =>
   })
 
 export const leading: Cases = {
-  "makes the latest process the leader, in a later term": (database) =>
-    Effect.gen(function* () {
-      const one = yield* begin(database, "one")
-      yield* one.append("a")
-      const other = yield* begin(database, "other")
-      assert.isAbove(other.lead.term, one.lead.term)
-      yield* other.append("b")
-      const late = yield* Effect.flip(one.log.lead(one.lead))
-      assert.containsSubset(late, fencedBy(other))
-      const same = yield* Effect.flip(one.log.lead({ ...other.lead, leader: "one" }))
-      assert.containsSubset(same, fencedBy(other))
-      assert.deepStrictEqual(yield* everything(one.log), ["1.1 noop a", "2.2 membership b"])
-    }),
+  "lets a process take the lead with a higher term, and refuses a takeover with the same or a lower term":
+    (database) =>
+      Effect.gen(function* () {
+        const one = yield* begin(database, "one")
+        yield* one.append("a")
+        const other = yield* begin(database, "other")
+        assert.isAbove(other.lead.term, one.lead.term)
+        yield* other.append("b")
+        const late = yield* Effect.flip(one.log.lead(one.lead))
+        assert.containsSubset(late, fencedBy(other))
+        const same = yield* Effect.flip(one.log.lead({ ...other.lead, leader: "one" }))
+        assert.containsSubset(same, fencedBy(other))
+        assert.deepStrictEqual(yield* everything(one.log), ["1.1 noop a", "2.2 membership b"])
+      }),
 
   "keeps the same leader and term if `lead` is repeated": (database) =>
     Effect.gen(function* () {

@@ -71,7 +71,9 @@ export const plainly: Cases = {
       )
     }),
 
-  "keeps records by name, with entries or alone": (database) =>
+  "keeps the latest value of each named record, whether it was appended with or without entries": (
+    database
+  ) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
       yield* one.write({ texts: ["a"], records: { hardState: "1", local: "x" } })
@@ -84,7 +86,9 @@ export const plainly: Cases = {
       assert.deepStrictEqual(yield* everything(reader), ["1.1 noop a", "1.2 membership b"])
     }),
 
-  "keeps its logs apart": (database) =>
+  "keeps the entries, records and leaders of differently named logs in one database separate": (
+    database
+  ) =>
     Effect.gen(function* () {
       const names = ["tenant/1", "tenant/10", "Tenant/1", "ü'\"; --"]
       for (const name of names) {

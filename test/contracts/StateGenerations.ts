@@ -36,41 +36,44 @@ const installation = (index: number, generation: StateGeneration) => ({
 })
 
 export function suite(name: string, makeStores: MakeStores): void {
-  describe(`generations of the state: ${name}`, () => {
-    it.live("a snapshot shows the durable state at its start, despite later commits", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const store = yield* StateStore
-        yield* put(1, 1)
-        yield* put(2, 2)
-        yield* flush
-        const scope = yield* Scope.make()
-        const { reader } = yield* Scope.provide(store.snapshot, scope)
-        yield* put(1, 9)
-        yield* put(3, 3)
-        store.transact((transaction) => transaction.remove("kv", bytes(2)))
-        yield* flush
-        const then = [
-          [1, 1],
-          [2, 2]
-        ]
-        expect(rows(reader)).toEqual(then)
-        expect(reader.get("kv", bytes(1))).toEqual(bytes(1))
-        // Read page by page, with other turns and commits between the pages.
-        const first = reader.range("kv", { limit: 1 })
-        yield* put(4, 4)
-        yield* flush
-        const second = reader.range("kv", { from: bytes(1, 0), limit: 1 })
-        expect([...first, ...second].map(({ value }) => value[0])).toEqual([1, 2])
-        expect(rows(store.durable)).toEqual([
-          [1, 9],
-          [3, 3],
-          [4, 4]
-        ])
-        yield* Scope.close(scope, Exit.void)
-        expect(() => reader.get("kv", bytes(1))).toThrow("within its scope")
-      }).pipe(Effect.provide(stores.open()))
-    })
+  describe(`snapshots and replacement of the state store (${name})`, () => {
+    it.live(
+      "a snapshot keeps showing the state that was durable when it was opened, despite later commits",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          const store = yield* StateStore
+          yield* put(1, 1)
+          yield* put(2, 2)
+          yield* flush
+          const scope = yield* Scope.make()
+          const { reader } = yield* Scope.provide(store.snapshot, scope)
+          yield* put(1, 9)
+          yield* put(3, 3)
+          store.transact((transaction) => transaction.remove("kv", bytes(2)))
+          yield* flush
+          const then = [
+            [1, 1],
+            [2, 2]
+          ]
+          expect(rows(reader)).toEqual(then)
+          expect(reader.get("kv", bytes(1))).toEqual(bytes(1))
+          // Read page by page, with other turns and commits between the pages.
+          const first = reader.range("kv", { limit: 1 })
+          yield* put(4, 4)
+          yield* flush
+          const second = reader.range("kv", { from: bytes(1, 0), limit: 1 })
+          expect([...first, ...second].map(({ value }) => value[0])).toEqual([1, 2])
+          expect(rows(store.durable)).toEqual([
+            [1, 9],
+            [3, 3],
+            [4, 4]
+          ])
+          yield* Scope.close(scope, Exit.void)
+          expect(() => reader.get("kv", bytes(1))).toThrow("within its scope")
+        }).pipe(Effect.provide(stores.open()))
+      }
+    )
 
     it.live("several open snapshots each keep their own view", () => {
       const stores = makeStores()
@@ -249,43 +252,46 @@ export function suite(name: string, makeStores: MakeStores): void {
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("an installed state becomes the current state, also after a reopening", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          const store = yield* StateStore
-          const log = yield* RaftLogStore
-          yield* put(1, 1)
-          yield* Effect.scoped(
-            Effect.gen(function* () {
-              const staging = yield* store.stage
-              yield* staging.write([rowOf(5, 5)])
-              yield* staging.complete
-              yield* store.install(staging, log.install(installation(7, staging.generation)))
-              expect(rows(store.reader)).toEqual([[5, 5]])
-            })
+    it.live(
+      "an installed replacement state becomes the current state, also after the store is reopened",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          yield* Effect.gen(function* () {
+            const store = yield* StateStore
+            const log = yield* RaftLogStore
+            yield* put(1, 1)
+            yield* Effect.scoped(
+              Effect.gen(function* () {
+                const staging = yield* store.stage
+                yield* staging.write([rowOf(5, 5)])
+                yield* staging.complete
+                yield* store.install(staging, log.install(installation(7, staging.generation)))
+                expect(rows(store.reader)).toEqual([[5, 5]])
+              })
+            )
+            yield* put(6, 6)
+            expect(rows(store.reader)).toEqual([
+              [5, 5],
+              [6, 6]
+            ])
+            yield* flush
+            expect(rows(store.durable)).toHaveLength(2)
+          }).pipe(Effect.provide(stores.open()))
+          const storedRows = yield* Effect.map(StateStore, ({ reader }) => rows(reader)).pipe(
+            Effect.provide(stores.open())
           )
-          yield* put(6, 6)
-          expect(rows(store.reader)).toEqual([
+          expect(storedRows).toEqual([
             [5, 5],
             [6, 6]
           ])
-          yield* flush
-          expect(rows(store.durable)).toHaveLength(2)
-        }).pipe(Effect.provide(stores.open()))
-        const storedRows = yield* Effect.map(StateStore, ({ reader }) => rows(reader)).pipe(
-          Effect.provide(stores.open())
-        )
-        expect(storedRows).toEqual([
-          [5, 5],
-          [6, 6]
-        ])
-        const next = yield* Effect.scoped(Effect.flatMap(StateStore, ({ stage }) => stage)).pipe(
-          Effect.provide(stores.open())
-        )
-        expect(next.generation).toBe(2)
-      })
-    })
+          const next = yield* Effect.scoped(Effect.flatMap(StateStore, ({ stage }) => stage)).pipe(
+            Effect.provide(stores.open())
+          )
+          expect(next.generation).toBe(2)
+        })
+      }
+    )
 
     it.live("an open snapshot keeps its rows when another state is installed", () => {
       const stores = makeStores()
@@ -358,26 +364,29 @@ export function suite(name: string, makeStores: MakeStores): void {
       }
     )
 
-    it.live("a staged state keeps many large rows and several tables, whole and in order", () => {
-      const stores = makeStores()
-      const value = Buffer.alloc(300_000, 7)
-      return Effect.gen(function* () {
-        const { stage } = yield* StateStore
-        const staging = yield* stage
-        yield* staging.write([{ table: "applied", key: bytes(0), value: bytes(1) }])
-        for (let at = 0; at < 60; at++) {
-          yield* staging.write([{ table: "kv", key: bytes(1, at), value }])
-        }
-        yield* staging.write([{ table: "sessions", key: bytes(3), value: bytes() }])
-        const reader = yield* staging.complete
-        const storedRows = reader.range("kv", {})
-        expect(storedRows.map(({ key }) => key[1])).toEqual(
-          Array.from({ length: 60 }, (_, at) => at)
-        )
-        expect(storedRows.every((row) => Buffer.compare(row.value, value) === 0)).toBe(true)
-        expect(reader.get("sessions", bytes(3))).toEqual(bytes())
-        expect(reader.get("applied", bytes(0))).toEqual(bytes(1))
-      }).pipe(Effect.scoped, Effect.provide(stores.open()))
-    })
+    it.live(
+      "a replacement state returns the many large rows that were written to its tables, complete and in key order",
+      () => {
+        const stores = makeStores()
+        const value = Buffer.alloc(300_000, 7)
+        return Effect.gen(function* () {
+          const { stage } = yield* StateStore
+          const staging = yield* stage
+          yield* staging.write([{ table: "applied", key: bytes(0), value: bytes(1) }])
+          for (let at = 0; at < 60; at++) {
+            yield* staging.write([{ table: "kv", key: bytes(1, at), value }])
+          }
+          yield* staging.write([{ table: "sessions", key: bytes(3), value: bytes() }])
+          const reader = yield* staging.complete
+          const storedRows = reader.range("kv", {})
+          expect(storedRows.map(({ key }) => key[1])).toEqual(
+            Array.from({ length: 60 }, (_, at) => at)
+          )
+          expect(storedRows.every((row) => Buffer.compare(row.value, value) === 0)).toBe(true)
+          expect(reader.get("sessions", bytes(3))).toEqual(bytes())
+          expect(reader.get("applied", bytes(0))).toEqual(bytes(1))
+        }).pipe(Effect.scoped, Effect.provide(stores.open()))
+      }
+    )
   })
 }

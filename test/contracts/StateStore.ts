@@ -53,7 +53,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("rolls everything back if the body throws, and throws the same error", () => {
+    it.live("rolls a transaction back if its callback throws, and rethrows the same error", () => {
       const stores = makeStores()
       return Effect.map(StateStore, ({ reader, transact }) => {
         transact((transaction) => transaction.put("kv", bytes(1), bytes(1)))
@@ -137,7 +137,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }).pipe(Effect.provide(stores.open()))
     })
 
-    it.live("throws if a transaction is nested, or used after its body", () => {
+    it.live("throws if a transaction is nested, or is used after its callback has returned", () => {
       const stores = makeStores()
       return Effect.map(StateStore, ({ reader, transact }) => {
         const kept = transact((transaction) => transaction)
@@ -192,31 +192,34 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       }
     )
 
-    it.live("is durable after a flush, and in the order of the commits before it", () => {
-      const stores = makeStores()
-      return Effect.gen(function* () {
-        const { durable, flush, reader, room, transact } = yield* StateStore
-        for (let step = 1; step <= 50; step++) {
-          yield* room
-          transact((transaction) => {
-            transaction.put("kv", bytes(step % 7), bytes(step))
-            transaction.put("applied", bytes(0), bytes(step))
-          })
-          expect(reader.get("applied", bytes(0))).toEqual(bytes(step))
-          const appliedCommit = durable.get("applied", bytes(0))?.[0] ?? 0
-          expect(appliedCommit).toBeLessThanOrEqual(step)
-          // Both tables come from the same commit, so that commit wrote the newest key.
-          const newest = Math.max(0, ...durable.range("kv", {}).map(({ value }) => value[0]!))
-          expect(newest).toBe(appliedCommit)
-          if (step % 10 === 0) {
-            yield* flush
-            expect(durable.get("applied", bytes(0))).toEqual(bytes(step))
+    it.live(
+      "makes commits durable atomically and in order, and all of them by the time `flush` returns",
+      () => {
+        const stores = makeStores()
+        return Effect.gen(function* () {
+          const { durable, flush, reader, room, transact } = yield* StateStore
+          for (let step = 1; step <= 50; step++) {
+            yield* room
+            transact((transaction) => {
+              transaction.put("kv", bytes(step % 7), bytes(step))
+              transaction.put("applied", bytes(0), bytes(step))
+            })
+            expect(reader.get("applied", bytes(0))).toEqual(bytes(step))
+            const appliedCommit = durable.get("applied", bytes(0))?.[0] ?? 0
+            expect(appliedCommit).toBeLessThanOrEqual(step)
+            // Both tables come from the same commit, so that commit wrote the newest key.
+            const newest = Math.max(0, ...durable.range("kv", {}).map(({ value }) => value[0]!))
+            expect(newest).toBe(appliedCommit)
+            if (step % 10 === 0) {
+              yield* flush
+              expect(durable.get("applied", bytes(0))).toEqual(bytes(step))
+            }
           }
-        }
-      }).pipe(Effect.provide(stores.open()))
-    })
+        }).pipe(Effect.provide(stores.open()))
+      }
+    )
 
-    it.live("writes what is still waiting when it is closed", () => {
+    it.live("writes its unflushed commits to storage when it is closed", () => {
       const stores = makeStores()
       return Effect.gen(function* () {
         yield* Effect.map(StateStore, ({ transact }) => {
@@ -231,7 +234,7 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
       })
     })
 
-    it.live("agrees with a map over random transactions, some of which throw", () => {
+    it.live("behaves like an in-memory map under random transactions, some of which throw", () => {
       const stores = makeStores()
       const numbers = seededNumbers(11)
       return Effect.gen(function* () {

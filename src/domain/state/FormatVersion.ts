@@ -3,7 +3,7 @@
  * before any other record.
  *
  * A release never interprets a layout that it does not know. Proof: the contract suites of the stores
- * ("an unknown format version is refused").
+ * ("fails if the log has an unknown format version").
  *
  * The version is a two-byte number in a checksummed {@link Record}. Any bytes after the version are ignored,
  * so that every release can read the version of every other release.
