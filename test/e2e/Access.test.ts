@@ -103,28 +103,36 @@ describe("clients with access files", () => {
       })
   )
 
-  live("are served on a public address, which refuses plaintext connections", () =>
-    Effect.gen(function* () {
-      const [place] = (yield* places(1)) as [ProcessCluster.Place]
-      const { kekFile } = yield* fresh
-      const port = place.listen.slice(place.listen.indexOf(":") + 1)
-      const everywhere = { ...place, listen: `0.0.0.0:${port}` }
-      const keyless = yield* (yield* startAt(everywhere)).end
-      assertRefused(keyless, /--kek-file, or listen on a loopback address/)
-      const kek = ["--kek-file", kekFile]
-      assertRefused(yield* (yield* startAt(everywhere, kek)).end, /--advertise HOST:PORT/)
-      yield* serveAt(everywhere, [...kek, "--advertise", place.listen, "--peer-listen", place.peer])
+  live(
+    "are served by a node that listens on a public address, while that node refuses plaintext connections",
+    () =>
+      Effect.gen(function* () {
+        const [place] = (yield* places(1)) as [ProcessCluster.Place]
+        const { kekFile } = yield* fresh
+        const port = place.listen.slice(place.listen.indexOf(":") + 1)
+        const everywhere = { ...place, listen: `0.0.0.0:${port}` }
+        const keyless = yield* (yield* startAt(everywhere)).end
+        assertRefused(keyless, /--kek-file, or listen on a loopback address/)
+        const kek = ["--kek-file", kekFile]
+        assertRefused(yield* (yield* startAt(everywhere, kek)).end, /--advertise HOST:PORT/)
+        yield* serveAt(everywhere, [
+          ...kek,
+          "--advertise",
+          place.listen,
+          "--peer-listen",
+          place.peer
+        ])
 
-      assertRefused(
-        yield* sealog("status", "--endpoint", place.listen),
-        /no node can be reached at/
-      )
-      yield* done("encryption", "enable-storage-envelope", ...socketOf(place))
-      const out = join(yield* temporaryDirectory, "app")
-      yield* done("access", "add", "app", "--role", "read", "--out", out, ...socketOf(place))
-      const status = json(yield* sealog("status", "--json", "--access", out))
-      expect(status).toMatchObject({ members: [{ endpoint: place.listen }] })
-    })
+        assertRefused(
+          yield* sealog("status", "--endpoint", place.listen),
+          /no node can be reached at/
+        )
+        yield* done("encryption", "enable-storage-envelope", ...socketOf(place))
+        const out = join(yield* temporaryDirectory, "app")
+        yield* done("access", "add", "app", "--role", "read", "--out", out, ...socketOf(place))
+        const status = json(yield* sealog("status", "--json", "--access", out))
+        expect(status).toMatchObject({ members: [{ endpoint: place.listen }] })
+      })
   )
 
   live("refuse a cluster whose fingerprint does not match the file", () =>
@@ -142,30 +150,32 @@ describe("clients with access files", () => {
     })
   )
 
-  live("lose their open invitations when their access is removed", () =>
-    Effect.gen(function* () {
-      const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
-      const { kekFile } = yield* fresh
-      const kek = ["--kek-file", kekFile]
-      yield* serveAt(one, [...kek, "--peer-listen", one.peer])
-      yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
-      const directory = yield* temporaryDirectory
-      for (const name of ["gone", "stays"]) {
-        const out = join(directory, name)
-        yield* done("access", "add", name, "--role", "admin", "--out", out, ...socketOf(one))
-      }
-      const invited = yield* sealog(
-        "member",
-        "invite",
-        "--json",
-        "--access",
-        join(directory, "gone")
-      )
-      const { join: invitation } = json(invited) as { readonly join: string }
-      yield* done("access", "remove", "gone", ...socketOf(one))
-      const way = ["--join", invitation, "--peer-listen", two.peer]
-      const newcomer = yield* startAt(two, [...kek, ...way])
-      yield* newcomer.said(/the cluster does not know the key/)
-    })
+  live(
+    "can no longer admit a node with an unused member invitation once their access is removed",
+    () =>
+      Effect.gen(function* () {
+        const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
+        const { kekFile } = yield* fresh
+        const kek = ["--kek-file", kekFile]
+        yield* serveAt(one, [...kek, "--peer-listen", one.peer])
+        yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
+        const directory = yield* temporaryDirectory
+        for (const name of ["gone", "stays"]) {
+          const out = join(directory, name)
+          yield* done("access", "add", name, "--role", "admin", "--out", out, ...socketOf(one))
+        }
+        const invited = yield* sealog(
+          "member",
+          "invite",
+          "--json",
+          "--access",
+          join(directory, "gone")
+        )
+        const { join: invitation } = json(invited) as { readonly join: string }
+        yield* done("access", "remove", "gone", ...socketOf(one))
+        const way = ["--join", invitation, "--peer-listen", two.peer]
+        const newcomer = yield* startAt(two, [...kek, ...way])
+        yield* newcomer.said(/the cluster does not know the key/)
+      })
   )
 })

@@ -89,7 +89,7 @@ const throughAllPhases = Effect.fnUntraced(function* (endpoint: Endpoint.Endpoin
   return { storageEnvelopeIndex: storage.index, cutoverIndex }
 }, Effect.scoped)
 
-describe("sealog status, encryption, log dump and sidecar dump", () => {
+describe("the commands `status`, `encryption`, `log dump` and `sidecar dump`", () => {
   it.live(
     "take a node through the cutover, and show the cutover index in the dumps of the stopped node",
     () =>
@@ -150,30 +150,32 @@ describe("sealog status, encryption, log dump and sidecar dump", () => {
       })
   )
 
-  it.live("dump the same log even if the state lags behind it, as after a crash", () =>
-    Effect.gen(function* () {
-      const options = yield* Process.fresh
-      const { directory } = options
-      const { state } = StoppedDirectory.environments(directory)
-      const first = yield* Process.serve(options)
-      const before = yield* PlainClient.connect(first.endpoint)
-      yield* before.enableStorageEnvelope
-      yield* stop(first, "SIGTERM")
-      yield* StoppedDirectory.replace(`${state}-old`, state)
-      const second = yield* Process.serve(options)
-      const after = yield* PlainClient.connect(second.endpoint)
-      const { cutoverIndex } = yield* after.enableRaftEnvelope
-      yield* after.put("k", "sealed value")
-      yield* stop(second, "SIGTERM")
-      const dump = (...given: ReadonlyArray<string>) =>
-        Effect.map(sealog("log", "dump", "--data-dir", directory, "--json", ...given), lines)
+  it.live(
+    "print the same log dump even if the stored state lags behind the log, as after a crash",
+    () =>
+      Effect.gen(function* () {
+        const options = yield* Process.fresh
+        const { directory } = options
+        const { state } = StoppedDirectory.environments(directory)
+        const first = yield* Process.serve(options)
+        const before = yield* PlainClient.connect(first.endpoint)
+        yield* before.enableStorageEnvelope
+        yield* stop(first, "SIGTERM")
+        yield* StoppedDirectory.replace(`${state}-old`, state)
+        const second = yield* Process.serve(options)
+        const after = yield* PlainClient.connect(second.endpoint)
+        const { cutoverIndex } = yield* after.enableRaftEnvelope
+        yield* after.put("k", "sealed value")
+        yield* stop(second, "SIGTERM")
+        const dump = (...given: ReadonlyArray<string>) =>
+          Effect.map(sealog("log", "dump", "--data-dir", directory, "--json", ...given), lines)
 
-      const whole = yield* dump()
-      assert.isTrue(whole.some(({ sealed }) => sealed))
-      yield* StoppedDirectory.replace(state, `${state}-old`)
-      assert.deepStrictEqual(yield* dump(), whole)
-      const behind = ["--from", `${cutoverIndex + 1}`]
-      assert.deepStrictEqual(yield* dump(...behind), whole.slice(cutoverIndex))
-    })
+        const whole = yield* dump()
+        assert.isTrue(whole.some(({ sealed }) => sealed))
+        yield* StoppedDirectory.replace(state, `${state}-old`)
+        assert.deepStrictEqual(yield* dump(), whole)
+        const behind = ["--from", `${cutoverIndex + 1}`]
+        assert.deepStrictEqual(yield* dump(...behind), whole.slice(cutoverIndex))
+      })
   )
 })

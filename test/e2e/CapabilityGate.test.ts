@@ -8,7 +8,7 @@ import { answered } from "../../scripts/processes/Asking.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-describe("the capability gate of a cluster", () => {
+describe("the capability check that precedes encryption", () => {
   it.live(
     "names every node that lacks the right KEK or does not answer, and allows the cutover once all nodes pass",
     () =>

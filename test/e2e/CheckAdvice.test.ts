@@ -73,7 +73,7 @@ it.live("`check` advises deleting a damaged key of a single node, and the advice
 )
 
 it.live(
-  "`check` advises `recover` for a damaged history of a single node, and the advice works",
+  "`check` advises `recover` if the watch history of a single node is damaged, and the advice works",
   () =>
     Effect.gen(function* () {
       const { node, place, recover } = yield* single
@@ -116,29 +116,31 @@ it.live(
     })
 )
 
-it.live("`check` advises waiting if one member is damaged, and an export if all are", () =>
-  Effect.gen(function* () {
-    const [next, ...places] = (yield* ProcessCluster.places(4)) as [Place, Place, Place, Place]
-    const nodes = yield* ProcessCluster.bootstrap(places)
-    const [first, , third] = places
-    yield* fill(places)
-    flip(third, "key-b")
-    expect(yield* adviceAt(first)).toContain("rebuilds its state")
-    yield* nodes[2]!.said(/StateRebuilt.*Opened/s)
-    yield* expectClean(third)
+it.live(
+  "`check` advises waiting for the automatic rebuild if one member is damaged, and an export if all members are",
+  () =>
+    Effect.gen(function* () {
+      const [next, ...places] = (yield* ProcessCluster.places(4)) as [Place, Place, Place, Place]
+      const nodes = yield* ProcessCluster.bootstrap(places)
+      const [first, , third] = places
+      yield* fill(places)
+      flip(third, "key-b")
+      expect(yield* adviceAt(first)).toContain("rebuilds its state")
+      yield* nodes[2]!.said(/StateRebuilt.*Opened/s)
+      yield* expectClean(third)
 
-    for (const [at, place] of places.entries()) flip(place, keys[at]!)
-    expect(yield* adviceAt(first)).toMatch(/Do not write or delete.*kv export --skip-damaged/)
-    const file = `${next.directory}.jsonl`
-    yield* run(first, "kv", "export", "--skip-damaged", "--out", file)
-    yield* ProcessCluster.serveAt(next)
-    yield* run(next, "kv", "import", "--in", file)
-    yield* expectClean(next)
-  })
+      for (const [at, place] of places.entries()) flip(place, keys[at]!)
+      expect(yield* adviceAt(first)).toMatch(/Do not write or delete.*kv export --skip-damaged/)
+      const file = `${next.directory}.jsonl`
+      yield* run(first, "kv", "export", "--skip-damaged", "--out", file)
+      yield* ProcessCluster.serveAt(next)
+      yield* run(next, "kv", "import", "--in", file)
+      yield* expectClean(next)
+    })
 )
 
 it.live(
-  "`check` advises rebuilding the wrong member if two histories differ, and the advice works",
+  "`check` advises --rebuild-state if the watch histories of two members differ, and the advice works",
   () =>
     Effect.gen(function* () {
       const places = (yield* ProcessCluster.places(2)) as [Place, Place]

@@ -51,32 +51,34 @@ describe("a cluster of three processes", () => {
     })
   )
 
-  live("refuses a member whose directory is an older copy of itself, and tells both sides", () =>
-    Effect.gen(function* () {
-      const all = yield* places(3)
-      const [one, two, three] = yield* bootstrap(all)
-      yield* put(all, "one", "1")
-      const { directory } = three!.place
-      yield* stop(three!, "SIGTERM")
-      yield* Effect.sync(() => copied(directory, `${directory}-copy`))
-      const later = yield* serveAt(three!.place)
-      expect(yield* get(later.place, "one")).toBe("1")
-      yield* stop(later, "SIGKILL")
+  live(
+    "refuses a member that restarts from an older copy of its data directory, and every node logs `diskRolledBack`",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* places(3)
+        const [one, two, three] = yield* bootstrap(all)
+        yield* put(all, "one", "1")
+        const { directory } = three!.place
+        yield* stop(three!, "SIGTERM")
+        yield* Effect.sync(() => copied(directory, `${directory}-copy`))
+        const later = yield* serveAt(three!.place)
+        expect(yield* get(later.place, "one")).toBe("1")
+        yield* stop(later, "SIGKILL")
 
-      yield* Effect.promise(() => rm(directory, { recursive: true }))
-      yield* Effect.promise(() => rename(`${directory}-copy`, directory))
-      const restored = yield* serveAt(three!.place)
-      for (const node of [one!, two!, restored]) yield* node.said(/reason=diskRolledBack/)
-      // The other two work without this node. It does not count towards a quorum, so losing one of them
-      // stops writes.
-      yield* put([one!.place, two!.place], "two", "2")
-      const { followers, leader } = yield* leaderOf([one!, two!])
-      yield* stop(followers[0]!, "SIGKILL")
-      yield* leader.said(/event=LeadershipLost/)
-      const at = ["--endpoint", leader.place.listen]
-      const exported = yield* sealog("kv", "export", "--stale", ...at)
-      expect(exported.stderr).toMatch(/exported 2 keys, .* \(read from one node, which may lag/)
-      expect(exported.stdout).toContain('{"key":"dHdv","value":"Mg=="}')
-    })
+        yield* Effect.promise(() => rm(directory, { recursive: true }))
+        yield* Effect.promise(() => rename(`${directory}-copy`, directory))
+        const restored = yield* serveAt(three!.place)
+        for (const node of [one!, two!, restored]) yield* node.said(/reason=diskRolledBack/)
+        // The other two work without this node. It does not count towards a quorum, so losing one of them
+        // stops writes.
+        yield* put([one!.place, two!.place], "two", "2")
+        const { followers, leader } = yield* leaderOf([one!, two!])
+        yield* stop(followers[0]!, "SIGKILL")
+        yield* leader.said(/event=LeadershipLost/)
+        const at = ["--endpoint", leader.place.listen]
+        const exported = yield* sealog("kv", "export", "--stale", ...at)
+        expect(exported.stderr).toMatch(/exported 2 keys, .* \(read from one node, which may lag/)
+        expect(exported.stdout).toContain('{"key":"dHdv","value":"Mg=="}')
+      })
   )
 })

@@ -6,28 +6,32 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 describe("clients of a cluster", () => {
-  it.live("of any member may write, read back linearizably, and enable encryption", () =>
-    Effect.gen(function* () {
-      const { kekFile } = yield* Process.fresh
-      const { endpoints, names, ...cluster } = yield* ProcessCluster.start({ kekFile })
-      const leader = yield* cluster.leader
-      const clients = yield* Effect.forEach(endpoints, (endpoint) => PlainClient.connect(endpoint))
-      const [follower, third] = clients.filter((_, at) => names[at] !== leader) as [
-        PlainClient.Client,
-        PlainClient.Client
-      ]
-      for (const [at, client] of clients.entries()) {
-        assert.deepStrictEqual(yield* client.put("k", `${at}`), { revision: (at + 1) as never })
-        const read = yield* third.get("k")
-        assert.strictEqual(Buffer.from(read!.value).toString(), `${at}`)
-      }
-      const enabled = yield* follower.enableStorageEnvelope
-      assert.isFalse(enabled.wasAlreadyActive)
-      const { cutoverIndex, wasAlreadyActive } = yield* third.enableRaftEnvelope
-      assert.isFalse(wasAlreadyActive)
-      const again = yield* follower.enableRaftEnvelope
-      assert.deepInclude(again, { cutoverIndex, wasAlreadyActive: true })
-      assert.deepStrictEqual(yield* follower.put("k", "sealed"), { revision: 4 as never })
-    })
+  it.live(
+    "can write, read back linearizably and enable encryption, whichever member they are connected to",
+    () =>
+      Effect.gen(function* () {
+        const { kekFile } = yield* Process.fresh
+        const { endpoints, names, ...cluster } = yield* ProcessCluster.start({ kekFile })
+        const leader = yield* cluster.leader
+        const clients = yield* Effect.forEach(endpoints, (endpoint) =>
+          PlainClient.connect(endpoint)
+        )
+        const [follower, third] = clients.filter((_, at) => names[at] !== leader) as [
+          PlainClient.Client,
+          PlainClient.Client
+        ]
+        for (const [at, client] of clients.entries()) {
+          assert.deepStrictEqual(yield* client.put("k", `${at}`), { revision: (at + 1) as never })
+          const read = yield* third.get("k")
+          assert.strictEqual(Buffer.from(read!.value).toString(), `${at}`)
+        }
+        const enabled = yield* follower.enableStorageEnvelope
+        assert.isFalse(enabled.wasAlreadyActive)
+        const { cutoverIndex, wasAlreadyActive } = yield* third.enableRaftEnvelope
+        assert.isFalse(wasAlreadyActive)
+        const again = yield* follower.enableRaftEnvelope
+        assert.deepInclude(again, { cutoverIndex, wasAlreadyActive: true })
+        assert.deepStrictEqual(yield* follower.put("k", "sealed"), { revision: 4 as never })
+      })
   )
 })

@@ -12,7 +12,7 @@ COMP_WORDS=(sealog "$@"); COMP_CWORD=$#; COMP_LINE="sealog $*"
 _sealog sealog "\${COMP_WORDS[COMP_CWORD]}"
 echo "\${COMPREPLY[@]}"`
 
-it.live("bash completes files, directories, commands and choices", () =>
+it.live("the bash completion script completes files, directories, commands and choices", () =>
   Effect.gen(function* () {
     const cwd = yield* temporaryDirectory
     writeFileSync(join(cwd, "script"), yield* succeed("--completions", "bash"))
@@ -38,7 +38,7 @@ it.live("bash completes files, directories, commands and choices", () =>
   })
 )
 
-it.live("the scripts of the other shells complete files too", () =>
+it.live("the completion scripts for zsh, fish and PowerShell complete paths", () =>
   Effect.gen(function* () {
     expect(yield* succeed("--completions", "zsh")).toMatch(/--kek-file.*:file:_files/)
     expect(yield* succeed("--completions", "fish")).toMatch(/kek-file.* -r -F/)

@@ -19,68 +19,65 @@ import {
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-describe("a configuration file", () => {
-  live(
-    "sets the same options as flags, is overridden by flags, and reloads the log level on SIGHUP",
-    () =>
-      Effect.gen(function* () {
-        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-        const path = join(yield* temporaryDirectory, "sealog.env")
-        const lines = [
-          "# of this node",
-          `SEALOG_DATA_DIR="${place.directory}"`,
-          "SEALOG_NAME=another",
-          `SEALOG_LISTEN=${place.listen}`,
-          `SEALOG_ENDPOINT=${place.listen}`,
-          "SEALOG_BALLAST_BYTES=0"
-        ]
-        const write = (level: string) =>
-          writeFileSync(path, `\u{feff}${[...lines, `SEALOG_LOG_LEVEL=${level}`, ""].join("\r\n")}`)
-        write("none")
-        const flags = ["--config", path, "--name", place.nodeName]
-        const node = yield* Effect.flatMap(
-          NodeProcess.start(["serve", ...flags]),
-          NodeProcess.ready
-        )
-        expect(json(yield* sealog("status", "--json", "--config", path))).toMatchObject({
-          nodeName: place.nodeName
-        })
-        const finish = ["upgrade", "finish", "--config", path]
-        assert.strictEqual((yield* sealog(...finish)).code, 0)
-        write("info")
-        node.kill("SIGHUP")
-        // The node handles the signal asynchronously, so repeat the command until it is logged.
-        const repeatCommand = Effect.forever(sealog(...finish))
-        const log = yield* Effect.raceFirst(node.said(/event=Administered/), repeatCommand)
-        expect(log).not.toMatch(/event=Opened/)
-      })
-  )
-
-  live("is not needed to survive SIGHUP, which stops a node only if its terminal has closed", () =>
+describe("the configuration of a node", () => {
+  live("can come from a file, which flags override and whose log level is reloaded on SIGHUP", () =>
     Effect.gen(function* () {
       const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-      const service = yield* ProcessCluster.serveAt(place)
-      service.kill("SIGHUP")
-      yield* service.said(/nothing to reload/)
-      // By default, Node.js opens a debugger on this signal.
-      service.kill("SIGUSR1")
-      yield* ProcessCluster.put([place], "k", "v")
-      assert.notMatch((yield* stop(service, "SIGTERM")).stderr, /Debugger/)
-
-      const inTerminal = ["sh", "-c", 'exec script -qec "exec $*" /dev/null', "sh"]
-      const terminal = yield* ProcessCluster.startAt(place, [], { wrapper: inTerminal })
-      yield* terminal.firstLine
-      terminal.kill("SIGKILL")
-      yield* terminal.end
-      // The directory stays locked until the previous process has exited.
-      const next = yield* answered(ProcessCluster.serveAt(place))
-      assert.strictEqual(yield* ProcessCluster.get(place, "k"), "v")
-      yield* stop(next, "SIGTERM")
+      const path = join(yield* temporaryDirectory, "sealog.env")
+      const lines = [
+        "# of this node",
+        `SEALOG_DATA_DIR="${place.directory}"`,
+        "SEALOG_NAME=another",
+        `SEALOG_LISTEN=${place.listen}`,
+        `SEALOG_ENDPOINT=${place.listen}`,
+        "SEALOG_BALLAST_BYTES=0"
+      ]
+      const write = (level: string) =>
+        writeFileSync(path, `\u{feff}${[...lines, `SEALOG_LOG_LEVEL=${level}`, ""].join("\r\n")}`)
+      write("none")
+      const flags = ["--config", path, "--name", place.nodeName]
+      const node = yield* Effect.flatMap(NodeProcess.start(["serve", ...flags]), NodeProcess.ready)
+      expect(json(yield* sealog("status", "--json", "--config", path))).toMatchObject({
+        nodeName: place.nodeName
+      })
+      const finish = ["upgrade", "finish", "--config", path]
+      assert.strictEqual((yield* sealog(...finish)).code, 0)
+      write("info")
+      node.kill("SIGHUP")
+      // The node handles the signal asynchronously, so repeat the command until it is logged.
+      const repeatCommand = Effect.forever(sealog(...finish))
+      const log = yield* Effect.raceFirst(node.said(/event=Administered/), repeatCommand)
+      expect(log).not.toMatch(/event=Opened/)
     })
   )
 
   live(
-    "or the environment with an unknown SEALOG_ variable stops a new node, but only causes a warning on a node with data",
+    "is not reloaded on SIGHUP if there is no file, and the node keeps running unless its terminal has closed",
+    () =>
+      Effect.gen(function* () {
+        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+        const service = yield* ProcessCluster.serveAt(place)
+        service.kill("SIGHUP")
+        yield* service.said(/nothing to reload/)
+        // By default, Node.js opens a debugger on this signal.
+        service.kill("SIGUSR1")
+        yield* ProcessCluster.put([place], "k", "v")
+        assert.notMatch((yield* stop(service, "SIGTERM")).stderr, /Debugger/)
+
+        const inTerminal = ["sh", "-c", 'exec script -qec "exec $*" /dev/null', "sh"]
+        const terminal = yield* ProcessCluster.startAt(place, [], { wrapper: inTerminal })
+        yield* terminal.firstLine
+        terminal.kill("SIGKILL")
+        yield* terminal.end
+        // The directory stays locked until the previous process has exited.
+        const next = yield* answered(ProcessCluster.serveAt(place))
+        assert.strictEqual(yield* ProcessCluster.get(place, "k"), "v")
+        yield* stop(next, "SIGTERM")
+      })
+  )
+
+  live(
+    "is refused by a new node if it has an unknown SEALOG_ variable, while a node with data only warns",
     () =>
       Effect.gen(function* () {
         const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
@@ -104,38 +101,40 @@ describe("a configuration file", () => {
       })
   )
 
-  live("with a malformed line is refused, unless the node is already a member", () =>
-    Effect.gen(function* () {
-      const [place, other] = (yield* ProcessCluster.places(2)) as [
-        ProcessCluster.Place,
-        ProcessCluster.Place
-      ]
-      const path = join(yield* temporaryDirectory, "sealog.env")
-      writeFileSync(path, "SEALOG_LOG_LEVEL=\nSEALOG_KEK_FILE: kek\nSEALOG_KEK_ENV=\n")
-      const bootstrap = ["--bootstrap", `${place.nodeName}=${place.peer}`]
-      const waiting = yield* ProcessCluster.startAt(place, [
-        "--peer-listen",
-        place.peer,
-        "--join",
-        other.peer
-      ])
-      yield* waiting.said(/AdmissionWaiting/)
-      yield* stop(waiting, "SIGTERM")
-      const refused = yield* ProcessCluster.startAt(place, ["--config", path])
-      expect((yield* refused.end).stderr).toMatch(/line 2: .*\(AdmissionRefused\)/)
+  live(
+    "is refused if its file has a malformed line, but a node that is already a member only warns",
+    () =>
+      Effect.gen(function* () {
+        const [place, other] = (yield* ProcessCluster.places(2)) as [
+          ProcessCluster.Place,
+          ProcessCluster.Place
+        ]
+        const path = join(yield* temporaryDirectory, "sealog.env")
+        writeFileSync(path, "SEALOG_LOG_LEVEL=\nSEALOG_KEK_FILE: kek\nSEALOG_KEK_ENV=\n")
+        const bootstrap = ["--bootstrap", `${place.nodeName}=${place.peer}`]
+        const waiting = yield* ProcessCluster.startAt(place, [
+          "--peer-listen",
+          place.peer,
+          "--join",
+          other.peer
+        ])
+        yield* waiting.said(/AdmissionWaiting/)
+        yield* stop(waiting, "SIGTERM")
+        const refused = yield* ProcessCluster.startAt(place, ["--config", path])
+        expect((yield* refused.end).stderr).toMatch(/line 2: .*\(AdmissionRefused\)/)
 
-      const first = yield* ProcessCluster.serveAt(place, bootstrap)
-      expect((yield* stop(first, "SIGTERM")).stderr).not.toContain("is ignored")
-      const again = yield* ProcessCluster.serveAt(place, [...bootstrap, "--config", path])
-      yield* again.said(/WARN.*line 2: .*WARN.*line 3: .*--bootstrap is ignored/s)
-      const status = yield* sealog("status", "--config", path, "--endpoint", place.listen)
-      expect(status).toMatchObject({ code: 0, stderr: expect.stringContaining("line 2: ") })
-      const guessing = yield* sealog("status", "--config", path)
-      expect(guessing).toMatchObject({
-        code: 1,
-        stderr: expect.stringContaining("ConfigFileInvalid")
+        const first = yield* ProcessCluster.serveAt(place, bootstrap)
+        expect((yield* stop(first, "SIGTERM")).stderr).not.toContain("is ignored")
+        const again = yield* ProcessCluster.serveAt(place, [...bootstrap, "--config", path])
+        yield* again.said(/WARN.*line 2: .*WARN.*line 3: .*--bootstrap is ignored/s)
+        const status = yield* sealog("status", "--config", path, "--endpoint", place.listen)
+        expect(status).toMatchObject({ code: 0, stderr: expect.stringContaining("line 2: ") })
+        const guessing = yield* sealog("status", "--config", path)
+        expect(guessing).toMatchObject({
+          code: 1,
+          stderr: expect.stringContaining("ConfigFileInvalid")
+        })
       })
-    })
   )
 
   live(
@@ -152,7 +151,7 @@ describe("a configuration file", () => {
       })
   )
 
-  live("is refused if it is missing or names an unknown setting", () =>
+  live("is refused if its file is missing or names an unknown setting", () =>
     Effect.gen(function* () {
       const path = join(yield* temporaryDirectory, "sealog.env")
       assertRefused(yield* sealog("status", "--config", path), /ENOENT/)

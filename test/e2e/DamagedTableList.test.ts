@@ -17,7 +17,7 @@ it.live.each([
   ["name", "kv", "status"],
   ["root", "meta", "audit"]
 ] as const)(
-  "a running member is rebuilt if the stored %s of its table %s is damaged and the %s command reads it",
+  "a running member rebuilds its state if the %s field of its LMDB table `%s` is damaged and the `%s` command reads it",
   ([field, table, finder]) =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.start()

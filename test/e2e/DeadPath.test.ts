@@ -15,8 +15,8 @@ const dropping = [
 
 const cluster = fileURLToPath(new URL("../support/ProcessDroppedPackets.ts", import.meta.url))
 
-describe("a path between members that has dropped every packet", () => {
-  it("carries an election again once it is restored, without waiting for TCP retransmission", async (context) => {
+describe("members whose network has dropped every packet", () => {
+  it("elect a leader once the network is restored, without waiting for TCP retransmission", async (context) => {
     const { error, status, stderr } = spawnSync("unshare", ["--net", "sh", "-c", dropping])
     if (status !== 0) {
       return context.skip(`no packets are dropped here, reason: ${error?.message ?? stderr}`)

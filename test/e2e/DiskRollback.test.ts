@@ -99,37 +99,39 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
     })
   )
 
-  it.live("steps down and renounces its candidacy if only its local epochs are old", () =>
-    Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
-      yield* cluster.cutOver
-      const bad = yield* cluster.follower
-      yield* sealAt(cluster, bad, "before")
-      yield* cluster.end(bad, "SIGTERM")
-      const rewritten = yield* StoppedDirectory.rewriteEpochs(
-        cluster.directoryOf(bad),
-        (epoch) => epoch - 1
-      )
-      assert.strictEqual(rewritten, 1)
-      const rolledBack = yield* cluster.restart(bad)
-      const client = yield* cluster.clientOf(...cluster.names)
-      // The node leads only until its noop is applied and it has to register.
-      yield* answered(
-        Effect.gen(function* () {
-          yield* Effect.ignore(client.transferLeadership(bad))
-          const own = yield* cluster.clientOf(bad)
-          return (yield* own.status).candidacyRenounced
-        }).pipe(Effect.scoped)
-      )
-      yield* rolledBack.said(/event=CandidacyRenounced reason=LocalEpochRollback/)
-      yield* client.put("afterwards", "led by another")
-      for (const name of cluster.names) yield* cluster.holds(name, "afterwards", "led by another")
-      const own = yield* cluster.clientOf(bad)
-      const { candidacyRenounced, role } = yield* own.status
-      assert.deepStrictEqual([candidacyRenounced, role], ["LocalEpochRollback", "Follower"])
-      for (const name of cluster.names) yield* cluster.end(name, "SIGTERM")
-      const count = yield* assertNoncesUnique(cluster.names.map(cluster.directoryOf))
-      assert.isAtLeast(count, 2)
-    })
+  it.live(
+    "steps down as leader and stops campaigning if the rollback affected only its local epochs",
+    () =>
+      Effect.gen(function* () {
+        const cluster = yield* ProcessCluster.startWithKek()
+        yield* cluster.cutOver
+        const bad = yield* cluster.follower
+        yield* sealAt(cluster, bad, "before")
+        yield* cluster.end(bad, "SIGTERM")
+        const rewritten = yield* StoppedDirectory.rewriteEpochs(
+          cluster.directoryOf(bad),
+          (epoch) => epoch - 1
+        )
+        assert.strictEqual(rewritten, 1)
+        const rolledBack = yield* cluster.restart(bad)
+        const client = yield* cluster.clientOf(...cluster.names)
+        // The node leads only until its noop is applied and it has to register.
+        yield* answered(
+          Effect.gen(function* () {
+            yield* Effect.ignore(client.transferLeadership(bad))
+            const own = yield* cluster.clientOf(bad)
+            return (yield* own.status).candidacyRenounced
+          }).pipe(Effect.scoped)
+        )
+        yield* rolledBack.said(/event=CandidacyRenounced reason=LocalEpochRollback/)
+        yield* client.put("afterwards", "led by another")
+        for (const name of cluster.names) yield* cluster.holds(name, "afterwards", "led by another")
+        const own = yield* cluster.clientOf(bad)
+        const { candidacyRenounced, role } = yield* own.status
+        assert.deepStrictEqual([candidacyRenounced, role], ["LocalEpochRollback", "Follower"])
+        for (const name of cluster.names) yield* cluster.end(name, "SIGTERM")
+        const count = yield* assertNoncesUnique(cluster.names.map(cluster.directoryOf))
+        assert.isAtLeast(count, 2)
+      })
   )
 })

@@ -16,22 +16,24 @@ const damages = [
 ]
 
 describe("sealog serve", () => {
-  it.live("refuses a data file that LMDB would refuse", () =>
-    Effect.gen(function* () {
-      const options = yield* Process.fresh
-      const node = yield* Process.serve(options)
-      yield* Process.stop(node, "SIGTERM")
-      for (const { damage, environment, place } of damages) {
-        const directory = `${options.directory}-${environment}`
-        copied(options.directory, directory)
-        const path = join(directory, place, "data.mdb")
-        writeFileSync(path, damage(readFileSync(path)))
-        const started = NodeProcess.serveArguments({ ...options, directory })
-        Process.assertRefused(
-          yield* Process.sealogProcess(...started),
-          new RegExp(`cannot be used \\(open ${environment}\\): .*damaged .*restore`)
-        )
-      }
-    })
+  it.live(
+    "refuses to start, and advises a restore, if a data file is too damaged for LMDB to open",
+    () =>
+      Effect.gen(function* () {
+        const options = yield* Process.fresh
+        const node = yield* Process.serve(options)
+        yield* Process.stop(node, "SIGTERM")
+        for (const { damage, environment, place } of damages) {
+          const directory = `${options.directory}-${environment}`
+          copied(options.directory, directory)
+          const path = join(directory, place, "data.mdb")
+          writeFileSync(path, damage(readFileSync(path)))
+          const started = NodeProcess.serveArguments({ ...options, directory })
+          Process.assertRefused(
+            yield* Process.sealogProcess(...started),
+            new RegExp(`cannot be used \\(open ${environment}\\): .*damaged .*restore`)
+          )
+        }
+      })
   )
 })

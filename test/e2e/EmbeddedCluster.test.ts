@@ -35,7 +35,7 @@ const storeGet = (key: string) =>
     Effect.map((entry) => entry && Buffer.from(entry.value).toString())
   )
 
-describe("a member inside a program", () => {
+describe("a member that is embedded in a program", () => {
   live("founds a cluster together with `sealog serve` nodes, and shares their data", () =>
     Effect.gen(function* () {
       const all = yield* places(4)
@@ -152,7 +152,7 @@ describe("a member inside a program", () => {
       })
   )
 
-  live("says which option it cannot use", () =>
+  live("fails to start with an invalid option, and the error names that option", () =>
     Effect.gen(function* () {
       const [one] = (yield* places(1)) as [ProcessCluster.Place]
       const named = { directory: one.directory, nodeName: NodeName.make("n1") }

@@ -50,67 +50,73 @@ const onTerminal = (typed: string, command: ReadonlyArray<string>, environment =
   )
 
 describe("sealog encryption enable", () => {
-  it.live("leaves no plaintext in the end, although it is killed repeatedly", () =>
-    Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
-      const { directoryOf, names } = cluster
-      const command = commandOf(cluster)
-      const client = yield* cluster.clientOf(...names)
-      const each = { concurrency: 64, discard: true } as const
-      yield* Effect.forEach(numbers, (at) => client.put(`k${at}`, valueOf(at)), each)
-      const found = Effect.forEach(names, (name) =>
-        Effect.map(
-          Effect.promise(() => DiskScan.scan(directoryOf(name), [canary])),
-          ([place]) => place!.inLog || place!.inState
+  it.live(
+    "leaves no plaintext on any member, even if the command is killed and run again several times",
+    () =>
+      Effect.gen(function* () {
+        const cluster = yield* ProcessCluster.startWithKek()
+        const { directoryOf, names } = cluster
+        const command = commandOf(cluster)
+        const client = yield* cluster.clientOf(...names)
+        const each = { concurrency: 64, discard: true } as const
+        yield* Effect.forEach(numbers, (at) => client.put(`k${at}`, valueOf(at)), each)
+        const found = Effect.forEach(names, (name) =>
+          Effect.map(
+            Effect.promise(() => DiskScan.scan(directoryOf(name), [canary])),
+            ([place]) => place!.inLog || place!.inState
+          )
         )
-      )
-      assert.deepStrictEqual(yield* found, [true, true, true])
+        assert.deepStrictEqual(yield* found, [true, true, true])
 
-      for (const flags of [[], ["--json"]]) {
-        const refused = yield* Process.sealog(...command, ...flags)
-        Process.assertRefused(refused, /nothing was done: .* pass --yes \(ConfirmationMissing\)/)
-      }
-      assert.strictEqual((yield* client.encryptionStatus).phase, 0)
-
-      const backup = join(yield* Process.temporaryDirectory, "backup")
-      for (const moment of [/\[3\/6\]/, /\[4\/6\]/, /scrubbing its files, which needs at least/]) {
-        // The file is made once: before the first step.
-        const running = yield* Process.start([...command, "--yes", "--backup", backup])
-        yield* running.said(moment)
-        const { signal } = yield* Process.stop(running, "SIGKILL")
-        assert.strictEqual(signal, "SIGKILL", `it was over before it was killed at ${moment}`)
-      }
-      assert.isTrue(existsSync(backup))
-      const done = yield* Process.sealog(...command, "--yes", "--json", "--backup", backup)
-      const answer = Process.json(done) as Answer
-      assert.match(
-        done.stderr,
-        /kept the backup in .*: revision 2000 of cluster \w+, as it was on 2/
-      )
-      assert.match(done.stderr, /1\. storage envelope: done already, skipped/)
-      assert.isTrue(answer.isClean && answer.audit.isClean)
-      assert.isTrue(answer.storageEnvelope.wasAlreadyActive)
-      assert.isTrue(answer.cutover.wasAlreadyActive)
-      assert.isTrue(answer.rewrite.wasAlreadyBegun)
-      assert.lengthOf(answer.audit.members, 3)
-      assert.deepStrictEqual(yield* found, [false, false, false])
-
-      const again = yield* Process.sealog(...command, "--yes")
-      assert.strictEqual(again.code, 0, again.stderr)
-      assert.strictEqual(again.stderr.match(/: done already, skipped/g)?.length, 5)
-      assert.match(again.stdout, /no plaintext is left on any member\n$/)
-      for (const name of names) {
-        const reader = yield* cluster.clientOf(name)
-        for (const at of numbers) {
-          const stored = yield* reader.get(`k${at}`, { stale: true })
-          assert.strictEqual(`${stored && Buffer.from(stored.value)}`, valueOf(at))
+        for (const flags of [[], ["--json"]]) {
+          const refused = yield* Process.sealog(...command, ...flags)
+          Process.assertRefused(refused, /nothing was done: .* pass --yes \(ConfirmationMissing\)/)
         }
-      }
-    })
+        assert.strictEqual((yield* client.encryptionStatus).phase, 0)
+
+        const backup = join(yield* Process.temporaryDirectory, "backup")
+        for (const moment of [
+          /\[3\/6\]/,
+          /\[4\/6\]/,
+          /scrubbing its files, which needs at least/
+        ]) {
+          // The file is made once: before the first step.
+          const running = yield* Process.start([...command, "--yes", "--backup", backup])
+          yield* running.said(moment)
+          const { signal } = yield* Process.stop(running, "SIGKILL")
+          assert.strictEqual(signal, "SIGKILL", `it was over before it was killed at ${moment}`)
+        }
+        assert.isTrue(existsSync(backup))
+        const done = yield* Process.sealog(...command, "--yes", "--json", "--backup", backup)
+        const answer = Process.json(done) as Answer
+        assert.match(
+          done.stderr,
+          /kept the backup in .*: revision 2000 of cluster \w+, as it was on 2/
+        )
+        assert.match(done.stderr, /1\. storage envelope: done already, skipped/)
+        assert.isTrue(answer.isClean && answer.audit.isClean)
+        assert.isTrue(answer.storageEnvelope.wasAlreadyActive)
+        assert.isTrue(answer.cutover.wasAlreadyActive)
+        assert.isTrue(answer.rewrite.wasAlreadyBegun)
+        assert.lengthOf(answer.audit.members, 3)
+        assert.deepStrictEqual(yield* found, [false, false, false])
+
+        const again = yield* Process.sealog(...command, "--yes")
+        assert.strictEqual(again.code, 0, again.stderr)
+        assert.strictEqual(again.stderr.match(/: done already, skipped/g)?.length, 5)
+        assert.match(again.stdout, /no plaintext is left on any member\n$/)
+        for (const name of names) {
+          const reader = yield* cluster.clientOf(name)
+          for (const at of numbers) {
+            const stored = yield* reader.get(`k${at}`, { stale: true })
+            assert.strictEqual(`${stored && Buffer.from(stored.value)}`, valueOf(at))
+          }
+        }
+      })
   )
 
   it.live(
-    "asks for confirmation, and does not go beyond phase 1 if a node cannot take part",
+    "asks for confirmation, and does not advance the encryption phase while a member is down",
     (context) =>
       Effect.gen(function* () {
         if (!hasScript()) return context.skip("the terminal needs the `script` of util-linux")
@@ -199,7 +205,7 @@ describe("sealog encryption enable", () => {
       })
   )
 
-  it.live("says in its last line that the store has ended over its quota", () =>
+  it.live("warns in its last line of output if the store is over its quota after encryption", () =>
     Effect.gen(function* () {
       const { all, kek } = yield* ProcessCluster.setUp(1)
       const at = ProcessCluster.socketOf(all[0]!)

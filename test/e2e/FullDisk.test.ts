@@ -209,7 +209,7 @@ describe("sealog serve on a disk that fills up", () => {
   )
 
   it.live(
-    "starts and serves reads on a completely full disk once its ballast is deleted",
+    "starts and serves reads on a completely full disk once its ballast file is deleted",
     (context) =>
       Effect.gen(function* () {
         const disk = yield* onDisk(384)
@@ -239,7 +239,7 @@ describe("sealog serve on a disk that fills up", () => {
   )
 
   it.live(
-    "at worst halts with exit code 70, and loses no write, if the disk is suddenly full",
+    "refuses writes or halts with exit code 70 if the disk is suddenly full, and loses no acknowledged write",
     (context) =>
       Effect.gen(function* () {
         const disk = yield* onDisk(512)

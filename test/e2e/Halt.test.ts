@@ -196,7 +196,7 @@ layer(Crashed.layer, { excludeTestServices: true })(
   "sealog serve with a bad log entry (SPEC §11)",
   (it) => {
     it.effect.each(falsified)(
-      "halts at an entry $what, at every start until the log is repaired",
+      "halts at every start until the log is repaired, given an entry $what",
       (row) =>
         Effect.gen(function* () {
           const node = yield* crashed

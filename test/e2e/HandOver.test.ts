@@ -7,8 +7,8 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 const eventsOf = (stderr: string): ReadonlyArray<string> =>
   [...stderr.matchAll(/ event=(\w+)/g)].map(([, tag]) => tag!)
 
-describe("a leader that is told to stop", () => {
-  it.live("hands over before it stops", () =>
+describe("a leader that receives SIGTERM", () => {
+  it.live("transfers its leadership before it exits", () =>
     Effect.gen(function* () {
       const { leader, ...cluster } = yield* ProcessCluster.start()
       const name = yield* leader

@@ -140,32 +140,34 @@ describe("the peer port", () => {
     })
   )
 
-  live("disconnects an accepted unknown node that then sends invalid frames", () =>
-    Effect.gen(function* () {
-      const one = yield* lone(hearing)
-      const before = sizesOf(one)
-      const good = hello(one.clusterId, 1)
-      const header = (bytes: number) => Frame.header("messages", bytes)
-      for (const rest of [
-        [garbage(1, 500)],
-        [frame("messages", garbage(2, 100))],
-        [frame("chunk", garbage(3, 100))],
-        [header(Limits.frameBytesMax + 1)],
-        // A frame of the maximum size that arrives in small pieces and is never completed.
-        [header(Limits.frameBytesMax - 1), ...oneByOne(Buffer.alloc(20_000)), garbage(4, 10)]
-      ]) {
-        const isUnending = rest.length > 1
-        const leaves = isUnending ? { leaves: "afterSending" as const } : {}
-        const reply = yield* conversation(one.peer, {
-          pieces: [good],
-          onceAnswered: rest,
-          ...leaves
-        })
-        expect(reply.heard[4], "it was heard").toBe(Frame.types.welcome)
-        if (!isUnending) expect(reply.hungUp).toBe(true)
-      }
-      yield* assertUnharmed(one, before)
-    })
+  live(
+    "disconnects an unknown node that completes the handshake and then sends invalid frames",
+    () =>
+      Effect.gen(function* () {
+        const one = yield* lone(hearing)
+        const before = sizesOf(one)
+        const good = hello(one.clusterId, 1)
+        const header = (bytes: number) => Frame.header("messages", bytes)
+        for (const rest of [
+          [garbage(1, 500)],
+          [frame("messages", garbage(2, 100))],
+          [frame("chunk", garbage(3, 100))],
+          [header(Limits.frameBytesMax + 1)],
+          // A frame of the maximum size that arrives in small pieces and is never completed.
+          [header(Limits.frameBytesMax - 1), ...oneByOne(Buffer.alloc(20_000)), garbage(4, 10)]
+        ]) {
+          const isUnending = rest.length > 1
+          const leaves = isUnending ? { leaves: "afterSending" as const } : {}
+          const reply = yield* conversation(one.peer, {
+            pieces: [good],
+            onceAnswered: rest,
+            ...leaves
+          })
+          expect(reply.heard[4], "it was heard").toBe(Frame.types.welcome)
+          if (!isUnending) expect(reply.hungUp).toBe(true)
+        }
+        yield* assertUnharmed(one, before)
+      })
   )
 
   live("accepts a limited number of unknown nodes, and refuses the rest with a reason", () =>

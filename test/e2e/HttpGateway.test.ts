@@ -125,7 +125,7 @@ describe("sealog http", () => {
   )
 
   it.live(
-    "answers 410 to a watch from a compacted revision, and sends marks to other watchers",
+    "answers 410 to a watch from a compacted revision, and starts a new watch with a `mark` event that carries the revision",
     () =>
       Effect.gen(function* () {
         const { ask, prefix, url } = yield* sharedGateway
@@ -209,7 +209,7 @@ describe("sealog http", () => {
   )
 })
 
-describe("sealog http, on a node of its own", () => {
+describe("sealog http, in front of a node that no other test uses", () => {
   it.live("accepts binary keys and values, and refuses a bad body without quoting it", () =>
     Effect.gen(function* () {
       const { ask } = yield* served

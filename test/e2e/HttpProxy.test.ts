@@ -52,7 +52,7 @@ const proxied = Effect.fnUntraced(function* (servers: ReadonlyArray<string>) {
 })
 
 it.live(
-  "the manual's nginx block preserves keys and ETags, unlike a block with a path and gzip",
+  "the manual's nginx configuration passes key names and ETags through unchanged, unlike one with gzip and a path in proxy_pass",
   (context) =>
     Effect.gen(function* () {
       context.skip(!hasNginx, "there is no nginx here; install nginx")
@@ -88,7 +88,7 @@ it.live(
 )
 
 it.live(
-  "a browser with a ticket watches through nginx, which does not buffer the changes",
+  "a browser that authenticates with a short-lived ticket receives watch events through nginx without buffering",
   (context) =>
     Effect.gen(function* () {
       context.skip(missing !== undefined, missing)

@@ -28,7 +28,7 @@ const inAnotherProcess = (line: ReadonlyArray<string>) =>
     return JSON.parse(stdout) as Ended
   })
 
-describe("a command in the process of a test", () => {
+describe("a sealog command that the test harness runs in-process", () => {
   it.live(
     "has the same output and exit code as a separate process, on success, failure and interruption",
     () =>
@@ -73,7 +73,7 @@ describe("a command in the process of a test", () => {
       })
   )
 
-  it.live("has exit code 70 as a real process has, where a node halts", () =>
+  it.live("returns exit code 70 and the same error as a separate process if the node halts", () =>
     Effect.gen(function* () {
       const options = yield* Process.fresh
       const node = yield* Process.serve(options)

@@ -14,57 +14,59 @@ const { get, places, put, serveAt, startAt } = ProcessCluster
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-describe("a cluster that was founded by a secret", () => {
-  live("has node keys from its first entry on, and admits one node per invitation", () =>
-    Effect.gen(function* () {
-      const all = yield* places(5)
-      const [one, two, , four, five] = all as ReadonlyArray<ProcessCluster.Place> as [
-        ProcessCluster.Place,
-        ProcessCluster.Place,
-        ProcessCluster.Place,
-        ProcessCluster.Place,
-        ProcessCluster.Place
-      ]
-      const { flags, nodes, secret } = yield* ProcessCluster.founded(all.slice(0, 3))
-      const again = yield* sealog("secret", "generate", "--out", secret)
-      assertRefused(again, /cannot create the secret file .*EEXIST/)
-      yield* put([two], "greeting", "hello")
-      const status = yield* sealog("status", "--json", "--endpoint", two.listen)
-      expect(json(status)).toMatchObject({ level: Level.newest })
+describe("the admission of nodes to a cluster", () => {
+  live(
+    "uses node keys from the first entry on if the cluster was founded with a secret, and admits one node per invitation",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* places(5)
+        const [one, two, , four, five] = all as ReadonlyArray<ProcessCluster.Place> as [
+          ProcessCluster.Place,
+          ProcessCluster.Place,
+          ProcessCluster.Place,
+          ProcessCluster.Place,
+          ProcessCluster.Place
+        ]
+        const { flags, nodes, secret } = yield* ProcessCluster.founded(all.slice(0, 3))
+        const again = yield* sealog("secret", "generate", "--out", secret)
+        assertRefused(again, /cannot create the secret file .*EEXIST/)
+        yield* put([two], "greeting", "hello")
+        const status = yield* sealog("status", "--json", "--endpoint", two.listen)
+        expect(json(status)).toMatchObject({ level: Level.newest })
 
-      const join = ["--join", yield* ProcessCluster.invited(two), "--peer-listen", four.peer]
-      yield* serveAt(four, join)
-      expect(yield* get(four, "greeting")).toBe("hello")
-      const second = yield* startAt(five, ["--join", join[1]!, "--peer-listen", five.peer])
-      const refused = yield* second.end
-      assert.strictEqual(refused.code, 1)
-      expect(refused.stderr).toMatch(/its invitation has been used/)
+        const join = ["--join", yield* ProcessCluster.invited(two), "--peer-listen", four.peer]
+        yield* serveAt(four, join)
+        expect(yield* get(four, "greeting")).toBe("hello")
+        const second = yield* startAt(five, ["--join", join[1]!, "--peer-listen", five.peer])
+        const refused = yield* second.end
+        assert.strictEqual(refused.code, 1)
+        expect(refused.stderr).toMatch(/its invitation has been used/)
 
-      // A member forgets its invitations when it restarts.
-      const unused = yield* ProcessCluster.invited(one)
-      yield* stop(nodes[0]!, "SIGTERM")
-      yield* serveAt(one, flags)
-      const late = yield* startAt(five, ["--join", unused, "--peer-listen", five.peer])
-      expect((yield* late.end).stderr).toMatch(/create a new one: sealog member invite/)
-      yield* serveAt(five, [
-        "--join",
-        yield* ProcessCluster.invited(one),
-        "--peer-listen",
-        five.peer
-      ])
-      // A new member starts serving before it becomes a voter.
-      yield* answered(
-        Effect.gen(function* () {
-          const list = yield* sealog("member", "list", "--json", "--endpoint", five.listen)
-          const { members } = json(list) as { readonly members: ReadonlyArray<{ role: string }> }
-          const voters = members.filter(({ role }) => role === "voter")
-          return voters.length === 5 ? true : undefined
-        })
-      )
-    })
+        // A member forgets its invitations when it restarts.
+        const unused = yield* ProcessCluster.invited(one)
+        yield* stop(nodes[0]!, "SIGTERM")
+        yield* serveAt(one, flags)
+        const late = yield* startAt(five, ["--join", unused, "--peer-listen", five.peer])
+        expect((yield* late.end).stderr).toMatch(/create a new one: sealog member invite/)
+        yield* serveAt(five, [
+          "--join",
+          yield* ProcessCluster.invited(one),
+          "--peer-listen",
+          five.peer
+        ])
+        // A new member starts serving before it becomes a voter.
+        yield* answered(
+          Effect.gen(function* () {
+            const list = yield* sealog("member", "list", "--json", "--endpoint", five.listen)
+            const { members } = json(list) as { readonly members: ReadonlyArray<{ role: string }> }
+            const voters = members.filter(({ role }) => role === "voter")
+            return voters.length === 5 ? true : undefined
+          })
+        )
+      })
   )
 
-  live("needs the secret file only for the founding, not for later starts", () =>
+  live("needs the --bootstrap-secret file only for the founding, not for later starts", () =>
     Effect.gen(function* () {
       const all = yield* places(1)
       const flags = [...ProcessCluster.bootstrapFlags(all), "--bootstrap-secret", "/nowhere"]
@@ -77,16 +79,18 @@ describe("a cluster that was founded by a secret", () => {
     })
   )
 
-  live("refuses `member invite` while its members have no node keys", () =>
-    Effect.gen(function* () {
-      const [one] = (yield* places(1)) as [ProcessCluster.Place]
-      const first = yield* serveAt(one, ["--peer-listen", one.peer], atLevel(Level.first))
-      const refusal = yield* sealog("member", "invite", "--endpoint", one.listen)
-      assertRefused(refusal, /upgrade finish/)
-      yield* stop(first, "SIGTERM")
-      yield* serveAt(one, ["--peer-listen", one.peer])
-      assert.strictEqual((yield* sealog("upgrade", "finish", "--endpoint", one.listen)).code, 0)
-      expect(yield* ProcessCluster.invited(one)).toContain(`${one.peer}/`)
-    })
+  live(
+    "by `member invite` is refused at format level 1, where members have no node keys, and allowed after `upgrade finish`",
+    () =>
+      Effect.gen(function* () {
+        const [one] = (yield* places(1)) as [ProcessCluster.Place]
+        const first = yield* serveAt(one, ["--peer-listen", one.peer], atLevel(Level.first))
+        const refusal = yield* sealog("member", "invite", "--endpoint", one.listen)
+        assertRefused(refusal, /upgrade finish/)
+        yield* stop(first, "SIGTERM")
+        yield* serveAt(one, ["--peer-listen", one.peer])
+        assert.strictEqual((yield* sealog("upgrade", "finish", "--endpoint", one.listen)).code, 0)
+        expect(yield* ProcessCluster.invited(one)).toContain(`${one.peer}/`)
+      })
   )
 })

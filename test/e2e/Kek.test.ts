@@ -31,7 +31,7 @@ describe("sealog kek generate", () => {
     })
   )
 
-  it.live("says how to compile a pkcs11js that lacks its addon", () =>
+  it.live("explains how to compile the pkcs11js package if its native addon is missing", () =>
     Effect.gen(function* () {
       const modules = yield* Process.temporaryDirectory
       mkdirSync(join(modules, "pkcs11js"))

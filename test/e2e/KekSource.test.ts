@@ -39,37 +39,40 @@ describe("sealog encryption enable", () => {
     })
   )
 
-  it.live("refuses a replaced KEK file until every member has restarted with it", () =>
-    Effect.gen(function* () {
-      const all = yield* ProcessCluster.places(3)
-      const folder = yield* Process.temporaryDirectory
-      const [oldKek, newKek] = [(yield* Process.fresh).kekFile, (yield* Process.fresh).kekFile]
-      const files = all.map(({ nodeName }) => join(folder, nodeName))
-      const serve = (at: number) =>
-        ProcessCluster.serveAt(all[at]!, [
-          ...ProcessCluster.bootstrapFlags(all),
-          "--kek-file",
-          files[at]!
-        ])
-      for (const file of files) copyFileSync(oldKek, file)
-      const nodes = yield* Effect.forEach([0, 1, 2], serve, { concurrency: "unbounded" })
-      const restart = (at: number) => Effect.andThen(Process.stop(nodes[at]!, "SIGTERM"), serve(at))
-      yield* ProcessCluster.put(all, "k", "v")
+  it.live(
+    "is refused if a KEK file was replaced under a running node, until every member has restarted with the new KEK",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* ProcessCluster.places(3)
+        const folder = yield* Process.temporaryDirectory
+        const [oldKek, newKek] = [(yield* Process.fresh).kekFile, (yield* Process.fresh).kekFile]
+        const files = all.map(({ nodeName }) => join(folder, nodeName))
+        const serve = (at: number) =>
+          ProcessCluster.serveAt(all[at]!, [
+            ...ProcessCluster.bootstrapFlags(all),
+            "--kek-file",
+            files[at]!
+          ])
+        for (const file of files) copyFileSync(oldKek, file)
+        const nodes = yield* Effect.forEach([0, 1, 2], serve, { concurrency: "unbounded" })
+        const restart = (at: number) =>
+          Effect.andThen(Process.stop(nodes[at]!, "SIGTERM"), serve(at))
+        yield* ProcessCluster.put(all, "k", "v")
 
-      copyFileSync(newKek, files[2]!)
-      yield* assertRefusedAt(all, /\(n3: its KEK source now returns another key[^:]*\)/)
-      // The members that still run can load the new KEK, but would wrap new keys with the old one.
-      for (const file of files) copyFileSync(newKek, file)
-      yield* restart(0)
-      yield* assertRefusedAt(all, /CapabilityCheckFailed/)
+        copyFileSync(newKek, files[2]!)
+        yield* assertRefusedAt(all, /\(n3: its KEK source now returns another key[^:]*\)/)
+        // The members that still run can load the new KEK, but would wrap new keys with the old one.
+        for (const file of files) copyFileSync(newKek, file)
+        yield* restart(0)
+        yield* assertRefusedAt(all, /CapabilityCheckFailed/)
 
-      yield* Effect.forEach([1, 2], restart)
-      rmSync(files[1]!)
-      const backup = join(folder, "backup")
-      const { code, stderr } = yield* enableAt(all[0]!, backup)
-      assert.strictEqual(code, 0, stderr)
-      assert.match(stderr, /warning: the KEK source of n2 was not checked/)
-      yield* Process.succeed("snapshot", "verify", backup, "--kek-file", newKek)
-    })
+        yield* Effect.forEach([1, 2], restart)
+        rmSync(files[1]!)
+        const backup = join(folder, "backup")
+        const { code, stderr } = yield* enableAt(all[0]!, backup)
+        assert.strictEqual(code, 0, stderr)
+        assert.match(stderr, /warning: the KEK source of n2 was not checked/)
+        yield* Process.succeed("snapshot", "verify", backup, "--kek-file", newKek)
+      })
   )
 })

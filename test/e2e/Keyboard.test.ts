@@ -77,10 +77,12 @@ describe.each([
       )
   )
 
-  it.live("does not mistake `kill -INT` for Ctrl-C", () =>
-    Effect.map(outputOf(start, counter("os.kill(os.getppid(), 2)")), (output) =>
-      expect(output).toBe(`<${stopSignal}><next 130>`)
-    )
+  it.live(
+    "stops its child command on `kill -INT` but, unlike on Ctrl-C, lets the calling shell script continue",
+    () =>
+      Effect.map(outputOf(start, counter("os.kill(os.getppid(), 2)")), (output) =>
+        expect(output).toBe(`<${stopSignal}><next 130>`)
+      )
   )
 })
 

@@ -83,7 +83,7 @@ describe("sealog kv", () => {
   )
 })
 
-describe("with --json", () => {
+describe("a command that fails with --json", () => {
   /** Each failure prints one line of JSON on stdout and one sentence on stderr. */
   const failures: ReadonlyArray<readonly [line: string, error: string, message: RegExp]> = [
     ["kv put k --json true --endpoint 127.0.0.1:1", "EndpointUnreachable", /127\.0\.0\.1:1 /],
@@ -92,18 +92,20 @@ describe("with --json", () => {
     ["log dump --data-dir /nowhere --json", "NoNodeInDirectory", /nowhere/]
   ]
 
-  it.live("a failure is a line on stdout too, with the name of the error", () =>
-    Effect.forEach(
-      failures,
-      Effect.fnUntraced(function* ([line, error, message]) {
-        const ended = yield* Process.sealog(...line.split(" "))
-        const failure = json(ended, 1) as { readonly error: string; readonly message: string }
-        assert.deepStrictEqual(Object.keys(failure), ["error", "message"])
-        assert.strictEqual(failure.error, error)
-        assert.match(failure.message, message)
-        assertRefused({ ...ended, stdout: "" }, message)
-      }),
-      { concurrency: 2 }
-    )
+  it.live(
+    "prints the error's name and message as JSON on stdout, in addition to the message on stderr",
+    () =>
+      Effect.forEach(
+        failures,
+        Effect.fnUntraced(function* ([line, error, message]) {
+          const ended = yield* Process.sealog(...line.split(" "))
+          const failure = json(ended, 1) as { readonly error: string; readonly message: string }
+          assert.deepStrictEqual(Object.keys(failure), ["error", "message"])
+          assert.strictEqual(failure.error, error)
+          assert.match(failure.message, message)
+          assertRefused({ ...ended, stdout: "" }, message)
+        }),
+        { concurrency: 2 }
+      )
   )
 })

@@ -18,42 +18,46 @@ const filled = Effect.fnUntraced(function* (count: number, value: string) {
   return at
 })
 
-it.live("kv import reads a spreadsheet, and writes nothing if a row is ambiguous", () =>
-  Effect.gen(function* () {
-    const at = ["--endpoint", (yield* servedNode).address]
-    const file = join(yield* Process.temporaryDirectory, "prices.csv")
-    const table = '\u{feff}SKU;Note;Price\r\na;"x;y";1,50\r\nb;;"5"" disk"\r\n'
-    const line = ["kv", "import", file, "--key-column", "sku", "--value-column", "price", ...at]
-    writeFileSync(file, `${table}c;x;y;z\r\n`, "utf16le")
-    assertRefused(yield* sealog(...line), /FormatNotCsv/)
-    assertRefused(yield* sealog(...line, "--format", "csv"), /line 4 .*KeyValueLineInvalid/)
-    expect(yield* succeed("kv", "range", "--count", ...at)).toBe("0\n")
+it.live(
+  "`kv import` reads a CSV file, and writes nothing if a row has more fields than the header",
+  () =>
+    Effect.gen(function* () {
+      const at = ["--endpoint", (yield* servedNode).address]
+      const file = join(yield* Process.temporaryDirectory, "prices.csv")
+      const table = '\u{feff}SKU;Note;Price\r\na;"x;y";1,50\r\nb;;"5"" disk"\r\n'
+      const line = ["kv", "import", file, "--key-column", "sku", "--value-column", "price", ...at]
+      writeFileSync(file, `${table}c;x;y;z\r\n`, "utf16le")
+      assertRefused(yield* sealog(...line), /FormatNotCsv/)
+      assertRefused(yield* sealog(...line, "--format", "csv"), /line 4 .*KeyValueLineInvalid/)
+      expect(yield* succeed("kv", "range", "--count", ...at)).toBe("0\n")
 
-    writeFileSync(file, table, "utf16le")
-    assertRefused(yield* sealog(...line, "--format", "csv", "--delimiter", "tab"), /line 1 /)
-    expect(yield* succeed(...line, "--format", "csv")).toMatch(/^imported 2 pairs/)
-    expect(yield* succeed("kv", "range", ...at)).toBe('a\t1,50\nb\t5" disk\n')
-  })
+      writeFileSync(file, table, "utf16le")
+      assertRefused(yield* sealog(...line, "--format", "csv", "--delimiter", "tab"), /line 1 /)
+      expect(yield* succeed(...line, "--format", "csv")).toMatch(/^imported 2 pairs/)
+      expect(yield* succeed("kv", "range", ...at)).toBe('a\t1,50\nb\t5" disk\n')
+    })
 )
 
-it.live("kv range prints all pages, only keys, or their number", () =>
-  Effect.gen(function* () {
-    const range = ["kv", "range", "--limit", "2", ...(yield* filled(5, "v"))]
-    const all = yield* sealog(...range, "--all", "--keys-only")
-    expect(all).toMatchObject({ stdout: "k0000\nk0001\nk0002\nk0003\nk0004\n", stderr: "" })
-    expect(yield* succeed(...range, "--all", "--from", "k0004")).toBe("k0004\tv\n")
+it.live(
+  "`kv range` prints every page with --all, omits values with --keys-only, and counts keys with --count",
+  () =>
+    Effect.gen(function* () {
+      const range = ["kv", "range", "--limit", "2", ...(yield* filled(5, "v"))]
+      const all = yield* sealog(...range, "--all", "--keys-only")
+      expect(all).toMatchObject({ stdout: "k0000\nk0001\nk0002\nk0003\nk0004\n", stderr: "" })
+      expect(yield* succeed(...range, "--all", "--from", "k0004")).toBe("k0004\tv\n")
 
-    const printed = yield* succeed(...range, "--all", "--keys-only", "--json")
-    const pages = printed.split("\n", 3).map((page) => JSON.parse(page))
-    expect(pages.map(({ isComplete }) => isComplete)).toEqual([false, false, true])
-    expect(pages[2].entries).toEqual([
-      { key: "k0004", keyBase64: "azAwMDQ=", revision: 1, createRevision: 1 }
-    ])
+      const printed = yield* succeed(...range, "--all", "--keys-only", "--json")
+      const pages = printed.split("\n", 3).map((page) => JSON.parse(page))
+      expect(pages.map(({ isComplete }) => isComplete)).toEqual([false, false, true])
+      expect(pages[2].entries).toEqual([
+        { key: "k0004", keyBase64: "azAwMDQ=", revision: 1, createRevision: 1 }
+      ])
 
-    expect(yield* succeed(...range, "--count", "--from", "k0002")).toBe("3\n")
-    const counted = Process.json(yield* sealog(...range, "--count", "--json"))
-    expect(counted).toEqual({ count: 5, firstRevision: 1, lastRevision: 1 })
-  })
+      expect(yield* succeed(...range, "--count", "--from", "k0002")).toBe("3\n")
+      const counted = Process.json(yield* sealog(...range, "--count", "--json"))
+      expect(counted).toEqual({ count: 5, firstRevision: 1, lastRevision: 1 })
+    })
 )
 
 it.live(

@@ -77,48 +77,50 @@ describe("sealog kv range", () => {
 })
 
 describe("sealog kv txn", () => {
-  it.live("reads a description from stdin or a file, and exits with 1 if a compare fails", () =>
-    Effect.gen(function* () {
-      const directory = yield* Process.temporaryDirectory
-      const { address, endpoint, prefix } = yield* sharedNode
-      const client = yield* PlainClient.connect(endpoint)
-      const revision = (yield* client.put(`${prefix}earlier`, "")).revision + 1
-      const txn = ["kv", "txn", "--endpoint", address]
-      const create = `{
+  it.live(
+    "reads a transaction as JSON from stdin or a file, and exits with 1 if one of its conditions fails",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* Process.temporaryDirectory
+        const { address, endpoint, prefix } = yield* sharedNode
+        const client = yield* PlainClient.connect(endpoint)
+        const revision = (yield* client.put(`${prefix}earlier`, "")).revision + 1
+        const txn = ["kv", "txn", "--endpoint", address]
+        const create = `{
         "compare": [{"key": "${prefix}lock", "exists": false}],
         "then": [{"put": {"key": "${prefix}lock", "value": "mine"}}, {"delete": {"key": "${prefix}none"}}],
         "else": [{"get": {"key": "${prefix}lock"}}, {"get": {"key": "${prefix}none"}}]
       }`
-      const first = yield* sealogReading(create, ...txn, "--json")
-      assert.deepStrictEqual(json(first), {
-        succeeded: true,
-        revision,
-        results: [{ put: {} }, { delete: { deleted: false } }]
+        const first = yield* sealogReading(create, ...txn, "--json")
+        assert.deepStrictEqual(json(first), {
+          succeeded: true,
+          revision,
+          results: [{ put: {} }, { delete: { deleted: false } }]
+        })
+        const file = join(directory, "txn.json")
+        yield* Effect.promise(() => writeFile(file, create))
+        const [second, text] = yield* Effect.all(
+          [sealog(...txn, "--file", file, "--json"), sealogReading(create, ...txn)],
+          { concurrency: 2 }
+        )
+        const expectedEntry = {
+          value: "mine",
+          valueBase64: base64("mine"),
+          revision,
+          createRevision: revision
+        }
+        assert.deepStrictEqual(json(second, 1), {
+          succeeded: false,
+          revision,
+          results: [{ get: { found: true, ...expectedEntry } }, { get: { found: false } }]
+        })
+        assert.strictEqual(
+          text.stdout,
+          `the compares did not hold, revision ${revision}\nmine\nnot found\n`
+        )
+        assert.strictEqual(text.stderr, "")
+        assert.strictEqual(text.code, 1)
       })
-      const file = join(directory, "txn.json")
-      yield* Effect.promise(() => writeFile(file, create))
-      const [second, text] = yield* Effect.all(
-        [sealog(...txn, "--file", file, "--json"), sealogReading(create, ...txn)],
-        { concurrency: 2 }
-      )
-      const expectedEntry = {
-        value: "mine",
-        valueBase64: base64("mine"),
-        revision,
-        createRevision: revision
-      }
-      assert.deepStrictEqual(json(second, 1), {
-        succeeded: false,
-        revision,
-        results: [{ get: { found: true, ...expectedEntry } }, { get: { found: false } }]
-      })
-      assert.strictEqual(
-        text.stdout,
-        `the compares did not hold, revision ${revision}\nmine\nnot found\n`
-      )
-      assert.strictEqual(text.stderr, "")
-      assert.strictEqual(text.code, 1)
-    })
   )
 
   const nowhere = ["--endpoint", "127.0.0.1:1"]
@@ -134,15 +136,17 @@ describe("sealog kv txn", () => {
     [`"${"x".repeat(9_000_000)}"`, /exceeds the limit of 8388608 bytes/]
   ]
 
-  it.live("refuses an invalid description, naming the field, before it connects", () =>
-    Effect.forEach(
-      refused,
-      ([description, sentence]) =>
-        Effect.map(sealogReading(description, "kv", "txn", ...nowhere), (ended) =>
-          assertRefused(ended, sentence)
-        ),
-      { concurrency: 2 }
-    )
+  it.live(
+    "refuses an invalid JSON transaction before it connects, and names the invalid field",
+    () =>
+      Effect.forEach(
+        refused,
+        ([description, sentence]) =>
+          Effect.map(sealogReading(description, "kv", "txn", ...nowhere), (ended) =>
+            assertRefused(ended, sentence)
+          ),
+        { concurrency: 2 }
+      )
   )
 
   it.live("refuses requests beyond the limits, and invalid command lines", () =>

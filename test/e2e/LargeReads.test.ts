@@ -45,7 +45,7 @@ const collectingPromptly = {
 const connect = ({ listen }: ProcessCluster.Place) => PlainClient.connect(Endpoint.parse(listen)!)
 
 describe("a node under many large reads", () => {
-  it.live("answers one client 600 values of 1 MiB, in bounded memory", () =>
+  it.live("returns 600 values of 1 MiB to one client, in bounded memory", () =>
     Effect.gen(function* () {
       const node = yield* Process.serve({ ...(yield* Process.fresh), launch: collectingPromptly })
       const proxy = yield* Proxy.open({ target: node.endpoint, random: () => 0 })

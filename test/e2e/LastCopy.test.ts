@@ -16,7 +16,7 @@ const setUp = Effect.gen(function* () {
 })
 
 it.live(
-  "a scan of a damaged page crashes a single node only once, and the node then keeps serving",
+  "`check` crashes a single node only the first time it meets a damaged LMDB page, and the restarted node keeps serving",
   () =>
     Effect.gen(function* () {
       const { directory, options } = yield* setUp
@@ -35,7 +35,7 @@ it.live(
 )
 
 it.live(
-  "a damaged page that crashes the start-up check does not block the other keys for good",
+  "if a damaged LMDB page crashes a single node at start-up twice, the third start succeeds and serves undamaged keys",
   () =>
     Effect.gen(function* () {
       const { directory, options, runToEnd } = yield* setUp
@@ -48,20 +48,26 @@ it.live(
     })
 )
 
-it.live("a single node starts even if the first page of its values is lost", () =>
-  Effect.gen(function* () {
-    const { directory, options } = yield* setUp
-    FileDamage.zero(SingleRounds.fileOf(directory, "state"), "leaf of kv", 0)
-    const { address } = yield* Process.serve(options)
-    expect(yield* Process.succeed("kv", "get", "k/1500", "--endpoint", address)).toContain("k/1500")
-  })
+it.live(
+  "a single node starts and serves other keys even if the first LMDB leaf page of its key-value table is zeroed",
+  () =>
+    Effect.gen(function* () {
+      const { directory, options } = yield* setUp
+      FileDamage.zero(SingleRounds.fileOf(directory, "state"), "leaf of kv", 0)
+      const { address } = yield* Process.serve(options)
+      expect(yield* Process.succeed("kv", "get", "k/1500", "--endpoint", address)).toContain(
+        "k/1500"
+      )
+    })
 )
 
-it.live("a single node with a truncated log refuses its first start, and gives advice", () =>
-  Effect.gen(function* () {
-    const { directory, runToEnd } = yield* setUp
-    const file = SingleRounds.fileOf(directory, "log")
-    truncateSync(file, statSync(file).size / 2)
-    Process.assertRefused(yield* runToEnd, /open log.*replace this node.*sealog recover/)
-  })
+it.live(
+  "a single node with a truncated log file refuses to start, and advises replacing the node or `sealog recover`",
+  () =>
+    Effect.gen(function* () {
+      const { directory, runToEnd } = yield* setUp
+      const file = SingleRounds.fileOf(directory, "log")
+      truncateSync(file, statSync(file).size / 2)
+      Process.assertRefused(yield* runToEnd, /open log.*replace this node.*sealog recover/)
+    })
 )

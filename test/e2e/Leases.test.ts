@@ -20,42 +20,44 @@ const { assertRefused, json, sealog, sealogProcess } = Process
 const sharedNode = SharedNode.make(SharedNode.plaintext)
 
 describe("leases", () => {
-  it.live("are granted, kept alive, listed and revoked, with the keys that they have", () =>
-    Effect.gen(function* () {
-      const { address, prefix } = yield* sharedNode
-      const at = ["--endpoint", address]
-      const keyName = `${prefix}k`
-      const granted = json(yield* sealog("lease", "grant", "600", ...at, "--json"))
-      const { leaseId } = granted as { readonly leaseId: string }
-      expect(granted).toEqual({
-        leaseId: expect.stringMatching(/^[0-9a-f]{32}$/),
-        ttlMillis: 600_000
+  it.live(
+    "can be granted, renewed, listed and revoked with `sealog lease`, and revoking a lease deletes its keys",
+    () =>
+      Effect.gen(function* () {
+        const { address, prefix } = yield* sharedNode
+        const at = ["--endpoint", address]
+        const keyName = `${prefix}k`
+        const granted = json(yield* sealog("lease", "grant", "600", ...at, "--json"))
+        const { leaseId } = granted as { readonly leaseId: string }
+        expect(granted).toEqual({
+          leaseId: expect.stringMatching(/^[0-9a-f]{32}$/),
+          ttlMillis: 600_000
+        })
+        yield* sealog("kv", "put", keyName, "v", "--lease", leaseId, ...at)
+        expect(json(yield* sealog("lease", "keep", leaseId, "--once", ...at, "--json"))).toEqual({
+          leaseId,
+          ttlMillis: 600_000
+        })
+        // No other lease is listed, because `sealog lock` in the other test revokes its leases when it ends.
+        expect(json(yield* sealog("lease", "list", ...at, "--json"))).toMatchObject({
+          leases: [{ leaseId, ttlMillis: 600_000, keyCount: 1 }]
+        })
+        const revoked = yield* sealog("lease", "revoke", leaseId, ...at, "--json")
+        expect(json(revoked)).toEqual({ wasThere: true })
+        const [key, again, refused, tooShort] = yield* Effect.all(
+          [
+            sealog("kv", "get", keyName, ...at),
+            sealog("lease", "revoke", leaseId, ...at, "--json"),
+            sealog("kv", "put", keyName, "v", "--lease", leaseId, ...at),
+            sealog("lease", "grant", "0.5", ...at)
+          ],
+          { concurrency: 2 }
+        )
+        assertRefused(key, /not found/)
+        expect(json(again)).toEqual({ wasThere: false })
+        assertRefused(refused, /LeaseUnknown/)
+        assertRefused(tooShort, /LeaseTimeOutOfRange/)
       })
-      yield* sealog("kv", "put", keyName, "v", "--lease", leaseId, ...at)
-      expect(json(yield* sealog("lease", "keep", leaseId, "--once", ...at, "--json"))).toEqual({
-        leaseId,
-        ttlMillis: 600_000
-      })
-      // No other lease is listed, because `sealog lock` in the other test revokes its leases when it ends.
-      expect(json(yield* sealog("lease", "list", ...at, "--json"))).toMatchObject({
-        leases: [{ leaseId, ttlMillis: 600_000, keyCount: 1 }]
-      })
-      const revoked = yield* sealog("lease", "revoke", leaseId, ...at, "--json")
-      expect(json(revoked)).toEqual({ wasThere: true })
-      const [key, again, refused, tooShort] = yield* Effect.all(
-        [
-          sealog("kv", "get", keyName, ...at),
-          sealog("lease", "revoke", leaseId, ...at, "--json"),
-          sealog("kv", "put", keyName, "v", "--lease", leaseId, ...at),
-          sealog("lease", "grant", "0.5", ...at)
-        ],
-        { concurrency: 2 }
-      )
-      assertRefused(key, /not found/)
-      expect(json(again)).toEqual({ wasThere: false })
-      assertRefused(refused, /LeaseUnknown/)
-      assertRefused(tooShort, /LeaseTimeOutOfRange/)
-    })
   )
 
   it.live("survive a paused and a killed leader, and expire once they are no longer renewed", () =>

@@ -62,9 +62,9 @@ const locked = Effect.fnUntraced(function* (body: string, options: Options = {})
   return { at, lock, pid }
 })
 
-describe("a process that a command under `sealog lock` has started", () => {
+describe("a subprocess of the command that `sealog lock` runs", () => {
   it.live.each(["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"] as const)(
-    "gets time to clean up after %s, and has ended before the lock is released",
+    "gets time to clean up when `sealog` receives %s, and has ended before the lock is released",
     (signal) =>
       Effect.gen(function* () {
         const slow = `trap "sleep 3; touch DIR/saved; exit" TERM; while :; do sleep 0.1; done`
@@ -97,7 +97,7 @@ describe("a process that a command under `sealog lock` has started", () => {
   )
 
   it.live.each(["SIGTERM", "SIGKILL"] as const)(
-    "ends after %s even if its parent has exited",
+    "ends when `sealog` receives %s, even if its own parent has already exited",
     (signal) =>
       Effect.gen(function* () {
         const around = (job: string) => `(${job} &); echo orphaned >&2; ${forever}`
@@ -109,7 +109,7 @@ describe("a process that a command under `sealog lock` has started", () => {
       }).pipe(Effect.scoped)
   )
 
-  it.live("ends even if it has cleared its environment", () =>
+  it.live("ends with `sealog`, even if it has cleared its environment variables", () =>
     Effect.gen(function* () {
       const { lock, pid } = yield* locked(forever, { around: (job) => `exec env -i ${job}` })
       lock.kill("SIGTERM")
@@ -128,21 +128,23 @@ describe("a process that a command under `sealog lock` has started", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("outlives the lock if it is started as the manual describes", () =>
-    Effect.gen(function* () {
-      const around = (job: string) =>
-        `(env -u _SEALOG_LOCKS ${job} >/dev/null 2>&1 &); echo orphaned >&2; ${forever}`
-      const { lock, pid } = yield* locked(forever, { around })
-      yield* lock.said(/orphaned/)
-      lock.kill("SIGTERM")
-      yield* lock.end
-      assert.isTrue(isRunning(pid))
-    }).pipe(Effect.scoped)
+  it.live(
+    "keeps running after `sealog` exits if it was detached and started without _SEALOG_LOCKS",
+    () =>
+      Effect.gen(function* () {
+        const around = (job: string) =>
+          `(env -u _SEALOG_LOCKS ${job} >/dev/null 2>&1 &); echo orphaned >&2; ${forever}`
+        const { lock, pid } = yield* locked(forever, { around })
+        yield* lock.said(/orphaned/)
+        lock.kill("SIGTERM")
+        yield* lock.end
+        assert.isTrue(isRunning(pid))
+      }).pipe(Effect.scoped)
   )
 })
 
 it.live.each(["", "/dev/null/job", "no-such-program"])(
-  "`sealog lock` reports that it cannot run %j",
+  "`sealog lock` exits with 1 and an error if its command cannot be run: %j",
   (name) =>
     Effect.gen(function* () {
       const { address, prefix } = yield* sharedNode

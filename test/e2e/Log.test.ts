@@ -57,8 +57,8 @@ const assertEvents = (loggedEvents: ReadonlyArray<unknown>) => {
   assert.strictEqual(loggedEvents.filter(isOfCaller).length, 3)
 }
 
-describe("the log of sealog serve", () => {
-  it.live("is a line of logfmt for each event", () =>
+describe("the diagnostic output of sealog serve", () => {
+  it.live("is one line of logfmt for each event by default", () =>
     Effect.gen(function* () {
       const { lines } = yield* life()
       const loggedEvents = lines.map((line) => {
@@ -70,26 +70,28 @@ describe("the log of sealog serve", () => {
     })
   )
 
-  it.live("is a line of JSON for each event, and holds no secret even at the level trace", () =>
-    Effect.gen(function* () {
-      const ended = yield* life("--log-format", "json", "--log-level", "trace")
-      const records = ended.lines.map((line) => JSON.parse(line))
-      for (const { annotations, level, message, timestamp } of records) {
-        assert.include(["TRACE", "DEBUG", "INFO", "WARN"], level)
-        assert.isString(message)
-        assert.match(timestamp, /Z$/)
-        if (annotations.event === undefined) continue
-        assert.deepInclude(annotations, { node: "a", group: 0 })
-      }
-      const ofNode = records.flatMap(({ annotations }) => annotations.event ?? [])
-      assertEvents(ofNode)
-      const secrets = {
-        key: Buffer.from(canaryKey),
-        value: Buffer.from(canaryValue),
-        kek: ended.kek
-      }
-      assert.deepStrictEqual(Canary.found(ended.stderr + ended.stdout, secrets), [])
-    })
+  it.live(
+    "can be one line of JSON for each event, and holds no secret even at log level `trace`",
+    () =>
+      Effect.gen(function* () {
+        const ended = yield* life("--log-format", "json", "--log-level", "trace")
+        const records = ended.lines.map((line) => JSON.parse(line))
+        for (const { annotations, level, message, timestamp } of records) {
+          assert.include(["TRACE", "DEBUG", "INFO", "WARN"], level)
+          assert.isString(message)
+          assert.match(timestamp, /Z$/)
+          if (annotations.event === undefined) continue
+          assert.deepInclude(annotations, { node: "a", group: 0 })
+        }
+        const ofNode = records.flatMap(({ annotations }) => annotations.event ?? [])
+        assertEvents(ofNode)
+        const secrets = {
+          key: Buffer.from(canaryKey),
+          value: Buffer.from(canaryValue),
+          kek: ended.kek
+        }
+        assert.deepStrictEqual(Canary.found(ended.stderr + ended.stdout, secrets), [])
+      })
   )
 
   it.live("is empty with --log-level none", () =>

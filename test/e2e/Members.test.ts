@@ -25,7 +25,7 @@ interface Listed {
 const tagOf = <A, E extends { readonly _tag: string }, R>(refused: Effect.Effect<A, E, R>) =>
   Effect.map(Effect.flip(refused), ({ _tag }) => _tag)
 
-describe("sealog member, leader and status", () => {
+describe("the commands `member`, `leader` and `status`", () => {
   it.live("list every member, add a node that asks to join, and explain each refusal", () =>
     Effect.gen(function* () {
       const { names, newcomer, ...cluster } = yield* ProcessCluster.start()
@@ -86,51 +86,53 @@ describe("sealog member, leader and status", () => {
     })
   )
 
-  it.live("hand the leadership over, and take back a node whose directory was lost", () =>
-    Effect.gen(function* () {
-      const { names, ...cluster } = yield* ProcessCluster.start()
-      const leader = yield* cluster.leader
-      const [follower, third] = names.filter((name) => name !== leader) as [NodeName, NodeName]
-      const client = yield* PlainClient.connect(
-        names
-          .filter((name) => name !== third)
-          .map((name) => cluster.endpoints[names.indexOf(name)]!)
-      )
-      yield* client.put("k", "v")
-      const at = ["--endpoint", cluster.placeOf(leader).listen]
-      const transferred = yield* Process.sealog("leader", "transfer", follower, ...at)
-      assert.match(transferred.stdout, new RegExp(`^${follower} \\(member \\d\\) leads now`))
-      assert.strictEqual(yield* cluster.leader, follower)
-
-      yield* cluster.end(third, "SIGKILL")
-      const down = yield* Process.sealog("status", ...at)
-      assert.match(down.stdout, new RegExp(`^\\d +${third} +voter +no answer`, "m"))
-      // The leader counts the member until it notices that the member is disconnected.
-      yield* answered(
-        Effect.map(client.members, (members) =>
-          members.find(({ isConnected, nodeName }) => nodeName === third && !isConnected)
+  it.live(
+    "transfer the leadership, and let a node that lost its data directory rejoin once its old member is removed",
+    () =>
+      Effect.gen(function* () {
+        const { names, ...cluster } = yield* ProcessCluster.start()
+        const leader = yield* cluster.leader
+        const [follower, third] = names.filter((name) => name !== leader) as [NodeName, NodeName]
+        const client = yield* PlainClient.connect(
+          names
+            .filter((name) => name !== third)
+            .map((name) => cluster.endpoints[names.indexOf(name)]!)
         )
-      )
-      assert.strictEqual(yield* tagOf(client.removeMember(leader)), "QuorumWouldBeLost")
+        yield* client.put("k", "v")
+        const at = ["--endpoint", cluster.placeOf(leader).listen]
+        const transferred = yield* Process.sealog("leader", "transfer", follower, ...at)
+        assert.match(transferred.stdout, new RegExp(`^${follower} \\(member \\d\\) leads now`))
+        assert.strictEqual(yield* cluster.leader, follower)
 
-      const place = cluster.placeOf(third)
-      yield* Effect.promise(() => rm(place.directory, { recursive: true }))
-      const wiped = yield* (yield* cluster.join(place)).end
-      assert.strictEqual(wiped.code, 1)
-      assert.match(wiped.stderr, /^sealog: .*run `member remove` for the old member/m)
-      const newcomer = { nodeName: third, address: Endpoint.parse(place.peer)!, learner: false }
-      const refusal = yield* Effect.flip(client.addMember(newcomer))
-      assert.strictEqual(refusal._tag, "MemberNameTaken")
-      assert.include(refusal.message, "was it wiped?")
+        yield* cluster.end(third, "SIGKILL")
+        const down = yield* Process.sealog("status", ...at)
+        assert.match(down.stdout, new RegExp(`^\\d +${third} +voter +no answer`, "m"))
+        // The leader counts the member until it notices that the member is disconnected.
+        yield* answered(
+          Effect.map(client.members, (members) =>
+            members.find(({ isConnected, nodeName }) => nodeName === third && !isConnected)
+          )
+        )
+        assert.strictEqual(yield* tagOf(client.removeMember(leader)), "QuorumWouldBeLost")
 
-      yield* client.removeMember(third)
-      const back = yield* cluster.join(place)
-      const added = yield* answered(client.addMember(newcomer))
-      assert.deepStrictEqual(added, { id: 4 as never, role: "voter", wasAlready: false })
-      yield* back.firstLine
-      const node = yield* PlainClient.connect(cluster.endpoints[names.indexOf(third)]!)
-      const entry = yield* node.get("k")
-      assert.strictEqual(Buffer.from(entry!.value).toString(), "v")
-    })
+        const place = cluster.placeOf(third)
+        yield* Effect.promise(() => rm(place.directory, { recursive: true }))
+        const wiped = yield* (yield* cluster.join(place)).end
+        assert.strictEqual(wiped.code, 1)
+        assert.match(wiped.stderr, /^sealog: .*run `member remove` for the old member/m)
+        const newcomer = { nodeName: third, address: Endpoint.parse(place.peer)!, learner: false }
+        const refusal = yield* Effect.flip(client.addMember(newcomer))
+        assert.strictEqual(refusal._tag, "MemberNameTaken")
+        assert.include(refusal.message, "was it wiped?")
+
+        yield* client.removeMember(third)
+        const back = yield* cluster.join(place)
+        const added = yield* answered(client.addMember(newcomer))
+        assert.deepStrictEqual(added, { id: 4 as never, role: "voter", wasAlready: false })
+        yield* back.firstLine
+        const node = yield* PlainClient.connect(cluster.endpoints[names.indexOf(third)]!)
+        const entry = yield* node.get("k")
+        assert.strictEqual(Buffer.from(entry!.value).toString(), "v")
+      })
   )
 })

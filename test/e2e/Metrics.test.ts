@@ -25,7 +25,7 @@ const scraped = Effect.fnUntraced(function* (address: string) {
 })
 
 describe("sealog serve --metrics-listen", () => {
-  it.live("serves the same series in every phase, and answers /healthz", () =>
+  it.live("serves the same metric series in every encryption phase, and answers /healthz", () =>
     Effect.gen(function* () {
       const flags = ["--metrics-listen", "127.0.0.1:0"]
       const node = yield* serve({ ...(yield* Process.fresh), flags })
@@ -75,29 +75,31 @@ describe("sealog serve --metrics-listen", () => {
     })
   )
 
-  it.live("serves metrics with access only, if a flag or a variable says so", () =>
-    Effect.gen(function* () {
-      const config = join(yield* Process.temporaryDirectory, "config")
-      writeFileSync(config, "SEALOG_METRICS_NEED_ACCESS=true\n")
-      for (const given of [["--metrics-need-access"], ["--config", config]]) {
-        const flags = ["--metrics-listen", "127.0.0.1:0", ...given]
-        const node = yield* serve({ ...(yield* Process.fresh), flags })
-        const { metrics } = JSON.parse(node.readyLine)
-        const asked = (path: string) =>
-          Effect.promise(
-            () =>
-              new Promise<number | undefined>((resolve, reject) => {
-                const options = { agent: false as const, rejectUnauthorized: false }
-                get(`https://${metrics}${path}`, options, (answer) => {
-                  resolve(answer.resume().statusCode)
-                }).on("error", reject)
-              })
-          )
-        assert.strictEqual(yield* asked("/metrics"), 403)
-        assert.strictEqual(yield* asked("/healthz"), 200)
-        yield* stop(node, "SIGTERM")
-      }
-    }).pipe(Effect.scoped)
+  it.live(
+    "refuses /metrics but answers /healthz to an anonymous caller if --metrics-need-access or its variable is set",
+    () =>
+      Effect.gen(function* () {
+        const config = join(yield* Process.temporaryDirectory, "config")
+        writeFileSync(config, "SEALOG_METRICS_NEED_ACCESS=true\n")
+        for (const given of [["--metrics-need-access"], ["--config", config]]) {
+          const flags = ["--metrics-listen", "127.0.0.1:0", ...given]
+          const node = yield* serve({ ...(yield* Process.fresh), flags })
+          const { metrics } = JSON.parse(node.readyLine)
+          const asked = (path: string) =>
+            Effect.promise(
+              () =>
+                new Promise<number | undefined>((resolve, reject) => {
+                  const options = { agent: false as const, rejectUnauthorized: false }
+                  get(`https://${metrics}${path}`, options, (answer) => {
+                    resolve(answer.resume().statusCode)
+                  }).on("error", reject)
+                })
+            )
+          assert.strictEqual(yield* asked("/metrics"), 403)
+          assert.strictEqual(yield* asked("/healthz"), 200)
+          yield* stop(node, "SIGTERM")
+        }
+      }).pipe(Effect.scoped)
   )
 
   it.live(

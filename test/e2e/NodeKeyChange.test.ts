@@ -12,50 +12,56 @@ import * as Process from "../support/ProcessSealog.ts"
 const changesInPhaseOne = (count: number) =>
   new RegExp(`event=PhaseEntered phase=1(?:.*?event=MembershipChanged){${count}}`, "s")
 
-it.live("every capability check passes while the node keys change", () =>
-  Effect.gen(function* () {
-    const cluster = yield* ProcessCluster.startWithKek()
-    const client = yield* cluster.clientOf(...cluster.names)
-    const check = Effect.map(client.cutoverDryRun, ({ nodes }) =>
-      assert.deepStrictEqual(
-        nodes.flatMap(({ reason }) => reason ?? []),
-        []
+it.live(
+  "every cutover dry run passes while enabling encryption replaces the members' TLS node keys",
+  () =>
+    Effect.gen(function* () {
+      const cluster = yield* ProcessCluster.startWithKek()
+      const client = yield* cluster.clientOf(...cluster.names)
+      const check = Effect.map(client.cutoverDryRun, ({ nodes }) =>
+        assert.deepStrictEqual(
+          nodes.flatMap(({ reason }) => reason ?? []),
+          []
+        )
       )
-    )
-    const enable = yield* Effect.forkChild(client.enableStorageEnvelope)
-    yield* Effect.forEach(cluster.names, (name) => cluster.said(name, /event=PhaseEntered phase=1/))
-    const { waitsFor } = yield* Effect.raceFirst(Effect.forever(check), Fiber.join(enable))
-    assert.isUndefined(waitsFor)
-  })
+      const enable = yield* Effect.forkChild(client.enableStorageEnvelope)
+      yield* Effect.forEach(cluster.names, (name) =>
+        cluster.said(name, /event=PhaseEntered phase=1/)
+      )
+      const { waitsFor } = yield* Effect.raceFirst(Effect.forever(check), Fiber.join(enable))
+      assert.isUndefined(waitsFor)
+    })
 )
 
-it.live("the members stay connected, and serve every request, until the key change has ended", () =>
-  Effect.gen(function* () {
-    const cluster = yield* ProcessCluster.startWithKek()
-    const clients = yield* Effect.forEach(cluster.names, (name) => cluster.clientOf(name))
-    const isWhole = (members: ReadonlyArray<{ readonly isConnected: boolean }>) =>
-      members.every(({ isConnected }) => isConnected)
-    for (const { members } of clients) {
-      yield* answered(Effect.map(members, (all) => isWhole(all) || undefined))
-    }
-    const use = Effect.forEach(
-      clients,
-      (client) =>
-        Effect.forever(
-          Effect.gen(function* () {
-            yield* client.put("k", "v")
-            assert.isTrue(isWhole(yield* client.members))
-            assert.lengthOf(yield* client.statusSurvey, 2)
-          })
-        ),
-      { concurrency: "unbounded" }
-    )
-    const change = Effect.gen(function* () {
-      assert.isUndefined((yield* clients[0]!.enableStorageEnvelope).waitsFor)
-      for (const name of cluster.names) yield* cluster.said(name, changesInPhaseOne(3))
+it.live(
+  "the members stay connected, and serve every request, while enabling encryption replaces their TLS node keys",
+  () =>
+    Effect.gen(function* () {
+      const cluster = yield* ProcessCluster.startWithKek()
+      const clients = yield* Effect.forEach(cluster.names, (name) => cluster.clientOf(name))
+      const isWhole = (members: ReadonlyArray<{ readonly isConnected: boolean }>) =>
+        members.every(({ isConnected }) => isConnected)
+      for (const { members } of clients) {
+        yield* answered(Effect.map(members, (all) => isWhole(all) || undefined))
+      }
+      const use = Effect.forEach(
+        clients,
+        (client) =>
+          Effect.forever(
+            Effect.gen(function* () {
+              yield* client.put("k", "v")
+              assert.isTrue(isWhole(yield* client.members))
+              assert.lengthOf(yield* client.statusSurvey, 2)
+            })
+          ),
+        { concurrency: "unbounded" }
+      )
+      const change = Effect.gen(function* () {
+        assert.isUndefined((yield* clients[0]!.enableStorageEnvelope).waitsFor)
+        for (const name of cluster.names) yield* cluster.said(name, changesInPhaseOne(3))
+      })
+      yield* Effect.raceFirst(use, change)
     })
-    yield* Effect.raceFirst(use, change)
-  })
 )
 
 it.live(
@@ -86,7 +92,7 @@ it.live(
 )
 
 it.live(
-  "removing a second KEK waits until the new node keys that the first removal caused are recorded",
+  "removing a KEK slot replaces every node key, and a second removal waits until the membership records the new keys",
   () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek()

@@ -59,35 +59,37 @@ const writeWithout = Effect.fnUntraced(function* (
 }, Effect.scoped)
 
 describe("one bad replica of three", () => {
-  it.live("halts at the bootstrap that it cannot unwrap, under another KEK and under none", () =>
-    Effect.gen(function* () {
-      // At higher levels the node's own key may already be sealed, and a wrong KEK is then refused at
-      // start-up.
-      const cluster = yield* ProcessCluster.startWithKek(atLevel(Level.sealedNodeKeys - 1))
-      const client = yield* cluster.clientOf(...cluster.names)
-      yield* client.put("plain", "of phase 0")
-      const bad = yield* cluster.follower
-      const directory = cluster.directoryOf(bad)
-      const { state } = environments(directory)
-      yield* cluster.end(bad, "SIGTERM")
-      yield* replace(`${directory}-state`, state)
-      yield* cluster.restart(bad)
-      yield* cluster.cutOver
-      yield* client.put("k", "sealed")
-      yield* cluster.holds(bad, "k", "sealed")
-      yield* cluster.end(bad, "SIGTERM")
+  it.live(
+    "halts at the entry that creates the data keys if it restarts with a wrong KEK or no KEK",
+    () =>
+      Effect.gen(function* () {
+        // At higher levels the node's own key may already be sealed, and a wrong KEK is then refused at
+        // start-up.
+        const cluster = yield* ProcessCluster.startWithKek(atLevel(Level.sealedNodeKeys - 1))
+        const client = yield* cluster.clientOf(...cluster.names)
+        yield* client.put("plain", "of phase 0")
+        const bad = yield* cluster.follower
+        const directory = cluster.directoryOf(bad)
+        const { state } = environments(directory)
+        yield* cluster.end(bad, "SIGTERM")
+        yield* replace(`${directory}-state`, state)
+        yield* cluster.restart(bad)
+        yield* cluster.cutOver
+        yield* client.put("k", "sealed")
+        yield* cluster.holds(bad, "k", "sealed")
+        yield* cluster.end(bad, "SIGTERM")
 
-      // Restore the old state. It holds no key yet, so no start-up guard refuses the wrong KEK.
-      yield* replace(state, `${directory}-state`)
-      const wrong = yield* cluster.attempt(bad, ["--kek-file", cluster.otherKekFile])
-      const at = yield* haltsAlone(wrong, directory, /cannot decrypt data keys \d+, \d+;/)
-      yield* writeWithout(cluster, bad, "without it")
-      const none = yield* cluster.attempt(bad, [])
-      const again = yield* haltsAlone(none, directory, /notConfigured/)
-      assert.strictEqual(again, at, "no entry is skipped")
-      yield* catchesUp(cluster, { name: bad, key: "without it" })
-      yield* cluster.holds(bad, "k", "sealed")
-    })
+        // Restore the old state. It holds no key yet, so no start-up guard refuses the wrong KEK.
+        yield* replace(state, `${directory}-state`)
+        const wrong = yield* cluster.attempt(bad, ["--kek-file", cluster.otherKekFile])
+        const at = yield* haltsAlone(wrong, directory, /cannot decrypt data keys \d+, \d+;/)
+        yield* writeWithout(cluster, bad, "without it")
+        const none = yield* cluster.attempt(bad, [])
+        const again = yield* haltsAlone(none, directory, /notConfigured/)
+        assert.strictEqual(again, at, "no entry is skipped")
+        yield* catchesUp(cluster, { name: bad, key: "without it" })
+        yield* cluster.holds(bad, "k", "sealed")
+      })
   )
 
   it.live(
@@ -128,46 +130,48 @@ describe("one bad replica of three", () => {
       })
   )
 
-  it.live("halts at an entry that was changed in its own log, and the cluster does not", () =>
-    Effect.gen(function* () {
-      // At higher levels members get new keys in the background, so the last entry might be a key change.
-      const cluster = yield* ProcessCluster.startWithKek(atLevel(Level.sealedNodeKeys - 1))
-      yield* cluster.cutOver
-      const client = yield* cluster.clientOf(...cluster.names)
-      const bad = yield* cluster.follower
-      const directory = cluster.directoryOf(bad)
-      const { state } = environments(directory)
-      yield* cluster.end(bad, "SIGTERM")
-      yield* replace(`${directory}-state`, state)
-      yield* cluster.restart(bad)
-      yield* client.put("k", "sealed")
-      yield* cluster.holds(bad, "k", "sealed")
-      yield* cluster.end(bad, "SIGTERM")
-      yield* replace(state, `${directory}-state`)
-      let whole: Entry | undefined
-      yield* StoppedDirectory.rewriteLastEntries(directory, 1, ([last]) => {
-        assert.strictEqual(last!.kind, "normal")
-        whole = last!
-        const data = Buffer.from(whole.data)
-        data[data.length - 1]! ^= 1
-        return Effect.succeed([{ ...whole, data }])
-      })
+  it.live(
+    "halts at an entry that was tampered with in its own log, while the others keep serving",
+    () =>
+      Effect.gen(function* () {
+        // At higher levels members get new keys in the background, so the last entry might be a key change.
+        const cluster = yield* ProcessCluster.startWithKek(atLevel(Level.sealedNodeKeys - 1))
+        yield* cluster.cutOver
+        const client = yield* cluster.clientOf(...cluster.names)
+        const bad = yield* cluster.follower
+        const directory = cluster.directoryOf(bad)
+        const { state } = environments(directory)
+        yield* cluster.end(bad, "SIGTERM")
+        yield* replace(`${directory}-state`, state)
+        yield* cluster.restart(bad)
+        yield* client.put("k", "sealed")
+        yield* cluster.holds(bad, "k", "sealed")
+        yield* cluster.end(bad, "SIGTERM")
+        yield* replace(state, `${directory}-state`)
+        let whole: Entry | undefined
+        yield* StoppedDirectory.rewriteLastEntries(directory, 1, ([last]) => {
+          assert.strictEqual(last!.kind, "normal")
+          whole = last!
+          const data = Buffer.from(whole.data)
+          data[data.length - 1]! ^= 1
+          return Effect.succeed([{ ...whole, data }])
+        })
 
-      const says = /cannot be decrypted under key \d+ \(tagMismatch\)/
-      const first = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
-      const at = yield* haltsAlone(first, directory, says)
-      yield* writeWithout(cluster, bad, "without it")
-      // The peers do not repair the entry, because its term and index match their own.
-      const restarted = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
-      assert.strictEqual(yield* haltsAlone(restarted, directory, says), at, "no entry is skipped")
+        const says = /cannot be decrypted under key \d+ \(tagMismatch\)/
+        const first = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
+        const at = yield* haltsAlone(first, directory, says)
+        yield* writeWithout(cluster, bad, "without it")
+        // The peers do not repair the entry, because its term and index match their own.
+        const restarted = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
+        assert.strictEqual(yield* haltsAlone(restarted, directory, says), at, "no entry is skipped")
 
-      // Repair the entry in place. Restoring an older copy of the log would be a disk rollback (SPEC §3).
-      yield* StoppedDirectory.rewriteLastEntries(directory, 1, ([last]) => {
-        assert.strictEqual(last!.index, whole!.index)
-        return Effect.succeed([whole!])
+        // Repair the entry in place. Restoring an older copy of the log would be a disk rollback (SPEC §3).
+        yield* StoppedDirectory.rewriteLastEntries(directory, 1, ([last]) => {
+          assert.strictEqual(last!.index, whole!.index)
+          return Effect.succeed([whole!])
+        })
+        yield* catchesUp(cluster, { name: bad, key: "without it" })
+        yield* cluster.holds(bad, "k", "sealed")
       })
-      yield* catchesUp(cluster, { name: bad, key: "without it" })
-      yield* cluster.holds(bad, "k", "sealed")
-    })
   )
 })

@@ -41,47 +41,49 @@ const scrubbed = (client: PlainClient.Client) =>
   })
 
 describe("a node whose log and state have disks of their own", () => {
-  it.live("starts on them, and refuses to start empty if one is not mounted", (context) =>
-    Effect.gen(function* () {
-      const options = yield* Process.fresh
-      const { directory } = options
-      for (const name of names) mkdirSync(join(directory, name), { recursive: true })
-      const mounted = Effect.gen(function* () {
-        for (const name of names) {
-          const disk = yield* newDisk(join(directory, name))
-          if (typeof disk === "string") return disk
-        }
-        // Simulate the remains of an earlier attempt that a power loss interrupted.
-        mkdirSync(join(directory, "log/new.unfinished"))
-        writeFileSync(join(directory, "log/new.unfinished/data.mdb"), Buffer.alloc(16_384))
-        yield* during(options, (client) => client.put("k", "v"))
-        yield* during(options, scrubbed)
-        const entry = yield* during(options, (client) => client.get("k"))
-        assert.strictEqual(Buffer.from(entry!.value).toString(), "v")
-        const files = ["data.mdb", "lock.mdb", "lost+found"]
-        assert.deepStrictEqual(readdirSync(join(directory, "log")).sort(), files)
-        assert.isFalse(existsSync(join(directory, "state/data.mdb")))
-        return undefined
+  it.live(
+    "keeps its data on those disks across restarts, and refuses to start if they are not mounted",
+    (context) =>
+      Effect.gen(function* () {
+        const options = yield* Process.fresh
+        const { directory } = options
+        for (const name of names) mkdirSync(join(directory, name), { recursive: true })
+        const mounted = Effect.gen(function* () {
+          for (const name of names) {
+            const disk = yield* newDisk(join(directory, name))
+            if (typeof disk === "string") return disk
+          }
+          // Simulate the remains of an earlier attempt that a power loss interrupted.
+          mkdirSync(join(directory, "log/new.unfinished"))
+          writeFileSync(join(directory, "log/new.unfinished/data.mdb"), Buffer.alloc(16_384))
+          yield* during(options, (client) => client.put("k", "v"))
+          yield* during(options, scrubbed)
+          const entry = yield* during(options, (client) => client.get("k"))
+          assert.strictEqual(Buffer.from(entry!.value).toString(), "v")
+          const files = ["data.mdb", "lock.mdb", "lost+found"]
+          assert.deepStrictEqual(readdirSync(join(directory, "log")).sort(), files)
+          assert.isFalse(existsSync(join(directory, "state/data.mdb")))
+          return undefined
+        })
+        const complaint = yield* Effect.scoped(mounted)
+        if (complaint !== undefined) return context.skip(`no tmpfs here, reason: ${complaint}`)
+
+        // Both disks are unmounted, so their directories exist but are empty.
+        const refused = yield* Process.sealogProcess(...serveArguments(options))
+        Process.assertRefused(
+          refused,
+          /log\/data\.mdb is damaged \(it is missing, or its disk is not mounted\)/
+        )
+        assert.deepStrictEqual(readdirSync(join(directory, "log")), [])
+
+        // Mount an empty disk instead of the disk that holds this state's log.
+        mkdirSync(join(directory, "state/0"))
+        yield* newDisk(join(directory, "log"))
+        const wrong = yield* Process.sealogProcess(...serveArguments(options))
+        Process.assertRefused(
+          wrong,
+          /log\/data\.mdb is damaged \(it is missing, or its disk is not mounted\)/
+        )
       })
-      const complaint = yield* Effect.scoped(mounted)
-      if (complaint !== undefined) return context.skip(`no tmpfs here, reason: ${complaint}`)
-
-      // Both disks are unmounted, so their directories exist but are empty.
-      const refused = yield* Process.sealogProcess(...serveArguments(options))
-      Process.assertRefused(
-        refused,
-        /log\/data\.mdb is damaged \(it is missing, or its disk is not mounted\)/
-      )
-      assert.deepStrictEqual(readdirSync(join(directory, "log")), [])
-
-      // Mount an empty disk instead of the disk that holds this state's log.
-      mkdirSync(join(directory, "state/0"))
-      yield* newDisk(join(directory, "log"))
-      const wrong = yield* Process.sealogProcess(...serveArguments(options))
-      Process.assertRefused(
-        wrong,
-        /log\/data\.mdb is damaged \(it is missing, or its disk is not mounted\)/
-      )
-    })
   )
 })

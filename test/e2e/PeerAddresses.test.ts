@@ -35,8 +35,8 @@ const mapped = (from: number, to: number) =>
     (server) => Effect.sync(() => void server.close())
   )
 
-describe("members", () => {
-  live("are reached by IPv6", () =>
+describe("the members of a cluster", () => {
+  live("can reach each other over IPv6", () =>
     Effect.gen(function* () {
       const all = (yield* ProcessCluster.places(3)).map((place) => ({
         ...place,

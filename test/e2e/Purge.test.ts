@@ -48,7 +48,7 @@ const start = Effect.gen(function* () {
 })
 
 it.live(
-  "a purge erases deleted names and values from every page of every member, and from new backups",
+  "a purge erases deleted key names and values from every LMDB page of every member, and from new backups",
   () =>
     Effect.gen(function* () {
       const { all, endpoints, holder, learner, run, searchBackup, succeed } = yield* start

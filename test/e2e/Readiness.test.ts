@@ -24,53 +24,55 @@ const readiness = (port: number): Effect.Effect<Answer> =>
 const until = (port: number, expected: RegExp) =>
   Effect.repeat(readiness(port), { until: ({ text }) => expected.test(text) })
 
-describe("readiness", () => {
-  it.live("reports a node as waiting, ready or removed, even if it was removed while down", () =>
-    Effect.gen(function* () {
-      const [first, second] = yield* Cluster.places(2)
-      const [port] = yield* keptPorts(1)
-      const metrics = ["--metrics-listen", `127.0.0.1:${port}`]
-      yield* Cluster.serveAt(first!, ["--peer-listen", first!.peer])
-      const at = ["--endpoint", first!.listen]
-      const joining = yield* Cluster.startAt(second!, [
-        ...Cluster.joinFlags(second!, first!),
-        ...metrics
-      ])
+describe("the readiness probe", () => {
+  it.live(
+    "reports a node as waiting to join, ready or removed, even if it was removed while down",
+    () =>
+      Effect.gen(function* () {
+        const [first, second] = yield* Cluster.places(2)
+        const [port] = yield* keptPorts(1)
+        const metrics = ["--metrics-listen", `127.0.0.1:${port}`]
+        yield* Cluster.serveAt(first!, ["--peer-listen", first!.peer])
+        const at = ["--endpoint", first!.listen]
+        const joining = yield* Cluster.startAt(second!, [
+          ...Cluster.joinFlags(second!, first!),
+          ...metrics
+        ])
 
-      const waiting = yield* until(port!, /received the request to join/)
-      assert.strictEqual(waiting.status, 503)
-      assert.match(waiting.text, /^AdmissionWaiting: .*sealog member add n2=/)
-      const invitation = `n2 is waiting to join: sealog member add n2=${second!.peer}\n`
-      assert.include((yield* Process.sealog("status", ...at)).stdout, invitation)
+        const waiting = yield* until(port!, /received the request to join/)
+        assert.strictEqual(waiting.status, 503)
+        assert.match(waiting.text, /^AdmissionWaiting: .*sealog member add n2=/)
+        const invitation = `n2 is waiting to join: sealog member add n2=${second!.peer}\n`
+        assert.include((yield* Process.sealog("status", ...at)).stdout, invitation)
 
-      // Add the node as a learner, so that the cluster keeps its quorum without it.
-      yield* Cluster.addMember(first!, second!, ["--learner"])
-      yield* joining.firstLine
-      assert.deepStrictEqual(yield* until(port!, /^ok$/m), { status: 200, text: "ok\n" })
-      assert.notInclude((yield* Process.sealog("status", ...at)).stdout, "is waiting to join")
+        // Add the node as a learner, so that the cluster keeps its quorum without it.
+        yield* Cluster.addMember(first!, second!, ["--learner"])
+        yield* joining.firstLine
+        assert.deepStrictEqual(yield* until(port!, /^ok$/m), { status: 200, text: "ok\n" })
+        assert.notInclude((yield* Process.sealog("status", ...at)).stdout, "is waiting to join")
 
-      const remove = Effect.map(
-        Process.sealog("member", "remove", "n2", ...at),
-        ({ code, stderr }) => assert.strictEqual(code, 0, stderr)
-      )
-      // The node is removed while it is down, so it can learn of its removal only from its peers.
-      assert.strictEqual((yield* Process.stop(joining, "SIGTERM")).code, 0)
-      yield* remove
-      const refused = yield* Cluster.serveAt(second!, metrics)
-      assert.strictEqual((yield* until(port!, /^Removed: .*data directory/)).status, 503)
-      yield* Process.stop(refused, "SIGTERM")
+        const remove = Effect.map(
+          Process.sealog("member", "remove", "n2", ...at),
+          ({ code, stderr }) => assert.strictEqual(code, 0, stderr)
+        )
+        // The node is removed while it is down, so it can learn of its removal only from its peers.
+        assert.strictEqual((yield* Process.stop(joining, "SIGTERM")).code, 0)
+        yield* remove
+        const refused = yield* Cluster.serveAt(second!, metrics)
+        assert.strictEqual((yield* until(port!, /^Removed: .*data directory/)).status, 503)
+        yield* Process.stop(refused, "SIGTERM")
 
-      yield* Effect.promise(() => rm(second!.directory, { recursive: true }))
-      const again = yield* Cluster.startAt(second!, [
-        ...Cluster.joinFlags(second!, first!),
-        ...metrics
-      ])
-      yield* Cluster.addMember(first!, second!)
-      yield* again.firstLine
-      yield* remove
-      assert.strictEqual((yield* until(port!, /^Removed: .*data directory/)).status, 503)
-      const status = yield* Process.sealog("status", "--endpoint", second!.listen, "--json")
-      assert.nestedPropertyVal(Process.json(status), "unready.reason", "Removed")
-    })
+        yield* Effect.promise(() => rm(second!.directory, { recursive: true }))
+        const again = yield* Cluster.startAt(second!, [
+          ...Cluster.joinFlags(second!, first!),
+          ...metrics
+        ])
+        yield* Cluster.addMember(first!, second!)
+        yield* again.firstLine
+        yield* remove
+        assert.strictEqual((yield* until(port!, /^Removed: .*data directory/)).status, 503)
+        const status = yield* Process.sealog("status", "--endpoint", second!.listen, "--json")
+        assert.nestedPropertyVal(Process.json(status), "unready.reason", "Removed")
+      })
   )
 })

@@ -37,71 +37,76 @@ const damageHeaders = (place: Place) =>
     return root.close()
   })
 
-describe("a damaged state", () => {
-  it.live("is rebuilt from a peer: a cut file, an empty file, a bad row, and on request", () =>
-    Effect.gen(function* () {
-      const all = yield* ProcessCluster.places(3)
-      const [n1, n2, n3] = all as [Place, Place, Place]
-      const { nodes } = yield* ProcessCluster.founded(all, () => kek, launch)
-      const holds = (place: Place, value: string) =>
-        Effect.map(ProcessCluster.get(place, "a"), (text) => assert.strictEqual(text, value))
-      const rebuilt = Effect.fnUntraced(function* (place: Place, ...flags: ReadonlyArray<string>) {
-        const node = yield* ProcessCluster.serveAt(place, [...kek, ...flags], launch)
-        yield* node.said(/StateRebuilt/)
-        yield* holds(place, "1")
-        return node
-      })
-      yield* ProcessCluster.put(all, "a", "1")
-      for (const place of all) yield* holds(place, "1")
+describe("a node's damaged state file", () => {
+  it.live(
+    "is rebuilt from a peer if it is truncated, is empty or has a corrupt row, or if --rebuild-state is passed",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* ProcessCluster.places(3)
+        const [n1, n2, n3] = all as [Place, Place, Place]
+        const { nodes } = yield* ProcessCluster.founded(all, () => kek, launch)
+        const holds = (place: Place, value: string) =>
+          Effect.map(ProcessCluster.get(place, "a"), (text) => assert.strictEqual(text, value))
+        const rebuilt = Effect.fnUntraced(function* (
+          place: Place,
+          ...flags: ReadonlyArray<string>
+        ) {
+          const node = yield* ProcessCluster.serveAt(place, [...kek, ...flags], launch)
+          yield* node.said(/StateRebuilt/)
+          yield* holds(place, "1")
+          return node
+        })
+        yield* ProcessCluster.put(all, "a", "1")
+        for (const place of all) yield* holds(place, "1")
 
-      yield* Process.stop(nodes[0]!, "SIGTERM")
-      cutAfterHeader(n1)
-      const first = yield* rebuilt(n1)
-      assert.lengthOf(statesOf(n1), 1)
+        yield* Process.stop(nodes[0]!, "SIGTERM")
+        cutAfterHeader(n1)
+        const first = yield* rebuilt(n1)
+        assert.lengthOf(statesOf(n1), 1)
 
-      yield* Process.stop(nodes[1]!, "SIGTERM")
-      truncateSync(fileOf(n2), 0)
-      yield* Process.stop(yield* rebuilt(n2), "SIGTERM")
-      rmSync(fileOf(n2))
-      Process.assertRefused(yield* runToEnd(n2), /within a day.*--rebuild-state/)
-      rmSync(stateOf(n2), { recursive: true })
-      Process.assertRefused(yield* runToEnd(n2), /Mount its disk.*--rebuild-state/)
-      yield* rebuilt(n2, "--rebuild-state")
+        yield* Process.stop(nodes[1]!, "SIGTERM")
+        truncateSync(fileOf(n2), 0)
+        yield* Process.stop(yield* rebuilt(n2), "SIGTERM")
+        rmSync(fileOf(n2))
+        Process.assertRefused(yield* runToEnd(n2), /within a day.*--rebuild-state/)
+        rmSync(stateOf(n2), { recursive: true })
+        Process.assertRefused(yield* runToEnd(n2), /Mount its disk.*--rebuild-state/)
+        yield* rebuilt(n2, "--rebuild-state")
 
-      yield* Process.stop(first, "SIGTERM")
-      yield* rebuilt(n1, "--rebuild-state")
-      assert.include(statesOf(n1), "damaged")
-      assert.include(
-        (yield* Process.sealog("encryption", "audit", "--endpoint", n1.listen)).stdout,
-        "state/damaged"
-      )
-      yield* Process.succeed("encryption", "scrub", "--endpoint", n1.listen)
-      assert.notInclude(statesOf(n1), "damaged")
-
-      yield* Process.stop(nodes[2]!, "SIGTERM")
-      yield* damageHeaders(n3)
-      // The key service answers only once.
-      const kekOnce = `mkdir ${n3.directory}-login || exit 77; echo $KEK`
-      const third = yield* ProcessCluster.serveAt(
-        n3,
-        ["--kek-command", kekOnce, "--metrics-listen", "127.0.0.1:0"],
-        launch
-      )
-      yield* Process.sealog("check", "--endpoint", n1.listen)
-      yield* third.said(/Halted.*StateRebuilt.*Opened/s)
-      yield* answered(
-        Effect.map(
-          Process.sealog("kv", "get", "a", "--endpoint", n3.listen),
-          ({ code }) => code === 0 || undefined
+        yield* Process.stop(first, "SIGTERM")
+        yield* rebuilt(n1, "--rebuild-state")
+        assert.include(statesOf(n1), "damaged")
+        assert.include(
+          (yield* Process.sealog("encryption", "audit", "--endpoint", n1.listen)).stdout,
+          "state/damaged"
         )
-      )
-      yield* holds(n3, "1")
-      const { metrics } = JSON.parse(yield* third.firstLine) as { readonly metrics: string }
-      assert.isTrue((yield* Effect.promise(() => fetch(`http://${metrics}/healthz`))).ok)
-      const scrape = yield* Effect.promise(() => fetch(`http://${metrics}/metrics`))
-      assert.match(yield* Effect.promise(() => scrape.text()), /^sealog_state_rebuilt\S* 1$/m)
-      assert.include(Process.json(yield* Process.stop(third, "SIGTERM")), { ready: true })
-    })
+        yield* Process.succeed("encryption", "scrub", "--endpoint", n1.listen)
+        assert.notInclude(statesOf(n1), "damaged")
+
+        yield* Process.stop(nodes[2]!, "SIGTERM")
+        yield* damageHeaders(n3)
+        // The key service answers only once.
+        const kekOnce = `mkdir ${n3.directory}-login || exit 77; echo $KEK`
+        const third = yield* ProcessCluster.serveAt(
+          n3,
+          ["--kek-command", kekOnce, "--metrics-listen", "127.0.0.1:0"],
+          launch
+        )
+        yield* Process.sealog("check", "--endpoint", n1.listen)
+        yield* third.said(/Halted.*StateRebuilt.*Opened/s)
+        yield* answered(
+          Effect.map(
+            Process.sealog("kv", "get", "a", "--endpoint", n3.listen),
+            ({ code }) => code === 0 || undefined
+          )
+        )
+        yield* holds(n3, "1")
+        const { metrics } = JSON.parse(yield* third.firstLine) as { readonly metrics: string }
+        assert.isTrue((yield* Effect.promise(() => fetch(`http://${metrics}/healthz`))).ok)
+        const scrape = yield* Effect.promise(() => fetch(`http://${metrics}/metrics`))
+        assert.match(yield* Effect.promise(() => scrape.text()), /^sealog_state_rebuilt\S* 1$/m)
+        assert.include(Process.json(yield* Process.stop(third, "SIGTERM")), { ready: true })
+      })
   )
 
   it.live("is left untouched on a node without peers, which exits with advice", () =>

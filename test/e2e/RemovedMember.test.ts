@@ -53,22 +53,24 @@ describe("a member that was removed", () => {
     })
   )
 
-  it.live("while it was the leader can be killed as soon as the removal is answered", () =>
-    Effect.gen(function* () {
-      const { names, ...cluster } = yield* ProcessCluster.start()
-      const at = (name: (typeof names)[number]) => ["--endpoint", cluster.placeOf(name).listen]
-      for (const [place, name] of names.slice(0, 2).entries()) {
-        for (const line of [
-          ["leader", "transfer", name],
-          ["member", "remove", name]
-        ]) {
-          const { code, stderr } = yield* sealog(...line, ...at(name))
-          assert.strictEqual(code, 0, stderr)
+  it.live(
+    "while it was the leader can be killed as soon as `member remove` returns, and the others still accept writes",
+    () =>
+      Effect.gen(function* () {
+        const { names, ...cluster } = yield* ProcessCluster.start()
+        const at = (name: (typeof names)[number]) => ["--endpoint", cluster.placeOf(name).listen]
+        for (const [place, name] of names.slice(0, 2).entries()) {
+          for (const line of [
+            ["leader", "transfer", name],
+            ["member", "remove", name]
+          ]) {
+            const { code, stderr } = yield* sealog(...line, ...at(name))
+            assert.strictEqual(code, 0, stderr)
+          }
+          yield* cluster.end(name, "SIGKILL")
+          const put = yield* sealog("kv", "put", "k", "v", ...at(names[place + 1]!))
+          assert.strictEqual(put.code, 0, put.stderr)
         }
-        yield* cluster.end(name, "SIGKILL")
-        const put = yield* sealog("kv", "put", "k", "v", ...at(names[place + 1]!))
-        assert.strictEqual(put.code, 0, put.stderr)
-      }
-    })
+      })
   )
 })

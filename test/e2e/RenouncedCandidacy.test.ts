@@ -32,44 +32,48 @@ const renouncedNode = Effect.gen(function* () {
   return { node, client, renounced, metrics: JSON.parse(node.readyLine).metrics as string }
 })
 
-it.live("a node whose epochs are used up says so in its status and in its log", () =>
-  Effect.gen(function* () {
-    const { node, renounced } = yield* renouncedNode
-    const reason = "LocalEpochExhausted"
-    assert.deepInclude(renounced, { role: "Follower", candidacyRenounced: reason } as const)
-    const text = yield* sealog("status", "--endpoint", node.address)
-    assert.match(text.stdout, /\ncandidacy: +renounced \(LocalEpochExhausted\)/)
-    const answer = json(yield* sealog("status", "--endpoint", node.address, "--json"))
-    assert.deepInclude(answer, { candidacyRenounced: reason })
-    const { stderr } = yield* stop(node, "SIGTERM")
-    assert.match(stderr, / level=ERROR .* event=CandidacyRenounced reason=LocalEpochExhausted\n/)
-  })
+it.live(
+  "a node that has exhausted its local epochs reports in its status and in an event that it has renounced leadership",
+  () =>
+    Effect.gen(function* () {
+      const { node, renounced } = yield* renouncedNode
+      const reason = "LocalEpochExhausted"
+      assert.deepInclude(renounced, { role: "Follower", candidacyRenounced: reason } as const)
+      const text = yield* sealog("status", "--endpoint", node.address)
+      assert.match(text.stdout, /\ncandidacy: +renounced \(LocalEpochExhausted\)/)
+      const answer = json(yield* sealog("status", "--endpoint", node.address, "--json"))
+      assert.deepInclude(answer, { candidacyRenounced: reason })
+      const { stderr } = yield* stop(node, "SIGTERM")
+      assert.match(stderr, / level=ERROR .* event=CandidacyRenounced reason=LocalEpochExhausted\n/)
+    })
 )
 
-it.live("a draining node serves metrics, and reports `stopping`, until its last answer", () =>
-  Effect.gen(function* () {
-    const { client, metrics, node } = yield* renouncedNode
-    const fetched = (path: string) =>
-      Effect.promise(async () => await (await fetch(`http://${metrics}${path}`)).text())
-    const refusals = Effect.map(fetched("/metrics"), (text) =>
-      PrometheusText.valueOf(PrometheusText.parse(text), "sealog_proposal_refusals_total", {
-        reason: "NotLeader"
+it.live(
+  "a node that drains after SIGTERM serves metrics, and answers /healthz with `stopping`, until its last request has finished",
+  () =>
+    Effect.gen(function* () {
+      const { client, metrics, node } = yield* renouncedNode
+      const fetched = (path: string) =>
+        Effect.promise(async () => await (await fetch(`http://${metrics}${path}`)).text())
+      const refusals = Effect.map(fetched("/metrics"), (text) =>
+        PrometheusText.valueOf(PrometheusText.parse(text), "sealog_proposal_refusals_total", {
+          reason: "NotLeader"
+        })
+      )
+      // The server retries until the proposal times out, so the put stays in flight for 10 s.
+      const put = yield* Effect.forkChild(Effect.exit(client.put("k", "v")), {
+        startImmediately: true
       })
-    )
-    // The server retries until the proposal times out, so the put stays in flight for 10 s.
-    const put = yield* Effect.forkChild(Effect.exit(client.put("k", "v")), {
-      startImmediately: true
+      yield* Effect.repeat(refusals, { until: (count) => count > 0 })
+      assert.strictEqual(yield* fetched("/healthz"), "ok\n")
+      node.kill("SIGTERM")
+      yield* Effect.repeat(fetched("/healthz"), { until: (text) => text === "stopping\n" })
+      assert.isAbove(yield* refusals, 0)
+      assert.isUndefined(put.pollUnsafe(), "it is not answered yet")
+      const exit = yield* Fiber.join(put)
+      assert.isTrue(Exit.isFailure(exit))
+      const ended = yield* node.end
+      assert.strictEqual(ended.code, 0, ended.stderr)
+      assert.match(ended.stderr, /event=Draining\n[^\n]* event=Stopping\n$/)
     })
-    yield* Effect.repeat(refusals, { until: (count) => count > 0 })
-    assert.strictEqual(yield* fetched("/healthz"), "ok\n")
-    node.kill("SIGTERM")
-    yield* Effect.repeat(fetched("/healthz"), { until: (text) => text === "stopping\n" })
-    assert.isAbove(yield* refusals, 0)
-    assert.isUndefined(put.pollUnsafe(), "it is not answered yet")
-    const exit = yield* Fiber.join(put)
-    assert.isTrue(Exit.isFailure(exit))
-    const ended = yield* node.end
-    assert.strictEqual(ended.code, 0, ended.stderr)
-    assert.match(ended.stderr, /event=Draining\n[^\n]* event=Stopping\n$/)
-  })
 )

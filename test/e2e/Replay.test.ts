@@ -13,26 +13,28 @@ const putCount = 60
 const value = "v".repeat(1_000_000)
 
 describe("sealog serve after a crash", () => {
-  it.live("reports ready only once it has replayed the acknowledged phase and values", () =>
-    Effect.gen(function* () {
-      const options = yield* Process.fresh
-      const first = yield* serve(options)
-      const before = yield* PlainClient.connect(first.endpoint)
-      yield* before.enableStorageEnvelope
-      for (let at = 0; at < putCount; at++) yield* before.put(`k${at}`, value)
-      yield* before.enableRaftEnvelope
-      yield* stop(first, "SIGKILL")
-      // Remove the state, as if it had never reached the disk.
-      const { state } = StoppedDirectory.environments(options.directory)
-      yield* Effect.promise(() => rm(state, { recursive: true }))
+  it.live(
+    "reports ready only once replaying its log has restored the encryption phase and every acknowledged value",
+    () =>
+      Effect.gen(function* () {
+        const options = yield* Process.fresh
+        const first = yield* serve(options)
+        const before = yield* PlainClient.connect(first.endpoint)
+        yield* before.enableStorageEnvelope
+        for (let at = 0; at < putCount; at++) yield* before.put(`k${at}`, value)
+        yield* before.enableRaftEnvelope
+        yield* stop(first, "SIGKILL")
+        // Remove the state, as if it had never reached the disk.
+        const { state } = StoppedDirectory.environments(options.directory)
+        yield* Effect.promise(() => rm(state, { recursive: true }))
 
-      const second = yield* serve(options)
-      const after = yield* PlainClient.connect(second.endpoint)
-      const { phase, revision, role } = yield* after.status
-      assert.deepEqual([phase, revision, role], [2, putCount, "Leader"])
-      const entry = yield* after.get(`k${putCount - 1}`, { stale: true })
-      assert.strictEqual(entry?.value.length, value.length)
-      yield* stop(second, "SIGTERM")
-    })
+        const second = yield* serve(options)
+        const after = yield* PlainClient.connect(second.endpoint)
+        const { phase, revision, role } = yield* after.status
+        assert.deepEqual([phase, revision, role], [2, putCount, "Leader"])
+        const entry = yield* after.get(`k${putCount - 1}`, { stale: true })
+        assert.strictEqual(entry?.value.length, value.length)
+        yield* stop(second, "SIGTERM")
+      })
   )
 })

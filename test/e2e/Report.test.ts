@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { fresh, json, sealog, serve, stop, temporaryDirectory } from "../support/ProcessSealog.ts"
 
 it.live(
-  "`sealog report` has versions, status, events, metrics and files, and works for a stopped node",
+  "`sealog report` collects a node's status, events, metrics and file list without secrets, and also works for a stopped node",
   () =>
     Effect.gen(function* () {
       const options = yield* fresh

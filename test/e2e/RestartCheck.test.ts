@@ -71,7 +71,7 @@ function whilePaused(node: Node, change: (directory: string) => void): void {
 const wipe = (node: Node) => whilePaused(node, (path) => Fs.rmSync(path, { recursive: true }))
 
 it.live.each([1, 3])(
-  "a snapshot saves every write after all data directories of a cluster of %d are deleted",
+  "`snapshot save` rescues every acknowledged write after all data directories of a running %d-node cluster are deleted",
   (count) =>
     Effect.gen(function* () {
       const { fileOf, kek, node, nodes, place } = yield* start(count)

@@ -8,23 +8,25 @@ import * as Mount from "../support/Mount.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-it.live("`recovery verify` reads a read-only volume", (context) =>
-  Effect.gen(function* () {
-    const volume = yield* Mount.tmpfs({ sizeMebibytes: 512 })
-    if (typeof volume === "string") return context.skip(`cannot mount a volume: ${volume}`)
-    const [place] = yield* ProcessCluster.places(1)
-    const [own, other] = [yield* Process.fresh, yield* Process.fresh]
-    const node = yield* ProcessCluster.serveAt({ ...place!, directory: volume.path }, [
-      "--kek-file",
-      own.kekFile
-    ])
-    yield* Process.succeed("encryption", "enable-storage-envelope", "--endpoint", place!.listen)
-    yield* Process.stop(node, "SIGTERM")
-    expect(yield* volume.remount("ro")).toBeUndefined()
-    const drill = ["encryption", "recovery", "verify", "--data-dir", volume.path, "--kek-file"]
-    expect(yield* Process.succeed(...drill, own.kekFile)).toContain("all 2 data keys")
-    Process.assertRefused(yield* Process.sealog(...drill, other.kekFile), /KekMismatch/)
-  })
+it.live(
+  "`encryption recovery verify` can check a KEK against a data directory on a read-only volume",
+  (context) =>
+    Effect.gen(function* () {
+      const volume = yield* Mount.tmpfs({ sizeMebibytes: 512 })
+      if (typeof volume === "string") return context.skip(`cannot mount a volume: ${volume}`)
+      const [place] = yield* ProcessCluster.places(1)
+      const [own, other] = [yield* Process.fresh, yield* Process.fresh]
+      const node = yield* ProcessCluster.serveAt({ ...place!, directory: volume.path }, [
+        "--kek-file",
+        own.kekFile
+      ])
+      yield* Process.succeed("encryption", "enable-storage-envelope", "--endpoint", place!.listen)
+      yield* Process.stop(node, "SIGTERM")
+      expect(yield* volume.remount("ro")).toBeUndefined()
+      const drill = ["encryption", "recovery", "verify", "--data-dir", volume.path, "--kek-file"]
+      expect(yield* Process.succeed(...drill, own.kekFile)).toContain("all 2 data keys")
+      Process.assertRefused(yield* Process.sealog(...drill, other.kekFile), /KekMismatch/)
+    })
 )
 
 it.live("a node refuses to start under a low `ulimit -v`, and names that limit", (context) =>

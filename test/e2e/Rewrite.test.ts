@@ -7,40 +7,42 @@ import * as Process from "../support/ProcessSealog.ts"
 const valueCount = 3_000
 const valueOf = (at: number) => `${at} `.repeat(200)
 
-it.live("a rewrite continues under a new leader, and reports when it has finished", () =>
-  Effect.gen(function* () {
-    const cluster = yield* ProcessCluster.startWithKek()
-    const client = yield* cluster.clientOf(...cluster.names)
-    const numbers = Array.from({ length: valueCount }, (_, at) => at)
-    const each = { concurrency: 64, discard: true } as const
-    yield* Effect.forEach(numbers, (at) => client.put(`k${at}`, valueOf(at)), each)
-    const address = cluster.endpointOf(cluster.names[0]!)
-    const endpoint = ["--endpoint", `${address.host}:${address.port}`]
-    const early = yield* Process.sealog("encryption", "rewrite", ...endpoint)
-    Process.assertRefused(early, /`sealog encryption enable`/)
-    yield* cluster.cutOver
+it.live(
+  "`encryption rewrite` continues re-encrypting values after the leader is killed, and reports when it has finished",
+  () =>
+    Effect.gen(function* () {
+      const cluster = yield* ProcessCluster.startWithKek()
+      const client = yield* cluster.clientOf(...cluster.names)
+      const numbers = Array.from({ length: valueCount }, (_, at) => at)
+      const each = { concurrency: 64, discard: true } as const
+      yield* Effect.forEach(numbers, (at) => client.put(`k${at}`, valueOf(at)), each)
+      const address = cluster.endpointOf(cluster.names[0]!)
+      const endpoint = ["--endpoint", `${address.host}:${address.port}`]
+      const early = yield* Process.sealog("encryption", "rewrite", ...endpoint)
+      Process.assertRefused(early, /`sealog encryption enable`/)
+      yield* cluster.cutOver
 
-    const begun = yield* client.rewrite
-    assert.isFalse(begun.wasAlreadyBegun)
-    const leader = yield* cluster.leader
-    yield* cluster.end(leader, "SIGKILL")
-    yield* client.put("k7", "meanwhile")
-    yield* cluster.restart(leader)
-    const done = Process.json(
-      yield* Process.sealog("encryption", "rewrite", ...endpoint, "--json")
-    ) as { keyId: number; endedIndex: number; seenCount: number; wasAlreadyBegun: boolean }
-    assert.isTrue(done.wasAlreadyBegun)
-    assert.strictEqual(done.keyId, begun.keyId)
-    assert.isAtLeast(done.seenCount, valueCount)
-    assert.isAbove(done.endedIndex, begun.index)
-    for (const at of numbers) {
-      const found = yield* client.get(`k${at}`, { stale: true })
-      assert.strictEqual(
-        `${found && Buffer.from(found.value)}`,
-        at === 7 ? "meanwhile" : valueOf(at)
-      )
-    }
-    const table = yield* Process.sealog("encryption", "status", ...endpoint)
-    assert.match(table.stdout, new RegExp(`done at index ${done.endedIndex}`))
-  })
+      const begun = yield* client.rewrite
+      assert.isFalse(begun.wasAlreadyBegun)
+      const leader = yield* cluster.leader
+      yield* cluster.end(leader, "SIGKILL")
+      yield* client.put("k7", "meanwhile")
+      yield* cluster.restart(leader)
+      const done = Process.json(
+        yield* Process.sealog("encryption", "rewrite", ...endpoint, "--json")
+      ) as { keyId: number; endedIndex: number; seenCount: number; wasAlreadyBegun: boolean }
+      assert.isTrue(done.wasAlreadyBegun)
+      assert.strictEqual(done.keyId, begun.keyId)
+      assert.isAtLeast(done.seenCount, valueCount)
+      assert.isAbove(done.endedIndex, begun.index)
+      for (const at of numbers) {
+        const found = yield* client.get(`k${at}`, { stale: true })
+        assert.strictEqual(
+          `${found && Buffer.from(found.value)}`,
+          at === 7 ? "meanwhile" : valueOf(at)
+        )
+      }
+      const table = yield* Process.sealog("encryption", "status", ...endpoint)
+      assert.match(table.stdout, new RegExp(`done at index ${done.endedIndex}`))
+    })
 )

@@ -13,7 +13,7 @@ const served = Effect.gen(function* () {
 })
 
 it.live(
-  "`sealog run` gives the command its variables, arguments and stdin, and returns its exit code",
+  "`sealog run` passes stored keys as environment variables to its command, along with arguments and stdin, and returns its exit code",
   () =>
     Effect.gen(function* () {
       const { put, run } = yield* served
@@ -76,18 +76,20 @@ it.live("`sealog run` exits as a shell does if the command is killed or cannot s
   })
 )
 
-it.live("`sealog run` starts no command unless it gets exactly one prefix with usable keys", () =>
-  Effect.gen(function* () {
-    const { at, put } = yield* served
-    yield* put("NODE_OPTIONS", "x")
-    for (const [flags, sentence] of [
-      [[], /--prefix/],
-      [["--prefix", ""], /not empty/],
-      [["--prefix", "app/DB/", "--prefix", "other/"], /--prefix/],
-      [["--prefix", "other/"], /PrefixEmpty/],
-      [["--prefix", "app/", "--override"], /VariableRefused/]
-    ] as const) {
-      Process.assertRefused(yield* Process.sealog("run", ...at, ...flags, "--", "true"), sentence)
-    }
-  })
+it.live(
+  "`sealog run` starts no command unless it gets exactly one --prefix, with keys that are allowed as environment variables",
+  () =>
+    Effect.gen(function* () {
+      const { at, put } = yield* served
+      yield* put("NODE_OPTIONS", "x")
+      for (const [flags, sentence] of [
+        [[], /--prefix/],
+        [["--prefix", ""], /not empty/],
+        [["--prefix", "app/DB/", "--prefix", "other/"], /--prefix/],
+        [["--prefix", "other/"], /PrefixEmpty/],
+        [["--prefix", "app/", "--override"], /VariableRefused/]
+      ] as const) {
+        Process.assertRefused(yield* Process.sealog("run", ...at, ...flags, "--", "true"), sentence)
+      }
+    })
 )

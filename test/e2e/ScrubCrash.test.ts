@@ -60,42 +60,44 @@ const readStores = Effect.gen(function* () {
 })
 
 describe("a process killed during a scrub", () => {
-  itTraced("has the complete old or new version of each file, and removes the leftovers", () =>
-    Effect.gen(function* () {
-      const root = yield* temporaryDirectory
-      const original = join(root, "original")
-      const open = <A, E>(
-        directory: string,
-        body: Effect.Effect<A, E, RaftLogStore | StateStore>
-      ) => Effect.provide(body, storesIn(directory))
-      yield* open(original, Crashes.prepare({ last: 400, term: 2 }))
-      const before = yield* open(original, readStores)
-      expect(before.since).toEqual([undefined, undefined])
+  itTraced(
+    "leaves the complete old or new version of each file, and the next start removes the leftovers",
+    () =>
+      Effect.gen(function* () {
+        const root = yield* temporaryDirectory
+        const original = join(root, "original")
+        const open = <A, E>(
+          directory: string,
+          body: Effect.Effect<A, E, RaftLogStore | StateStore>
+        ) => Effect.provide(body, storesIn(directory))
+        yield* open(original, Crashes.prepare({ last: 400, term: 2 }))
+        const before = yield* open(original, readStores)
+        expect(before.since).toEqual([undefined, undefined])
 
-      const outcomes = new Set<string>()
-      for (const call of calls) {
-        const whole = join(root, "whole")
-        copied(original, whole)
-        const { isDone, stderr, trace } = run(whole, { call })
-        expect(isDone, stderr).toBe(true)
-        rmSync(whole, { recursive: true })
-        const callCount = mostCalls(trace)
-        const pointCount = Math.min(callCount, 5)
-        for (let point = 1; point <= pointCount; point++) {
-          const directory = join(root, "killed")
-          copied(original, directory)
-          const killAt = Math.ceil((point * callCount) / pointCount)
-          const { isDone: isWhole } = run(directory, { call, killAt })
-          const after = yield* open(directory, readStores)
-          const { generation } = after.content
-          expect(after.content).toEqual({ ...before.content, generation })
-          expect(readdirSync(join(directory, "state"))).toEqual([`${generation}`])
-          expect(readdirSync(join(directory, "log")).toSorted()).toEqual(["data.mdb", "lock.mdb"])
-          if (!isWhole) outcomes.add(after.since.map((since) => since ?? "old").join(", "))
-          rmSync(directory, { recursive: true })
+        const outcomes = new Set<string>()
+        for (const call of calls) {
+          const whole = join(root, "whole")
+          copied(original, whole)
+          const { isDone, stderr, trace } = run(whole, { call })
+          expect(isDone, stderr).toBe(true)
+          rmSync(whole, { recursive: true })
+          const callCount = mostCalls(trace)
+          const pointCount = Math.min(callCount, 5)
+          for (let point = 1; point <= pointCount; point++) {
+            const directory = join(root, "killed")
+            copied(original, directory)
+            const killAt = Math.ceil((point * callCount) / pointCount)
+            const { isDone: isWhole } = run(directory, { call, killAt })
+            const after = yield* open(directory, readStores)
+            const { generation } = after.content
+            expect(after.content).toEqual({ ...before.content, generation })
+            expect(readdirSync(join(directory, "state"))).toEqual([`${generation}`])
+            expect(readdirSync(join(directory, "log")).toSorted()).toEqual(["data.mdb", "lock.mdb"])
+            if (!isWhole) outcomes.add(after.since.map((since) => since ?? "old").join(", "))
+            rmSync(directory, { recursive: true })
+          }
         }
-      }
-      expect(outcomes).toEqual(new Set(["old, old", "old, 20", "1, 20"]))
-    }).pipe(Effect.scoped)
+        expect(outcomes).toEqual(new Set(["old, old", "old, 20", "1, 20"]))
+      }).pipe(Effect.scoped)
   )
 })

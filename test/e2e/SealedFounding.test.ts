@@ -29,79 +29,90 @@ const done = (...line: ReadonlyArray<string>) =>
     return ended.stdout
   })
 
-describe("a new cluster with a KEK", () => {
-  it.live("of one node holds no value in plaintext, and has nothing left to encrypt", () =>
-    Effect.gen(function* () {
-      const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-      const { kekFile } = yield* fresh
-      const flags = ["--kek-file", kekFile]
-      const node = yield* ProcessCluster.serveAt(place, flags, sealed)
-      yield* node.said(/its data cannot be read without the KEK/)
-      const at = ["--endpoint", place.listen]
-      assert.match(yield* done("encryption", "audit", ...at), /no plaintext is left on any member/)
-      yield* done("kv", "put", "k", value, ...at)
-      for (const phase of ["enable-storage-envelope", "enable-raft-envelope"]) {
-        assert.match(yield* done("encryption", phase, ...at), /already enabled/)
-      }
-      // No step remains that would need a confirmation.
-      const enabled = json(yield* sealog("encryption", "enable", "--json", ...at))
-      assert.containSubset(enabled, {
-        isClean: true,
-        audit: { members: [{ nodeKey: { isSealed: true, isSealable: true } }] },
-        rewrite: { wasAlreadyBegun: true },
-        scrub: { members: [{ wasClean: true }] }
-      })
-      yield* done("encryption", "audit", ...at)
-      yield* stop(node, "SIGTERM")
-      assert.strictEqual(filesWith(value, place.directory), "")
+describe("a cluster that is founded with a KEK", () => {
+  it.live(
+    "on one node writes no value to disk in plaintext, and leaves `encryption enable` nothing to do",
+    () =>
+      Effect.gen(function* () {
+        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+        const { kekFile } = yield* fresh
+        const flags = ["--kek-file", kekFile]
+        const node = yield* ProcessCluster.serveAt(place, flags, sealed)
+        yield* node.said(/its data cannot be read without the KEK/)
+        const at = ["--endpoint", place.listen]
+        assert.match(
+          yield* done("encryption", "audit", ...at),
+          /no plaintext is left on any member/
+        )
+        yield* done("kv", "put", "k", value, ...at)
+        for (const phase of ["enable-storage-envelope", "enable-raft-envelope"]) {
+          assert.match(yield* done("encryption", phase, ...at), /already enabled/)
+        }
+        // No step remains that would need a confirmation.
+        const enabled = json(yield* sealog("encryption", "enable", "--json", ...at))
+        assert.containSubset(enabled, {
+          isClean: true,
+          audit: { members: [{ nodeKey: { isSealed: true, isSealable: true } }] },
+          rewrite: { wasAlreadyBegun: true },
+          scrub: { members: [{ wasClean: true }] }
+        })
+        yield* done("encryption", "audit", ...at)
+        yield* stop(node, "SIGTERM")
+        assert.strictEqual(filesWith(value, place.directory), "")
 
-      const again = yield* ProcessCluster.serveAt(place, flags, sealed)
-      assert.strictEqual(yield* done("kv", "get", "k", ...at), `${value}\n`)
-      yield* stop(again, "SIGKILL")
-      // As a control, check that the search does find a plaintext value.
-      const plain = { ...place, directory: `${place.directory}-plain` }
-      const other = yield* ProcessCluster.serveAt(plain, [...flags, "--begin-in-plaintext"], sealed)
-      yield* done("kv", "put", "k", value, ...at)
-      yield* stop(other, "SIGTERM")
-      assert.notStrictEqual(filesWith(value, plain.directory), "")
-    })
+        const again = yield* ProcessCluster.serveAt(place, flags, sealed)
+        assert.strictEqual(yield* done("kv", "get", "k", ...at), `${value}\n`)
+        yield* stop(again, "SIGKILL")
+        // As a control, check that the search does find a plaintext value.
+        const plain = { ...place, directory: `${place.directory}-plain` }
+        const other = yield* ProcessCluster.serveAt(
+          plain,
+          [...flags, "--begin-in-plaintext"],
+          sealed
+        )
+        yield* done("kv", "put", "k", value, ...at)
+        yield* stop(other, "SIGTERM")
+        assert.notStrictEqual(filesWith(value, plain.directory), "")
+      })
   )
 
-  it.live("of three nodes serves watches, leases and locks at once, also for one that joins", () =>
-    Effect.gen(function* () {
-      const all = yield* ProcessCluster.places(4)
-      const founders = all.slice(0, 3)
-      const newcomer = all[3]!
-      const { kekFile } = yield* fresh
-      const kek = ["--kek-file", kekFile]
-      const flags = [...kek, ...ProcessCluster.bootstrapFlags(founders)]
-      yield* Effect.forEach(founders, (place) => ProcessCluster.serveAt(place, flags, sealed), {
-        concurrency: "unbounded"
-      })
-      const at = ["--endpoint", founders[0]!.listen]
-      yield* done("kv", "put", "k", value, ...at)
-      yield* done("lease", "grant", "5", ...at)
-      const locked = yield* sealogProcess("lock", "nightly", ...at, "--", "true")
-      assert.strictEqual(locked.code, 0, locked.stderr)
-      const finished = json(yield* sealog("upgrade", "finish", "--json", ...at))
-      assert.strictEqual(
-        (finished as { readonly wasAlreadyActive: boolean }).wasAlreadyActive,
-        true
-      )
+  it.live(
+    "on three nodes serves leases and locks without an upgrade, and stores no plaintext value, even on a node that joins later",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* ProcessCluster.places(4)
+        const founders = all.slice(0, 3)
+        const newcomer = all[3]!
+        const { kekFile } = yield* fresh
+        const kek = ["--kek-file", kekFile]
+        const flags = [...kek, ...ProcessCluster.bootstrapFlags(founders)]
+        yield* Effect.forEach(founders, (place) => ProcessCluster.serveAt(place, flags, sealed), {
+          concurrency: "unbounded"
+        })
+        const at = ["--endpoint", founders[0]!.listen]
+        yield* done("kv", "put", "k", value, ...at)
+        yield* done("lease", "grant", "5", ...at)
+        const locked = yield* sealogProcess("lock", "nightly", ...at, "--", "true")
+        assert.strictEqual(locked.code, 0, locked.stderr)
+        const finished = json(yield* sealog("upgrade", "finish", "--json", ...at))
+        assert.strictEqual(
+          (finished as { readonly wasAlreadyActive: boolean }).wasAlreadyActive,
+          true
+        )
 
-      const joining = yield* ProcessCluster.startAt(
-        newcomer,
-        [...kek, ...ProcessCluster.joinFlags(newcomer, founders[0]!)],
-        sealed
-      )
-      yield* ProcessCluster.addMember(founders[0]!, newcomer)
-      yield* joining.firstLine
-      assert.strictEqual(yield* ProcessCluster.get(newcomer, "k"), value)
-      for (const { directory } of all) assert.strictEqual(filesWith(value, directory), "")
-    })
+        const joining = yield* ProcessCluster.startAt(
+          newcomer,
+          [...kek, ...ProcessCluster.joinFlags(newcomer, founders[0]!)],
+          sealed
+        )
+        yield* ProcessCluster.addMember(founders[0]!, newcomer)
+        yield* joining.firstLine
+        assert.strictEqual(yield* ProcessCluster.get(newcomer, "k"), value)
+        for (const { directory } of all) assert.strictEqual(filesWith(value, directory), "")
+      })
   )
 
-  it.live("is not founded while a node has no KEK, or another one", () =>
+  it.live("does not form while one of its nodes has no KEK or a different KEK", () =>
     Effect.gen(function* () {
       const all = yield* ProcessCluster.places(3)
       const { kekFile } = yield* fresh

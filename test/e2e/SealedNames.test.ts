@@ -155,7 +155,7 @@ const found = (places: ReadonlyArray<Place>, flags: ReadonlyArray<string>, launc
   )
 
 describe("a cluster that began in plaintext", () => {
-  it.live("has every name and value readable on disk, and none after `encryption enable`", () =>
+  it.live("has every key name and value readable on disk, and none after `encryption enable`", () =>
     Effect.gen(function* () {
       const { all, kek } = yield* ProcessCluster.setUp(2)
       const [first] = all as [Place]
@@ -187,7 +187,7 @@ describe("a cluster that began in plaintext", () => {
 })
 
 describe("a cluster that began with a KEK", () => {
-  it.live("never has a readable name or value on disk", () =>
+  it.live("never has a readable key name or value on disk", () =>
     Effect.gen(function* () {
       const { all, fileOf, kek } = yield* ProcessCluster.setUp(5)
       const [first, , , newcomer, restored] = all as [Place, Place, Place, Place, Place]

@@ -8,26 +8,31 @@ import * as Process from "../support/ProcessSealog.ts"
 const { assertRefused, sealogProcess, serve, stop } = Process
 
 describe("sealog serve", () => {
-  it.live("prints one line when it serves, stops on SIGTERM with 0, and finds its data again", () =>
-    Effect.gen(function* () {
-      const options = yield* Process.fresh
-      const node = yield* serve(options)
-      assert.deepStrictEqual(JSON.parse(node.readyLine), { ready: true, listen: node.address })
-      assert.isAbove(node.endpoint.port, 0)
-      const client = yield* PlainClient.connect(node.endpoint)
-      yield* client.put("kept", "over a stop")
-      const ended = yield* stop(node, "SIGTERM")
-      assert.deepStrictEqual(
-        { code: ended.code, stdout: ended.stdout },
-        { code: 0, stdout: `${node.readyLine}\n` }
-      )
+  it.live(
+    "prints one line when it is ready, exits with 0 on SIGTERM, and still has its data after a restart",
+    () =>
+      Effect.gen(function* () {
+        const options = yield* Process.fresh
+        const node = yield* serve(options)
+        assert.deepStrictEqual(JSON.parse(node.readyLine), { ready: true, listen: node.address })
+        assert.isAbove(node.endpoint.port, 0)
+        const client = yield* PlainClient.connect(node.endpoint)
+        yield* client.put("kept", "over a stop")
+        const ended = yield* stop(node, "SIGTERM")
+        assert.deepStrictEqual(
+          { code: ended.code, stdout: ended.stdout },
+          { code: 0, stdout: `${node.readyLine}\n` }
+        )
 
-      const again = yield* serve(options)
-      const reader = yield* PlainClient.connect(again.endpoint)
-      assert.strictEqual(Buffer.from((yield* reader.get("kept"))!.value).toString(), "over a stop")
-      assert.strictEqual((yield* reader.status).bootCount, 2)
-      assert.strictEqual((yield* stop(again, "SIGINT")).code, 0)
-    })
+        const again = yield* serve(options)
+        const reader = yield* PlainClient.connect(again.endpoint)
+        assert.strictEqual(
+          Buffer.from((yield* reader.get("kept"))!.value).toString(),
+          "over a stop"
+        )
+        assert.strictEqual((yield* reader.status).bootCount, 2)
+        assert.strictEqual((yield* stop(again, "SIGINT")).code, 0)
+      })
   )
 
   it.live("survives SIGKILL in phase 2 and reads everything back", () =>

@@ -44,7 +44,7 @@ describe("a node that is already a member", () => {
   )
 })
 
-describe("flags that contradict each other or themselves", () => {
+describe("sealog serve with invalid or contradictory peer flags", () => {
   it.live.each<readonly [string, ReadonlyArray<string>, RegExp]>([
     [
       "both --bootstrap and --join",
@@ -73,10 +73,22 @@ describe("flags that contradict each other or themselves", () => {
       ["--join", "10.0.0.1:2", "--peer-listen", "10.0.0.2:7"],
       /sealog member invite/
     ],
-    ["a malformed list", ["--bootstrap", "a127.0.0.1:1"], /Expected NAME=HOST:PORT/],
-    ["a list without this node", ["--bootstrap", "b=127.0.0.1:1"], /this node is not in the list/],
-    ["a name twice", ["--bootstrap", "a=127.0.0.1:1,a=127.0.0.1:2"], /a unique name/],
-    ["an address twice", ["--bootstrap", "a=127.0.0.1:1,b=127.0.0.1:1"], /a unique address/],
+    ["a malformed bootstrap list", ["--bootstrap", "a127.0.0.1:1"], /Expected NAME=HOST:PORT/],
+    [
+      "a bootstrap list without this node",
+      ["--bootstrap", "b=127.0.0.1:1"],
+      /this node is not in the list/
+    ],
+    [
+      "a name twice in the bootstrap list",
+      ["--bootstrap", "a=127.0.0.1:1,a=127.0.0.1:2"],
+      /a unique name/
+    ],
+    [
+      "an address twice in the bootstrap list",
+      ["--bootstrap", "a=127.0.0.1:1,b=127.0.0.1:1"],
+      /a unique address/
+    ],
     ["an address without a port", ["--bootstrap", "a=127.0.0.1:0"], /specify the port/],
     [
       "a remote address in the list without a secret",
@@ -84,39 +96,41 @@ describe("flags that contradict each other or themselves", () => {
       /the same --bootstrap-secret/
     ],
     [
-      "another address than the listed one",
+      "a peer address that differs from the one in the bootstrap list",
       ["--bootstrap", "a=127.0.0.1:1", "--peer-listen", "127.0.0.1:2"],
       /differs from this node's address in --bootstrap/
     ],
     [
-      "eight founders",
+      "a bootstrap list of more than seven nodes",
       ["--bootstrap", Array.from("abcdefgh", (name, at) => `${name}=h:${at + 1}`).join(",")],
       /at most 7 nodes/
     ]
-  ])("%s: refused in one sentence, and nothing is opened", ([, flags, sentence]) =>
-    Effect.scoped(
-      Effect.gen(function* () {
-        const directory = `${yield* temporaryDirectory}/data`
-        const listen = ["--listen", "127.0.0.1:0"]
-        assertRefused(
-          yield* sealogProcess(
-            "serve",
-            "--data-dir",
-            directory,
-            "--name",
-            "a",
-            ...listen,
-            ...flags
-          ),
-          sentence
-        )
-        expect(existsSync(directory)).toBe(false)
-      })
-    )
+  ])(
+    "refuses to start, with a one-sentence error and without creating its data directory, given %s",
+    ([, flags, sentence]) =>
+      Effect.scoped(
+        Effect.gen(function* () {
+          const directory = `${yield* temporaryDirectory}/data`
+          const listen = ["--listen", "127.0.0.1:0"]
+          assertRefused(
+            yield* sealogProcess(
+              "serve",
+              "--data-dir",
+              directory,
+              "--name",
+              "a",
+              ...listen,
+              ...flags
+            ),
+            sentence
+          )
+          expect(existsSync(directory)).toBe(false)
+        })
+      )
   )
 })
 
-describe("nodes that bootstrap", () => {
+describe("nodes that found a cluster with --bootstrap", () => {
   live("log what they wait for, exit cleanly on SIGTERM, and resume after a restart", () =>
     Effect.gen(function* () {
       const all = yield* places(3)
@@ -171,105 +185,115 @@ describe("nodes that bootstrap", () => {
     })
   )
 
-  live("refuse a node that was wiped after it had introduced itself", () =>
-    Effect.gen(function* () {
-      const all = yield* places(2)
-      const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
-      const second = yield* startAt(two, bootstrapFlags(all))
-      const founder = yield* startAt(one, bootstrapFlags(all))
-      yield* second.said(/is waiting for other nodes/)
-      yield* stop(second, "SIGKILL")
-      yield* founder.firstLine
-      yield* Effect.promise(() => rm(two.directory, { recursive: true }))
-      const wiped = yield* startAt(two, bootstrapFlags(all))
-      const ended = yield* wiped.end
-      assert.strictEqual(ended.code, 1)
-      expect(ended.stderr).toMatch(/^sealog: .*member remove.*--join.*member add.*$/m)
-    })
+  live(
+    "refuse a node whose data directory was deleted after it had introduced itself to the founder",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* places(2)
+        const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
+        const second = yield* startAt(two, bootstrapFlags(all))
+        const founder = yield* startAt(one, bootstrapFlags(all))
+        yield* second.said(/is waiting for other nodes/)
+        yield* stop(second, "SIGKILL")
+        yield* founder.firstLine
+        yield* Effect.promise(() => rm(two.directory, { recursive: true }))
+        const wiped = yield* startAt(two, bootstrapFlags(all))
+        const ended = yield* wiped.end
+        assert.strictEqual(ended.code, 1)
+        expect(ended.stderr).toMatch(/^sealog: .*member remove.*--join.*member add.*$/m)
+      })
   )
 
-  live("refuse a wiped node under its old name, and explain how to rejoin", () =>
-    Effect.gen(function* () {
-      const all = yield* places(2)
-      const flags = bootstrapFlags(all)
-      const nodes = yield* bootstrap(all)
-      yield* put(all, "one", "1")
-      yield* stop(nodes[0]!, "SIGKILL")
-      yield* Effect.promise(() => rm(all[0]!.directory, { recursive: true }))
-      // The founder must learn this from its cluster, or it would found a second cluster.
-      const again = yield* startAt(all[0]!, flags)
-      const ended = yield* again.end
-      assert.strictEqual(ended.code, 1)
-      expect(ended.stdout).toBe("")
-      expect(ended.stderr).toMatch(/^sealog: .*member remove.*--join.*member add.*$/m)
-    })
+  live(
+    "refuse a member that restarts with an empty data directory under its old name, and explain how to rejoin",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* places(2)
+        const flags = bootstrapFlags(all)
+        const nodes = yield* bootstrap(all)
+        yield* put(all, "one", "1")
+        yield* stop(nodes[0]!, "SIGKILL")
+        yield* Effect.promise(() => rm(all[0]!.directory, { recursive: true }))
+        // The founder must learn this from its cluster, or it would found a second cluster.
+        const again = yield* startAt(all[0]!, flags)
+        const ended = yield* again.end
+        assert.strictEqual(ended.code, 1)
+        expect(ended.stdout).toBe("")
+        expect(ended.stderr).toMatch(/^sealog: .*member remove.*--join.*member add.*$/m)
+      })
   )
 
-  live("refuse a node with a different list, and found the cluster once the lists match", () =>
-    Effect.gen(function* () {
-      const all = yield* places(2)
-      const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
-      const founder = yield* startAt(one, bootstrapFlags(all))
-      const wrong = yield* startAt(two, [
-        "--bootstrap",
-        `n1=${one.peer},n3=127.0.0.1:9,n2=${two.peer}`
-      ])
-      const ended = yield* wrong.end
-      assert.strictEqual(ended.code, 1)
-      expect(ended.stderr).toMatch(/list is different; give every node the same list/)
-      yield* founder.said(/event=IntroductionRefused/)
-      yield* serveAt(two, bootstrapFlags(all))
-      yield* put(all, "one", "1")
-    })
-  )
-})
-
-describe("a node that joins", () => {
-  live("waits for the member to be reachable and for `member add`, then becomes a member", () =>
-    Effect.gen(function* () {
-      const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
-      const joining = yield* startAt(two, joinFlags(two, one))
-      yield* joining.said(/no connection with/)
-      // Other nodes can join a single node that has a peer address.
-      yield* serveAt(one, ["--peer-listen", one.peer])
-      yield* put([one], "one", "1")
-      yield* joining.said(new RegExp(`run: sealog member add n2=${two.peer}`))
-      const added = yield* sealog("member", "add", `n2=${two.peer}`, "--endpoint", one.listen)
-      assert.strictEqual(added.code, 0, added.stderr)
-      expect(JSON.parse(yield* joining.firstLine)).toMatchObject({ peer: two.peer })
-      expect(yield* get(two, "one")).toBe("1")
-      yield* put([two], "two", "2")
-      expect(yield* get(one, "two")).toBe("2")
-
-      // From now on the flags are ignored, even if no node listens at the `--join` address.
-      yield* stop(joining, "SIGKILL")
-      const again = yield* serveAt(two, ["--join", "127.0.0.1:1", "--peer-listen", two.peer])
-      expect(yield* get(two, "two")).toBe("2")
-
-      // The values are unused, but an incomplete set of flags is refused for any directory.
-      yield* stop(again, "SIGTERM")
-      const lacking = yield* startAt(two, ["--join", "127.0.0.1:1"])
-      assertRefused(yield* lacking.end, /without --peer-listen/)
-    })
-  )
-
-  live("through a client port gets an explanation, as does a client at a peer port", () =>
-    Effect.gen(function* () {
-      const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
-      yield* serveAt(one, ["--peer-listen", one.peer])
-      assertRefused(
-        yield* sealog("kv", "put", "a", "b", "--endpoint", one.peer),
-        /no node can be reached.*"listen" address \(EndpointUnreachable\)$/m
-      )
-      const joining = yield* startAt(two, joinFlags(two, { ...one, peer: one.listen }))
-      const ended = yield* joining.end
-      assert.strictEqual(ended.code, 1)
-      expect(ended.stderr).toMatch(/that address is a client port; use the peer address/)
-    })
+  live(
+    "refuse a node with a different bootstrap list, and found the cluster once the lists match",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* places(2)
+        const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
+        const founder = yield* startAt(one, bootstrapFlags(all))
+        const wrong = yield* startAt(two, [
+          "--bootstrap",
+          `n1=${one.peer},n3=127.0.0.1:9,n2=${two.peer}`
+        ])
+        const ended = yield* wrong.end
+        assert.strictEqual(ended.code, 1)
+        expect(ended.stderr).toMatch(/list is different; give every node the same list/)
+        yield* founder.said(/event=IntroductionRefused/)
+        yield* serveAt(two, bootstrapFlags(all))
+        yield* put(all, "one", "1")
+      })
   )
 })
 
-describe("the peer address of an admitted directory", () => {
+describe("a node that starts with --join", () => {
+  live(
+    "waits until the given member is reachable and `member add` is run, then becomes a member",
+    () =>
+      Effect.gen(function* () {
+        const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
+        const joining = yield* startAt(two, joinFlags(two, one))
+        yield* joining.said(/no connection with/)
+        // Other nodes can join a single node that has a peer address.
+        yield* serveAt(one, ["--peer-listen", one.peer])
+        yield* put([one], "one", "1")
+        yield* joining.said(new RegExp(`run: sealog member add n2=${two.peer}`))
+        const added = yield* sealog("member", "add", `n2=${two.peer}`, "--endpoint", one.listen)
+        assert.strictEqual(added.code, 0, added.stderr)
+        expect(JSON.parse(yield* joining.firstLine)).toMatchObject({ peer: two.peer })
+        expect(yield* get(two, "one")).toBe("1")
+        yield* put([two], "two", "2")
+        expect(yield* get(one, "two")).toBe("2")
+
+        // From now on the flags are ignored, even if no node listens at the `--join` address.
+        yield* stop(joining, "SIGKILL")
+        const again = yield* serveAt(two, ["--join", "127.0.0.1:1", "--peer-listen", two.peer])
+        expect(yield* get(two, "two")).toBe("2")
+
+        // The values are unused, but an incomplete set of flags is refused for any directory.
+        yield* stop(again, "SIGTERM")
+        const lacking = yield* startAt(two, ["--join", "127.0.0.1:1"])
+        assertRefused(yield* lacking.end, /without --peer-listen/)
+      })
+  )
+
+  live(
+    "gets an error that says which address to use if it dials a client port, as does a client that dials a peer port",
+    () =>
+      Effect.gen(function* () {
+        const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
+        yield* serveAt(one, ["--peer-listen", one.peer])
+        assertRefused(
+          yield* sealog("kv", "put", "a", "b", "--endpoint", one.peer),
+          /no node can be reached.*"listen" address \(EndpointUnreachable\)$/m
+        )
+        const joining = yield* startAt(two, joinFlags(two, { ...one, peer: one.listen }))
+        const ended = yield* joining.end
+        assert.strictEqual(ended.code, 1)
+        expect(ended.stderr).toMatch(/that address is a client port; use the peer address/)
+      })
+  )
+})
+
+describe("the peer address of a node that already belongs to a cluster", () => {
   live("can be set or changed on a single node, which others can then join", () =>
     Effect.gen(function* () {
       const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
@@ -295,7 +319,7 @@ describe("the peer address of an admitted directory", () => {
     })
   )
 
-  live("cannot be changed at level 1 once there are other members", () =>
+  live("cannot be changed at format level 1 once there are other members", () =>
     Effect.gen(function* () {
       const [one, two, other] = (yield* places(3)) as [
         ProcessCluster.Place,

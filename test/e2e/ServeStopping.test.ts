@@ -29,8 +29,8 @@ const serving = Effect.gen(function* () {
   return { node, client, unread }
 })
 
-describe("sealog serve, told to stop", () => {
-  it.live("ends after a client that was killed while its answers were on their way", () =>
+describe("sealog serve, on SIGTERM,", () => {
+  it.live("exits with 0 even if a client was killed earlier with responses still unread", () =>
     Effect.gen(function* () {
       const { client, node, unread } = yield* serving
       ;(yield* unread).kill()
@@ -39,7 +39,7 @@ describe("sealog serve, told to stop", () => {
     })
   )
 
-  it.live("ends although a client reads none of its answers", () =>
+  it.live("exits even if a connected client reads none of its responses", () =>
     Effect.gen(function* () {
       const { node, unread } = yield* serving
       yield* unread
@@ -52,7 +52,7 @@ describe("sealog serve, told to stop", () => {
 })
 
 describe("sealog serve", () => {
-  it.live("gives back the memory of clients that were killed", () =>
+  it.live("frees the memory that it held for clients that were killed", () =>
     Effect.gen(function* () {
       const { client, node, unread } = yield* serving
       const memoryAfter = Effect.fnUntraced(function* (killed: number) {

@@ -59,7 +59,7 @@ const foundIn = (directory: string) => Crashes.found.pipe(Effect.provide(storesI
 
 describe("a process killed while it installs a snapshot", () => {
   for (const { what, ...log } of Crashes.logs.slice(1)) {
-    itTraced(`leaves the complete old or new state, with a log ${what}`, () =>
+    itTraced(`leaves the complete old or new state, if it had a log ${what}`, () =>
       Effect.gen(function* () {
         const root = yield* temporaryDirectory
         const sent = yield* Crashes.take({ count: 2_000, valueBytes: 3_000 }).pipe(

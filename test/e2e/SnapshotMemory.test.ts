@@ -17,8 +17,8 @@ const line = (report: Report) => {
   return `${report.role}, MiB: ${figures.join(", ")}`
 }
 
-describe("a snapshot between two processes", () => {
-  it("arrives whole, in memory that does not grow with it", async () => {
+describe("a snapshot that one process sends to another", () => {
+  it("arrives complete, while the memory of each process grows by less than a third of the state's size", async () => {
     const { receiver, rows, sender } = await run({
       mebibytes: stateBytes / mebibyte,
       nodeOptions: ["--expose-gc"]

@@ -141,19 +141,19 @@ const spoilings: ReadonlyArray<Spoiling> = [
     says: /holds a registration for log encryption, but its encryption state says/
   },
   {
-    what: "keys, and no KEK",
+    what: "data keys, but no KEK",
     phase: 1,
     start: { kekFile: undefined },
     says: /cannot load the key-encryption key of node \S+ from .* \(notConfigured\)/
   },
   {
-    what: "a cutover, and no KEK",
+    what: "an encrypted log, but no KEK",
     phase: 2,
     start: { kekFile: undefined },
     says: /cannot load the key-encryption key of node \S+ from .* \(notConfigured\)/
   },
   {
-    what: "an applied index above the log",
+    what: "an applied index above the log's last index",
     phase: 0,
     spoil: (directory) =>
       StoppedDirectory.rewriteReplicatedState(directory, (state) => {
@@ -178,7 +178,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     says: /the state is at entry 1, but the log holds entries 3 to \d+/
   },
   {
-    what: "the sidecar of an earlier commit",
+    what: "a sidecar that is older than the rest of the state",
     phase: 2,
     spoil: (directory, { phases }) =>
       Effect.gen(function* () {
@@ -193,7 +193,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     says: /does not match its applied index \d+/
   },
   {
-    what: "an active id without a key",
+    what: "an active key id that has no DEK in the sidecar",
     phase: 2,
     spoil: (directory) =>
       falsifySidecar(directory, (body) =>
@@ -202,7 +202,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     says: /contradicts itself \(activeKeyMissing, key \d+\)/
   },
   {
-    what: "active ids of the wrong purpose",
+    what: "the ids of the active storage and raft DEKs swapped",
     phase: 2,
     spoil: (directory) =>
       falsifySidecar(directory, (body) => {
@@ -213,7 +213,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     says: /contradicts itself \(activeKeyOfWrongPurpose, key \d+\)/
   },
   {
-    what: "the name of another node",
+    what: "that its data directory belongs to a node of another name",
     phase: 0,
     start: { nodeName: "b" },
     says: /belongs to node a, not to b/
@@ -254,7 +254,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     says: /at index \d+ has cutover index 0, but the state at index \d+ has [1-9]\d*; restore this node/
   },
   {
-    what: "a snapshot with another cutover than the state",
+    what: "a snapshot whose cutover index differs from the state's",
     phase: 2,
     spoil: (directory) =>
       StoppedDirectory.pointLog(directory, (own) => ({ cutover: Position.before(own) })),
@@ -298,7 +298,7 @@ const startOn = Effect.fnUntraced(function* ({ directory, kekFile, nodeName }: S
 })
 
 layer(Stopped.layer, { excludeTestServices: true })("sealog serve (SPEC §17)", (it) => {
-  it.effect.each(spoilings)("refuses to start with $what", ({ phase, says, spoil, start }) =>
+  it.effect.each(spoilings)("refuses to start if it finds $what", ({ phase, says, spoil, start }) =>
     Effect.gen(function* () {
       const stopped = yield* Stopped
       const directory = yield* copyOf(stopped.phases[phase])
@@ -334,7 +334,7 @@ layer(Stopped.layer, { excludeTestServices: true })("sealog serve (SPEC §17)", 
       })
   )
 
-  it.effect("passes every start-up guard with an intact directory", () =>
+  it.effect("passes every start-up check if its data directory is intact", () =>
     Effect.gen(function* () {
       const { kekFile, phases } = yield* Stopped
       for (const phase of [0, 2] as const) {

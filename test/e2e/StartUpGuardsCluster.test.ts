@@ -36,7 +36,7 @@ const refusedAlone = Effect.fnUntraced(function* (
 
 describe("a node of a cluster in phase 2", () => {
   it.live(
-    "refuses to start with another KEK or a snapshot with a wrong cutover index, without harm to others",
+    "refuses to start with a wrong KEK or a snapshot with a wrong cutover index, while the other members keep serving",
     () =>
       Effect.gen(function* () {
         const cluster = yield* ProcessCluster.startWithKek()

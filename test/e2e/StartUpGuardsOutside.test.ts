@@ -32,9 +32,9 @@ const started = Effect.fnUntraced(function* (
   return yield* process.end
 })
 
-describe("sealog serve and its KEK (SPEC §4)", () => {
+describe("sealog serve, when it loads its KEK (SPEC §4),", () => {
   it.live(
-    "refuses a file that other users can read or write, and accepts a group-readable file",
+    "refuses a KEK file that other users can read or write, and accepts a group-readable file",
     () =>
       Effect.gen(function* () {
         const options = yield* fresh
@@ -96,7 +96,7 @@ describe("sealog serve and its KEK (SPEC §4)", () => {
   )
 })
 
-describe("sealog serve and the place of its data (SPEC §17)", () => {
+describe("sealog serve, when it checks its data directory (SPEC §17),", () => {
   it.live("refuses a directory that another process has locked", () =>
     Effect.gen(function* () {
       const options = yield* fresh
@@ -107,14 +107,16 @@ describe("sealog serve and the place of its data (SPEC §17)", () => {
     })
   )
 
-  it.live("refuses a mount that ignores syncs, and makes nothing in it", (context) =>
-    Effect.gen(function* () {
-      const mounted = yield* Mount.volatileOverlay
-      if (typeof mounted === "string") return context.skip(`no overlay here, reason: ${mounted}`)
-      const ended = yield* started(mounted.path, [])
-      assertRefused(ended, /cannot make a commit durable \(mount\): .*volatile/)
-      assert.deepStrictEqual(readdirSync(mounted.path), ["LOCK"])
-    })
+  it.live(
+    "refuses a file system that is mounted to ignore syncs, and stores no data there",
+    (context) =>
+      Effect.gen(function* () {
+        const mounted = yield* Mount.volatileOverlay
+        if (typeof mounted === "string") return context.skip(`no overlay here, reason: ${mounted}`)
+        const ended = yield* started(mounted.path, [])
+        assertRefused(ended, /cannot make a commit durable \(mount\): .*volatile/)
+        assert.deepStrictEqual(readdirSync(mounted.path), ["LOCK"])
+      })
   )
 
   it.live("refuses a file system that has become read-only", (context) =>
@@ -134,7 +136,7 @@ describe("sealog serve and the place of its data (SPEC §17)", () => {
   )
 
   for (const errno of ["EINVAL", "EOPNOTSUPP", "EIO"]) {
-    itTraced(`refuses a file system whose fsync answers ${errno}`, () =>
+    itTraced(`refuses a file system whose fsync fails with ${errno}`, () =>
       Effect.gen(function* () {
         const directory = join(yield* Process.temporaryDirectory, "data")
         // Create the directory in advance, or its creation would be the first step to fail.

@@ -174,7 +174,7 @@ const assertEnded = (fault: Fault, { ended, hasServed }: Outcome) => {
 }
 
 describe("a node whose disk fails", () => {
-  itTraced("during a sync halts with one sentence, and loses nothing", () =>
+  itTraced("during a sync halts with a one-sentence error, and loses no acknowledged write", () =>
     Effect.gen(function* () {
       const original = yield* stoppedNode
       for (const fault of faultsOf("fdatasync", ["1", "9", "3+"])) {
@@ -186,23 +186,25 @@ describe("a node whose disk fails", () => {
     })
   )
 
-  itTraced("during a page write loses nothing, and halts if it was a meta page", () =>
-    Effect.gen(function* () {
-      const original = yield* stoppedNode
-      for (const environment of environments) {
-        // Fail each write in turn, until both kinds of page have been hit.
-        const kinds = new Set<"meta" | "other">()
-        for (let at = 2; kinds.size < 2; at += 1) {
-          assert.isBelow(at, 12, `only ${[...kinds]} pages were written`)
-          const fault: Fault = { environment, call: "pwrite64", when: `${at}` }
-          const outcome = yield* runCopyWithFault(original, fault)
-          const isMeta = wasMeta(outcome)
-          kinds.add(isMeta ? "meta" : "other")
-          if (isMeta) assertHalted(fault, outcome)
-          else assertEnded(fault, outcome)
+  itTraced(
+    "during the write of an LMDB page loses no acknowledged write, and halts if it was a meta page",
+    () =>
+      Effect.gen(function* () {
+        const original = yield* stoppedNode
+        for (const environment of environments) {
+          // Fail each write in turn, until both kinds of page have been hit.
+          const kinds = new Set<"meta" | "other">()
+          for (let at = 2; kinds.size < 2; at += 1) {
+            assert.isBelow(at, 12, `only ${[...kinds]} pages were written`)
+            const fault: Fault = { environment, call: "pwrite64", when: `${at}` }
+            const outcome = yield* runCopyWithFault(original, fault)
+            const isMeta = wasMeta(outcome)
+            kinds.add(isMeta ? "meta" : "other")
+            if (isMeta) assertHalted(fault, outcome)
+            else assertEnded(fault, outcome)
+          }
         }
-      }
-    })
+      })
   )
 
   itTraced(

@@ -51,9 +51,9 @@ const traced = Effect.fnUntraced(function* <E>(
   return { events, file: join(realpathSync(directory), "log/data.mdb") }
 })
 
-describe("the order of syncs and acknowledgements", () => {
+describe("a node that is traced with strace", () => {
   itTraced(
-    "is correct for sequential requests, plaintext and sealed: the entry is synced first",
+    "syncs each log entry before it acknowledges the write, for sequential plaintext and encrypted writes",
     () =>
       Effect.gen(function* () {
         const [plain, sealed] = [canariesOf("plain", 8), canariesOf("sealed", 8)]
@@ -87,27 +87,29 @@ describe("the order of syncs and acknowledgements", () => {
       })
   )
 
-  itTraced("is correct when many requests share one sync", () =>
-    Effect.gen(function* () {
-      const clients = Array.from({ length: 12 }, (_, at) => canariesOf(`client-${at}`, 6))
-      const { events, file } = yield* traced(({ endpoint }) =>
-        Effect.forEach(
-          clients,
-          (canaries) =>
-            Effect.scoped(
-              Effect.flatMap(PlainClient.connect(endpoint), (client) =>
-                putInOrder(client, canaries)
-              )
-            ),
-          { concurrency: "unbounded", discard: true }
+  itTraced(
+    "syncs each log entry before it acknowledges the write, even if many requests share one sync",
+    () =>
+      Effect.gen(function* () {
+        const clients = Array.from({ length: 12 }, (_, at) => canariesOf(`client-${at}`, 6))
+        const { events, file } = yield* traced(({ endpoint }) =>
+          Effect.forEach(
+            clients,
+            (canaries) =>
+              Effect.scoped(
+                Effect.flatMap(PlainClient.connect(endpoint), (client) =>
+                  putInOrder(client, canaries)
+                )
+              ),
+            { concurrency: "unbounded", discard: true }
+          )
         )
-      )
-      const canaries = clients.flat()
-      const verdict = StraceSyncOrder.check(events, { file, canaries, entry: "canary" })
-      assert.deepStrictEqual(verdict.violations, [])
-      assert.sameMembers([...verdict.acknowledged], canaries)
-      assert.isBelow(verdict.commits, canaries.length, "no two requests shared a commit")
-    })
+        const canaries = clients.flat()
+        const verdict = StraceSyncOrder.check(events, { file, canaries, entry: "canary" })
+        assert.deepStrictEqual(verdict.violations, [])
+        assert.sameMembers([...verdict.acknowledged], canaries)
+        assert.isBelow(verdict.commits, canaries.length, "no two requests shared a commit")
+      })
   )
 })
 
@@ -129,11 +131,13 @@ describe("the sync-order check, with a planted bug,", () => {
       )
     })
 
-  itTraced("reports every acknowledgement of a log that is opened with noSync", () =>
-    planted({ noSync: true }, "not synced")
+  itTraced(
+    "reports every acknowledgement as premature if the log is opened with LMDB's noSync",
+    () => planted({ noSync: true }, "not synced")
   )
 
-  itTraced("reports every acknowledgement of a log that is opened with noMetaSync", () =>
-    planted({ noMetaSync: true }, "not committed")
+  itTraced(
+    "reports every acknowledgement as premature if the log is opened with LMDB's noMetaSync",
+    () => planted({ noMetaSync: true }, "not committed")
   )
 })

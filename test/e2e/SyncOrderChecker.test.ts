@@ -37,7 +37,7 @@ const checked = (
 const lacks = (...lines: ReadonlyArray<string>) =>
   checked(lines).violations.map(({ canary, lack }) => `${canary} ${lack}`)
 
-describe("the sync-order checker", () => {
+describe("the checker that finds acknowledgements of unsynced writes in strace output", () => {
   it("accepts the order write, sync, commit, acknowledge", () => {
     for (const write of [page("c1"), pages("c1")]) {
       const verdict = checked([request("c1"), write, sync, meta, answer()])
@@ -45,7 +45,7 @@ describe("the sync-order checker", () => {
     }
   })
 
-  it("requires a separate sync after a meta page that is not written synchronously", () => {
+  it("requires a separate sync after an LMDB meta page that is not written synchronously", () => {
     expect(lacks(request("c1"), page("c1"), sync, softMeta, sync, answer())).toEqual([])
     expect(lacks(request("c1"), page("c1"), sync, softMeta, answer())).toEqual(["c1 not committed"])
   })
@@ -73,15 +73,15 @@ describe("the sync-order checker", () => {
       [`2 pwrite64(24<${file}>, "c1", 8192, 0) = -1 ENOSPC (No space left)`, sync, meta]
     ],
     [
-      "a sync of the state",
+      "a sync of the state file instead of the log",
       "c1 not synced",
       [page("c1"), "2 fdatasync(27</data/state/data.mdb>) = 0", meta]
     ]
-  ])("reports an acknowledgement after %s", (_name, finding, steps) => {
+  ])("reports a violation if a request is acknowledged after %s", (_name, finding, steps) => {
     expect(lacks(request("c1"), ...steps, answer())).toEqual([finding])
   })
 
-  it("orders a system call by its return, and an acknowledgement by its start", () => {
+  it("counts a sync from when its system call returns, and an acknowledgement from when its system call starts", () => {
     const begins = `2 fdatasync(24<${file}> <unfinished ...>`
     const ends = "2 <... fdatasync resumed>) = 0"
     expect(lacks(request("c1"), page("c1"), begins, ends, meta, answer())).toEqual([])
@@ -104,7 +104,7 @@ describe("the sync-order checker", () => {
     ])
   })
 
-  it("no longer treats a descriptor as synchronous after it is reopened without that flag", () => {
+  it("no longer treats writes to a file descriptor as synced once it is reopened without O_DSYNC", () => {
     const again = `1 openat(AT_FDCWD</>, "${file}", O_RDWR) = 25<${file}>`
     expect(lacks(again, request("c1"), page("c1"), sync, meta, answer())).toEqual([
       "c1 not committed"
@@ -116,7 +116,7 @@ describe("the sync-order checker", () => {
     expect(lacks(request("c1"), pong, page("c1"), sync, meta, answer())).toEqual(["c1 not written"])
   })
 
-  it("tracks each client separately", () => {
+  it("matches acknowledgements to requests separately for each client", () => {
     const [first, second] = [request("c1"), request("c2", other)]
     expect(lacks(first, second, page("c1"), sync, meta, answer(), answer(other))).toEqual([
       "c2 not written"
@@ -137,7 +137,7 @@ describe("the sync-order checker", () => {
     expect(since(page("?"), sync, meta, request("c1"), answer())).toEqual(["not written"])
   })
 
-  it("parses written data that looks like the end of a call", () => {
+  it("is not misled by written data that looks like the end of a strace line", () => {
     const tricky = `2 pwrite64(24<${file}>, "c1) = 0 <unfinished ...>", 8192, 0) = 8192`
     expect(lacks(request("c1"), tricky, sync, meta, answer())).toEqual([])
   })

@@ -92,56 +92,58 @@ describe("sealog ui", () => {
       }).pipe(Effect.scoped)
   )
 
-  it.live("shows how a cluster is sealed, while a node is killed", (context) =>
-    Effect.gen(function* () {
-      context.skip(Browser.missing !== undefined, Browser.missing)
-      const { address, connect, kill } = yield* started({ SEALOG_BEGIN_IN_PLAINTEXT: "true" })
-      const page = yield* Browser.open({ width: 1_100, height: 1_000 })
-      const faults: Array<string> = []
-      page.on("pageerror", (error) => faults.push(String(error)))
-      page.on("request", (request) => {
-        if (!/^(http:\/\/127\.0\.0\.1:|data:)/.test(request.url())) faults.push(request.url())
-      })
-      const name = '<img src=x onerror="document.title=1">'
-      const url = yield* address
-      const client = yield* connect
-      const writing = Effect.forever(
-        Effect.ignore(client.put(name, Buffer.from(name))).pipe(Effect.andThen(Effect.sleep(5)))
-      )
-      yield* Effect.forkScoped(writing)
+  it.live(
+    "lets the operator encrypt the values and the log step by step, shows each result, and reports a killed node",
+    (context) =>
+      Effect.gen(function* () {
+        context.skip(Browser.missing !== undefined, Browser.missing)
+        const { address, connect, kill } = yield* started({ SEALOG_BEGIN_IN_PLAINTEXT: "true" })
+        const page = yield* Browser.open({ width: 1_100, height: 1_000 })
+        const faults: Array<string> = []
+        page.on("pageerror", (error) => faults.push(String(error)))
+        page.on("request", (request) => {
+          if (!/^(http:\/\/127\.0\.0\.1:|data:)/.test(request.url())) faults.push(request.url())
+        })
+        const name = '<img src=x onerror="document.title=1">'
+        const url = yield* address
+        const client = yield* connect
+        const writing = Effect.forever(
+          Effect.ignore(client.put(name, Buffer.from(name))).pipe(Effect.andThen(Effect.sleep(5)))
+        )
+        yield* Effect.forkScoped(writing)
 
-      yield* Effect.promise(() => page.goto(url))
-      const press = (name: string) => page.getByRole("button", { name, exact: true }).click()
-      const result = page.locator("#dialog-result")
-      yield* Effect.promise(async () => {
-        await page.getByText("Values are stored in plaintext").waitFor()
-        await press("Seal values…")
-        await press("Seal values")
-        await result.getByText(/^Values written after index \d+ are sealed$/).waitFor()
-        await press("Close")
-        await press("Seal the log…")
-        await page.getByText("n3: can take part").waitFor()
-        await press("Seal the log")
-        await result
-          .getByText(/^The log is sealed above index \d+; writes waited \d+ ms$/)
-          .waitFor()
-      })
-      yield* kill("n3")
-      yield* Effect.promise(async () => {
-        await press("Close")
-        await page.getByText(/n3 does not answer/).waitFor()
-        await page.getByText(/completed the cutover in .* ms; writes waited/).waitFor()
-        await page.getByText(/^marker: replicated to a majority/).waitFor()
-        await page.getByText("Values sealed (new writes only)").waitFor()
-        await page.getByText("older values may still be in plaintext").waitFor()
-      })
-      yield* client.rewrite
-      yield* Effect.promise(async () => {
-        await page.getByText("Values sealed ✓").waitFor()
-        await page.getByText("the files of n1 may still hold plaintext").waitFor()
-      })
-      assert.deepStrictEqual(faults, [])
-    }).pipe(Effect.scoped)
+        yield* Effect.promise(() => page.goto(url))
+        const press = (name: string) => page.getByRole("button", { name, exact: true }).click()
+        const result = page.locator("#dialog-result")
+        yield* Effect.promise(async () => {
+          await page.getByText("Values are stored in plaintext").waitFor()
+          await press("Seal values…")
+          await press("Seal values")
+          await result.getByText(/^Values written after index \d+ are sealed$/).waitFor()
+          await press("Close")
+          await press("Seal the log…")
+          await page.getByText("n3: can take part").waitFor()
+          await press("Seal the log")
+          await result
+            .getByText(/^The log is sealed above index \d+; writes waited \d+ ms$/)
+            .waitFor()
+        })
+        yield* kill("n3")
+        yield* Effect.promise(async () => {
+          await press("Close")
+          await page.getByText(/n3 does not answer/).waitFor()
+          await page.getByText(/completed the cutover in .* ms; writes waited/).waitFor()
+          await page.getByText(/^marker: replicated to a majority/).waitFor()
+          await page.getByText("Values sealed (new writes only)").waitFor()
+          await page.getByText("older values may still be in plaintext").waitFor()
+        })
+        yield* client.rewrite
+        yield* Effect.promise(async () => {
+          await page.getByText("Values sealed ✓").waitFor()
+          await page.getByText("the files of n1 may still hold plaintext").waitFor()
+        })
+        assert.deepStrictEqual(faults, [])
+      }).pipe(Effect.scoped)
   )
 
   it.live("encrypts everything with one button, and reports what the audit found", (context) =>

@@ -34,7 +34,7 @@ const finishUpgrade = (...flags: ReadonlyArray<string>) =>
 
 describe("a cluster of the first release", () => {
   it.live(
-    "is upgraded node by node under load, and back, until its upgrade is finished",
+    "can be upgraded and downgraded node by node under load, and refuses a downgrade after `upgrade finish`",
     (context) =>
       Effect.gen(function* () {
         if (before === undefined)
@@ -127,7 +127,7 @@ describe("an encrypted cluster of the second release", () => {
 
 describe("an encrypted cluster of the third release", () => {
   it.live(
-    "can be downgraded with this release's files, is upgraded, and serves its old clients",
+    "can be upgraded, downgraded after its files were rewritten, and upgraded again, and still serves clients of the old release",
     (context) =>
       Effect.gen(function* () {
         if (thirdBefore === undefined)
@@ -235,7 +235,7 @@ describe("an upgraded leader of two voters", () => {
 })
 
 describe("sealog upgrade finish", () => {
-  it.live("has nothing to do in a new cluster, whose members already have their pins", () =>
+  it.live("changes nothing in a new cluster, which already has the newest format level", () =>
     Effect.gen(function* () {
       const { endpoints, names, ...cluster } = yield* ProcessCluster.start()
       yield* cluster.leader

@@ -15,7 +15,7 @@ import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
 type Place = ProcessCluster.Place
 
 it.live(
-  "a returning member follows an unconfirmed newcomer once an operator accepts that newcomer",
+  "a member that was down refuses a node that joined meanwhile and that no member confirms, until the operator runs `member accept`",
   () =>
     Effect.gen(function* () {
       const all = yield* ProcessCluster.places(4)

@@ -24,78 +24,80 @@ import * as Process from "../support/ProcessSealog.ts"
 const names = ["n1", "n2", "n3"]
 const bytes = (text: string) => new TextEncoder().encode(text)
 
-describe("watching a cluster", () => {
-  it.live("goes on at another node, through an election, a snapshot and the cutover", () =>
-    Effect.gen(function* () {
-      const directory = yield* TemporaryDirectory.make("watch")
-      const kekFile = join(directory, "kek")
-      yield* Process.sealog("kek", "generate", "--out", kekFile)
-      const flags = ["--compaction-entries", "50", "--compaction-tail-entries", "10"]
-      const cluster = yield* Cluster.start({ directory, names, kekFile, flags })
-      const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
-      const clientOf = (...clientEndpoints: ReadonlyArray<string>) =>
-        Layer.build(SealogClient.layer({ endpoints: clientEndpoints, deadline: "2 minutes" }))
-      const writer = Context.get(yield* clientOf(...endpoints), KvStore)
-      const written: Array<readonly [revision: number, key: string]> = []
-      const write = (count: number) =>
-        Effect.forEach(
-          Array.from({ length: count }, (_, at) => `k${at % 7}`),
-          (key) =>
-            Effect.map(writer.put(bytes(key), bytes(key)), ({ revision }) =>
-              written.push([revision, key])
-            ),
-          { concurrency: 4 }
-        )
-      // Each watcher knows one node, except the last watcher, which knows all nodes.
-      const changesByWatcher = [...names.map(() => []), []] as Array<
-        Array<readonly [number, string]>
-      >
-      const lastKey = "the last"
-      const watching = yield* Effect.forEach([...endpoints.keys(), endpoints.length], (at) =>
-        Effect.gen(function* () {
-          const watcherEndpoints = endpoints[at] === undefined ? endpoints : [endpoints[at]]
-          const { changes } = Context.get(yield* clientOf(...watcherEndpoints), Watch)
-          yield* changes({ span: Span.all, marks: true }).pipe(
-            Stream.tap(({ changes: all, revision }) =>
-              Effect.sync(() => {
-                for (const { key } of all)
-                  changesByWatcher[at]!.push([revision, Buffer.from(key).toString()])
-              })
-            ),
-            Stream.takeUntil(() => changesByWatcher[at]!.at(-1)?.[1] === lastKey),
-            Stream.runDrain
+describe("a watch on a cluster", () => {
+  it.live(
+    "delivers every change once and in order through a leader's crash, a snapshot installation and the cutover",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* TemporaryDirectory.make("watch")
+        const kekFile = join(directory, "kek")
+        yield* Process.sealog("kek", "generate", "--out", kekFile)
+        const flags = ["--compaction-entries", "50", "--compaction-tail-entries", "10"]
+        const cluster = yield* Cluster.start({ directory, names, kekFile, flags })
+        const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
+        const clientOf = (...clientEndpoints: ReadonlyArray<string>) =>
+          Layer.build(SealogClient.layer({ endpoints: clientEndpoints, deadline: "2 minutes" }))
+        const writer = Context.get(yield* clientOf(...endpoints), KvStore)
+        const written: Array<readonly [revision: number, key: string]> = []
+        const write = (count: number) =>
+          Effect.forEach(
+            Array.from({ length: count }, (_, at) => `k${at % 7}`),
+            (key) =>
+              Effect.map(writer.put(bytes(key), bytes(key)), ({ revision }) =>
+                written.push([revision, key])
+              ),
+            { concurrency: 4 }
           )
-        }).pipe(Effect.forkScoped)
-      )
-      // The watchers have started once each of them has received a change.
-      yield* Cluster.until(
-        "watchers that have begun",
-        Effect.map(write(1), () =>
-          changesByWatcher.every(({ length }) => length > 0) ? true : undefined
+        // Each watcher knows one node, except the last watcher, which knows all nodes.
+        const changesByWatcher = [...names.map(() => []), []] as Array<
+          Array<readonly [number, string]>
+        >
+        const lastKey = "the last"
+        const watching = yield* Effect.forEach([...endpoints.keys(), endpoints.length], (at) =>
+          Effect.gen(function* () {
+            const watcherEndpoints = endpoints[at] === undefined ? endpoints : [endpoints[at]]
+            const { changes } = Context.get(yield* clientOf(...watcherEndpoints), Watch)
+            yield* changes({ span: Span.all, marks: true }).pipe(
+              Stream.tap(({ changes: all, revision }) =>
+                Effect.sync(() => {
+                  for (const { key } of all)
+                    changesByWatcher[at]!.push([revision, Buffer.from(key).toString()])
+                })
+              ),
+              Stream.takeUntil(() => changesByWatcher[at]!.at(-1)?.[1] === lastKey),
+              Stream.runDrain
+            )
+          }).pipe(Effect.forkScoped)
         )
-      )
-      yield* write(30)
-      const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
-      yield* admin.enableStorageEnvelope
-      const leader = yield* cluster.leader
-      yield* cluster.kill(leader)
-      yield* write(150)
-      yield* cluster.restart(leader)
-      // The restarted node may still be installing its snapshot.
-      const cutOver = Cluster.until(
-        "cutover",
-        Effect.map(Effect.option(admin.enableRaftEnvelope), Option.getOrUndefined)
-      )
-      yield* Effect.all([cutOver, write(60)], { concurrency: 2 })
-      yield* writer.put(bytes(lastKey), bytes(""))
-      yield* Effect.forEach(watching, Fiber.join)
-      const all = written.toSorted(([a], [b]) => a - b)
-      for (const [at, receivedChanges] of changesByWatcher.entries()) {
-        const expectedChanges = all.filter(([revision]) => revision >= receivedChanges[0]![0])
-        expect(receivedChanges.slice(0, -1), `watcher ${at}`).toEqual(expectedChanges)
-        expect(receivedChanges.length).toBeGreaterThan(240)
-      }
-    })
+        // The watchers have started once each of them has received a change.
+        yield* Cluster.until(
+          "watchers that have begun",
+          Effect.map(write(1), () =>
+            changesByWatcher.every(({ length }) => length > 0) ? true : undefined
+          )
+        )
+        yield* write(30)
+        const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
+        yield* admin.enableStorageEnvelope
+        const leader = yield* cluster.leader
+        yield* cluster.kill(leader)
+        yield* write(150)
+        yield* cluster.restart(leader)
+        // The restarted node may still be installing its snapshot.
+        const cutOver = Cluster.until(
+          "cutover",
+          Effect.map(Effect.option(admin.enableRaftEnvelope), Option.getOrUndefined)
+        )
+        yield* Effect.all([cutOver, write(60)], { concurrency: 2 })
+        yield* writer.put(bytes(lastKey), bytes(""))
+        yield* Effect.forEach(watching, Fiber.join)
+        const all = written.toSorted(([a], [b]) => a - b)
+        for (const [at, receivedChanges] of changesByWatcher.entries()) {
+          const expectedChanges = all.filter(([revision]) => revision >= receivedChanges[0]![0])
+          expect(receivedChanges.slice(0, -1), `watcher ${at}`).toEqual(expectedChanges)
+          expect(receivedChanges.length).toBeGreaterThan(240)
+        }
+      })
   )
 })
 

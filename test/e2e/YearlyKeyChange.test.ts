@@ -83,9 +83,9 @@ const always = <E extends { readonly _tag: string }>(
   return Effect.map(running, (fiber) => ({ seen: tally, fiber }))
 }
 
-describe("the yearly change of the data keys", () => {
+describe("rotating and retiring both data keys", () => {
   for (const level of [Level.fingerprintTracking - 1, Level.newest]) {
-    it.live(`locks no client out, at level ${level}`, () =>
+    it.live(`locks out no client that updates its access file, at format level ${level}`, () =>
       Effect.scoped(
         Effect.gen(function* () {
           const { all, fileOf: at, kek } = yield* ProcessCluster.setUp(3)
