@@ -58,7 +58,7 @@ describe("a client that forges a member's forwarded request", () => {
   it.live.each([
     ["whose members have no pins", Level.first, /cannot apply this request; nothing was proposed/],
     ["that is new", Level.newest, /does not lead/]
-  ] as const)("halts no node of a cluster on loopback %s", ([, level, refusal]) =>
+  ] as const)("is refused, and halts no node, in a cluster on loopback %s", ([, level, refusal]) =>
     Effect.scoped(
       Effect.gen(function* () {
         const all = yield* ProcessCluster.places(3)

@@ -46,57 +46,59 @@ function forge(backup: Buffer, plaintext: Buffer): Buffer {
   }
 }
 
-it.live("a backup that was not made with the KEK is refused, unless a flag allows it", () =>
-  Effect.gen(function* () {
-    const { all, fileOf: at, kek } = yield* ProcessCluster.setUp(2)
-    const [victim, own] = all as [ProcessCluster.Place, ProcessCluster.Place]
-    const cluster = ["--endpoint", victim.listen]
-    yield* ProcessCluster.serveAt(victim, kek)
-    yield* succeed("encryption", "enable-storage-envelope", ...cluster)
-    const slot = ["encryption", "slot", "add", "safe", "--recovery", "--json"]
-    const added = json(yield* sealog(...slot, ...cluster)) as Record<string, string>
-    writeFileSync(at("paper"), added.recoveryKey!, { mode: 0o600 })
-    const recoveryFlags = ["--kek-file", at("paper"), "--fingerprint", added.fingerprint!]
-    yield* succeed("kv", "put", "price", "100", ...cluster)
-    yield* succeed("snapshot", "save", "--out", at("backup"), ...cluster)
-    // The attacker's node, which has none of the victim's keys.
-    yield* ProcessCluster.serveAt(own)
-    yield* succeed("kv", "put", "price", "1", "--endpoint", own.listen)
-    yield* succeed("snapshot", "save", "--out", at("clear"), "--endpoint", own.listen)
-    const [backup, plaintext] = [readFileSync(at("backup")), readFileSync(at("clear"))]
-    writeFileSync(at("forged"), forge(backup, plaintext))
+it.live(
+  "verifying, restoring or rewrapping a backup that was forged without the KEK is refused, and --allow-unauthenticated lets it be verified",
+  () =>
+    Effect.gen(function* () {
+      const { all, fileOf: at, kek } = yield* ProcessCluster.setUp(2)
+      const [victim, own] = all as [ProcessCluster.Place, ProcessCluster.Place]
+      const cluster = ["--endpoint", victim.listen]
+      yield* ProcessCluster.serveAt(victim, kek)
+      yield* succeed("encryption", "enable-storage-envelope", ...cluster)
+      const slot = ["encryption", "slot", "add", "safe", "--recovery", "--json"]
+      const added = json(yield* sealog(...slot, ...cluster)) as Record<string, string>
+      writeFileSync(at("paper"), added.recoveryKey!, { mode: 0o600 })
+      const recoveryFlags = ["--kek-file", at("paper"), "--fingerprint", added.fingerprint!]
+      yield* succeed("kv", "put", "price", "100", ...cluster)
+      yield* succeed("snapshot", "save", "--out", at("backup"), ...cluster)
+      // The attacker's node, which has none of the victim's keys.
+      yield* ProcessCluster.serveAt(own)
+      yield* succeed("kv", "put", "price", "1", "--endpoint", own.listen)
+      yield* succeed("snapshot", "save", "--out", at("clear"), "--endpoint", own.listen)
+      const [backup, plaintext] = [readFileSync(at("backup")), readFileSync(at("clear"))]
+      writeFileSync(at("forged"), forge(backup, plaintext))
 
-    const uses = (name: string) => [
-      ["verify", at(name), ...kek],
-      ["restore", at(name), "--data-dir", at(`from-${name}`), "--name", "a", ...kek],
-      ["rewrap", at(name), "--out", at(`again-${name}`), ...kek, ...cluster]
-    ]
-    for (const name of ["clear", "forged"]) {
-      for (const use of uses(name)) {
-        const hasNoKek = name === "clear" && use[0] === "rewrap"
-        const message = hasNoKek
-          ? /is not encrypted, so it has no KEK to replace.*SnapshotInClear/
-          : /verify the origin .*--allow-unauthenticated .*SnapshotNotAuthenticated/
-        assertRefused(yield* sealog("snapshot", ...use), message)
+      const uses = (name: string) => [
+        ["verify", at(name), ...kek],
+        ["restore", at(name), "--data-dir", at(`from-${name}`), "--name", "a", ...kek],
+        ["rewrap", at(name), "--out", at(`again-${name}`), ...kek, ...cluster]
+      ]
+      for (const name of ["clear", "forged"]) {
+        for (const use of uses(name)) {
+          const hasNoKek = name === "clear" && use[0] === "rewrap"
+          const message = hasNoKek
+            ? /is not encrypted, so it has no KEK to replace.*SnapshotInClear/
+            : /verify the origin .*--allow-unauthenticated .*SnapshotNotAuthenticated/
+          assertRefused(yield* sealog("snapshot", ...use), message)
+        }
+        assert.isFalse(existsSync(at(`from-${name}`)) || existsSync(at(`again-${name}`)))
+        const allowed = ["--allow-unauthenticated", "--json", ...kek]
+        const report = json(yield* sealog("snapshot", "verify", at(name), ...allowed))
+        expect(report).toMatchObject({ keyCount: 1, authenticated: false })
       }
-      assert.isFalse(existsSync(at(`from-${name}`)) || existsSync(at(`again-${name}`)))
-      const allowed = ["--allow-unauthenticated", "--json", ...kek]
-      const report = json(yield* sealog("snapshot", "verify", at(name), ...allowed))
-      expect(report).toMatchObject({ keyCount: 1, authenticated: false })
-    }
-    const verifyWithRecoveryKey = (name: string) =>
-      sealog("snapshot", "verify", at(name), ...recoveryFlags)
-    assertRefused(
-      yield* verifyWithRecoveryKey("forged"),
-      /not signed by the cluster whose fingerprint you passed/
-    )
-    assertRefused(yield* verifyWithRecoveryKey("clear"), /it is not encrypted/)
-    const drill = ["encryption", "recovery", "verify", "--kek-file", at("paper")]
-    assertRefused(yield* sealog(...drill, "--file", at("clear")), /NothingToDecrypt/)
-    assert.strictEqual((yield* verifyWithRecoveryKey("backup")).code, 0)
-    for (const use of uses("backup")) {
-      const report = json(yield* sealog("snapshot", ...use, "--json"))
-      expect(report).toMatchObject({ authenticated: true })
-    }
-  })
+      const verifyWithRecoveryKey = (name: string) =>
+        sealog("snapshot", "verify", at(name), ...recoveryFlags)
+      assertRefused(
+        yield* verifyWithRecoveryKey("forged"),
+        /not signed by the cluster whose fingerprint you passed/
+      )
+      assertRefused(yield* verifyWithRecoveryKey("clear"), /it is not encrypted/)
+      const drill = ["encryption", "recovery", "verify", "--kek-file", at("paper")]
+      assertRefused(yield* sealog(...drill, "--file", at("clear")), /NothingToDecrypt/)
+      assert.strictEqual((yield* verifyWithRecoveryKey("backup")).code, 0)
+      for (const use of uses("backup")) {
+        const report = json(yield* sealog("snapshot", ...use, "--json"))
+        expect(report).toMatchObject({ authenticated: true })
+      }
+    })
 )

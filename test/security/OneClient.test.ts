@@ -43,7 +43,7 @@ const startNode = Effect.gen(function* () {
   return { connected, done, place }
 })
 
-describe("one client", () => {
+describe("a client with an access file", () => {
   it.live("loses its leases within a minute when its access is removed", () =>
     Effect.gen(function* () {
       const { connected, done } = yield* startNode
@@ -84,36 +84,38 @@ describe("one client", () => {
     })
   )
 
-  it.live("cannot grow the log with read access, and is cut off at once when removed", () =>
-    Effect.gen(function* () {
-      const { connected, done, place } = yield* startNode
-      const reader = yield* connected("reader", "read", "tiny/")
-      const lastIndex = Effect.map(done("status"), (status) => status.lastIndex as number)
-      yield* reader.ask((rpc) => rpc.WatchKeep({ isRenewed: true }))
-      const before = yield* lastIndex
-      for (let count = 0; count < 200; count++) {
+  it.live(
+    "cannot grow the Raft log with the read role, and its watch fails as soon as its access is removed",
+    () =>
+      Effect.gen(function* () {
+        const { connected, done, place } = yield* startNode
+        const reader = yield* connected("reader", "read", "tiny/")
+        const lastIndex = Effect.map(done("status"), (status) => status.lastIndex as number)
         yield* reader.ask((rpc) => rpc.WatchKeep({ isRenewed: true }))
-      }
-      assert.isBelow((yield* lastIndex) - before, 5)
+        const before = yield* lastIndex
+        for (let count = 0; count < 200; count++) {
+          yield* reader.ask((rpc) => rpc.WatchKeep({ isRenewed: true }))
+        }
+        assert.isBelow((yield* lastIndex) - before, 5)
 
-      const span = { _tag: "Prefix", prefix: bytes("tiny/") } as const
-      const watching = yield* Effect.forkChild(
-        Effect.flip(reader.ask((rpc) => Stream.runDrain(rpc.Watch({ span })))),
-        { startImmediately: true }
-      )
-      const removed = yield* done("access", "remove", "reader")
-      assert.strictEqual((yield* Fiber.join(watching))._tag, "AccessDenied")
+        const span = { _tag: "Prefix", prefix: bytes("tiny/") } as const
+        const watching = yield* Effect.forkChild(
+          Effect.flip(reader.ask((rpc) => Stream.runDrain(rpc.Watch({ span })))),
+          { startImmediately: true }
+        )
+        const removed = yield* done("access", "remove", "reader")
+        assert.strictEqual((yield* Fiber.join(watching))._tag, "AccessDenied")
 
-      // That was the last client: the port stays closed until the operator opens it.
-      assert.strictEqual(removed.clientCount, 0)
-      const local = ["kv", "get", "k", "--endpoint", place.listen]
-      assert.match((yield* sealog(...local)).stderr, /AccessDenied/)
-      assert.match(
-        (yield* sealog("access", "open", "--endpoint", place.listen)).stderr,
-        /AccessDenied/
-      )
-      assert.deepStrictEqual(yield* done("access", "open"), { wasAlready: false })
-      assert.match((yield* sealog(...local)).stderr, /key "k" not found/)
-    })
+        // That was the last client: the port stays closed until the operator opens it.
+        assert.strictEqual(removed.clientCount, 0)
+        const local = ["kv", "get", "k", "--endpoint", place.listen]
+        assert.match((yield* sealog(...local)).stderr, /AccessDenied/)
+        assert.match(
+          (yield* sealog("access", "open", "--endpoint", place.listen)).stderr,
+          /AccessDenied/
+        )
+        assert.deepStrictEqual(yield* done("access", "open"), { wasAlready: false })
+        assert.match((yield* sealog(...local)).stderr, /key "k" not found/)
+      })
   )
 })

@@ -142,61 +142,67 @@ const framesOfWrites = Effect.gen(function* () {
   }).filter((decoded) => decoded !== undefined)
 })
 
-describe("what a caller sends", () => {
-  it.live("never halts a node, in any operation", () =>
-    Effect.gen(function* () {
-      const { node, send } = yield* startNode
-      const tags = [...SealogApi.requests.keys()].filter((tag) => !withoutEntries.includes(tag))
-      for (const isEncrypted of [false, true]) {
-        if (isEncrypted) yield* Context.get(node, EncryptionAdmin).enableStorageEnvelope
-        for (const [tag, payload] of boundaryPayloads) yield* send(tag, payload)
-        for (const writes of yield* framesOfWrites) yield* send("KvWriteAll", { writes })
-        for (const tag of tags) {
-          for (const payload of yield* payloadsOf(tag)) yield* send(tag, payload)
+describe("an untrusted request", () => {
+  it.live(
+    "never halts a node, whichever operation it calls with generated or boundary values",
+    () =>
+      Effect.gen(function* () {
+        const { node, send } = yield* startNode
+        const tags = [...SealogApi.requests.keys()].filter((tag) => !withoutEntries.includes(tag))
+        for (const isEncrypted of [false, true]) {
+          if (isEncrypted) yield* Context.get(node, EncryptionAdmin).enableStorageEnvelope
+          for (const [tag, payload] of boundaryPayloads) yield* send(tag, payload)
+          for (const writes of yield* framesOfWrites) yield* send("KvWriteAll", { writes })
+          for (const tag of tags) {
+            for (const payload of yield* payloadsOf(tag)) yield* send(tag, payload)
+          }
         }
-      }
-      yield* Effect.provideContext(put("after", "it"), node)
-    }).pipe(Effect.scoped)
+        yield* Effect.provideContext(put("after", "it"), node)
+      }).pipe(Effect.scoped)
   )
 
-  it.live("puts no lease into an entry below the level that supports leases", () =>
-    Effect.gen(function* () {
-      const { node, send, status } = yield* startNode
-      const { lastIndex, level } = status()
-      assert.isBelow(level!, Level.watchesAndLeases)
-      const write = { key: Buffer.from("k"), value: Buffer.from("v"), lease: "1e".repeat(16) }
-      const { lease: leaseId } = write
-      const command = { _tag: "Put", ...write } as unknown as Command.Put
-      const content = Command.encode(command)
-      const unknown = { _tag: "Failure", cause: { reasons: [{ error: { leaseId } }] } }
-      expect(yield* send("KvPut", write)).toMatchObject(unknown)
-      const onFailure = [command]
-      const txn = { compares: [], onSuccess: onFailure, onFailure }
-      expect(yield* send("KvTxn", txn)).toMatchObject(unknown)
-      yield* send("KvWriteAll", { writes: [{ command, content, session: undefined }] })
-      yield* send("ReplicaPropose", { request: content })
-      assert.strictEqual(status().lastIndex, lastIndex)
-      yield* Effect.provideContext(put("after", "it"), node)
-    }).pipe(Effect.scoped)
+  it.live(
+    "with a lease is refused, and appends no log entry, if the cluster's format level does not support leases",
+    () =>
+      Effect.gen(function* () {
+        const { node, send, status } = yield* startNode
+        const { lastIndex, level } = status()
+        assert.isBelow(level!, Level.watchesAndLeases)
+        const write = { key: Buffer.from("k"), value: Buffer.from("v"), lease: "1e".repeat(16) }
+        const { lease: leaseId } = write
+        const command = { _tag: "Put", ...write } as unknown as Command.Put
+        const content = Command.encode(command)
+        const unknown = { _tag: "Failure", cause: { reasons: [{ error: { leaseId } }] } }
+        expect(yield* send("KvPut", write)).toMatchObject(unknown)
+        const onFailure = [command]
+        const txn = { compares: [], onSuccess: onFailure, onFailure }
+        expect(yield* send("KvTxn", txn)).toMatchObject(unknown)
+        yield* send("KvWriteAll", { writes: [{ command, content, session: undefined }] })
+        yield* send("ReplicaPropose", { request: content })
+        assert.strictEqual(status().lastIndex, lastIndex)
+        yield* Effect.provideContext(put("after", "it"), node)
+      }).pipe(Effect.scoped)
   )
 
-  it.effect("is first tried on the program's state machine, without changing its state", () =>
-    Effect.gen(function* () {
-      yield* ready
-      const replica = yield* Replica
-      const propose = (request: string) =>
-        Effect.provideService(replica.propose(Buffer.from(request)), UnprovenRequest, true)
-      assert.strictEqual(Buffer.from(yield* propose("5")).toString(), "5")
-      const refused = yield* Effect.exit(propose("!"))
-      assert.match(String(refused), /cannot apply this request; nothing was proposed/)
-      assert.strictEqual(Buffer.from(yield* propose("2")).toString(), "7")
-      const { revision } = yield* AppliedState
-      assert.strictEqual(revision, 2)
-    }).pipe(
-      Effect.provide(
-        replicaNode({ disk: new MemoryDisk() }).pipe(Layer.provideMerge(strictCounter))
+  it.effect(
+    "is tried on a custom state machine without side effects first, and is not proposed if it cannot be applied",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        const replica = yield* Replica
+        const propose = (request: string) =>
+          Effect.provideService(replica.propose(Buffer.from(request)), UnprovenRequest, true)
+        assert.strictEqual(Buffer.from(yield* propose("5")).toString(), "5")
+        const refused = yield* Effect.exit(propose("!"))
+        assert.match(String(refused), /cannot apply this request; nothing was proposed/)
+        assert.strictEqual(Buffer.from(yield* propose("2")).toString(), "7")
+        const { revision } = yield* AppliedState
+        assert.strictEqual(revision, 2)
+      }).pipe(
+        Effect.provide(
+          replicaNode({ disk: new MemoryDisk() }).pipe(Layer.provideMerge(strictCounter))
+        )
       )
-    )
   )
 })
 

@@ -27,43 +27,45 @@ const readAs = Effect.fnUntraced(function* (
 }, Effect.scoped)
 
 describe("the data directory of a member, without the KEK", () => {
-  it.live("reveals no node key, and a key stolen before encryption is refused", () =>
-    Effect.gen(function* () {
-      const all = yield* ProcessCluster.places(3)
-      const [first, second, third] = all as [
-        ProcessCluster.Place,
-        ProcessCluster.Place,
-        ProcessCluster.Place
-      ]
-      const { kekFile } = yield* fresh
-      const { flags, nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
-      const operator = ["--endpoint", join(first.directory, "SOCKET")]
-      const runOk = (...line: ReadonlyArray<string>) =>
-        Effect.map(sealog(...line, ...operator), (result) =>
-          assert.strictEqual(result.code, 0, result.stderr)
-        )
-      const keyFile = join(third.directory, "NODE-KEY")
-      const stolen = createPrivateKey(readFileSync(keyFile))
-      const identity = yield* MemberRequests.identityOf(third)
-      yield* runOk("kv", "put", "secret", "the value")
-      const ask = readAs(identity, { from: third, privateKey: stolen, to: second, toId: 2 })
-      assert.strictEqual(yield* ProcessCluster.get(second, "secret"), "the value")
-      // The key works before encryption, which shows that the later refusals are meaningful.
-      assert.strictEqual(yield* ask, "the value")
+  it.live(
+    "does not reveal the member's private TLS key, and peers refuse a key that was stolen before encryption was enabled",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* ProcessCluster.places(3)
+        const [first, second, third] = all as [
+          ProcessCluster.Place,
+          ProcessCluster.Place,
+          ProcessCluster.Place
+        ]
+        const { kekFile } = yield* fresh
+        const { flags, nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
+        const operator = ["--endpoint", join(first.directory, "SOCKET")]
+        const runOk = (...line: ReadonlyArray<string>) =>
+          Effect.map(sealog(...line, ...operator), (result) =>
+            assert.strictEqual(result.code, 0, result.stderr)
+          )
+        const keyFile = join(third.directory, "NODE-KEY")
+        const stolen = createPrivateKey(readFileSync(keyFile))
+        const identity = yield* MemberRequests.identityOf(third)
+        yield* runOk("kv", "put", "secret", "the value")
+        const ask = readAs(identity, { from: third, privateKey: stolen, to: second, toId: 2 })
+        assert.strictEqual(yield* ProcessCluster.get(second, "secret"), "the value")
+        // The key works before encryption, which shows that the later refusals are meaningful.
+        assert.strictEqual(yield* ask, "the value")
 
-      yield* runOk("encryption", "enable-storage-envelope")
-      assert.propertyVal(yield* Effect.flip(ask), "reason", "otherKey")
-      const sealed = readFileSync(keyFile)
-      assert.throws(() => createPrivateKey(sealed))
-      assert.isFalse(sealed.includes(NodeKey.seedOf(stolen)))
+        yield* runOk("encryption", "enable-storage-envelope")
+        assert.propertyVal(yield* Effect.flip(ask), "reason", "otherKey")
+        const sealed = readFileSync(keyFile)
+        assert.throws(() => createPrivateKey(sealed))
+        assert.isFalse(sealed.includes(NodeKey.seedOf(stolen)))
 
-      yield* stop(nodes[2]!, "SIGTERM")
-      const nodeWithoutKek = yield* ProcessCluster.startAt(third, flags)
-      assertRefused(yield* nodeWithoutKek.end, /KEK/)
-      assert.isTrue(sealed.equals(readFileSync(keyFile)), "it is not replaced")
-      yield* ProcessCluster.serveAt(third, [...flags, "--kek-file", kekFile])
-      yield* runOk("kv", "put", "secret", "another one")
-      assert.strictEqual(yield* ProcessCluster.get(third, "secret"), "another one")
-    })
+        yield* stop(nodes[2]!, "SIGTERM")
+        const nodeWithoutKek = yield* ProcessCluster.startAt(third, flags)
+        assertRefused(yield* nodeWithoutKek.end, /KEK/)
+        assert.isTrue(sealed.equals(readFileSync(keyFile)), "it is not replaced")
+        yield* ProcessCluster.serveAt(third, [...flags, "--kek-file", kekFile])
+        yield* runOk("kv", "put", "secret", "another one")
+        assert.strictEqual(yield* ProcessCluster.get(third, "secret"), "another one")
+      })
   )
 })

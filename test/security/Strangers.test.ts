@@ -21,7 +21,7 @@ const residentMebibytes = (pid: number) =>
 /** The length of a frame of 8 MiB less one byte, as LEB128. */
 const frameHead = Buffer.from([0xff, 0xff, 0xff, 0x03])
 
-describe("strangers at the client port", () => {
+describe("unauthenticated callers at the client port", () => {
   it.live(
     "cannot lock out a client with access by opening many connections, or exhaust memory with unfinished requests",
     () =>

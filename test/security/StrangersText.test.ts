@@ -37,35 +37,37 @@ const onTerminal = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) 
   return (yield* running.end).stdout
 })
 
-describe("text from a client or a peer", () => {
-  it.live("never reaches a suggested command, and cannot control a terminal", () =>
-    Effect.scoped(
-      Effect.gen(function* () {
-        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-        yield* ProcessCluster.serveAt(place, ProcessCluster.bootstrapFlags([place]))
-        yield* introduce(place.peer, "$(id)\u001bc")
-        yield* introduce(place.peer, "$(id)")
-        const at = ["--endpoint", place.listen]
-        const status = yield* sealog("status", ...at)
-        assert.strictEqual(status.code, 0, status.stderr)
-        assert.notInclude(status.stdout, "$(id)")
+describe("malicious text from a client or a peer", () => {
+  it.live(
+    "never appears in a shell command that `status` suggests, and reaches a terminal without control characters",
+    () =>
+      Effect.scoped(
+        Effect.gen(function* () {
+          const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+          yield* ProcessCluster.serveAt(place, ProcessCluster.bootstrapFlags([place]))
+          yield* introduce(place.peer, "$(id)\u001bc")
+          yield* introduce(place.peer, "$(id)")
+          const at = ["--endpoint", place.listen]
+          const status = yield* sealog("status", ...at)
+          assert.strictEqual(status.code, 0, status.stderr)
+          assert.notInclude(status.stdout, "$(id)")
 
-        // Both ways to start a control sequence, and a character that reverses the text direction.
-        const value = "\u001b]0;title\u0007\u009b2J\u202e\nnext"
-        yield* ProcessCluster.put([place], "k\u009b2J", value)
-        const piped = yield* sealog("kv", "get", "k\u009b2J", ...at)
-        assert.strictEqual(piped.stdout, `${value}\n`, "a script gets the value as it is")
-        for (const line of [
-          ["kv", "get", "k\u009b2J"],
-          ["kv", "get", "k\u009b2J", "--raw"],
-          ["kv", "range"],
-          ["kv", "range", "--json"]
-        ]) {
-          const output = yield* onTerminal(...line, ...at)
-          assert.include(output, "2J", line.join(" "))
-          assert.notMatch(output, control, line.join(" "))
-        }
-      })
-    )
+          // Both ways to start a control sequence, and a character that reverses the text direction.
+          const value = "\u001b]0;title\u0007\u009b2J\u202e\nnext"
+          yield* ProcessCluster.put([place], "k\u009b2J", value)
+          const piped = yield* sealog("kv", "get", "k\u009b2J", ...at)
+          assert.strictEqual(piped.stdout, `${value}\n`, "a script gets the value as it is")
+          for (const line of [
+            ["kv", "get", "k\u009b2J"],
+            ["kv", "get", "k\u009b2J", "--raw"],
+            ["kv", "range"],
+            ["kv", "range", "--json"]
+          ]) {
+            const output = yield* onTerminal(...line, ...at)
+            assert.include(output, "2J", line.join(" "))
+            assert.notMatch(output, control, line.join(" "))
+          }
+        })
+      )
   )
 })

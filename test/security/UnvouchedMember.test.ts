@@ -82,26 +82,28 @@ const answerTo = (target: Target, keys?: PeerTls.Keys) =>
     return refusal === undefined ? answer.type : Result.getOrThrow(refusal).reason
   }).pipe(Effect.scoped)
 
-it.live("a stranger who knows the id of a loopback cluster cannot lead it", () =>
-  Effect.gen(function* () {
-    const all = yield* ProcessCluster.places(3)
-    yield* ProcessCluster.bootstrap(all)
-    const operator = ["--endpoint", join(all[0]!.directory, "SOCKET")]
-    const finished = yield* sealog("upgrade", "finish", ...operator)
-    assert.strictEqual(finished.code, 0, finished.stderr)
-    yield* ProcessCluster.put(all, "k", "before")
-    const status = json(yield* sealog("status", "--json", ...operator)) as Status
-    const keys = PeerTls.keysOf(stranger)
-    for (const [at, place] of all.entries()) {
-      const target = { place, memberId: at + 1, status }
-      assert.strictEqual(yield* answerTo(target), "notVouched", `${place.nodeName}, plaintext`)
-      assert.strictEqual(yield* answerTo(target, keys), "notVouched", `${place.nodeName}, TLS`)
-      const old = { ...keys, ALPNProtocols: ["sealog-peer/1"] }
-      assert.strictEqual(yield* answerTo(target, old), "notVouched", `${place.nodeName}, old TLS`)
-    }
-    yield* ProcessCluster.put(all, "k", "after")
-    const access = yield* sealog("access", "list", ...operator)
-    assert.strictEqual(access.code, 0, access.stderr)
-    assert.notMatch(access.stdout, /stranger/)
-  }).pipe(Effect.scoped)
+it.live(
+  "every member of a loopback cluster refuses a peer that knows the cluster id but that no member has vouched for",
+  () =>
+    Effect.gen(function* () {
+      const all = yield* ProcessCluster.places(3)
+      yield* ProcessCluster.bootstrap(all)
+      const operator = ["--endpoint", join(all[0]!.directory, "SOCKET")]
+      const finished = yield* sealog("upgrade", "finish", ...operator)
+      assert.strictEqual(finished.code, 0, finished.stderr)
+      yield* ProcessCluster.put(all, "k", "before")
+      const status = json(yield* sealog("status", "--json", ...operator)) as Status
+      const keys = PeerTls.keysOf(stranger)
+      for (const [at, place] of all.entries()) {
+        const target = { place, memberId: at + 1, status }
+        assert.strictEqual(yield* answerTo(target), "notVouched", `${place.nodeName}, plaintext`)
+        assert.strictEqual(yield* answerTo(target, keys), "notVouched", `${place.nodeName}, TLS`)
+        const old = { ...keys, ALPNProtocols: ["sealog-peer/1"] }
+        assert.strictEqual(yield* answerTo(target, old), "notVouched", `${place.nodeName}, old TLS`)
+      }
+      yield* ProcessCluster.put(all, "k", "after")
+      const access = yield* sealog("access", "list", ...operator)
+      assert.strictEqual(access.code, 0, access.stderr)
+      assert.notMatch(access.stdout, /stranger/)
+    }).pipe(Effect.scoped)
 )

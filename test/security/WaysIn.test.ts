@@ -244,7 +244,7 @@ const allowed = Effect.fnUntraced(function* (
 
 const where = (predicate: (tag: Tag) => boolean) => tags.filter(predicate).toSorted()
 
-describe("every operation", () => {
+describe("every RPC operation", () => {
   it.live(
     "is allowed only to clients with the required role, whether it is sent directly or forwarded by a member",
     () =>
@@ -263,7 +263,7 @@ describe("every operation", () => {
       })
   )
 
-  it.live("needs a prefix that covers its keys", () =>
+  it.live("that touches keys is refused if they lie outside the client's key prefix", () =>
     Effect.gen(function* () {
       const { asClient, grant } = yield* startServer
       grant("own", 1, "write", "own/")
@@ -286,30 +286,32 @@ describe("every operation", () => {
     })
   )
 
-  it.live("is closed to strangers as soon as a client has access", () =>
-    Effect.gen(function* () {
-      const { asClient, asMember, atSocket, grant, inClear } = yield* startServer
-      const open = where((tag) => !["members", "operator"].includes(requiredRoles[tag] ?? ""))
-      assert.deepStrictEqual(yield* allowed(yield* inClear), open)
-      grant("app", 1, "admin")
-      // These frames are empty. `KvFrames.test.ts` shows that each call in a frame is rejected.
-      const frames = where((tag) => requiredRoles[tag] === "call")
-      assert.deepStrictEqual(yield* allowed(yield* inClear), frames)
-      assert.deepStrictEqual(yield* allowed(yield* asClient(9)), frames)
-      const anybody = yield* allowed(yield* asMember, { _tag: "Anybody" })
-      assert.deepStrictEqual(anybody, frames)
-      const atOwnSocket = where((tag) => requiredRoles[tag] !== "members")
-      assert.deepStrictEqual(yield* allowed(yield* atSocket), atOwnSocket)
-      const operator = yield* allowed(yield* asMember, { _tag: "Operator" })
-      assert.deepStrictEqual(
-        operator,
-        where((tag) => tag !== "MemberAccept")
-      )
-    })
+  it.live(
+    "is refused to unauthenticated callers as soon as the first client is granted access",
+    () =>
+      Effect.gen(function* () {
+        const { asClient, asMember, atSocket, grant, inClear } = yield* startServer
+        const open = where((tag) => !["members", "operator"].includes(requiredRoles[tag] ?? ""))
+        assert.deepStrictEqual(yield* allowed(yield* inClear), open)
+        grant("app", 1, "admin")
+        // These frames are empty. `KvFrames.test.ts` shows that each call in a frame is rejected.
+        const frames = where((tag) => requiredRoles[tag] === "call")
+        assert.deepStrictEqual(yield* allowed(yield* inClear), frames)
+        assert.deepStrictEqual(yield* allowed(yield* asClient(9)), frames)
+        const anybody = yield* allowed(yield* asMember, { _tag: "Anybody" })
+        assert.deepStrictEqual(anybody, frames)
+        const atOwnSocket = where((tag) => requiredRoles[tag] !== "members")
+        assert.deepStrictEqual(yield* allowed(yield* atSocket), atOwnSocket)
+        const operator = yield* allowed(yield* asMember, { _tag: "Operator" })
+        assert.deepStrictEqual(
+          operator,
+          where((tag) => tag !== "MemberAccept")
+        )
+      })
   )
 })
 
-describe("a call on the direct path", () => {
+describe("a put or get that bypasses the RPC layer (the direct path)", () => {
   const { outcomesOf, putOf } = DirectFrames
   const [done, denied] = ["done", "AccessDenied"]
   const startWithFrames = startServerWith({ together: Stub.framesAccepted })
@@ -322,24 +324,26 @@ describe("a call on the direct path", () => {
     )
   })
 
-  it.live("needs its role, and a prefix that covers its key", () =>
-    Effect.gen(function* () {
-      const { asClient, grant } = yield* startWithFrames
-      for (const [at, role] of roles.entries()) {
-        grant(role, at + 1, role)
-        const expected = (["KvPut", "KvPut", "KvGet", "KvGet"] as const).map((tag) =>
-          mayClient(role, tag) ? done : denied
-        )
-        assert.deepStrictEqual(yield* yield* probeOf(yield* asClient(at + 1)), expected, role)
-      }
-      grant("own", 9, "write", "own/")
-      assert.deepStrictEqual(yield* yield* probeOf(yield* asClient(9)), [
-        done,
-        denied,
-        done,
-        denied
-      ])
-    })
+  it.live(
+    "is allowed only if the client has the required role and a prefix that covers the key",
+    () =>
+      Effect.gen(function* () {
+        const { asClient, grant } = yield* startWithFrames
+        for (const [at, role] of roles.entries()) {
+          grant(role, at + 1, role)
+          const expected = (["KvPut", "KvPut", "KvGet", "KvGet"] as const).map((tag) =>
+            mayClient(role, tag) ? done : denied
+          )
+          assert.deepStrictEqual(yield* yield* probeOf(yield* asClient(at + 1)), expected, role)
+        }
+        grant("own", 9, "write", "own/")
+        assert.deepStrictEqual(yield* yield* probeOf(yield* asClient(9)), [
+          done,
+          denied,
+          done,
+          denied
+        ])
+      })
   )
 
   it.live("is refused on an open connection once its caller has lost access", () =>
